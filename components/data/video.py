@@ -212,13 +212,13 @@ class VideoReader:
             yield cv2.cvtColor(frame, cv2.COLOR_BGR2RGB)
         if not checksums:
             raise OSError(f"'{self.path}' has no frame that can be decoded. {_AGAIN}")
-        if self._checksums is None:
-            self._look_for_missing(times)
+        self.look_for_missing(times)
         self._checksums = checksums
 
-    def _look_for_missing(self, times: array[float]) -> None:
+    def look_for_missing(self, times: array[float]) -> None:
+        """Set `missing` and warn, once, given the times of all decoded frames in milliseconds."""
         stated, read = self.stated_length, len(times)
-        if incomplete(self.path, stated, self.fps, times):
+        if not self.missing and incomplete(self.path, stated, self.fps, times):
             self.missing = max(stated - read, 1)
             if not self.warn:
                 return
