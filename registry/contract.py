@@ -12,8 +12,8 @@ docstrings of the classes and the errors are made from them. ``extra`` holds ten
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass, field, fields
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, fields, is_dataclass
 from typing import Any, TypeVar
 
 import numpy as np
@@ -554,3 +554,17 @@ class Outputs:
 
     def __post_init__(self) -> None:
         _check(self)
+
+
+def each(one: Any, function: Callable[[Tensor], Tensor]) -> Any:
+    """Apply a function to each tensor of a container: list, tuple, mapping or dataclass."""
+    if isinstance(one, Tensor):
+        return function(one)
+    if isinstance(one, (list, tuple)):
+        return type(one)(each(part, function) for part in one)
+    if isinstance(one, Mapping):
+        return {name: each(part, function) for name, part in one.items()}
+    if is_dataclass(one) and not isinstance(one, type):
+        parts = {f.name: each(getattr(one, f.name), function) for f in fields(one)}
+        return type(one)(**parts)
+    return one

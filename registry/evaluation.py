@@ -11,7 +11,7 @@ from __future__ import annotations
 import copy
 import json
 import math
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -25,12 +25,13 @@ from torch import nn
 from registry.atomic import replacing
 from registry.build import build, build_model
 from registry.config import section
-from registry.contract import Batch
+from registry.contract import Batch, each
 from registry.errors import ConfigError
-from registry.kept import Kept, part_of_this_process
+from registry.kept import Kept
 from registry.loading import Datasets, frames_of, spread, to_batch
 from registry.overlap import Overlap
 from registry.progress import bar
+from registry.sharing import Mapper, alone, shared
 from registry.wiring import unfilled
 
 if TYPE_CHECKING:
@@ -62,6 +63,7 @@ def score(
     device: torch.device,
     guesses: Metrics | None = None,
     competitors: Sequence[Any] = (),
+    mapper: Mapper = alone,
 ) -> dict[str, Metrics]:
     """Score several players in one pass over a data set, after a pass over ``data.fit`` if needed.
 
@@ -75,6 +77,7 @@ def score(
         guesses: filled with copies of the metrics that have scored the metric's own guess.
         competitors: these see all batches too; ``data.fit`` is read only if a metric or one of them
             with ``predict`` needs it.
+        mapper: runs the players on the batches.
 
     Returns:
         Player -> protocol -> a copy of the metric that has seen the split.
@@ -83,24 +86,30 @@ def score(
     first = next(iter(found.values()))
     fits = any(metric.fits for metric in metrics.values())
     learns = any(hasattr(competitor, "predict") for competitor in competitors)
+
+    def played(batch: Batch) -> dict[str, Any]:
+        return {player: predict(batch) for player, predict in players.items()}
+
+    def unseen(batch: Batch) -> Batch:
+        return replace(batch, source=None)  # without appearance, nothing is rendered
+
     if fits or (learns and datasets("fit") is not None):
-        for batch in _batches("fit", datasets, cfg, section(cfg, "evaluate").fit_items, device):
+        batches = _batches("fit", datasets, cfg, section(cfg, "evaluate").fit_items, device)
+        for batch, results in mapper(lambda batch: played(unseen(batch)) if fits else {}, batches):
             for competitor in competitors:
                 competitor.fit(batch)
-            unseen = replace(batch, source=None)  # without appearance, nothing is rendered
-            for player, predict in players.items() if fits else ():
-                outputs = predict(unseen)
+            for player, outputs in results.items():
                 for metric in found[player].values():
                     if metric.fits:
-                        metric.fit(outputs, unseen)
-    for batch in _batches(split, datasets, cfg, section(cfg, "evaluate").max_items, device):
+                        metric.fit(outputs, unseen(batch))
+    batches = _batches(split, datasets, cfg, section(cfg, "evaluate").max_items, device)
+    for batch, results in mapper(played, batches):
         for competitor in competitors:
             competitor.update(batch)
         views = {name: metric.view(batch) for name, metric in first.items()}
-        for player, predict in players.items():
-            outputs = predict(batch)
+        for player, outputs in results.items():
             for name, metric in found[player].items():
-                show(metric, outputs, batch, views[name], predict)
+                show(metric, outputs, batch, views[name], players[player])
         if guesses is not None:
             for name, metric in first.items():
                 if (guess := metric.guess(batch)) is not None:
@@ -130,11 +139,10 @@ def _batches(
     cfg: Mapping[str, Any],
     limit: int | None,
     device: torch.device,
-    part: tuple[int, int] = (0, 1),
 ) -> Iterator[Batch]:
-    """Yield the batches of a data set, or those of one process of several."""
+    """Yield the batches of a data set."""
     dataset, workers = datasets(name), section(cfg, "data").workers
-    chosen = spread(len(dataset), limit)[part[0] :: part[1]]
+    chosen = spread(len(dataset), limit)
     with bar(len(chosen), f"evaluating on data.{name}") as shown:
         for arrays in frames_of(dataset, chosen, section(cfg, "evaluate").batch_size, workers):
             yield to_batch(arrays, device)
@@ -175,6 +183,7 @@ def evaluate(
     datasets: Datasets | None = None,
     kept: Metrics | None = None,
     landmarks: Path | None = None,
+    together: bool = False,
 ) -> list[dict[str, Any]]:
     """Evaluate a trained pipeline on the test set beside its baselines.
 
@@ -189,8 +198,9 @@ def evaluate(
         selection: how its checkpoint was chosen (``last``, ``best on val``).
         datasets: those of the run, if already built.
         kept: filled with the metrics that have seen the trained pipeline.
-        landmarks: folder where the landmarks of every image are kept, and looked for first. Several
-            processes share the work if ``RANK`` and ``WORLD_SIZE`` say so.
+        landmarks: folder where the landmarks of every image are kept, and looked for first.
+        together: all processes of :func:`registry.sharing.join` make this call and share the
+            batches.
 
     Returns:
         One row per protocol, as written to ``metrics.json``; of several processes, only the first
@@ -222,16 +232,16 @@ def evaluate(
             )
         networks = {"trained": pipeline, "untrained": untrained}
         players = {k: Kept(v, networks[k], cfg["model"], landmarks) for k, v in players.items()}
-        if not _shared(players, metrics, datasets, cfg, device):
-            return []
     kinds = dict.fromkeys(m.competitors for m in metrics.values() if m.competitors)
     competitors = {kind: kind() for kind in kinds}
     overlap = Overlap(cfg, datasets)
     guesses: Metrics = {}
     found = score(
         {**players, **own}, metrics, datasets, "test", cfg, device, guesses,
-        [*competitors.values(), overlap],
+        [*competitors.values(), overlap], partial(_shared, device) if together else alone,
     )  # fmt: skip
+    if together and torch.distributed.get_rank():
+        return []
     predictions = {kind: competitor.predict() for kind, competitor in competitors.items()}
     tested = section(cfg, "data").test
     tested = tested.get("frame_dataset", tested)
@@ -272,23 +282,12 @@ def evaluate(
 
 
 def _shared(
-    players: Mapping[str, Player],
-    metrics: Metrics,
-    datasets: Datasets,
-    cfg: Mapping[str, Any],
-    device: torch.device,
-) -> bool:
-    """Let players see the images of this process if there are several; is it the first one?"""
-    part = part_of_this_process()
-    if part[1] > 1:
-        limits = {"test": section(cfg, "evaluate").max_items}
-        if any(metric.fits for metric in metrics.values()):
-            limits["fit"] = section(cfg, "evaluate").fit_items
-        for name, limit in limits.items():
-            for batch in _batches(name, datasets, cfg, limit, device, part):
-                for player in players.values():
-                    player(batch)
-    return part[0] == 0
+    device: torch.device, play: Callable[[Batch], Any], batches: Iterable[Batch]
+) -> Iterator[tuple[Batch, Any]]:
+    """Share batches between processes; tensors travel by the CPU, as each has its own GPU."""
+    here = partial(each, function=lambda tensor: tensor.to(device))
+    away = partial(each, function=torch.Tensor.cpu)
+    return map(here, shared(lambda batch: away(play(here(batch))), map(away, batches)))
 
 
 def _exact(row: Mapping[str, Any]) -> list[str]:

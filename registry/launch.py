@@ -187,15 +187,22 @@ def watch() -> Watch | None:
     return _watch
 
 
-def join_processes(launcher: str) -> None:
-    """Join the process group of torchrun, Slurm or MPI, by NCCL with GPUs and gloo without.
+def place(launcher: str) -> tuple[int, int] | None:
+    """Return the rank of this process and the number of all, and select its GPU.
 
-    torchrun is noticed without being named.
+    Args:
+        launcher: none, pytorch (torchrun), slurm or mpi. torchrun is noticed without being named.
+
+    Returns:
+        None without a launcher.
+
+    Raises:
+        ConfigError: that launcher did not start this process.
     """
-    if launcher == "none" and dist.is_torchelastic_launched():
+    if launcher == "none":
+        if not dist.is_torchelastic_launched():
+            return None
         launcher = "pytorch"
-    if launcher == "none" or dist.is_initialized():
-        return
     names = {
         "pytorch": ("RANK", "WORLD_SIZE", "LOCAL_RANK"),
         "slurm": ("SLURM_PROCID", "SLURM_NTASKS", "SLURM_LOCALID"),
@@ -209,6 +216,26 @@ def join_processes(launcher: str) -> None:
                 f"--launcher {launcher}: {theirs} is not set. Start the command with that launcher."
             )
         os.environ[ours] = os.environ[theirs]
+    if torch.cuda.is_available():  # Slurm may show each process only its own
+        torch.cuda.set_device(int(os.environ["LOCAL_RANK"]) % torch.cuda.device_count())
+    return int(os.environ["RANK"]), int(os.environ["WORLD_SIZE"])
+
+
+def apart(launcher: str) -> tuple[int, int]:
+    """Return rank and number of processes (see `place`) that will each work on their own.
+
+    From now on torchrun goes unnoticed, so that what one of them trains or prepares does not wait
+    for the others.
+    """
+    found = place(launcher) or (0, 1)
+    os.environ.pop("TORCHELASTIC_RUN_ID", None)
+    return found
+
+
+def join_processes(launcher: str) -> None:
+    """Join the process group of a launcher (see `place`), by NCCL with GPUs and gloo without."""
+    if dist.is_initialized() or place(launcher) is None:
+        return
     if launcher == "slurm" and "MASTER_ADDR" not in os.environ:
         nodes = subprocess.run(
             ["scontrol", "show", "hostnames", os.environ["SLURM_NODELIST"]],
@@ -222,8 +249,6 @@ def join_processes(launcher: str) -> None:
             raise ConfigError("--launcher mpi on several nodes: set MASTER_ADDR to the first node.")
     os.environ.setdefault("MASTER_ADDR", platform.node())
     os.environ.setdefault("MASTER_PORT", "29500")
-    if torch.cuda.is_available():
-        torch.cuda.set_device(int(os.environ["LOCAL_RANK"]))
     global _watch
     backend = "cpu:gloo,cuda:nccl" if torch.cuda.is_available() else "gloo"
     try:

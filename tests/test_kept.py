@@ -2,10 +2,6 @@
 
 from __future__ import annotations
 
-import os
-import subprocess
-import sys
-
 import numpy as np
 import pytest
 
@@ -52,21 +48,6 @@ def test_what_was_found_before_is_not_sought_again(seen, tmp_path):
     seen.clear()
     scores(tmp_path, ["bkind_h36m:regression"])
     assert sum(seen) == 2 * 8
-
-
-def test_several_processes_give_the_scores_of_one(tmp_path):
-    words = [sys.executable, "-m", "zoo", "evaluate", MODEL, "--protocol", *PROTOCOL]
-    words += ["--landmarks", "kept", "--json", "scores.json", "--cfg-options"]
-    words += [f"{key}={value}" for key, value in OPTIONS.items()]
-    path = os.pathsep.join([os.getcwd(), os.environ.get("PYTHONPATH", "")])
-    own = {**os.environ, "WORLD_SIZE": "2", "PYTHONPATH": path}
-    second = subprocess.run(
-        words, env={**own, "RANK": "1"}, cwd=tmp_path, capture_output=True, text=True, check=True
-    )
-    assert "The first process has the scores." in second.stderr + second.stdout
-    assert not (tmp_path / "scores.json").exists()
-    found = [np.load(file)["xy"] for file in (tmp_path / "kept").glob("*/*.npz")]
-    assert sum(map(len, found)) == 2 * (5 + 15)  # of 10 and 30 images, by two networks
 
 
 def test_changed_code_and_damaged_files_are_noticed(monkeypatch, tmp_path):

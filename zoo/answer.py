@@ -15,6 +15,11 @@ from zoo.errors import OK, printable
 from zoo.index import Entry
 
 INTERRUPTED, BROKEN_PIPE = 130, 141  # the statuses that shells report for SIGINT and SIGPIPE
+LAUNCHER: dict[str, Any] = {
+    "choices": ("none", "pytorch", "slurm", "mpi"),
+    "default": "none",
+    "help": "share the work between its processes; torchrun is detected",
+}
 REF = (
     "the name of a zoo entry, hf:owner/name[@revision], the folder of a run or package, or a "
     "checkpoint (.pth)"

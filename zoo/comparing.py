@@ -19,6 +19,7 @@ from registry.claim import claim
 from registry.config import config_name, load_config, parse_options
 from registry.errors import ConfigError, RunError
 from registry.job import difference
+from registry.launch import apart
 from registry.progress import say
 from registry.runner import run as train_and_score
 from registry.runner import train
@@ -136,7 +137,8 @@ def compare(
     sets: Sequence[str] = (),
     seeds: int = 1,
     data: str | None = None,
-) -> dict[str, Any]:
+    launcher: str = "none",
+) -> dict[str, Any] | None:
     """Train every combination for the same time, one on each GPU or core, and compare them.
 
     How long an iteration takes is measured before a run; ``train.iterations`` follows from it, and
@@ -152,9 +154,12 @@ def compare(
         sets: ``key=a,b,c``: values to combine, see :func:`choices`.
         seeds: runs of each combination.
         data: another config, whose data are used for all.
+        launcher: none, pytorch (torchrun), slurm or mpi; its processes share the runs, and the
+            last one to finish compares them.
 
     Returns:
-        What compare.json holds, see :func:`zoo.comparison.summary`.
+        What compare.json holds, see :func:`zoo.comparison.summary`; None while other processes
+        are still training.
 
     Raises:
         ConfigError: a config is wrong, or the folder holds other runs; nothing has been trained.
@@ -163,6 +168,7 @@ def compare(
     out = Path(out)
     if not minutes > 0 or seeds < 1:
         raise ConfigError("a comparison needs --minutes above 0 and --seeds of at least 1.")
+    rank, ranks = apart(launcher)
     todo = plans(configs, out, minutes, sets, seeds, data)
     groups = {plan.group: plan for plan in todo}
     for plan in groups.values():
@@ -172,12 +178,18 @@ def compare(
                 trial(cfg)
         except ConfigError as error:
             raise ConfigError(f"{plan.group}: {error}") from error
-    with claim(out / ".claim", f"another comparison is writing in '{out}' ({{}}). Wait for it."):
+    busy = f"another comparison is writing in '{out}' ({{}}). Wait for it."
+    with claim(out / f".claim{rank or ''}", busy):
         for plan in todo:
             _require_same(plan)
-        side_by_side(_one_by_one, todo)
-        results = [json.loads((plan.folder / "result.json").read_text("utf-8")) for plan in todo]
-        return write(results, out, minutes)
+        if ranks == 1:
+            side_by_side(_one_by_one, todo)
+        else:
+            _one_by_one(todo[rank::ranks])
+        files = [plan.folder / "result.json" for plan in todo]
+        if not all(map(Path.is_file, files)):
+            return None
+        return write([json.loads(file.read_text("utf-8")) for file in files], out, minutes)
 
 
 def _require_same(plan: Plan) -> None:

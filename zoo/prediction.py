@@ -20,13 +20,16 @@ import torch
 from numpy.typing import NDArray
 from torch import Tensor
 
+from components.data.clips import find_clips
 from components.data.fit import ROOM, fit_affine, to_pixels
 from components.data.prepared import FILE, Prepared, is_prepared
+from components.data.shrinking import shrunk
 from components.data.video import VideoReader, is_image, is_video, natural, read_image, write_video
 from components.drawing import draw_landmarks, write_png
 from registry.atomic import explaining
 from registry.claim import claim
 from registry.errors import ConfigError
+from registry.launch import apart
 from registry.loading import spread
 from registry.progress import counted
 from registry.usual import CHECKED, warn_of
@@ -120,6 +123,7 @@ def predict(
     sure: float = 0.0,
     crop: bool = False,
     video: bool = True,
+    launcher: str = "none",
 ) -> Iterator[Predicted]:
     """Find landmarks in images, folders and videos; yield each input when it is done.
 
@@ -139,6 +143,7 @@ def predict(
         crop: first cut out what moves in videos and folders of frames, as ``keypoint-zoo prepare
             video`` does; the result is kept in ``out`` and used again.
         video: draw the landmarks on videos, too.
+        launcher: none, pytorch (torchrun), slurm or mpi; its processes share the inputs.
 
     Raises:
         ZooError, ConfigError: the model does not exist, or does not take images.
@@ -154,13 +159,18 @@ def predict(
     if Path(out).exists() and not Path(out).is_dir():
         raise NotADirectoryError(f"--out '{out}' is a file. Give a folder for the results.")
     check_formats(formats)
+    rank, ranks = apart(launcher)
     model = load(ref, device=best_device())
     if model.preprocess is None or not model.keypoints["count"] or not hasattr(model, "predict"):
         raise ConfigError(
             f"{ref} does not find landmarks in images. Give a model of images with an image_size."
         )
     results = _Results(Path(out), formats, smooth, video, sure, set(map(realpath, inputs)), {})
-    for path in map(Path, inputs):
+    if ranks > 1:  # all must agree on the names, which depend on those given before
+        for path in map(Path, inputs):
+            for recording in _recordings(path, crop):
+                results.name_of(recording)
+    for path in map(Path, inputs[rank::ranks]):
         if crop and not is_prepared(path):
             path = _cropped(path, results, model)
         if is_prepared(path):
@@ -169,6 +179,15 @@ def predict(
             yield _predict_images(model, path, results, max(batch_size, 1))
         else:
             yield _predict_video(model, path, results, max(batch_size, 1))
+
+
+def _recordings(path: Path, crop: bool) -> list[Path]:
+    """Return all that the results of an input are named after, in order."""
+    if is_prepared(path):
+        prepared = Prepared(path)
+        return [Path(prepared.file(clip)) for clip in range(len(prepared.lengths))]
+    clips = find_clips(path) if crop else []
+    return [path, *(clip.paths[0] if clip.one_file else clip.paths[0].parent for clip in clips)]
 
 
 def _cropped(recording: Path, results: _Results, model: Any) -> Path:
@@ -283,15 +302,20 @@ def _predict_video(model: Any, path: Path, results: _Results, batch_size: int) -
     reader = VideoReader(path)
     looked_at = set(spread(reader.stated_length or 10 * CHECKED, CHECKED))
     remarks: list[str] = []
+    height, width = next(iter(reader)).shape[:2]
+    how = model.preprocess
+    whole = how.fit == "stretch" and how.crop is None
+    affine = fit_affine((width, height), how.fit, how.crop)
 
     def read(start: int) -> Iterator[list[Frame]]:
-        frames = islice(counted(reader, reader.stated_length, str(path)), start, None)
+        pictures = shrunk(reader, how.image_size) if whole else reader
+        frames = islice(counted(pictures, reader.stated_length, str(path)), start, None)
         while batch := list(islice(frames, batch_size)):
             yield batch
 
     def find(batch: list[Frame]) -> tuple[Any, Array]:
         ready = model.preprocess(batch)
-        return ready, _found(model, ready.images, ready.to_original)
+        return ready, _found(model, ready.images, lambda xy: to_pixels(xy.cpu().numpy(), affine))
 
     def batches(start: int) -> Iterator[Array]:
         for ready, points in in_threads(find, read(start)):
@@ -306,7 +330,6 @@ def _predict_video(model: Any, path: Path, results: _Results, batch_size: int) -
     unfinished = results.claimed(f"{stem}_landmarks.unfinished")
     count = len(model.keypoints["names"])
     found = results.sure_of(_resumed(unfinished, _key(model, path), count, batches))[:, None]
-    height, width = next(iter(reader)).shape[:2]
     frames = [f"{stem}/{t:06d}" for t in range(len(found))]
     sizes = np.full((len(found), 2), (width, height))
     tracks = _tracks(model, found, frames, str(path), sizes=sizes, fps=reader.fps)

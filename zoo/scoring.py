@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 import json
-import os
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from runpy import run_path
 from typing import Any
 
-import torch
-
 from registry.config import KEYS, SHIPPED, load_config, section
 from registry.errors import ConfigError, did_you_mean
 from registry.evaluation import evaluate
+from registry.sharing import join
 from zoo import index
 from zoo.label_free import label_free
 from zoo.model import architecture_of, best_device, load, open_run
@@ -42,6 +40,7 @@ def score(
     without_labels: bool = False,
     protocols: Sequence[str] = (),
     landmarks: str | Path | None = None,
+    launcher: str = "none",
 ) -> list[dict[str, Any]]:
     """Evaluate a model beside its baselines.
 
@@ -55,6 +54,8 @@ def score(
         without_labels: instead of the config's metrics, those of :func:`zoo.label_free.label_free`.
         protocols: instead of the config's metrics, those that :func:`metrics_of` finds.
         landmarks: folder that keeps landmarks, see :func:`registry.evaluation.evaluate`.
+        launcher: none, pytorch (torchrun), slurm or mpi; its processes share the batches, and
+            only the first one returns rows.
 
     Returns:
         The rows of a metrics.json, see :func:`registry.evaluation.evaluate`. Their ``selection``
@@ -64,8 +65,7 @@ def score(
         ConfigError: the config is of another model, or its data are missing.
         ZooError: the model does not exist.
     """
-    if landmarks is not None and torch.cuda.is_available():  # a GPU for each process
-        torch.cuda.set_device(int(os.environ.get("LOCAL_RANK", 0)))
+    rank, ranks = join(launcher)
     model = load(ref, device=device or best_device())
     reference = parse(ref)
     run = open_run(reference.value) if reference.kind == "run" else None
@@ -82,12 +82,12 @@ def score(
     mine = run.config if run is not None else _model_section(model.package)
     _check_same(architecture_of(mine), architecture_of(cfg), ref, config)
     if without_labels:
-        return label_free(model, cfg)
+        return [] if rank else label_free(model, cfg)
     if protocols:
         cfg["evaluate"] = {**cfg.get("evaluate", {}), "metrics": metrics_of(protocols, cfg)}
     selection = run.checkpoint.stem if run is not None else str(ref)
     folder = None if landmarks is None else Path(landmarks)
-    return evaluate(model, cfg, selection=selection, landmarks=folder)
+    return evaluate(model, cfg, selection=selection, landmarks=folder, together=ranks > 1)
 
 
 def metrics_of(protocols: Sequence[str], cfg: Mapping[str, Any]) -> dict[str, Any]:

@@ -9,9 +9,11 @@ import os
 import signal
 import sqlite3
 import zlib
-from collections.abc import Iterable
-from concurrent.futures import BrokenExecutor, Future, ProcessPoolExecutor
-from itertools import islice
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import BrokenExecutor, ProcessPoolExecutor
+from functools import partial
+from itertools import chain, islice
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -26,6 +28,7 @@ from registry.claim import claim
 from registry.errors import ConfigError, RunError
 from registry.progress import bar
 from registry.raw import RawClip
+from registry.sharing import Mapper, alone, join, shared
 
 QUALITY = (cv2.IMWRITE_JPEG_QUALITY, 95, cv2.IMWRITE_JPEG_SAMPLING_FACTOR, 0x111111)  # 4:4:4
 PAGE = 8192  # bytes; an image of 128 pixels takes one or two
@@ -64,6 +67,7 @@ def prepare(
     image_size: int | None = None,
     fit: str = "stretch",
     workers: int = 0,
+    launcher: str = "none",
 ) -> Done:
     """Write the clips of a reader into the prepared set ``out``.
 
@@ -77,6 +81,8 @@ def prepare(
         image_size: side of the stored images; the reader's own if None.
         fit: how what a frame shows becomes a square: "stretch", "pad" or "crop".
         workers: processes that read images; 0 reads them in this one.
+        launcher: none, pytorch (torchrun), slurm or mpi; its processes replace the workers. The
+            first one writes the set, the others report no clips.
 
     Raises:
         ConfigError: ``out`` holds another set, or another process writes to it.
@@ -87,6 +93,11 @@ def prepare(
     if fit not in FITS:
         raise ConfigError(f"fit={fit!r} must be one of {', '.join(FITS)}.")
     size = image_size or reader.image_size
+    work = partial(encode, size=size, fit=fit, suffix=".png" if reader.lossless else ".jpg")
+    rank, ranks = join(launcher)
+    if rank:
+        list(shared(work, ()))
+        return Done(0, 0, 0, [])
     out = Path(out)
     about = {
         "format": FORMAT,
@@ -104,19 +115,9 @@ def prepare(
         database, count = _opened(out, about), 1
         try:
             before = database.execute("SELECT count(*) FROM clips").fetchone()[0]
-            if workers:
-                # spawned, not forked: this process may have threads and an open database
-                context = multiprocessing.get_context("spawn")
-                others = set(multiprocessing.active_children())
-                with ProcessPoolExecutor(workers, context, _alone) as pool:
-                    try:
-                        _fill(database, reader, out, size, fit, pool, 2 * workers)
-                    except BaseException:  # do not wait for clips that nobody will take
-                        for process in set(multiprocessing.active_children()) - others:
-                            process.terminate()
-                        raise
-            else:
-                _fill(database, reader, out, size, fit, None, 1)
+            new = (clip for clip in reader.clips() if not _is_there(database, clip, out))
+            with _mapper(workers, ranks) as mapper:
+                _fill(database, mapper(work, new))
             count, frames = database.execute("SELECT count(*), sum(frames) FROM clips").fetchone()
             skipped = database.execute("SELECT name, reason FROM skipped").fetchall()
             if not count:
@@ -145,7 +146,34 @@ def prepare(
     return Done(count, frames, count - before, skipped)
 
 
-def _alone() -> None:
+@contextlib.contextmanager
+def _mapper(workers: int, ranks: int) -> Iterator[Mapper]:
+    """Yield what encodes the clips: a launcher's processes, a pool, or this process."""
+    if ranks > 1 or not workers:
+        yield shared if ranks > 1 else alone
+        return
+
+    def pooled(work: Callable[[Any], Any], clips: Iterable[Any]) -> Iterator[tuple[Any, Any]]:
+        jobs = ((clip, pool.submit(work, clip)) for clip in clips)
+        waiting = deque(islice(jobs, 2 * workers))
+        while waiting:
+            clip, job = waiting.popleft()
+            yield clip, job.result()
+            waiting.extend(islice(jobs, 1))
+
+    # spawned, not forked: this process may have threads and an open database
+    context = multiprocessing.get_context("spawn")
+    others = set(multiprocessing.active_children())
+    with ProcessPoolExecutor(workers, context, _set_up_worker) as pool:
+        try:
+            yield pooled
+        except BaseException:  # do not wait for clips that nobody will take
+            for process in set(multiprocessing.active_children()) - others:
+                process.terminate()
+            raise
+
+
+def _set_up_worker() -> None:
     """Set up a process that reads images: one thread each, and Ctrl-C is for the main process."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     cv2.setNumThreads(0)
@@ -191,39 +219,18 @@ def _is_there(database: sqlite3.Connection, clip: RawClip, out: Path) -> bool:
     return bool(found or database.execute(left_out, (clip.name,)).fetchone())
 
 
-def _fill(
-    database: sqlite3.Connection,
-    reader: Any,
-    out: Path,
-    size: int,
-    fit: str,
-    pool: Any,
-    ahead: int,
-) -> None:
-    """Add the clips that are missing, in the reader's order, some at a time."""
-    suffix = ".png" if reader.lossless else ".jpg"
+def _fill(database: sqlite3.Connection, encoded: Iterator[tuple[RawClip, _Encoded]]) -> None:
+    """Add clips to the set, some at a time."""
     [done], [first] = (
         database.execute(query).fetchone()
         for query in ("SELECT count(*) FROM clips", "SELECT coalesce(max(number), -1) FROM frames")
     )
     first += 1
-    new = (clip for clip in reader.clips() if not _is_there(database, clip, out))
-    jobs = ((clip, pool.submit(encode, clip, size, fit, suffix) if pool else clip) for clip in new)
-    waiting: list[tuple[RawClip, Any]] = []
     with bar(None, "preparing", "frames") as progress:
-        ended = False
-        while not ended:
+        for start in encoded:
             with database:
                 database.execute("BEGIN")
-                for _ in range(BATCH):
-                    waiting += islice(jobs, ahead - len(waiting))
-                    if not waiting:
-                        ended = True
-                        break
-                    clip, job = waiting.pop(0)
-                    found = (
-                        job.result() if isinstance(job, Future) else encode(clip, size, fit, suffix)
-                    )
+                for clip, found in chain([start], islice(encoded, BATCH - 1)):
                     database.executemany("INSERT INTO skipped VALUES (?, ?)", found.skipped)
                     if not found.frames:
                         continue

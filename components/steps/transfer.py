@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import fields, is_dataclass
+from collections.abc import Sequence
 from typing import Any
 
 import cv2
@@ -14,7 +13,7 @@ from torch.nn import functional as F
 from components.ops.affine import inverse, product
 from components.ops.grid import at_least_float32
 from components.ops.states import to_states
-from registry.contract import Landmarks, Motion, need
+from registry.contract import Landmarks, Motion, each, need
 from registry.protocols import MotionDecoder
 
 LEAST_AREA = 1e-3  # minimum area of a hull (the image has 4); a thinner one says nothing on size
@@ -147,17 +146,3 @@ def exchanged(both: Any) -> Any:
         (2 B, ...) -> (2 B, ...)
     """
     return each(both, lambda tensor: tensor.roll(len(tensor) // 2, 0))
-
-
-def each(one: Any, function: Callable[[Tensor], Tensor]) -> Any:
-    """Apply a function to each tensor of a container: list, tuple, mapping or dataclass."""
-    if isinstance(one, Tensor):
-        return function(one)
-    if isinstance(one, (list, tuple)):
-        return type(one)(each(part, function) for part in one)
-    if isinstance(one, Mapping):
-        return {name: each(part, function) for name, part in one.items()}
-    if is_dataclass(one) and not isinstance(one, type):
-        parts = {f.name: each(getattr(one, f.name), function) for f in fields(one)}
-        return type(one)(**parts)
-    return one

@@ -13,7 +13,7 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 
-from zoo.answer import Answer, notice, table
+from zoo.answer import LAUNCHER, Answer, notice, table
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -31,6 +31,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--seeds", type=int, default=1, help="runs of each combination (1)")
     parser.add_argument("--data", metavar="FILE", help="use the data of this config for all")
     parser.add_argument("--out", metavar="DIR", default="work_dirs/compare", help="(%(default)s)")
+    parser.add_argument("--launcher", **LAUNCHER)
 
 
 def run(
@@ -40,6 +41,7 @@ def run(
     seeds: int,
     data: str | None,
     out: str,
+    launcher: str,
 ) -> Answer:
     """Answer the command."""
     notice("importing torch ...", passing=True)
@@ -48,10 +50,14 @@ def run(
     from zoo.comparison import tables
 
     try:
-        found = compare(configs, out, minutes=minutes, sets=set, seeds=seeds, data=data)
+        found = compare(
+            configs, out, minutes=minutes, sets=set, seeds=seeds, data=data, launcher=launcher
+        )
     except Interrupted as stop:
         lines = ["Stopped. The same command continues."]
         return Answer({"checkpoint": stop.checkpoint}, lines, 128 + stop.signal)
+    if found is None:
+        return Answer(None, ["The last process to finish has the comparison."])
     lines = []
     for title, rows in tables(found["runs"], found["without_labels"]).items():
         if title in ("All", "Choosing without labels", "Failed"):

@@ -19,7 +19,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from zoo.answer import REF, Answer, UsageError, notice
+from zoo.answer import LAUNCHER, REF, Answer, UsageError, notice
 from zoo.answer import table as aligned
 from zoo.paper_tables import paper_tables
 
@@ -61,6 +61,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         metavar="FILE",
         help="print one JSON document, or write it to FILE (for publish --metrics)",
     )
+    parser.add_argument("--launcher", **LAUNCHER)
 
 
 def run(
@@ -73,6 +74,7 @@ def run(
     frames: str | None,
     table: str | None,
     cfg_options: Sequence[str],
+    launcher: str,
 ) -> Answer:
     """Answer the command."""
     from registry.config import parse_options
@@ -101,7 +103,7 @@ def run(
     else:
         rows = score(
             model, config, data=data, options=options, without_labels=without_labels,
-            protocols=protocol, landmarks=landmarks,
+            protocols=protocol, landmarks=landmarks, launcher=launcher,
         )  # fmt: skip
         if not rows:  # one of several processes
             notice("The first process has the scores.")

@@ -15,7 +15,7 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from zoo.answer import REF, Answer, notice
+from zoo.answer import LAUNCHER, REF, Answer, notice
 from zoo.errors import OK, PARTIAL
 
 
@@ -44,6 +44,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "--no-video", action="store_false", dest="video", help="do not draw on videos"
     )
     parser.add_argument("--batch-size", type=int, default=16, metavar="N")
+    parser.add_argument("--launcher", **LAUNCHER)
 
 
 def run(**options: Any) -> Answer:

@@ -20,10 +20,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from zoo.answer import Answer, UsageError, notice, table
+from zoo.answer import LAUNCHER, Answer, UsageError, notice, table
 
 AS_RELEASED = ("bbc_pose", "celeba", "deepfashion", "simple_h36m")  # read without conversion
-OF_SETS = ("raw", "size", "fit", "workers", "set")
+OF_SETS = ("raw", "size", "fit", "workers", "set", "launcher")
 OF_FLOW = ("estimator", "weights", "device", "data", "cfg_options")
 
 
@@ -49,6 +49,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         metavar="KEY=VALUE",
         help="options of the data set, lists as a,b or a,: `keypoint-zoo components readers/NAME`",
     )
+    sets.add_argument("--launcher", **{**LAUNCHER, "default": None})
     flow = parser.add_argument_group("flow")
     flow.add_argument(
         "--estimator",
@@ -111,6 +112,7 @@ def _prepare(
     fit: str = "stretch",
     workers: int | None = None,
     set: Sequence[str] = (),
+    launcher: str = "none",
 ) -> Answer:
     from components.data.preparing import prepare
     from registry.build import build
@@ -141,7 +143,10 @@ def _prepare(
             image_size=size,
             fit=fit,
             workers=(os.cpu_count() or 1) if workers is None else workers,
+            launcher=launcher,
         )
+    if not done.clips:  # one of several processes
+        return Answer(None, [])
     document = {"folder": folder, **done._asdict()}
     clips = f"{done.clips} clip{'s' if done.clips != 1 else ''}, {done.new} new"
     lines = [f"{folder}: {done.frames} frames in {clips}"]

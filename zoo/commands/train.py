@@ -13,7 +13,7 @@ import argparse
 from collections.abc import Sequence
 from pathlib import Path
 
-from zoo.answer import Answer, notice
+from zoo.answer import LAUNCHER, Answer, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -31,7 +31,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         help="continue from last.pth in the work dir, or from this checkpoint",
     )
     parser.add_argument("--amp", action="store_true", help="autocast to bfloat16")
-    parser.add_argument("--launcher", choices=("none", "pytorch", "slurm", "mpi"), default="none")
+    parser.add_argument("--launcher", **LAUNCHER)
     parser.add_argument(
         "--cfg-options", action="extend", nargs="+", default=[], metavar="KEY=VALUE"
     )
