@@ -211,7 +211,7 @@ def _optimizer(part: Any) -> Iterator[str]:
     if not isinstance(state, dict) or not all(
         _is_count(key)
         and isinstance(own, dict)
-        and own.keys() == {"step", *MOMENTS}
+        and own.keys() in ({"step", *MOMENTS}, {"step", "momentum"})  # Adam's, Muon's
         and all(map(_is_plain, own.values()))
         for key, own in state.items()
     ):

@@ -76,7 +76,10 @@ class Train:
         batch_size: items per step and process.
         micro_batches: compute each batch in so many parts, one after another, which needs less
             memory. Steps stay the same, but batch norm sees only one part at a time.
+        checkpointing: compute activations again in the backward pass instead of keeping them:
+            less memory, more time, the same result.
         lr, betas, weight_decay: of Adam, for every parameter group.
+        muon: train convolution kernels with Muon instead, at this multiple of ``lr``.
         clip: maximum gradient norm of each parameter group; None for no clipping.
         clip_each: clip the norm of each tensor separately instead.
         clip_largest: clip the largest absolute entry instead of the norm, by scaling all.
@@ -103,9 +106,11 @@ class Train:
     iterations: int
     batch_size: int
     micro_batches: int = 1
+    checkpointing: bool = False
     lr: float
     betas: tuple[float, float] = (0.9, 0.999)
     weight_decay: float = 0.0
+    muon: float | None = None
     clip: float | None = None
     clip_each: bool = False
     clip_largest: bool = False

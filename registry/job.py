@@ -26,9 +26,11 @@ from registry.trainee import Trainee
 from registry.trial import part_of, trial
 from registry.wiring import check_losses, check_metrics, training_fields
 
-FIXED = ("batch_size", "seed", "ema")  # of the train section; the rest may change on resuming
+# of the train section; the rest may change on resuming
+FIXED = ("batch_size", "seed", "ema", "muon")
 FREE = (
     "amp",
+    "checkpointing",
     "compile",
     "micro_batches",
     "timeout",
@@ -311,8 +313,9 @@ class Job:
             raise ConfigError(f"{file}: its optimizer has other parameter groups than the model.")
         parameters = dict(enumerate(p for params in groups.values() for p in params))
         for index, moments in state["optimizer"]["state"].items():
-            wanted = dict.fromkeys(checkpoint.MOMENTS, parameters.get(index, torch.tensor([])))
-            wanted["step"] = torch.tensor(0.0)
+            like = parameters.get(index, torch.tensor([]))
+            names = ("momentum",) if self.settings.muon and like.ndim == 4 else checkpoint.MOMENTS
+            wanted = {**dict.fromkeys(names, like), "step": torch.tensor(0.0)}
             checkpoint.check_fit(moments, wanted, f"{file}, optimizer, parameter {index}")
 
     def _local_buffers(self) -> Iterator[tuple[str, Tensor]]:

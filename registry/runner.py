@@ -35,6 +35,7 @@ from registry.errors import ConfigError, RunError, run_error
 from registry.job import Job, save_config, tell, untrained
 from registry.launch import join_processes, watch
 from registry.loading import Cache, train_loader
+from registry.recomputing import recompute
 from registry.trainee import keep_freed_memory, make_optimizer, make_stepper, take_step
 from registry.trial import trial
 
@@ -354,6 +355,8 @@ def _train(cfg: Mapping[str, Any], work_dir: Path, resume: str | Path | None, la
     if settings.ema is not None:
         average = get_ema_multi_avg_fn(settings.ema)  # type: ignore[no-untyped-call]
         job.ema = AveragedModel(job.trainee.pipeline, multi_avg_fn=average)
+    if settings.checkpointing:
+        recompute(job.trainee.pipeline)
     if settings.compile:
         job.trainee.pipeline.compile()
     job.progress = progress

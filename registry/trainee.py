@@ -6,6 +6,7 @@ import ctypes
 import math
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
+from functools import partial
 from typing import Any
 
 import torch
@@ -16,6 +17,7 @@ from registry.contract import Batch
 from registry.engine import BaseModel, OptimWrapper
 from registry.errors import ConfigError
 from registry.loading import to_batch
+from registry.muon import Muon
 
 
 class _AsItIs(nn.Module):
@@ -194,7 +196,7 @@ def take_step(model: Any, data: Mapping[str, Any], stepper: Stepper) -> dict[str
 
 
 def make_optimizer(pipeline: Any, settings: Train) -> torch.optim.Optimizer:
-    """Return Adam with the parameter groups of the pipeline.
+    """Return Adam, or Muon, with the parameter groups of the pipeline.
 
     Raises:
         ConfigError: ``train.groups`` names an unknown group, or Adam refuses a value.
@@ -211,8 +213,9 @@ def make_optimizer(pipeline: Any, settings: Train) -> torch.optim.Optimizer:
         rate = changes.get("lr", settings.lr)
         parameters.append({"params": params, "name": name, "initial_lr": rate, **changes})
     betas = (settings.betas[0], settings.betas[1])
+    kind = partial(Muon, factor=settings.muon) if settings.muon else torch.optim.Adam
     try:
-        return torch.optim.Adam(
+        return kind(
             parameters, lr=settings.lr, betas=betas, weight_decay=settings.weight_decay, fused=True
         )
     except ValueError as error:

@@ -14,6 +14,7 @@ from torch.utils.flop_counter import FlopCounterMode
 from registry.build import build, build_model
 from registry.config import section
 from registry.loading import Datasets, train_loader
+from registry.recomputing import recompute
 from registry.trainee import (
     Trainee,
     fast_bfloat16,
@@ -41,6 +42,8 @@ class Steps:
         self.trainee = Trainee(build_model(cfg), losses, transforms)
         self.device = "cuda" if torch.cuda.is_available() else "cpu"
         self.trainee.to(self.device, memory_format=torch.channels_last).train()
+        if settings.checkpointing:
+            recompute(self.trainee.pipeline)
         optimizer = make_optimizer(self.trainee.pipeline, settings)
         self.stepper = make_stepper(optimizer, settings)
         batch = {"batch_size": settings.batch_size, "seed": settings.seed}
