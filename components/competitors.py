@@ -11,6 +11,7 @@ import numpy as np
 from numpy.typing import NDArray
 from torch import Tensor
 
+from components.data.tracking import follow
 from components.ops.regression import by_annotation, left_out_together, ridge
 from components.ops.statistics import clip_of, numbered
 from registry.contract import Batch, need
@@ -252,22 +253,3 @@ def _time(frame: tuple[int, int]) -> tuple[int, bool]:
 
 def _back(frame: tuple[int, int]) -> tuple[int, bool]:
     return -frame[0], frame[1] < 0
-
-
-def follow(before: Array, after: Array, points: Array) -> Array:
-    """Return where points (J, 2) of an image are in the next one; lost ones stay where they were.
-
-    Shapes: before, after (H, W) uint8; points (J, 2) in contract coordinates, NaN: nothing there.
-    """
-    known = np.isfinite(points).all(axis=-1)
-    if not known.any():
-        return points
-    size = np.array(before.shape[::-1])
-    pixels = (((points[known] + 1) * size - 1) / 2).astype(np.float32)[:, None]
-    moved, found, _ = cv2.calcOpticalFlowPyrLK(
-        before, after, pixels, pixels.copy(), winSize=(15, 15)
-    )
-    there = np.where(found.astype(bool), moved[:, 0], pixels[:, 0]).astype(np.float64)
-    result = points.copy()
-    result[known] = (2 * there + 1) / size - 1
-    return result

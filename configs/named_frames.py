@@ -47,7 +47,7 @@ data = dict(
              pair=True)],
 )
 train = dict(
-    iterations=1200, batch_size=16, lr=3e-3, betas=(0.9, 0.99), amp=True, clip=1.0,
-    lr_factors=((0, 0.02), (40, 1.0), (600, 1.0), (1200, 0.02)), panels_every=400,
+    iterations=800, batch_size=4, lr=0.02, muon=2.0, betas=(0.9, 0.99), amp=True, clip=1.0,
+    lr_factors=((0, 0.02), (25, 1.0), (240, 1.0), (800, 0.02)), panels_every=400,
 )
 evaluate = dict(metrics=dict(error=dict(type="metrics/keypoint_error")))

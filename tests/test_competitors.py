@@ -9,7 +9,8 @@ import numpy as np
 import pytest
 import torch
 
-from components.competitors import NOT_STILL, Competitors, blobs, follow
+from components.competitors import NOT_STILL, Competitors, blobs
+from components.data.tracking import follow
 from components.ops.regression import PENALTIES, by_annotation, ridge
 from registry.contract import Batch
 

@@ -16,6 +16,7 @@ import zoo
 from components.data.annotation_files import read_annotations
 from components.data.fit import fit_image
 from components.data.prepared import Prepared
+from components.data.tracking import there_and_back
 from components.data.video import VideoReader, write_video
 from registry.build import build, build_model
 from registry.config import load_config
@@ -24,7 +25,7 @@ from tests.test_moving import animal, floor, walk
 from tests.zoo_packages import loadable_package
 from zoo.annotating import PAGE, Sheet
 from zoo.cli import main
-from zoo.naming import _failed, _learnable, _others, _turned
+from zoo.naming import _failed, _learnable, _others, _tracked, _turned
 from zoo.serving import serve
 
 NAMES = ("body", "tail")
@@ -225,7 +226,7 @@ def test_a_named_model_comes_with_its_error(data, tmp_path, capsys, monkeypatch)
     np.testing.assert_allclose(found["error"], shrunk / 100 * side, rtol=1e-4)
     assert row["baselines"]["ridge_pixels"] >= found["simple"][1] > 0
     learned = (tmp_path / "first_named" / "learned.csv").read_text()
-    assert (data / "points.csv").read_text() == learned  # it is not sure of anything else yet
+    assert {*(data / "points.csv").read_text().splitlines()} < {*learned.splitlines()}  # and tracks
     more = Sheet(data, NAMES, 4, str(out))  # its guesses, to be corrected
     new = next(at for at in more.proposed if at not in more.points)
     guess = more.placed(*new)
@@ -329,3 +330,19 @@ def test_a_point_that_only_some_of_the_labels_have(tmp_path):
         files.append(tmp_path / f"{name}.json")
         files[-1].write_text(json.dumps([row]))
     assert _others(files) == {"tracking": 8.0, "ridge_blob": None}
+
+
+def test_labels_are_tracked_to_both_sides_within_their_clip(data):
+    seen, sheet = Prepared(data, 128), Sheet(data, NAMES)
+    true = {t: 2 * np.array(shares(sheet, 0, t)) - 1 for t in range(60)}
+    found = _tracked(seen, {(0, 1): true[1], (0, 30): true[30]})
+    assert {0, 2, 29, 31} <= {t for _, t in found} <= {0, 2, 3, 4, 27, 28, 29, 31, 32, 33}
+    assert np.nanmedian([np.abs(xy - true[t]) for (_, t), xy in found.items()]) < 0.02
+
+
+def test_a_track_ends_at_a_cut():
+    noise = np.random.default_rng(0).integers(0, 256, (2, 16, 16, 3), np.uint8)
+    one, other = (cv2.resize(each, (64, 64), interpolation=cv2.INTER_CUBIC) for each in noise)
+    images = [one, np.roll(one, 2, axis=1), np.zeros_like(other), other]
+    (found,) = there_and_back(images, np.array([[0.0, 0.1], [np.nan, np.nan]]))
+    np.testing.assert_allclose(found, [[2 / 32, 0.1], [np.nan, np.nan]], atol=1e-3)

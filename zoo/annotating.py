@@ -16,9 +16,9 @@ import numpy as np
 import torch
 from numpy.typing import NDArray
 
-from components.competitors import follow
 from components.data.fit import fit_affine, to_pixels
 from components.data.prepared import Prepared
+from components.data.tracking import follow
 from registry.atomic import replacing
 from registry.loading import spread
 from zoo.model import best_device, load

@@ -7,6 +7,7 @@ import math
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from itertools import product
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +17,7 @@ from numpy.typing import NDArray
 
 from components.data.mirrored import mirror_pairs
 from components.data.prepared import Prepared, is_prepared
+from components.data.tracking import there_and_back
 from components.ops.statistics import over_frames
 from registry.build import build
 from registry.config import load_config, parse_options, section
@@ -35,7 +37,9 @@ FEWEST = 4  # labelled frames
 MORE = 10  # frames
 SURE = 0.9  # score from which a guess is learned
 GUESSED = 400  # frames that are looked at
+TRACKED = 3  # frames before and after a labelled one; farther tracks are no better than the model
 AGAIN = 0.4  # of the iterations, for the second training
+SHARP = 0.03  # its deviation of the spots: wider ones help to find a point, these to place it
 UPRIGHT = 25  # degrees by which poses differ at most if up is always up
 ENOUGH = 8  # labelled frames that can show this
 TURNED = 15  # degrees by which pictures are then turned in training
@@ -44,6 +48,7 @@ FAILED = 3  # times the others' distance from its points: 7 in a failed trial, e
 POWER = 0.3  # of the number of labelled frames, with which errors fall: measured from 5 to 20
 
 Array = NDArray[Any]
+Place = tuple[int, int]  # clip and frame
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +87,8 @@ def name(
     """Train ``named_frames`` on all labelled frames, and without each third of them for its error.
 
     Each training goes on with the points that its model found in frames without labels, where it
-    was sure: an animal that it did not know is then found better.
+    was sure: an animal that it did not know is then found better. In the frames next to its
+    labels, tracking adds points that the model is not sure of.
 
     The thirds are stretches of time. The expected error is the one measured in them:
     docs/results.md has how it compares with the true one. A third is left out if the training
@@ -132,25 +138,7 @@ def name(
     text, kept = table_of(found, names, points), folder / "trials" / POINTS
     if kept.is_file() and kept.read_text("utf-8", "surrogateescape") != text:
         raise ConfigError(f"'{out}' has learned from other labels than these. Give another --out.")
-    # a run may be continued and reported on from any folder
-    root, file = (path and str(Path(path).absolute()) for path in (data, labels))
-    shared = {
-        "num_landmarks": len(names),
-        "keypoint_names": tuple(names),
-        "flip_pairs": mirror_pairs(found.flip_pairs, np.stack(list(points.values()))),
-        **{f"data.{part}.root": root for part in SETS},
-        **{f"data.{part}.annotations": file for part in SETS},
-        **parse_options(options),
-    }
-    if "rotation" not in shared and _turned(np.stack(list(points.values()))) < UPRIGHT:
-        if frames < ENOUGH:
-            say(f"if up is always up in these pictures, add --cfg-options rotation={TURNED}")
-        else:
-            shared["rotation"] = TURNED
-            say(
-                f"up is up in the labelled frames, so pictures are turned by {TURNED} degrees at "
-                "most; if the animal may point anywhere, add --cfg-options rotation=180"
-            )
+    shared = options_for(data, labels, options)
     todo = []
     tested = kept.with_name("tested.csv")
     for k in range(PARTS):
@@ -163,7 +151,7 @@ def name(
     write_table(kept, text)
     learnable = _learnable(np.stack(list(points.values())))
     write_table(tested, table_of(found, names, dict(zip(points, learnable))))
-    side_by_side(_train, todo)
+    side_by_side(learn, todo)
 
     pictures = Prepared(data, todo[-1][0]["data"]["train"]["image_size"])
     for trial, failed in zip(tuple(trials), _failed(_points((folder, *trials), pictures))):
@@ -205,6 +193,35 @@ def name(
             default=None,
         ),
     )
+
+
+def options_for(
+    data: str | Path, labels: str | Path | None, options: Sequence[str] = ()
+) -> dict[str, Any]:
+    """Return the options of ``named_frames`` that suit some labels; arguments as of `name`."""
+    # a run may be continued and reported on from any folder
+    root, file = (str(Path(path).absolute()) if path else None for path in (data, labels))
+    found = Prepared(data, annotations=file)
+    names = found.keypoint_names
+    poses = np.stack([found.points(*at)[0] for at in places(found, found.labelled)])
+    shared = {
+        "num_landmarks": len(names),
+        "keypoint_names": tuple(names),
+        "flip_pairs": mirror_pairs(found.flip_pairs, poses),
+        **{f"data.{part}.root": root for part in SETS},
+        **{f"data.{part}.annotations": file for part in SETS},
+        **parse_options(options),
+    }
+    if "rotation" not in shared and _turned(poses) < UPRIGHT:
+        if len(poses) < ENOUGH:
+            say(f"if up is always up in these pictures, add --cfg-options rotation={TURNED}")
+        else:
+            shared["rotation"] = TURNED
+            say(
+                f"up is up in the labelled frames, so pictures are turned by {TURNED} degrees at "
+                "most; if the animal may point anywhere, add --cfg-options rotation=180"
+            )
+    return shared
 
 
 def _turned(poses: Array) -> float:
@@ -257,8 +274,8 @@ def _learnable(points: Array) -> Array:
     return np.where((rare & others)[..., None], np.nan, points)
 
 
-def _train(todo: Sequence[tuple[dict[str, Any], Path]]) -> None:
-    """Train configs in their folders, or finish that."""
+def learn(todo: Sequence[tuple[dict[str, Any], Path]]) -> None:
+    """Train configs in their folders on the labels, then also on guesses; or finish that."""
     for number, (cfg, folder) in enumerate(todo, 1):
         say(f"training {number} of {len(todo)}: {folder}")
         first = folder.with_name("first_" + re.sub(r"[^\w.-]", "_", folder.name))
@@ -269,6 +286,7 @@ def _train(todo: Sequence[tuple[dict[str, Any], Path]]) -> None:
         again = {
             "data.train.annotations": str(learned.absolute()),
             "data.train.without": None,
+            "losses.annotated.deviation": SHARP,
             "train.init": {"encoder": first.name},
             "train.iterations": math.ceil(AGAIN * cfg["train"]["iterations"]),
         }
@@ -276,7 +294,7 @@ def _train(todo: Sequence[tuple[dict[str, Any], Path]]) -> None:
 
 
 def _guess(labelled: Mapping[str, Any], model: Path, out: Path) -> None:
-    """Write the keypoints of a data set, and what a model found elsewhere and was sure of."""
+    """Write the keypoints of a data set, their tracks, and what a model is sure of elsewhere."""
     dataset: Any = build(dict(labelled), "data.train", "datasets")
     rng = np.random.default_rng(0)
     known = {dataset.sample(i, rng)["name"] for i in range(len(dataset))}
@@ -286,13 +304,23 @@ def _guess(labelled: Mapping[str, Any], model: Path, out: Path) -> None:
     for clip, t in places(data, data.labelled):
         if f"{data.name(clip)}/{data.frame_name(clip, t)}" in known:
             points[clip, t] = data.points(clip, t)[0].astype(np.float64)
-    finder = load(model)
-    for at in places(data, spread(int(data.lengths.sum()), GUESSED)):
-        if at not in points:
-            xy, sure = guess(finder, data.image(*at))
-            if (sure >= SURE).any():
-                points[at] = np.where(sure[:, None] >= SURE, xy, np.nan)
+    finder, tracked = load(model), _tracked(data, points)
+    for at in {*places(data, spread(int(data.lengths.sum()), GUESSED)), *tracked} - {*points}:
+        xy, sure = guess(finder, data.image(*at))
+        xy = np.where(sure[:, None] >= SURE, xy, tracked.get(at, np.nan))
+        if np.isfinite(xy).any():
+            points[at] = xy
     write_table(out, table_of(data, data.keypoint_names, points))
+
+
+def _tracked(data: Prepared, points: Mapping[Place, Array]) -> dict[Place, Array]:
+    """Return the points (J, 2) of labelled frames in their neighbours, NaN where they are lost."""
+    found: dict[Place, Array] = {}
+    for ((clip, t), xy), step in product(points.items(), (1, -1)):
+        near = [i for i in range(t, t + step * (TRACKED + 1), step) if 0 <= i < data.lengths[clip]]
+        images = (data.image(clip, i) for i in near)
+        found |= {(clip, i): moved for i, moved in zip(near[1:], there_and_back(images, xy))}
+    return found
 
 
 def _others(files: Sequence[Path]) -> dict[str, float | None]:

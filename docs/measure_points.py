@@ -1,0 +1,189 @@
+"""Measure named keypoints from a few labels: the table "Your own points" of results.md.
+
+    python docs/measure_points.py RECORDINGS --sets mouse flies --labels 5 10 --draws 1 2 3 4 5
+
+Each set is divided into two halves of alternating stretches. A draw takes its labels, and frames
+without labels, from the first half and is scored on the second. Finished draws are kept in --out,
+so the table can be filled over several calls, or by one process per core. Prints a line of JSON
+for each draw, with errors in % of the crop.
+"""
+
+from __future__ import annotations
+
+import argparse
+import csv
+import json
+import sys
+import time
+from collections.abc import Iterator
+from dataclasses import replace
+from functools import partial
+from itertools import product
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import numpy as np
+
+from components.data.annotation_files import read_annotations
+from components.data.labels import FACE_FLIPS, FACE_NAMES
+from components.data.prepared import Prepared
+from components.data.preparing import prepare
+from components.data.reading import frames_of_video, images_of
+from components.readers.video import Video
+from registry.config import load_config
+from registry.raw import RawClip
+from registry.runner import run
+from zoo import naming
+from zoo.annotating import places, table_of, write_table
+from zoo.timed_steps import Steps
+
+HALVES = ("known", "scored")
+STRETCH = 5  # labelled pictures of a mouse
+FLY = 192  # side of its crop, pixels
+FLY_STRETCH = 50  # frames
+MOVES = 1.0  # pixels by which the points of a fly move per frame, on average
+
+Halves = Iterator[tuple[int, RawClip]]  # each clip after the number of its half
+
+
+def stretches(paths: list[Path], xy: Any, boxes: Any = None) -> Halves:
+    """Yield labelled pictures of one recording."""
+    for half in range(2):
+        own = np.flatnonzero(np.arange(len(paths)) // STRETCH % 2 == half)
+        files = [paths[i] for i in own]
+        clip = RawClip(HALVES[half], partial(images_of, files), frames=[f.name for f in files])
+        yield half, replace(clip, xy=xy[own], boxes=None if boxes is None else boxes[own])
+
+
+def mouse(recordings: Path) -> tuple[Any, Halves]:
+    """DeepLabCut's example openfield-Pranav-2018-10-30, cropped by ``prepare video``."""
+    root = recordings / "mouse_openfield"
+    folder = root / "labeled-data" / "m4s1"
+    reader = Video(raw=str(folder), annotations=str(root / "CollectedData.csv"))
+    (clip,) = reader.clips()
+    return reader.keypoint_names, stretches([folder / f for f in clip.frames], clip.xy, clip.boxes)
+
+
+def treadmill(recordings: Path) -> tuple[Any, Halves]:
+    """Lightning Pose's mirror-mouse-example, whole pictures."""
+    root = recordings / "mouse_treadmill"
+    labels = read_annotations(root / "CollectedData.csv")
+    xy = np.where(labels.visible[..., None] > 0, labels.xy, np.nan)
+    return labels.names, stretches([root / file for file in labels.files], xy)
+
+
+def flies(recordings: Path) -> tuple[Any, Halves]:
+    """SLEAP's tests/data/tracks/clip.mp4, cropped around the tracks; labelled where a fly moves."""
+    root = recordings / "flies"
+    stored = np.load(root / "tracks.npz")
+    tracks = stored["tracks"]  # (T, 2, J, 2)
+    corners = np.nanmean(tracks, axis=2).round() - FLY // 2
+    boxes = np.concatenate((corners, np.full_like(corners, FLY)), axis=-1)
+    speed = np.nanmean(np.linalg.norm(np.gradient(tracks, axis=0), axis=-1), axis=-1)
+    xy = np.where((speed > MOVES)[..., None, None], tracks, np.nan)
+
+    def clips() -> Halves:
+        for start, fly in product(range(0, len(xy), FLY_STRETCH), range(2)):
+            own = range(start, start + FLY_STRETCH)
+            if np.isfinite(xy[own, fly]).any():
+                images = partial(frames_of_video, root / "clip.mp4", own)
+                clip = RawClip(f"{start:04d}_{fly}", images, boxes=boxes[own, fly], xy=xy[own, fly])
+                yield start // FLY_STRETCH % 2, clip
+
+    return tuple(map(str, stored["node_names"])), clips()
+
+
+def faces(recordings: Path) -> tuple[Any, Halves]:
+    """YouTube Faces with 68 points, from Udacity's P1_Facial_Keypoints: a picture per person."""
+    root = recordings / "faces_ytf68"
+    with (root / "landmarks.csv").open(encoding="utf-8") as file:
+        persons = {row[1]: row for row in list(csv.reader(file))[1:]}
+
+    def clips() -> Halves:
+        for number, (person, row) in enumerate(sorted(persons.items())):
+            images = partial(images_of, [root / "images" / Path(row[0]).name])
+            yield number % 2, RawClip(person, images, xy=np.array(row[4:], float).reshape(1, -1, 2))
+
+    return FACE_NAMES, clips()
+
+
+SETS = {read.__name__: read for read in (mouse, treadmill, flies, faces)}
+
+
+def prepare_halves(name: str, recordings: Path, out: Path) -> None:
+    """Write the sets ``known`` and ``scored`` into a folder."""
+    names, halves = SETS[name](recordings)
+    clips = list(halves)
+    for number, half in enumerate(HALVES):
+        reader = SimpleNamespace(
+            about=Video.about,
+            keypoint_names=names,
+            edges=(),
+            lossless=False,
+            own_recordings=False,
+            flip_pairs=FACE_FLIPS if name == "faces" else (),
+            clips=partial(iter, [clip for own, clip in clips if own == number]),
+        )
+        prepare(reader, out / half, origin={}, image_size=128)
+
+
+def draw(folder: Path, count: int, seed: int, unet: bool, expected: bool) -> dict[str, Any]:
+    """Return the errors from one draw of labels."""
+    known, out = folder / "known", folder / f"{count}_labels_{seed}"
+    data, labels = Prepared(known), out / "labels.csv"
+    chosen = places(data, np.random.default_rng(seed).permutation(data.labelled)[:count])
+    points = {at: data.points(*at)[0] for at in chosen}
+    write_table(labels, table_of(data, data.keypoint_names, points))
+    # as a user would say it: five labels cannot tell, nor ten that happen to be alike
+    told = [f"rotation={180 if folder.name in ('mouse', 'flies') else 15}", f"train.seed={seed}"]
+    options = naming.options_for(known, labels, told)
+    options |= {"data.test.root": str(folder / "scored"), "data.test.annotations": None}
+    cfg = load_config(naming.CONFIG, options)
+    kept = out / "result.json"
+    found = json.loads(kept.read_text("utf-8")) if kept.is_file() else {}
+    if not found:
+        start = time.process_time()
+        naming.learn([(cfg, out / "named")])
+        (row,) = json.loads((out / "named" / "metrics.json").read_text("utf-8"))
+        found = {"named": row["value"], "seconds": time.process_time() - start, **row["baselines"]}
+    if unet and "unet" not in found:
+        found["unet"] = plain_unet(options, found["seconds"], out / "unet")
+    if expected and "expected" not in found:
+        stated = naming.name(known, out / "named", labels=labels, options=told)
+        found |= {"expected": stated.share, "interval": stated.interval}
+    write_table(kept, json.dumps(found))
+    return found
+
+
+def plain_unet(options: dict[str, Any], seconds: float, out: Path) -> float:
+    """Return the error of a U-Net at 64 pixels that Adam trains on turned pictures for so long."""
+    cfg = load_config(naming.CONFIG, {**options, "image_size": 64})
+    cfg["model"] |= {"turns": 1, "bottleneck": {"type": "bottlenecks/peak"}}
+    cfg["data"]["transforms"] = cfg["data"]["transforms"][2:]  # neither mirrored nor bent
+    cfg["train"] |= {"muon": None, "lr": 3e-3, "batch_size": 16}
+    pace = np.median(Steps(cfg).time("20")["processor_seconds"])
+    cfg = load_config(cfg, {"train.iterations": round(seconds / pace)})
+    return run(cfg, out, resume="auto").rows[0]["value"]
+
+
+def main() -> None:
+    """Measure the draws that the command line asks for."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("recordings", type=Path)
+    parser.add_argument("--sets", nargs="+", choices=SETS, default=list(SETS))
+    parser.add_argument("--labels", nargs="+", type=int, default=[10])
+    parser.add_argument("--draws", nargs="+", type=int, default=[1, 2, 3, 4, 5])
+    parser.add_argument("--unet", action="store_true", help="also train the plain U-Net")
+    parser.add_argument("--expected", action="store_true", help="also what `name` expects")
+    parser.add_argument("--out", type=Path, default=Path("work_dirs/points"))
+    given = parser.parse_args()
+    for seed, count, name in product(given.draws, given.labels, given.sets):
+        prepare_halves(name, given.recordings, given.out / name)
+        found = draw(given.out / name, count, seed, given.unet, given.expected)
+        sys.stdout.write(json.dumps({"set": name, "labels": count, "draw": seed, **found}) + "\n")
+        sys.stdout.flush()
+
+
+if __name__ == "__main__":
+    main()
