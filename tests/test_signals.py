@@ -67,7 +67,7 @@ COMMANDS = {
 # where the signal comes: the first file that would be put in its place, unless said otherwise
 PLACES = {
     "evaluate": "zoo.scoring.evaluate",
-    "benchmark": "zoo.benchmarks.compare",
+    "benchmark": "zoo.timing.compare",
     "pull": "zoo.hub.resolve",
     "push": "zoo.hub.push",
     "publish": "zoo.folder.check_free",

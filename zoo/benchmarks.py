@@ -1,18 +1,11 @@
-"""Speed measured side by side in one run: every variant once per round, then medians.
-
-This way a machine whose speed drifts affects all variants alike. Compare only figures of one run.
-"""
+"""What ``keypoint-zoo benchmark`` measures: our way of doing things, each beside a plain one."""
 
 from __future__ import annotations
 
-import ctypes
-import statistics
 import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -24,12 +17,12 @@ import safetensors.torch
 import torch
 from PIL import Image
 from torch import Tensor, nn
-from torch.utils.flop_counter import FlopCounterMode
 
 from components.data.preparing import prepare
 from components.data.video import write_video
 from components.datasets.frames import Frames
 from components.datasets.puppets import Puppets
+from components.layers.conv import conv3x3, shortcuts, upsampled_conv3x3
 from components.layers.instance_norm import InstanceNorm
 from components.motions.dense_motion import local_motions
 from components.ops.gaussians import draw_gaussians, moments
@@ -40,168 +33,109 @@ from components.ops.warp import warp
 from components.readers.images import Images
 from registry import build, load_config
 from registry.contract import Batch, Landmarks, Outputs
-from registry.trainee import fast_bfloat16
+from registry.recomputing import recompute
 from zoo.model import construct, load
 from zoo.package import open_package
 from zoo.saving import save
+from zoo.timing import Timing, Variants, compare
 from zoo.verifying import verify
 
 PAIRS = 200
-FRAMES = 8
-Variants = dict[str, Callable[[], Any]]
+FRAMES = 4
+PAPERS = {"KeypointGAN": "keypointgan_h36m", "factorized": "factorized_bbc", "FOMM": "fomm_vox"}
+PLAIN = "torch's convolutions, channels first"
+
+Groups = Iterator[tuple[str, Variants]]
 
 
 @dataclass(frozen=True, slots=True)
-class Timing:
-    """What one variant costs.
+class Setup:
+    """What to measure on.
 
     Attributes:
-        seconds, processor: medians of wall and of processor time.
-        mib: memory at its highest, above that before; None if the system does not tell.
-        gflop: floating-point operations in convolutions and products, in billions.
-        difference: largest difference of its results from those of the first variant, relative to
-            their largest; None if it returns none.
+        device: ``cpu`` or ``cuda``.
+        batch: images at a time; None for 4 in training and 8 in finding landmarks.
+        bfloat16: also run the networks under autocast.
+        compile: also draw maps through ``torch.compile``, which needs a compiler.
     """
 
-    seconds: float
-    processor: float
-    mib: float | None
-    gflop: float
-    difference: float | None
-
-    def speed(self, device: str) -> float:
-        """Return GFLOP per second; on a CPU, of its own time, whatever else runs there."""
-        return self.gflop / (self.processor if device == "cpu" else self.seconds)
+    device: str
+    batch: int | None = None
+    bfloat16: bool = False
+    compile: bool = False
 
 
-def measure(what: str, rounds: int, device: str) -> Iterator[tuple[str, dict[str, Timing]]]:
+def measure(what: str, rounds: int, setup: Setup) -> Iterator[tuple[str, dict[str, Timing]]]:
     """Yield the title of each group of variants, and what each variant costs.
 
     Args:
         what: a key of ``SECTIONS``, or ``all``.
         rounds: how often each variant runs, after a first time that does not count.
-        device: ``cpu`` or ``cuda``.
+        setup: what to measure on.
     """
     torch.manual_seed(0)
     for section in SECTIONS if what == "all" else (what,):
-        with tempfile.TemporaryDirectory() as folder:
-            for title, variants in SECTIONS[section](device, Path(folder)):
-                yield title, compare(variants, rounds, device)
+        for title, variants in SECTIONS[section](setup):
+            yield title, compare(variants, rounds, setup.device)
 
 
-def compare(variants: Variants, rounds: int, device: str) -> dict[str, Timing]:
-    """Return what each variant costs, after one warm-up round."""
-    seconds: dict[str, list[tuple[float, float]]] = {name: [] for name in variants}
-    first, rest = None, {}
-    for name, run in variants.items():
-        before = _memory(device, reset=True)
-        with FlopCounterMode(display=False) as counter:
-            result = run()
-        after = _memory(device)
-        first = result if first is None else first
-        mib = None if before is None or after is None else (after - before) / 2**20
-        rest[name] = (mib, counter.get_total_flops() / 1e9, _difference(result, first))
-    for _ in range(rounds):
-        for name, run in variants.items():
-            start = time.perf_counter(), time.process_time()
-            run()
-            if device == "cuda":
-                torch.cuda.synchronize()
-            now = time.perf_counter(), time.process_time()
-            seconds[name].append((now[0] - start[0], now[1] - start[1]))
-    found = {}
-    for name, values in seconds.items():
-        wall, processor = (statistics.median(each) for each in zip(*values))
-        found[name] = Timing(wall, processor, *rest[name])
-    return found
-
-
-def _memory(device: str, reset: bool = False) -> int | None:
-    """Return the highest use of memory in bytes since the last reset, or now if it resets."""
-    if device == "cuda":
-        if reset:
-            torch.cuda.reset_peak_memory_stats()
-        return torch.cuda.max_memory_allocated()
-    try:
-        if reset:
-            with suppress(AttributeError):  # not glibc
-                ctypes.CDLL(None).malloc_trim(0)  # what was freed would hide what comes next
-            Path("/proc/self/clear_refs").write_text("5", "utf-8")
-        lines = Path("/proc/self/status").read_text("utf-8").splitlines()
-    except OSError:  # only Linux tells
-        return None
-    return 1024 * next(int(line.split()[1]) for line in lines if line.startswith("VmHWM"))
-
-
-def _difference(result: Any, first: Any) -> float | None:
-    """Compare the tensors that two variants return."""
-    if not isinstance(result, tuple) or not isinstance(first, tuple):
-        return None
-    apart = [float((a - b).abs().max() / b.abs().max()) for a, b in zip(result, first)]
-    return max(apart)
-
-
-def convolution_peak(device: str) -> float:
-    """Return how many billion operations per second this device reaches in a large convolution."""
-    conv: Any = nn.Conv2d(256, 256, 3, padding=1)
-    conv.to(device, memory_format=torch.channels_last)
-    image = torch.rand(8, 256, 32, 32, device=device).contiguous(memory_format=torch.channels_last)
-    with torch.no_grad():
-        (timing,) = compare({"": lambda: conv(image)}, 5, device).values()
-    return timing.speed(device)
-
-
-def ops(device: str, folder: Path) -> Iterator[tuple[str, Variants]]:
+def ops(setup: Setup) -> Groups:
     """Yield the special operations of the papers, each beside a plain way to write it."""
-    for limbs in (16, 67):
-        title = f"skeleton of {limbs} limbs, 128 px, batch 16, forward and backward"
-        yield title, skeletons(device, limbs)
-    yield "40 Gaussian maps, 128 px, batch 16, forward and backward", gaussians(device)
-    yield "mean and covariance of 40 maps, 64 px, batch 16, forward and backward", means(device)
+    device, both = setup.device, "forward and backward"
+    for limbs in (30, 67):
+        yield f"skeleton of {limbs} limbs, 128 px, batch 16, {both}", skeletons(device, limbs)
+    yield f"40 Gaussian maps, 128 px, batch 16, {both}", gaussians(device, setup.compile)
+    yield f"mean and covariance of 40 maps, 64 px, batch 16, {both}", means(device)
     yield "thin-plate warp, 16 images of 128 px, 100 control points", splines(device)
-    yield "11 motions of 16 images of 64 px, forward and backward", motions(device)
-    yield "instance norm between convolutions, forward and backward", norms(device)
+    yield f"11 motions of 16 images of 64 px, {both}", motions(device)
+    yield f"instance norm between convolutions, {both}", norms(device)
+    for title, convolve, side in (("", conv3x3, 32), ("upsampling and ", upsampled_conv3x3, 16)):
+        variants = convolutions(device, convolve, side)
+        yield f"{title}3x3 convolution, 256 channels, 32 px, batch 4, {both}", variants
 
 
-def train(device: str, folder: Path) -> Iterator[tuple[str, Variants]]:
+def train(setup: Setup) -> Groups:
     """Yield training steps of the published networks."""
-    for title, name in (
-        ("KeypointGAN", "keypointgan_h36m"),
-        ("factorized", "factorized_bbc"),
-        ("FOMM", "fomm_vox"),
-    ):
-        yield f"{title} full size, 128 px, batch 4, training step", steps(device, name)
+    size = setup.batch or 4
+    for title, name in PAPERS.items():
+        yield f"{title} full size, 128 px, batch {size}, training step", steps(setup, name, size)
 
 
-def infer(device: str, folder: Path) -> Iterator[tuple[str, Variants]]:
+def infer(setup: Setup) -> Groups:
     """Yield what a finished model does."""
-    for title, name in (
-        ("KeypointGAN", "keypointgan_h36m"),
-        ("factorized", "factorized_bbc"),
-        ("FOMM", "fomm_vox"),
-    ):
-        yield f"{title} full size, 128 px, batch 8, landmarks", predictions(device, name)
-    yield f"FOMM full size, {FRAMES} frames of 256 px animated", animations(device)
+    size = setup.batch or 8
+    for title, name in PAPERS.items():
+        yield f"{title} full size, 128 px, batch {size}, landmarks", predictions(setup, name, size)
+    yield f"FOMM full size, {FRAMES} frames of 256 px animated", animations(setup.device)
 
 
-def start(device: str, folder: Path) -> Iterator[tuple[str, Variants]]:
-    """Yield how long it takes until something happens."""
+def zoo(setup: Setup) -> Groups:
+    """Yield how long it takes until a model is ready."""
     yield "a fresh interpreter", interpreters()
-    yield "an entry of 200 MB from disk", packages(folder)
+    with tempfile.TemporaryDirectory() as folder:
+        yield "an entry of 200 MB from disk", packages(Path(folder))
 
 
-def data(device: str, folder: Path) -> Iterator[tuple[str, Variants]]:
+def data(setup: Setup) -> Groups:
     """Yield the ways to read pairs of frames."""
-    yield f"{PAIRS} random pairs of frames, 128 px, one process", pairs(folder)
+    with tempfile.TemporaryDirectory() as folder:
+        yield f"{PAIRS} random pairs of frames, 128 px, one process", pairs(Path(folder))
 
 
-SECTIONS: Mapping[str, Callable[[str, Path], Iterator[tuple[str, Variants]]]] = {
-    "ops": ops,
-    "train": train,
-    "infer": infer,
-    "start": start,
-    "data": data,
-}
+SECTIONS = {section.__name__: section for section in (ops, train, infer, zoo, data)}
+
+
+def convolutions(device: str, convolve: Callable[..., Tensor], side: int) -> Variants:
+    """Return a convolution without and with its shortcuts."""
+    given = [
+        torch.randn(shape, device=device).contiguous(memory_format=torch.channels_last)
+        for shape in ((4, 256, side, side), (256, 256, 3, 3))
+    ]
+    step = backward(given, convolve)
+    return {
+        "torch's": shortcuts(False)(step),
+        "fewer multiplications (ours)": shortcuts(True)(step),
+    }
 
 
 def backward(
@@ -234,7 +168,7 @@ def skeletons(device: str, limbs: int) -> Variants:
     }
 
 
-def gaussians(device: str) -> Variants:
+def gaussians(device: str, compiled: bool) -> Variants:
     """Return ways to draw Gaussians."""
     points = torch.rand(16, 40, 2, device=device) * 2 - 1
     turned = 0.3 * torch.eye(2, device=device) + 0.05 * torch.randn(16, 40, 2, 2, device=device)
@@ -245,13 +179,17 @@ def gaussians(device: str) -> Variants:
         distance: Tensor = (away[..., None, :] @ inverse @ away[..., None])[..., 0, 0]
         return 1 / (1 + distance)
 
-    given = [points, turned]
-    return {
-        "vectors times inverse matrices": backward(given, plain),
-        "explicit inverse (ours)": backward(
-            given, lambda xy, factor: draw_gaussians(xy, factor @ factor.mT, 128, 128)
-        ),
+    def ours(xy: Tensor, factor: Tensor) -> Tensor:
+        return draw_gaussians(xy, factor @ factor.mT, 128, 128)
+
+    ways: dict[str, Any] = {
+        "vectors times inverse matrices": plain,
+        "explicit inverse (ours)": ours,
     }
+    if compiled:
+        ways["the same, compiled"] = torch.compile(ours)
+        backward([points, turned], ways["the same, compiled"])()  # not while operations are counted
+    return {name: backward([points, turned], way) for name, way in ways.items()}
 
 
 def means(device: str) -> Variants:
@@ -343,89 +281,96 @@ def norms(device: str) -> Variants:
 
 
 def published(
-    device: str, layout: torch.memory_format, name: str
+    device: str, layout: torch.memory_format, name: str, size: int
 ) -> tuple[Any, Callable[[Outputs], Any], Batch]:
     """Return pipeline, loss and batch of a full-size config."""
+    torch.manual_seed(0)
     cfg = load_config(name, {"losses.perceptual.weights": "random"})
     pipeline = build(cfg["model"], "model").to(device, memory_format=layout)
     losses: Any = nn.ModuleDict(build(cfg["losses"], "losses"))
     losses.to(device, memory_format=layout)
-    image = torch.rand(4, 3, 128, 128, device=device).contiguous(memory_format=layout)
-    poses = torch.rand(4, 32, 2, device=device) * 2 - 1
+    image = torch.rand(size, 3, 128, 128, device=device).contiguous(memory_format=layout)
+    poses = torch.rand(size, 32, 2, device=device) * 2 - 1
     batch = Batch(source=image, driving=image, target=image, poses=poses)
     for transform in cfg["data"].get("transforms", ()):
         if transform["type"] == "transforms/second_view":
-            batch = build(transform, "transform")(batch, torch.arange(4, device=device))
+            batch = build(transform, "transform")(batch, torch.arange(size, device=device))
     return pipeline, lambda outputs: sum(loss(outputs, batch) for loss in losses.values()), batch
 
 
-def steps(device: str, name: str) -> Variants:
+def steps(setup: Setup, name: str, size: int) -> Variants:
     """Return ways to take a training step."""
 
-    def variant(layout: torch.memory_format, amp: bool) -> Callable[[], Any]:
-        pipeline, total, batch = published(device, layout, name)
-        groups = pipeline.parameter_groups().values()
-        adam = torch.optim.Adam([{"params": list(group)} for group in groups], lr=2e-4)
+    def variant(
+        layout: torch.memory_format, amp: bool = False, again: bool = False
+    ) -> Callable[[], Any]:
+        pipeline, total, batch = published(setup.device, layout, name, size)
+        if again:
+            recompute(pipeline)
+        groups = [{"params": list(group)} for group in pipeline.parameter_groups().values()]
+        adam = torch.optim.Adam(groups, lr=2e-4, fused=True)
 
         def step() -> None:
-            with torch.autocast(device, torch.bfloat16, enabled=amp):
+            with torch.autocast(setup.device, torch.bfloat16, enabled=amp):
                 outputs = pipeline(batch)
-            adam.zero_grad()
             total(outputs).backward()
             adam.step()
+            adam.zero_grad()
 
         return step
 
     found = {
-        "float32": variant(torch.contiguous_format, amp=False),
-        "float32, channels last (default)": variant(torch.channels_last, amp=False),
+        PLAIN: shortcuts(False)(variant(torch.contiguous_format)),
+        "default": variant(torch.channels_last),
+        "train.checkpointing": variant(torch.channels_last, again=True),
     }
-    if fast_bfloat16(device):
-        found["bfloat16, channels last (train.amp)"] = variant(torch.channels_last, amp=True)
+    if setup.bfloat16:
+        found["bfloat16 (train.amp)"] = variant(torch.channels_last, amp=True)
     return found
 
 
-def predictions(device: str, name: str) -> Variants:
+def predictions(setup: Setup, name: str, size: int) -> Variants:
     """Return ways to find landmarks."""
 
-    def variant(layout: torch.memory_format, amp: bool) -> Callable[[], Any]:
-        torch.manual_seed(0)
-        pipeline = published(device, layout, name)[0].eval()
-        torch.manual_seed(0)
-        image = torch.rand(8, 3, 128, 128, device=device).contiguous(memory_format=layout)
+    def variant(layout: torch.memory_format, amp: bool = False) -> Callable[[], Any]:
+        pipeline, _, batch = published(setup.device, layout, name, size)
+        pipeline.eval()
 
         def step() -> tuple[Tensor]:
-            with torch.autocast(device, torch.bfloat16, enabled=amp):
-                return (pipeline.predict(image).landmarks.xy.float(),)
+            with torch.autocast(setup.device, torch.bfloat16, enabled=amp):
+                return (pipeline.predict(batch.driving).landmarks.xy.float(),)
 
         return step
 
     found = {
-        "float32": variant(torch.contiguous_format, amp=False),
-        "float32, channels last (default)": variant(torch.channels_last, amp=False),
+        PLAIN: shortcuts(False)(variant(torch.contiguous_format)),
+        "default": variant(torch.channels_last),
     }
-    if fast_bfloat16(device):
-        found["bfloat16, channels last"] = variant(torch.channels_last, amp=True)
+    if setup.bfloat16:
+        found["bfloat16"] = variant(torch.channels_last, amp=True)
     return found
 
 
 def animations(device: str) -> Variants:
     """Return ways to animate a picture by the frames of a clip."""
-    pipeline = published(device, torch.channels_last, "fomm_vox")[0].eval()
+    plain, pipeline = (
+        published(device, layout, "fomm_vox", 1)[0].eval()
+        for layout in (torch.contiguous_format, torch.channels_last)
+    )
     frames = torch.rand(FRAMES, 3, 256, 256, device=device)
     image = frames[:1].contiguous(memory_format=torch.channels_last)
 
+    @shortcuts(False)
     def one_by_one() -> tuple[Tensor]:
-        found = [pipeline.reconstruct(image, frame[None]) for frame in frames]
-        return (torch.cat(found),)
+        return (torch.cat([plain.reconstruct(frames[:1], frame[None]) for frame in frames]),)
 
     def source_once() -> tuple[Tensor]:
         move = pipeline.animator(image[0])
         return (torch.cat([move(frame[None]) for frame in frames]),)
 
     return {
-        "both pictures read for each frame": one_by_one,
-        "the source read once (ours)": source_once,
+        f"{PLAIN}, source read for each frame": one_by_one,
+        "default": source_once,
     }
 
 

@@ -8,6 +8,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 from torch.nn.utils import parametrize
 
+from components.layers.conv import Conv2d
 from components.layers.spectral import Spectral
 from registry.contract import Judgement
 from registry.roles import CRITICS
@@ -57,7 +58,7 @@ class _Conv(nn.Module):
 
     def __init__(self, inputs: int, outputs: int, stride: int) -> None:
         super().__init__()
-        conv = nn.Conv2d(3 * inputs, outputs, 3 if stride == 1 else 4)  # for its first weights
+        conv = Conv2d(3 * inputs, outputs, 3 if stride == 1 else 4)  # for its first weights
         self.weight, self.bias, self.stride = conv.weight, conv.bias, (1, stride, stride)
         parametrize.register_parametrization(self, "weight", Spectral(self.weight))
 

@@ -6,6 +6,7 @@ import torch
 from torch import Tensor, nn
 
 from components.layers.blocks import init_normal
+from components.layers.conv import Conv2d
 from components.layers.instance_norm import InstanceNorm
 from registry.contract import Judgement
 from registry.roles import CRITICS
@@ -45,7 +46,7 @@ class ConditionalImage(nn.Module):
             *_block(joined, wide, 1), *_block(wide, wide), *_block(wide, wide), pool,
             *_block(wide, wide), *_block(wide, wide, 1),
             # on its 1x1 output instance norm would return zero
-            nn.Conv2d(wide, wide, image_size // 32), nn.LeakyReLU(0.2), nn.Conv2d(wide, 1, 1),
+            Conv2d(wide, wide, image_size // 32), nn.LeakyReLU(0.2), Conv2d(wide, 1, 1),
         )  # fmt: skip
         self.conditional = conditional
         init_normal(self)
@@ -62,5 +63,5 @@ class ConditionalImage(nn.Module):
 
 
 def _block(inputs: int, outputs: int, kernel: int = 3) -> list[nn.Module]:
-    conv = nn.Conv2d(inputs, outputs, kernel, padding=kernel // 2)
+    conv = Conv2d(inputs, outputs, kernel, padding=kernel // 2)
     return [conv, InstanceNorm(outputs), nn.LeakyReLU(0.2)]

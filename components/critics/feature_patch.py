@@ -9,6 +9,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.layers.conv import Conv2d
 from components.layers.instance_norm import InstanceNorm
 from components.layers.spectral import spectral_norm
 from components.ops.antialias import reduce
@@ -50,8 +51,8 @@ class FeaturePatch(nn.Module):
         scales: int = 1,
     ) -> None:
         super().__init__()
-        convs = [nn.Conv2d(a, b, 4) for a, b in pairwise((3 + num_landmarks, *widths))]
-        last = nn.Conv2d(widths[-1], 1, 1)
+        convs = [Conv2d(a, b, 4) for a, b in pairwise((3 + num_landmarks, *widths))]
+        last = Conv2d(widths[-1], 1, 1)
         self.convs = nn.ModuleList(spectral_norm(c) if spectral else c for c in convs)
         norms = [InstanceNorm(w, affine=True) for w in widths[1:]]
         self.norms = nn.ModuleList([nn.Identity(), *norms])

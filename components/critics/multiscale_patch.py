@@ -6,6 +6,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.blocks import init_normal
+from components.layers.conv import Conv2d
 from components.layers.instance_norm import InstanceNorm
 from registry.contract import Judgement
 from registry.roles import CRITICS
@@ -63,12 +64,12 @@ class MultiscalePatch(nn.Module):
 
 def _patch_critic(inputs: int, width: int, first_norm: bool) -> nn.Sequential:
     first = [InstanceNorm(width)] if first_norm else []
-    layers: list[nn.Module] = [nn.Conv2d(inputs, width, 4, 2, 1), *first, nn.LeakyReLU(0.2)]
+    layers: list[nn.Module] = [Conv2d(inputs, width, 4, 2, 1), *first, nn.LeakyReLU(0.2)]
     for outputs, stride in ((2 * width, 2), (4 * width, 2), (8 * width, 1)):
         layers += [
-            nn.Conv2d(width, outputs, 4, stride, 1),
+            Conv2d(width, outputs, 4, stride, 1),
             InstanceNorm(outputs),
             nn.LeakyReLU(0.2),
         ]
         width = outputs
-    return nn.Sequential(*layers, nn.Conv2d(width, 1, 4, 1, 1))
+    return nn.Sequential(*layers, Conv2d(width, 1, 4, 1, 1))

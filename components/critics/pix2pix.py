@@ -5,6 +5,7 @@ from __future__ import annotations
 from torch import Tensor, nn
 
 from components.layers.blocks import init_xavier
+from components.layers.conv import Conv2d
 from components.layers.instance_norm import InstanceNorm
 from registry.contract import Judgement
 from registry.roles import CRITICS
@@ -42,12 +43,12 @@ class Pix2Pix(nn.Module):
 
 
 def _patch_critic(width: int) -> nn.Sequential:
-    layers: list[nn.Module] = [nn.Conv2d(3, width, 4, 2, 2), nn.LeakyReLU(0.2)]
+    layers: list[nn.Module] = [Conv2d(3, width, 4, 2, 2), nn.LeakyReLU(0.2)]
     for outputs, stride in ((2 * width, 2), (4 * width, 2), (8 * width, 1)):
         layers += [
-            nn.Conv2d(width, outputs, 4, stride, 2),
+            Conv2d(width, outputs, 4, stride, 2),
             InstanceNorm(outputs),
             nn.LeakyReLU(0.2),
         ]
         width = outputs
-    return nn.Sequential(*layers, nn.Conv2d(width, 1, 4, 1, 2))
+    return nn.Sequential(*layers, Conv2d(width, 1, 4, 1, 2))

@@ -6,6 +6,7 @@ import torch
 from torch import Tensor, nn
 
 from components.layers.blocks import conv_norm_relu, init_normal, upsample2
+from components.layers.conv import Conv2d
 from registry.contract import Appearance, need
 from registry.protocols import Encoder
 from registry.roles import DECODERS
@@ -46,7 +47,7 @@ class Conditional(nn.Module):
         for c in (8 * width, 4 * width, 2 * width):
             layers += [*conv_norm_relu(inputs, c), *conv_norm_relu(c, c), upsample2()]
             inputs = c
-        layers += [*conv_norm_relu(inputs, width), nn.Conv2d(width, 3, 3, padding=1)]
+        layers += [*conv_norm_relu(inputs, width), Conv2d(width, 3, 3, padding=1)]
         self.climb = nn.Sequential(*layers)
         init_normal(self.climb)
         self.pose_encoder = pose_encoder

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor, nn
 
+from components.layers.conv import Conv2d
 from components.layers.tensorflow import TfUpsample2, init_truncated, tf_conv_norm_relu
 from registry.contract import Appearance, need
 from registry.roles import DECODERS
@@ -49,7 +50,7 @@ class Imm(nn.Module):
         for c in (8 * width, 4 * width, 2 * width):
             layers += [*tf_conv_norm_relu(inputs, c), *tf_conv_norm_relu(c, c), TfUpsample2()]
             inputs = c
-        layers += [*tf_conv_norm_relu(inputs, width), nn.Conv2d(width, 9, 3, padding=1)]
+        layers += [*tf_conv_norm_relu(inputs, width), Conv2d(width, 9, 3, padding=1)]
         self.climb = nn.Sequential(*layers)
         self.white, self.num_landmarks, self.inputs = white, num_landmarks, appearance_channels
         init_truncated(self)

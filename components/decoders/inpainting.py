@@ -9,6 +9,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.avgpool_hourglass import Down, Residual, Up, norm_of
+from components.layers.conv import Conv2d
 from components.ops.grid import at_least_float32
 from components.ops.warp import warp
 from components.steps.transfer import visible
@@ -38,14 +39,14 @@ class Inpainting(nn.Module):
     ) -> None:
         super().__init__()
         widths = [min(max_width, width * 2**i) for i in range(downs + 1)]
-        self.first = nn.Conv2d(3, width, 7, padding=3)
+        self.first = Conv2d(3, width, 7, padding=3)
         self.norm = norm_of("instance", width)
         self.downs = nn.ModuleList(Down(a, b, "instance") for a, b in pairwise(widths))
         # each but the first sees the level's moved features beside what comes from below
         inputs = [widths[-1], *(2 * c for c in widths[-2:0:-1])]
         self.blocks = nn.ModuleList(Residual(c, "instance") for c in inputs for _ in range(2))
         self.ups = nn.ModuleList(Up(a, b, "instance") for a, b in zip(inputs, widths[-2::-1]))
-        self.last = nn.Conv2d(width, 3, 7, padding=3)
+        self.last = Conv2d(width, 3, 7, padding=3)
         self.align_corners = align_corners
 
     def forward(self, source: Tensor, motion: Motion) -> Tensor:

@@ -9,6 +9,7 @@ import torch
 from torch import Tensor, nn
 
 from components.layers.blocks import upsample2
+from components.layers.conv import Conv2d
 from registry.contract import Appearance, need
 from registry.roles import DECODERS
 
@@ -37,9 +38,7 @@ class InpaintingUNet(nn.Module):
     ) -> None:
         super().__init__()
         self.inputs = drawn_channels, appearance_channels
-        self.first = nn.Sequential(
-            nn.Conv2d(sum(self.inputs), width, 3, padding=1), nn.LeakyReLU(0.2)
-        )
+        self.first = nn.Sequential(Conv2d(sum(self.inputs), width, 3, padding=1), nn.LeakyReLU(0.2))
         widths = (width, 2 * width, 4 * width, 8 * width, 8 * width)
         self.downs = nn.ModuleList(
             nn.Sequential(*_two_convs(a, b), nn.AvgPool2d(2), nn.LeakyReLU(0.2))
@@ -50,7 +49,7 @@ class InpaintingUNet(nn.Module):
             nn.Sequential(upsample2(), *_two_convs(a * width, b * width), nn.LeakyReLU(0.2))
             for a, b in ups
         )
-        self.last = nn.Conv2d(2 * width, 3, 3, padding=1)
+        self.last = Conv2d(2 * width, 3, 3, padding=1)
         for layer in self.modules():
             if isinstance(layer, nn.Conv2d):
                 nn.init.kaiming_normal_(layer.weight, a=0.2)
@@ -75,9 +74,9 @@ class InpaintingUNet(nn.Module):
 
 def _two_convs(inputs: int, outputs: int) -> list[nn.Module]:
     return [
-        nn.Conv2d(inputs, outputs, 3, padding=1),
+        Conv2d(inputs, outputs, 3, padding=1),
         nn.BatchNorm2d(outputs),
         nn.LeakyReLU(0.2),
-        nn.Conv2d(outputs, outputs, 3, padding=1),
+        Conv2d(outputs, outputs, 3, padding=1),
         nn.BatchNorm2d(outputs),
     ]

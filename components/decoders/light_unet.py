@@ -9,6 +9,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.blocks import conv_norm_relu
+from components.layers.conv import Conv2d
 from components.layers.light_unet import LightUNet as Net
 from components.ops.parts import spread_parts
 from registry.contract import Appearance, need
@@ -46,7 +47,7 @@ class LightUNet(nn.Module):
         super().__init__()
         inputs = num_landmarks + appearance_channels
         self.net = Net(inputs=inputs, width=width, outputs=width)
-        self.last = nn.Sequential(*conv_norm_relu(width, 16), nn.Conv2d(16, 4, 3, padding=1))
+        self.last = nn.Sequential(*conv_norm_relu(width, 16), Conv2d(16, 4, 3, padding=1))
 
     def forward(self, drawn: Tensor, appearance: Appearance) -> Tensor:
         codes = need(appearance, "codes", "an encoder of part appearance")

@@ -10,6 +10,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.avgpool_hourglass import AvgpoolHourglass, Residual
+from components.layers.conv import Conv2d
 from components.ops.grid import at_least_float32
 from components.ops.warp import warp
 from registry.contract import Motion, need
@@ -55,7 +56,7 @@ class MonkeyNet(nn.Module):
         )
         channels = self.unet.channels
         self.refine = nn.Sequential(*(Residual(channels) for _ in range(blocks)))
-        self.last = nn.Conv2d(channels, 3, 1)
+        self.last = Conv2d(channels, 3, 1)
 
     def forward(self, source: Tensor, motion: Motion) -> Tensor:
         return self.decode(self.encode(source), motion)

@@ -8,6 +8,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.layers.conv import Conv2d
 from components.layers.hourglass import init_xavier_normal
 from components.ops.parts import spread_parts
 from registry.contract import Appearance, need
@@ -62,13 +63,13 @@ class MultiscaleParts(nn.Module):
         for (a, b), size in zip(widths, sizes[1:]):
             layers = [
                 nn.ZeroPad2d((1, 2, 1, 2)),
-                nn.Conv2d(inputs, a, 4, bias=False),
+                Conv2d(inputs, a, 4, bias=False),
                 *(nn.BatchNorm2d(a, momentum=0.01, eps=1e-3), nn.ReLU()),
                 *(nn.ConvTranspose2d(a, b, 4, stride=2, padding=1), nn.ReLU()),
             ]
             self.stages.append(nn.Sequential(*layers))
             inputs = b + size
-        self.last = nn.Sequential(nn.ZeroPad2d((2, 3, 2, 3)), nn.Conv2d(inputs, 3, 6))
+        self.last = nn.Sequential(nn.ZeroPad2d((2, 3, 2, 3)), Conv2d(inputs, 3, 6))
         init_xavier_normal(self)
 
     def forward(self, drawn: Tensor, appearance: Appearance) -> Tensor:

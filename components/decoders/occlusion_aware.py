@@ -8,6 +8,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.avgpool_hourglass import Down, Residual, Up
+from components.layers.conv import Conv2d
 from components.ops.grid import at_least_float32
 from components.ops.warp import warp
 from registry.contract import Motion, need
@@ -48,12 +49,12 @@ class OcclusionAware(nn.Module):
     ) -> None:
         super().__init__()
         widths = [min(max_width, width * 2**i) for i in range(downs + 1)]
-        self.first = nn.Conv2d(3, width, 7, padding=3)
+        self.first = Conv2d(3, width, 7, padding=3)
         self.norm = nn.BatchNorm2d(width)
         self.downs = nn.ModuleList(Down(a, b) for a, b in pairwise(widths))
         self.blocks = nn.Sequential(*(Residual(widths[-1]) for _ in range(blocks)))
         self.ups = nn.Sequential(*(Up(a, b) for a, b in pairwise(widths[::-1])))
-        self.last = nn.Conv2d(width, 3, 7, padding=3)
+        self.last = Conv2d(width, 3, 7, padding=3)
         self.align_corners, self.blend = align_corners, blend
 
     def forward(self, source: Tensor, motion: Motion) -> Tensor:

@@ -10,6 +10,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.layers.conv import Conv2d
 from registry.contract import Appearance, need
 from registry.roles import DECODERS
 
@@ -53,11 +54,11 @@ class PosePyramid(nn.Module):
         for width in widths:
             layers = []
             for c in (inputs + 2 * num_landmarks, width):
-                layers += [nn.Conv2d(c, width, 3, padding=1, bias=False), nn.BatchNorm2d(width)]
+                layers += [Conv2d(c, width, 3, padding=1, bias=False), nn.BatchNorm2d(width)]
                 layers += [nn.ReLU()]
             self.stages.append(nn.Sequential(*layers))
             inputs = width
-        self.last = nn.Conv2d(inputs, 3, 1)
+        self.last = Conv2d(inputs, 3, 1)
 
     def forward(self, drawn: Tensor, appearance: Appearance | None = None) -> Tensor:
         x = need(appearance, "image", "encoders/pose_features")

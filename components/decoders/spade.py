@@ -8,6 +8,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.blocks import init_xavier
+from components.layers.conv import Conv2d
 from components.layers.spade import SpadeBlock
 from components.ops.parts import spread_parts
 from registry.contract import Appearance, need
@@ -47,7 +48,7 @@ class Spade(nn.Module):
     ) -> None:
         super().__init__()
         k, w = num_landmarks, width
-        self.start = nn.Conv2d(appearance_channels, 4 * w, 3, padding=1)
+        self.start = Conv2d(appearance_channels, 4 * w, 3, padding=1)
         self.head = SpadeBlock(inputs=4 * w, outputs=4 * w, maps=k, hidden=hidden)
         self.middle = nn.ModuleList(
             SpadeBlock(inputs=4 * w, outputs=4 * w, maps=k, hidden=hidden) for _ in range(2)
@@ -56,7 +57,7 @@ class Spade(nn.Module):
         self.climb = nn.ModuleList(
             SpadeBlock(inputs=a, outputs=b, maps=k, hidden=hidden) for a, b in pairwise(sizes)
         )
-        self.last = nn.Conv2d(w // 2, 3, 3, padding=1)
+        self.last = Conv2d(w // 2, 3, 3, padding=1)
         self.tanh = tanh
         init_xavier(self)
 

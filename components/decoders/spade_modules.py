@@ -10,6 +10,7 @@ from torch.nn import functional as F
 from torch.nn.utils import parametrize
 
 from components.layers.blocks import init_xavier
+from components.layers.conv import Conv2d
 from components.layers.spade import SpadeBlock
 from components.layers.spectral import spectral_norm
 from components.ops.parts import spread_parts
@@ -51,7 +52,7 @@ class SpadeModules(nn.Module):
             SpadeBlock(inputs=a, outputs=b, maps=num_landmarks, hidden=hidden)
             for a, b in pairwise((appearance_channels, *widths))
         )
-        self.last = nn.Conv2d(widths[-1], 3, 3, padding=1)
+        self.last = Conv2d(widths[-1], 3, 3, padding=1)
         for layer in [*self.modules()]:
             if isinstance(layer, nn.Conv2d) and not parametrize.is_parametrized(layer):
                 spectral_norm(layer)

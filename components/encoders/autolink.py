@@ -7,6 +7,7 @@ from itertools import pairwise
 from torch import Tensor, nn
 
 from components.layers.blocks import upsample2
+from components.layers.conv import Conv2d
 from registry.contract import Encoding
 from registry.roles import ENCODERS
 
@@ -34,7 +35,7 @@ class AutoLink(nn.Module):
         widths = (3, width, 2 * width, 4 * width, 8 * width)
         self.downs = nn.Sequential(*(Halve(a, b) for a, b in pairwise(widths)))
         self.ups = nn.Sequential(_double(8 * width, 4 * width), _double(4 * width, 2 * width))
-        self.head = nn.Conv2d(2 * width, num_landmarks, 3, padding=1)
+        self.head = Conv2d(2 * width, num_landmarks, 3, padding=1)
 
     def forward(self, image: Tensor) -> Encoding:
         return Encoding(maps=self.head(self.ups(self.downs(2 * image - 1))))
@@ -53,7 +54,7 @@ class Halve(nn.Module):
         self.long = nn.Sequential(
             *_halving(inputs, outputs),
             nn.LeakyReLU(0.2),
-            nn.Conv2d(outputs, outputs, 3, padding=1),
+            Conv2d(outputs, outputs, 3, padding=1),
             nn.BatchNorm2d(outputs),
         )
         self.relu = nn.LeakyReLU(0.2)
@@ -63,9 +64,9 @@ class Halve(nn.Module):
 
 
 def _halving(inputs: int, outputs: int) -> list[nn.Module]:
-    return [nn.Conv2d(inputs, outputs, 3, padding=1), nn.AvgPool2d(2), nn.BatchNorm2d(outputs)]
+    return [Conv2d(inputs, outputs, 3, padding=1), nn.AvgPool2d(2), nn.BatchNorm2d(outputs)]
 
 
 def _double(inputs: int, outputs: int) -> nn.Sequential:
-    conv = nn.Conv2d(inputs, outputs, 3, padding=1)
+    conv = Conv2d(inputs, outputs, 3, padding=1)
     return nn.Sequential(upsample2(), conv, nn.BatchNorm2d(outputs), nn.LeakyReLU(0.2))

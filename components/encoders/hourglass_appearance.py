@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from torch import Tensor, nn
 
+from components.layers.conv import Conv2d
 from components.layers.hourglass import hourglass_head, init_xavier_normal
 from components.ops.parts import pool_parts
 from registry.contract import Encoding, Pose, need
@@ -29,8 +30,8 @@ class HourglassAppearance(nn.Module):
 
     def __init__(self, *, num_landmarks: int, features: int = 256, out_channels: int = 64) -> None:
         super().__init__()
-        self.merge = nn.Conv2d(num_landmarks, features, 1, bias=False)
-        head = nn.Conv2d(features, out_channels, 1, bias=False)
+        self.merge = Conv2d(num_landmarks, features, 1, bias=False)
+        head = Conv2d(features, out_channels, 1, bias=False)
         self.net = nn.Sequential(*hourglass_head(features, depth=1), head)
         init_xavier_normal(self)
 

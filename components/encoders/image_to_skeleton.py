@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import torch
 from torch import Tensor, nn
+from torch.nn import functional as F
 
 from components.encoders.stem import stem_levels
 from components.layers.blocks import conv_norm_relu, init_normal, upsample2
+from components.layers.conv import Conv2d
 from registry.contract import Encoding
 from registry.roles import ENCODERS
 
@@ -36,16 +38,16 @@ class ImageToSkeleton(nn.Module):
         super().__init__()
         self.levels = stem_levels(3, width, "batch")
         wide = 8 * width
-        self.neck = nn.Conv2d(wide, wide, 1, bias=False)
+        self.neck = Conv2d(wide, wide, 1, bias=False)
         self.merge, self.climb = nn.ModuleList(), nn.ModuleList()
         self.climb.append(nn.Sequential(*conv_norm_relu(wide, wide), *conv_norm_relu(wide, wide)))
         for c in (4 * width, 2 * width, width):
-            self.merge.append(nn.Conv2d(3 * c, 2 * c, 1, bias=False) if merge else nn.Identity())
+            self.merge.append(Conv2d(3 * c, 2 * c, 1, bias=False) if merge else nn.Identity())
             layers = conv_norm_relu(2 * c if merge else 3 * c, c)
             if c > width or not merge:
                 layers += conv_norm_relu(c, c)
             if c == width:
-                layers.append(nn.Conv2d(width, 1, 3, padding=1))
+                layers.append(Conv2d(width, 1, 3, padding=1))
             self.climb.append(nn.Sequential(*layers))
         self.up = upsample2()
         init_normal(self)
@@ -57,5 +59,12 @@ class ImageToSkeleton(nn.Module):
             skips.append(x)  # full, 1/2, 1/4, 1/8
         x = self.climb[0](self.neck(skips.pop()))
         for merge, climb in zip(self.merge, self.climb[1:]):
-            x = climb(merge(torch.cat((self.up(x), skips.pop()), dim=1)))
+            x = climb(self._joined(x, skips.pop(), merge))
         return Encoding(maps=x)
+
+    def _joined(self, x: Tensor, skip: Tensor, merge: nn.Module) -> Tensor:
+        if not isinstance(merge, Conv2d):
+            return torch.cat((self.up(x), skip), dim=1)
+        # a 1x1 convolution commutes with upsampling, before which it has a quarter of the pixels
+        of_x, of_skip = merge.weight.split((x.shape[1], skip.shape[1]), dim=1)
+        return self.up(F.conv2d(x, of_x)).add_(F.conv2d(skip, of_skip))

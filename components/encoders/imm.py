@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from torch import Tensor, nn
 
+from components.layers.conv import Conv2d
 from components.layers.tensorflow import init_truncated, tf_conv_norm_relu
 from registry.contract import Encoding
 from registry.roles import ENCODERS
@@ -32,7 +33,7 @@ class Imm(nn.Module):
             layers += tf_conv_norm_relu(c, 2 * c, stride=2)
             layers += tf_conv_norm_relu(2 * c, 2 * c)
         if num_landmarks is not None:
-            layers.append(nn.Conv2d(8 * width, num_landmarks, 1))
+            layers.append(Conv2d(8 * width, num_landmarks, 1))
         self.layers = nn.Sequential(*layers)
         init_truncated(self)
 

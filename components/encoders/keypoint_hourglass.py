@@ -8,6 +8,7 @@ import torch
 from torch import Tensor, nn
 
 from components.layers.avgpool_hourglass import AvgpoolHourglass
+from components.layers.conv import Conv2d
 from components.ops.antialias import reduce
 from registry.contract import Encoding
 from registry.roles import ENCODERS
@@ -50,7 +51,7 @@ class KeypointHourglass(nn.Module):
         self.stride = stride
         self.hourglass = AvgpoolHourglass(inputs=3, width=width, max_width=max_width, depth=depth)
         matrices = {"each": num_landmarks, "single": 1, None: 0}[jacobian]
-        self.head = nn.Conv2d(
+        self.head = Conv2d(
             self.hourglass.channels, num_landmarks + 4 * matrices, 7, padding=padding
         )
         with torch.no_grad():

@@ -8,6 +8,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.layers.conv import Conv2d
 from components.ops.parts import pool_parts
 from registry.contract import Encoding, Pose, need
 from registry.roles import ENCODERS
@@ -41,7 +42,7 @@ class LandmarkFeatures(nn.Module):
         self, *, features: int = 16, out_channels: int = 16, sharpness: float = 4.0
     ) -> None:
         super().__init__()
-        self.project = nn.Conv2d(features + 3, out_channels, 1)
+        self.project = Conv2d(features + 3, out_channels, 1)
         self.sharpness = sharpness
 
     def forward(self, image: Tensor, pose: Pose) -> Encoding:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from torch import Tensor, nn
 
 from components.layers.avgpool_hourglass import AvgpoolHourglass
+from components.layers.conv import Conv2d
 from registry.contract import Encoding
 from registry.roles import ENCODERS
 
@@ -40,7 +41,7 @@ class MonkeyNet(nn.Module):
         super().__init__()
         self.stride = stride
         self.hourglass = AvgpoolHourglass(inputs=3, width=width, max_width=max_width, depth=depth)
-        self.head = nn.Conv2d(self.hourglass.channels, num_landmarks, 3, padding=1)
+        self.head = Conv2d(self.hourglass.channels, num_landmarks, 3, padding=1)
 
     def forward(self, image: Tensor) -> Encoding:
         small = image[..., :: self.stride, :: self.stride]

@@ -6,6 +6,7 @@ from typing import Literal
 
 from torch import Tensor, nn
 
+from components.layers.conv import Conv2d
 from components.layers.hourglass import ResidualBlock, hourglass_head, init_xavier_normal
 from registry.contract import Encoding
 from registry.roles import ENCODERS
@@ -35,7 +36,7 @@ class ResidualHourglass(nn.Module):
         super().__init__()
         first, half = width // 4, width // 2
         layers: list[nn.Module] = [
-            nn.Conv2d(3, first, 6, stride=2, padding=2, bias=False),
+            Conv2d(3, first, 6, stride=2, padding=2, bias=False),
             *(nn.BatchNorm2d(first), nn.ReLU()),
         ]
         if stride == 4:
@@ -45,7 +46,7 @@ class ResidualHourglass(nn.Module):
             ]
             first = half
         self.trunk = nn.Sequential(*layers, ResidualBlock(inputs=first, outputs=width))
-        head = nn.Conv2d(width, num_landmarks, 1, bias=False)
+        head = Conv2d(width, num_landmarks, 1, bias=False)
         self.parts = nn.Sequential(*hourglass_head(width, depth=4), head)
         init_xavier_normal(self)
 

@@ -8,6 +8,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 from torchvision.models.resnet import BasicBlock
 
+from components.layers.conv import Conv2d
 from registry.contract import Encoding
 from registry.roles import ENCODERS
 
@@ -29,7 +30,7 @@ class Resnet(nn.Module):
         super().__init__()
         widths = [width, *(width * 2**i for i in range(4))]
         self.in_channels, self.out_channels = in_channels, widths[-1]
-        self.first = nn.Conv2d(in_channels, width, 7, stride=2, padding=3, bias=False)
+        self.first = Conv2d(in_channels, width, 7, stride=2, padding=3, bias=False)
         self.norm = nn.BatchNorm2d(width)
         self.levels = nn.Sequential(
             *(_level(a, b, stride=1 if i == 0 else 2) for i, (a, b) in enumerate(pairwise(widths)))

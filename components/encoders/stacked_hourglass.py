@@ -6,6 +6,7 @@ from typing import Literal
 
 from torch import Tensor, nn
 
+from components.layers.conv import Conv2d
 from components.layers.hourglass import Hourglass, ResidualBlock
 from registry.contract import Encoding
 from registry.roles import ENCODERS
@@ -47,7 +48,7 @@ class StackedHourglass(nn.Module):
         super().__init__()
         first, half = width // 4, width // 2
         self.trunk = nn.Sequential(
-            nn.Conv2d(3, first, 7, stride=2, padding=3, bias=False),
+            Conv2d(3, first, 7, stride=2, padding=3, bias=False),
             *(nn.BatchNorm2d(first), nn.ReLU()),
             ResidualBlock(inputs=first, outputs=half),
             nn.MaxPool2d(2) if stride == 4 else nn.Identity(),
@@ -58,14 +59,14 @@ class StackedHourglass(nn.Module):
             nn.Sequential(
                 Hourglass(channels=width, depth=depth - 1),
                 ResidualBlock(inputs=width, outputs=width),
-                *(nn.Conv2d(width, width, 1, bias=False), nn.BatchNorm2d(width), nn.ReLU()),
+                *(Conv2d(width, width, 1, bias=False), nn.BatchNorm2d(width), nn.ReLU()),
             )
             for _ in range(stacks)
         )
-        self.heads = nn.ModuleList(nn.Conv2d(width, num_landmarks, 1) for _ in range(stacks))
+        self.heads = nn.ModuleList(Conv2d(width, num_landmarks, 1) for _ in range(stacks))
         again = range(stacks - 1)  # what the next one sees
-        self.features = nn.ModuleList(nn.Conv2d(width, width, 1) for _ in again)
-        self.maps = nn.ModuleList(nn.Conv2d(num_landmarks, width, 1) for _ in again)
+        self.features = nn.ModuleList(Conv2d(width, width, 1) for _ in again)
+        self.maps = nn.ModuleList(Conv2d(num_landmarks, width, 1) for _ in again)
 
     def forward(self, image: Tensor) -> Encoding:
         x, found = self.trunk(2 * image - 1), []

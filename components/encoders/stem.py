@@ -7,6 +7,7 @@ from typing import Literal
 from torch import Tensor, nn
 
 from components.layers.blocks import Norm, conv_norm_relu, init_normal
+from components.layers.conv import Conv2d
 from registry.contract import Encoding
 from registry.roles import ENCODERS
 
@@ -61,7 +62,7 @@ class Stem(nn.Module):
         self.in_channels = 3 if takes == "image" else 1
         self.out_channels = out_channels
         self.levels = stem_levels(self.in_channels, width, norm)
-        self.head = nn.Conv2d(8 * width, out_channels, 1, bias=norm != "batch")
+        self.head = Conv2d(8 * width, out_channels, 1, bias=norm != "batch")
         init_normal(self)
 
     def forward(self, image: Tensor) -> Encoding:

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.layers.conv import Conv2d
 from registry.contract import Encoding
 from registry.roles import ENCODERS
 
@@ -36,9 +37,9 @@ class Thewlis(nn.Module):
         super().__init__()
         layers: list[nn.Module] = []
         for inputs, outputs in zip((3, *widths), widths):
-            layers += [nn.Conv2d(inputs, outputs, 5), nn.BatchNorm2d(outputs), nn.ReLU()]
+            layers += [Conv2d(inputs, outputs, 5), nn.BatchNorm2d(outputs), nn.ReLU()]
         layers.insert(3, nn.MaxPool2d(2))  # behind the first ReLU
-        self.layers = nn.Sequential(*layers, nn.Conv2d(widths[-1], num_landmarks, 5))
+        self.layers = nn.Sequential(*layers, Conv2d(widths[-1], num_landmarks, 5))
 
     def forward(self, image: Tensor) -> Encoding:
         wide = F.pad(2 * image - 1, (MARGIN,) * 4, mode="replicate")

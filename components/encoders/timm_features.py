@@ -10,6 +10,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.blocks import conv_norm_relu
+from components.layers.conv import Conv2d
 from registry.contract import Encoding
 from registry.errors import ConfigError, did_you_mean
 from registry.roles import ENCODERS
@@ -65,9 +66,9 @@ class TimmFeatures(nn.Module):
             value = torch.tensor(backbone.pretrained_cfg[key]).view(1, 3, 1, 1)
             self.register_buffer(key, value, persistent=False)
         channels = backbone.feature_info.channels()
-        self.levels = nn.ModuleList(nn.Conv2d(c, width, 1) for c in channels)
+        self.levels = nn.ModuleList(Conv2d(c, width, 1) for c in channels)
         head = conv_norm_relu(width, width, norm="instance")
-        self.head = nn.Sequential(*head, nn.Conv2d(width, num_landmarks, 1))
+        self.head = nn.Sequential(*head, Conv2d(width, num_landmarks, 1))
         self.train()
 
     def train(self, mode: bool = True) -> TimmFeatures:

@@ -10,6 +10,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.encoders.timm_features import load_backbone
+from components.layers.conv import Conv2d
 from registry.contract import Encoding
 from registry.roles import ENCODERS
 
@@ -60,7 +61,7 @@ class TimmPyramid(nn.Module):
         self.head = nn.Sequential(
             *_conv_norm(width, width),
             nn.ReLU(),
-            nn.Conv2d(width, num_landmarks, 3, padding=1, bias=False),
+            Conv2d(width, num_landmarks, 3, padding=1, bias=False),
             nn.BatchNorm2d(num_landmarks),
         )
 
@@ -74,4 +75,4 @@ class TimmPyramid(nn.Module):
 
 
 def _conv_norm(inputs: int, outputs: int) -> tuple[nn.Module, nn.Module]:
-    return nn.Conv2d(inputs, outputs, 1, bias=False), nn.BatchNorm2d(outputs)
+    return Conv2d(inputs, outputs, 1, bias=False), nn.BatchNorm2d(outputs)

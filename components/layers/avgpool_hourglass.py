@@ -13,6 +13,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.layers.conv import Conv2d, upsampled_conv3x3
 from components.layers.instance_norm import InstanceNorm
 
 Norm = Literal["batch", "instance"]
@@ -33,12 +34,12 @@ class Down(nn.Module):
 
     def __init__(self, inputs: int, outputs: int, norm: Norm = "batch") -> None:
         super().__init__()
-        self.conv = nn.Conv2d(inputs, outputs, 3, padding=1)
+        self.conv = Conv2d(inputs, outputs, 3, padding=1)
         self.norm = norm_of(norm, outputs)
 
     def forward(self, x: Tensor) -> Tensor:
         """Return the pooled features."""
-        return F.avg_pool2d(F.relu(self.norm(self.conv(x))), 2)
+        return F.avg_pool2d(F.relu_(self.norm(self.conv(x))), 2)
 
 
 class Up(nn.Module):
@@ -51,13 +52,13 @@ class Up(nn.Module):
 
     def __init__(self, inputs: int, outputs: int, norm: Norm = "batch") -> None:
         super().__init__()
-        self.conv = nn.Conv2d(inputs, outputs, 3, padding=1)
+        self.conv = Conv2d(inputs, outputs, 3, padding=1)
         self.norm = norm_of(norm, outputs)
 
     def forward(self, x: Tensor) -> Tensor:
         """Return the upsampled features."""
-        x = F.interpolate(x, scale_factor=2, mode="nearest")
-        return F.relu(self.norm(self.conv(x)))
+        x = upsampled_conv3x3(x, self.conv.weight, self.conv.bias)
+        return F.relu_(self.norm(x))
 
 
 class Residual(nn.Module):
@@ -70,14 +71,14 @@ class Residual(nn.Module):
 
     def __init__(self, channels: int, norm: Norm = "batch") -> None:
         super().__init__()
-        self.conv1 = nn.Conv2d(channels, channels, 3, padding=1)
-        self.conv2 = nn.Conv2d(channels, channels, 3, padding=1)
+        self.conv1 = Conv2d(channels, channels, 3, padding=1)
+        self.conv2 = Conv2d(channels, channels, 3, padding=1)
         self.norm1, self.norm2 = norm_of(norm, channels), norm_of(norm, channels)
 
     def forward(self, x: Tensor) -> Tensor:
         """Return the block's output."""
-        out = self.conv1(F.relu(self.norm1(x)))
-        return x + self.conv2(F.relu(self.norm2(out)))
+        out = self.conv1(F.relu_(self.norm1(x)))
+        return x + self.conv2(F.relu_(self.norm2(out)))
 
 
 class AvgpoolHourglass(nn.Module):

@@ -7,6 +7,7 @@ from typing import Literal
 import torch
 from torch import nn
 
+from components.layers.conv import Conv2d
 from components.layers.instance_norm import InstanceNorm
 
 Norm = Literal["batch", "instance", "none"]
@@ -28,8 +29,8 @@ def conv_norm_relu(
         (B, inputs, H, W) -> (B, outputs, H / stride, W / stride)
     Source: keypointgan fig 17; keypointgan fig 18; keypointgan fig 19
     """
-    conv = nn.Conv2d(inputs, outputs, kernel, stride, kernel // 2, bias=norm != "batch")
-    return [conv, *norm_layer(norm, outputs), nn.ReLU()]
+    conv = Conv2d(inputs, outputs, kernel, stride, kernel // 2, bias=norm != "batch")
+    return [conv, *norm_layer(norm, outputs), nn.ReLU(inplace=True)]
 
 
 def upsample2() -> nn.Upsample:

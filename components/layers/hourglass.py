@@ -5,6 +5,8 @@ from __future__ import annotations
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.layers.conv import Conv2d
+
 
 class ResidualBlock(nn.Module):
     """Three times (batch norm, ReLU, convolution): 1x1 to half the width, 3x3, 1x1; plus its input.
@@ -22,11 +24,11 @@ class ResidualBlock(nn.Module):
         half = outputs // 2
         layers: list[nn.Module] = []
         for a, b, kernel in ((inputs, half, 1), (half, half, 3), (half, outputs, 1)):
-            conv = nn.Conv2d(a, b, kernel, padding=kernel // 2, bias=False)
+            conv = Conv2d(a, b, kernel, padding=kernel // 2, bias=False)
             layers += [nn.BatchNorm2d(a), nn.ReLU(), conv]
         self.main = nn.Sequential(*layers)
         same = inputs == outputs
-        self.skip = nn.Identity() if same else nn.Conv2d(inputs, outputs, 1, bias=False)
+        self.skip = nn.Identity() if same else Conv2d(inputs, outputs, 1, bias=False)
 
     def forward(self, x: Tensor) -> Tensor:
         """Return the block's output."""
@@ -73,7 +75,7 @@ def hourglass_head(channels: int, depth: int) -> list[nn.Module]:
         (B, channels, H, W) -> (B, channels, H, W)
     Source: lorenz sec 3
     """
-    conv = nn.Conv2d(channels, channels, 1, bias=False)
+    conv = Conv2d(channels, channels, 1, bias=False)
     return [
         *(Hourglass(channels=channels, depth=depth), nn.Dropout(0.2)),
         *(conv, nn.BatchNorm2d(channels), nn.ReLU()),

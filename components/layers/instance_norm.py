@@ -30,5 +30,5 @@ class InstanceNorm(nn.InstanceNorm2d):
         size = torch.linalg.vector_norm(x, dim=(2, 3), keepdim=True)
         scale = (size.square() / pixels + self.eps).rsqrt()
         if self.weight is None:
-            return x * scale
+            return x * scale if x.requires_grad else x.mul_(scale)
         return torch.addcmul(self.bias.view(-1, 1, 1), x, scale * self.weight.view(-1, 1, 1))

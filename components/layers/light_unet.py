@@ -8,6 +8,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.blocks import conv_norm_relu
+from components.layers.conv import Conv2d
 
 
 class LightUNet(nn.Module):
@@ -38,7 +39,7 @@ class LightUNet(nn.Module):
         )
         self.before = nn.ModuleList(nn.Sequential(*conv_norm_relu(b, a)) for a, b in steps)
         self.after = nn.ModuleList(nn.Sequential(*conv_norm_relu(a, a)) for a, _ in steps)
-        self.head = nn.Conv2d(width, outputs, 3, padding=1)
+        self.head = Conv2d(width, outputs, 3, padding=1)
 
     def forward(self, image: Tensor) -> tuple[Tensor, Tensor]:
         x, passed = self.first(image), []

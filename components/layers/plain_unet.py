@@ -9,6 +9,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.blocks import conv_norm_relu
+from components.layers.conv import Conv2d
 
 
 class PlainUNet(nn.Module):
@@ -40,7 +41,7 @@ class PlainUNet(nn.Module):
         for width, skip in zip(widths, reversed(downs)):
             self.up.append(nn.Sequential(*conv_norm_relu(channels, width, norm="instance")))
             channels = width + skip
-        self.head = nn.Conv2d(channels, outputs, 1)
+        self.head = Conv2d(channels, outputs, 1)
 
     def forward(self, image: Tensor) -> tuple[Tensor, Tensor]:
         """Return the output and the first module's features, before pooling."""

@@ -6,6 +6,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.blocks import conv_norm_relu
+from components.layers.conv import Conv2d
 
 
 def convolutions(count: int, inputs: int, outputs: int) -> nn.Sequential:
@@ -41,7 +42,7 @@ class SkipHourglass(nn.Module):
         self.downs = nn.ModuleList(convolutions(2, a, w) for a, w in zip(above, widths))
         self.across = nn.ModuleList(convolutions(3, w, w) for w in widths[:-1])
         self.ups = nn.ModuleList(convolutions(2, b, w) for b, w in zip(widths[1:], widths))
-        self.head = nn.Conv2d(widths[0], outputs, 1)
+        self.head = Conv2d(widths[0], outputs, 1)
 
     def forward(self, x: Tensor) -> Tensor:
         """Return maps as large as the input, of any range."""

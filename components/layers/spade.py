@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.layers.conv import Conv2d
 from components.layers.instance_norm import InstanceNorm
 from components.layers.spectral import spectral_norm
 
@@ -25,15 +27,15 @@ class Spade(nn.Module):
     def __init__(self, *, channels: int, maps: int, hidden: int = 128) -> None:
         super().__init__()
         self.norm = InstanceNorm(channels)
-        self.shared = nn.Conv2d(maps, hidden, 3, padding=1)
-        self.gamma = nn.Conv2d(hidden, channels, 3, padding=1)
-        self.beta = nn.Conv2d(hidden, channels, 3, padding=1)
+        self.shared = Conv2d(maps, hidden, 3, padding=1)
+        self.gamma = Conv2d(hidden, channels, 3, padding=1)
+        self.beta = Conv2d(hidden, channels, 3, padding=1)
 
     def forward(self, x: Tensor, maps: Tensor) -> Tensor:
         size = x.shape[-2:]
         maps = F.interpolate(maps, size=size, mode="bilinear", align_corners=False)
-        hidden = F.relu(self.shared(maps))
-        return self.norm(x) * (1 + self.gamma(hidden)) + self.beta(hidden)
+        hidden = F.relu_(self.shared(maps.contiguous(memory_format=torch.channels_last)))
+        return torch.addcmul(self.beta(hidden), self.norm(x), self.gamma(hidden).add_(1))
 
 
 class SpadeBlock(nn.Module):
@@ -55,17 +57,17 @@ class SpadeBlock(nn.Module):
         super().__init__()
         middle = min(inputs, outputs)
         self.norm_0 = Spade(channels=inputs, maps=maps, hidden=hidden)
-        self.conv_0 = spectral_norm(nn.Conv2d(inputs, middle, 3, padding=1))
+        self.conv_0 = spectral_norm(Conv2d(inputs, middle, 3, padding=1))
         self.norm_1 = Spade(channels=middle, maps=maps, hidden=hidden)
-        self.conv_1 = spectral_norm(nn.Conv2d(middle, outputs, 3, padding=1))
+        self.conv_1 = spectral_norm(Conv2d(middle, outputs, 3, padding=1))
         self.norm_s = self.conv_s = None
         if inputs != outputs:
             self.norm_s = Spade(channels=inputs, maps=maps, hidden=hidden)
-            self.conv_s = spectral_norm(nn.Conv2d(inputs, outputs, 1, bias=False))
+            self.conv_s = spectral_norm(Conv2d(inputs, outputs, 1, bias=False))
 
     def forward(self, x: Tensor, maps: Tensor) -> Tensor:
         shortcut = x
         if self.norm_s is not None and self.conv_s is not None:
             shortcut = self.conv_s(self.norm_s(x, maps))
-        x = self.conv_0(F.leaky_relu(self.norm_0(x, maps), 0.2))
-        return shortcut + self.conv_1(F.leaky_relu(self.norm_1(x, maps), 0.2))
+        x = self.conv_0(F.leaky_relu_(self.norm_0(x, maps), 0.2))
+        return shortcut + self.conv_1(F.leaky_relu_(self.norm_1(x, maps), 0.2))

@@ -5,6 +5,8 @@ from __future__ import annotations
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.layers.conv import Conv2d
+
 
 def tf_conv_norm_relu(
     inputs: int, outputs: int, *, kernel: int = 3, stride: int = 1
@@ -20,7 +22,7 @@ def tf_conv_norm_relu(
     """
     layers: list[nn.Module] = [nn.ZeroPad2d((0, 1, 0, 1))] if stride == 2 else []
     padding = 0 if stride == 2 else kernel // 2
-    layers.append(nn.Conv2d(inputs, outputs, kernel, stride, padding))
+    layers.append(Conv2d(inputs, outputs, kernel, stride, padding))
     return [*layers, nn.BatchNorm2d(outputs, eps=1e-3, momentum=0.01), nn.ReLU()]
 
 

@@ -8,6 +8,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.blocks import conv_norm_relu
+from components.layers.conv import Conv2d
 
 
 class AdditiveUNet(nn.Module):
@@ -52,7 +53,7 @@ class AdditiveUNet(nn.Module):
         current = [deepest, *widths]
         self.bottom = nn.Sequential(*conv_norm_relu(deepest, deepest, kernel=1, norm="instance"))
         self.skips = nn.ModuleList(
-            nn.Conv2d(size, width, 1) for size, width in zip(reversed(sizes), current[:-1])
+            Conv2d(size, width, 1) for size, width in zip(reversed(sizes), current[:-1])
         )
         self.before = nn.ModuleList(
             nn.Sequential(*conv_norm_relu(a, b, norm="instance")) for a, b in zip(current, widths)
@@ -60,7 +61,7 @@ class AdditiveUNet(nn.Module):
         self.after = nn.ModuleList(
             nn.Sequential(*conv_norm_relu(b, b, norm="instance")) for b in widths
         )
-        self.head = nn.Conv2d(current[-1], outputs, 1)
+        self.head = Conv2d(current[-1], outputs, 1)
 
     def forward(self, image: Tensor) -> tuple[Tensor, Tensor]:
         """Return the output and the first block's features."""

@@ -9,6 +9,7 @@ import torch
 from torch import Tensor, nn
 
 from components.layers.blocks import upsample2
+from components.layers.conv import Conv2d
 
 
 class ToVector(nn.Module):
@@ -30,7 +31,7 @@ class ToVector(nn.Module):
         widths = [inputs, *map_widths(image_size, width), size]
         self.steps = nn.ModuleList()
         for number, (a, b) in enumerate(pairwise(widths)):
-            layers: list[nn.Module] = [nn.Conv2d(a, b, 4, stride=2, padding=1, bias=False)]
+            layers: list[nn.Module] = [Conv2d(a, b, 4, stride=2, padding=1, bias=False)]
             if number > 0:
                 layers.insert(0, nn.LeakyReLU(0.2))
                 if number < len(widths) - 2:
@@ -64,13 +65,13 @@ class FromVector(nn.Module):
         super().__init__()
         self.steps, inputs = nn.ModuleList(), size
         for channels in reversed(map_widths(image_size, width)):
-            conv = nn.Conv2d(inputs, channels, 3, padding=1, bias=False)
+            conv = Conv2d(inputs, channels, 3, padding=1, bias=False)
             # the vector keeps its sign: half of all coordinates are negative
             first = nn.ReLU() if self.steps else nn.Identity()
             layers = (first, upsample2(), conv, nn.BatchNorm2d(channels))
             self.steps.append(nn.Sequential(*layers))
             inputs = channels * (1 + joined)
-        last = nn.Conv2d(inputs, outputs, 3, padding=1, bias=False)
+        last = Conv2d(inputs, outputs, 3, padding=1, bias=False)
         self.last = nn.Sequential(nn.ReLU(), upsample2(), last)
 
     def forward(self, vector: Tensor, maps: Sequence[Tensor] = ()) -> Tensor:

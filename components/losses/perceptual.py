@@ -11,6 +11,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.layers.conv import conv3x3
 from components.layers.vgg import CONVS, Backbone, load_weights
 from components.ops.antialias import reduce
 from components.ops.grid import at_least_float32
@@ -182,12 +183,11 @@ class Perceptual(nn.Module):
         for name in self.convs:
             if name.endswith("_1") and name != "conv1_1":
                 x = F.max_pool2d(x, 2)
-            x = F.conv2d(
-                x, getattr(self, f"{name}_kernel"), getattr(self, f"{name}_bias"), padding=1
-            )
+            x = conv3x3(x, getattr(self, f"{name}_kernel"), getattr(self, f"{name}_bias"))
             if self.relu:
-                x = F.relu(x)
-            found[name] = x
+                x = F.relu_(x)
+            if name in self.taps:
+                found[name] = x
         return [found[tap] for tap in self.taps]
 
 

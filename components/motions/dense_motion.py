@@ -7,6 +7,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.avgpool_hourglass import AvgpoolHourglass
+from components.layers.conv import Conv2d
 from components.layers.motion_dropout import MotionDropout
 from components.ops.affine import affine, between, inverse, product, turned_by_neighbours
 from components.ops.antialias import reduce
@@ -76,8 +77,8 @@ class DenseMotion(nn.Module):
         self.hourglass = AvgpoolHourglass(
             inputs=4 * (num_landmarks + 1), width=width, max_width=max_width, depth=depth
         )
-        self.mask = nn.Conv2d(self.hourglass.channels, num_landmarks + 1, 7, padding=3)
-        self.occlusion = nn.Conv2d(self.hourglass.channels, 1, 7, padding=3) if occlusion else None
+        self.mask = Conv2d(self.hourglass.channels, num_landmarks + 1, 7, padding=3)
+        self.occlusion = Conv2d(self.hourglass.channels, 1, 7, padding=3) if occlusion else None
         self.share: nn.Module = (
             MotionDropout(first=dropout, last=dropout, until=dropout_until)
             if dropout

@@ -9,6 +9,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.avgpool_hourglass import AvgpoolHourglass
+from components.layers.conv import Conv2d
 from components.ops.gaussians import draw_gaussians, normalise
 from components.ops.grid import Grid, at_least_float32, plane
 from components.ops.warp import warp
@@ -63,14 +64,14 @@ class MonkeyNet(nn.Module):
         count = num_landmarks + 1
         inputs = 4 * count  # for each, its map and the source moved by it
         blocks = [
-            (nn.Conv2d(inputs, inputs, 1, groups=count), nn.BatchNorm2d(inputs), nn.ReLU())
+            (Conv2d(inputs, inputs, 1, groups=count), nn.BatchNorm2d(inputs), nn.ReLU())
             for _ in range(group_blocks)
         ]
         self.groups = nn.Sequential(*(nn.Sequential(*block) for block in blocks))
         self.hourglass = AvgpoolHourglass(
             inputs=inputs, width=width, max_width=max_width, depth=depth
         )
-        self.head = nn.Conv2d(self.hourglass.channels, count + 2, 3, padding=1)
+        self.head = Conv2d(self.hourglass.channels, count + 2, 3, padding=1)
         nn.init.zeros_(self.head.weight)
         bias = cast(Tensor, self.head.bias)
         nn.init.zeros_(bias)

@@ -9,6 +9,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.avgpool_hourglass import AvgpoolHourglass, Up
+from components.layers.conv import Conv2d
 from components.layers.motion_dropout import MotionDropout
 from components.ops.affine import affine
 from components.ops.antialias import reduce
@@ -93,14 +94,14 @@ class ThinPlate(nn.Module):
             depth=depth,
             norm="instance",
         )
-        self.mask = nn.Conv2d(self.hourglass.channels, motions, 7, padding=3)
+        self.mask = Conv2d(self.hourglass.channels, motions, 7, padding=3)
         self.share = MotionDropout(
             first=dropout_first, last=dropout, rise=dropout_rise, until=dropout_until
         )
         larger = [self.hourglass.channels // 2**i for i in range(ups + 1)]
         self.ups = nn.ModuleList(Up(a, b, "instance") for a, b in pairwise(larger))
         widths = [*self.hourglass.level_channels, *larger[1:]][-masks:]
-        self.occlusion = nn.ModuleList(nn.Conv2d(c, 1, 7, padding=3) for c in widths)
+        self.occlusion = nn.ModuleList(Conv2d(c, 1, 7, padding=3) for c in widths)
 
     def forward(
         self,

@@ -36,27 +36,23 @@ def nearest_squared_distance(
 ) -> Tensor:
     """Return the squared distance of every pixel to its nearest segment, exact gradients included.
 
-    The nearest segment is found one edge at a time without gradients, then only its distance is
-    recomputed with gradients: memory does not grow with the number of edges, and the result is
+    The nearest segment is found a few edges at a time without gradients, then only its distance
+    is recomputed with gradients: memory does not grow with the number of edges, and the result is
     exact, since the minimum has the (sub)gradient of its argument.
 
     Shapes:
         xy (B, K, 2) -> (B, H, W)
     Source: keypointgan eq 2
-    Differs: where several segments are equally near, the first in ``edges`` gets the gradient
+    Differs: of segments that are equally near to 1e-5 (float32), any one gets the gradient
     """
+    if torch.compiler.is_compiling() or torch.jit.is_tracing():  # ONNX cannot read a float's bits
+        return squared_distances(xy, edges, height, width, grid).amin(dim=1)
     xy = at_least_float32(xy)
     start, end = _ends(xy, edges)
-    x, y = axis(width, grid, xy), axis(height, grid, xy)[:, None]
+    x, y = axis(width, grid, xy), axis(height, grid, xy)
     with torch.no_grad():
-        best = xy.new_full((xy.shape[0], height, width), float("inf"))
-        nearest = torch.zeros_like(best, dtype=torch.long)
-        for edge in range(len(edges)):
-            a, b = start[:, edge, None, None], end[:, edge, None, None]  # (B, 1, 1, 2)
-            d2 = _to_segment(a[..., 0], a[..., 1], b[..., 0], b[..., 1], x, y)
-            nearest.masked_fill_(d2 < best, edge)
-            torch.minimum(best, d2, out=best)
-    return _to_chosen(start, end, nearest, x, y)
+        nearest = _least(start, end, xy.new_zeros(len(edges)), x, y)
+    return _to_chosen(start, end, nearest, x, y[:, None])
 
 
 def strongest_line(
@@ -117,7 +113,8 @@ def _least(start: Tensor, end: Tensor, handicap: Tensor, x: Tensor, y: Tensor) -
     # along each segment, from its middle, and across it: sums of a function of x and one of y
     middle, half = (start + end) / 2, (end - start) / 2
     reach = half.norm(dim=-1, keepdim=True)
-    ux, uy = (half / reach.clamp_min(_SHORTEST)).split(1, dim=-1)  # (B, E, 1)
+    anywhere = half.new_tensor((1, 0))  # the direction of a point
+    ux, uy = torch.where(reach > _SHORTEST, half / reach, anywhere).split(1, dim=-1)  # (B, E, 1)
     dx, dy = x - middle[..., :1], y - middle[..., 1:]
     terms = (dx * ux)[:, :, None], (dy * uy)[..., None], (dx * uy)[:, :, None], (dy * ux)[..., None]
     reach, handicap = reach[..., None], handicap[:, None, None]
@@ -131,7 +128,8 @@ def _least(start: Tensor, end: Tensor, handicap: Tensor, x: Tensor, y: Tensor) -
         beyond = (along_x + along_y).abs_().sub_(reach[:, part]).relu_()
         across = across_x - across_y
         total = torch.addcmul(handicap[part], across, across).addcmul_(beyond, beyond)
-        code = total.view(integer).bitwise_and_(~last).bitwise_or_(number[part]).amin(dim=1)
+        code = total.view(integer).bitwise_and_(~last).bitwise_or_(number[part])
+        code = code.amin(dim=1) if step > 1 else code[:, 0]
         least = code if least is None else torch.minimum(least, code)
     assert least is not None
     return (least & last).long()
@@ -139,9 +137,8 @@ def _least(start: Tensor, end: Tensor, handicap: Tensor, x: Tensor, y: Tensor) -
 
 def _to_chosen(start: Tensor, end: Tensor, chosen: Tensor, x: Tensor, y: Tensor) -> Tensor:
     """Return the squared distance of each pixel to the edge chosen for it (B, H, W)."""
-    ends = torch.cat((start, end), dim=-1)  # (B, E, 4)
-    index = chosen.flatten(1)[..., None].expand(-1, -1, 4)
-    ax, ay, bx, by = ends.gather(1, index).unflatten(1, chosen.shape[1:]).unbind(-1)
+    ends = torch.cat((start, end), dim=-1).unbind(-1)  # four of (B, E)
+    ax, ay, bx, by = (each.gather(1, chosen.flatten(1)).view_as(chosen) for each in ends)
     return _to_segment(ax, ay, bx, by, x, y)
 
 

@@ -9,6 +9,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.blocks import upsample2
+from components.layers.conv import Conv2d
 from components.layers.instance_norm import InstanceNorm
 from components.ops.grid import at_least_float32
 from components.ops.kernels import apply_kernels
@@ -70,17 +71,17 @@ class Savp(nn.Module):
         memories = (w, 2 * w, 4 * w, 2 * w, w)
         self.memories = nn.ModuleList(_ConvLstm(inputs=c + z, width=c) for c in memories)
         self.kernels = nn.Linear(4 * w * (image_size // 8) ** 2, MOVED * SIDE**2)
-        self.paint = nn.Sequential(*_layer(w, w, 3), nn.Conv2d(w, 3, 3, padding=1))
+        self.paint = nn.Sequential(*_layer(w, w, 3), Conv2d(w, 3, 3, padding=1))
         self.features = _layer(w, w, 3)
         layers = MOVED + 3  # the last frame, the first one and new pixels
-        self.masks = nn.Conv2d(w + 3 * layers, layers, 3, padding=1)
+        self.masks = Conv2d(w + 3 * layers, layers, 3, padding=1)
         if latent:
             p = posterior_width
             self.vectors = nn.LSTM(latent, latent, batch_first=True)
             self.posterior = nn.Sequential(
-                *(nn.Conv2d(6, p, 4, stride=2, padding=1), nn.LeakyReLU(0.2)),
-                *(nn.Conv2d(p, 2 * p, 4, stride=2, padding=1), InstanceNorm(2 * p)),
-                *(nn.LeakyReLU(0.2), nn.Conv2d(2 * p, 4 * p, 4, stride=2, padding=1)),
+                *(Conv2d(6, p, 4, stride=2, padding=1), nn.LeakyReLU(0.2)),
+                *(Conv2d(p, 2 * p, 4, stride=2, padding=1), InstanceNorm(2 * p)),
+                *(nn.LeakyReLU(0.2), Conv2d(2 * p, 4 * p, 4, stride=2, padding=1)),
                 *(InstanceNorm(4 * p), nn.LeakyReLU(0.2), nn.AdaptiveAvgPool2d(1)),
                 *(nn.Flatten(), nn.Linear(4 * p, 2 * latent)),
             )
@@ -160,7 +161,7 @@ class _ConvLstm(nn.Module):
     def __init__(self, *, inputs: int, width: int) -> None:
         super().__init__()
         self.width = width
-        self.gates = nn.Conv2d(inputs + width, 4 * width, 5, padding=2, bias=False)
+        self.gates = Conv2d(inputs + width, 4 * width, 5, padding=2, bias=False)
         self.norm = nn.GroupNorm(4 * width, 4 * width)
         self.last = nn.GroupNorm(width, width)
 
@@ -183,5 +184,5 @@ def _told(x: Tensor, vector: Tensor) -> Tensor:
 
 
 def _layer(inputs: int, outputs: int, kernel: int) -> nn.Sequential:
-    conv = nn.Conv2d(inputs, outputs, kernel, padding=kernel // 2)
+    conv = Conv2d(inputs, outputs, kernel, padding=kernel // 2)
     return nn.Sequential(conv, InstanceNorm(outputs), nn.ReLU())

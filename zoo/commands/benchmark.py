@@ -3,7 +3,7 @@
 Every variant runs once per round, so that a machine whose speed drifts affects
 them alike. Prints medians and ratios to the first variant of each group; only
 those of one run are comparable. Parts: ops (the papers' special operations),
-train (steps of the published networks), infer (landmarks, animation), start
+train (steps of the published networks), infer (landmarks, animation), zoo
 (until the first prediction), data (pairs of frames from sets, files, videos).
 
 `benchmark serve CONFIG` trains a config step by step as it is asked to, so that
@@ -25,12 +25,22 @@ from zoo.answer import Answer, UsageError, notice, table
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Declare what follows the command."""
-    parts = ("all", "ops", "train", "infer", "start", "data", "serve")
+    parts = ("all", "ops", "train", "infer", "zoo", "data", "serve")
     parser.add_argument("what", nargs="?", choices=parts, default="all")
     parser.add_argument("config", nargs="?", metavar="CONFIG", help="for serve: a name or a file")
     parser.add_argument("--rounds", type=int, default=7, metavar="N")
     parser.add_argument("--device", choices=("cpu", "cuda"), help="default: cuda if there is one")
     parser.add_argument("--threads", type=int, metavar="N", help="default: torch's own choice")
+    parser.add_argument("--batch", type=int, metavar="B", help="default: 4 to train, 8 to infer")
+    parser.add_argument(
+        "--dtype",
+        choices=("float32", "bfloat16"),
+        help="the lowest precision; default: bfloat16 if the device computes in it",
+    )
+    parser.add_argument("--compile", action="store_true", help="also time compiled maps")
+    parser.add_argument(
+        "--json", nargs="?", const=True, metavar="FILE", help="print JSON, or write it to FILE"
+    )
     parser.add_argument(
         "--cfg-options", action="extend", nargs="+", default=[], metavar="KEY=VALUE"
     )
@@ -42,35 +52,43 @@ def run(
     rounds: int,
     device: str | None,
     threads: int | None,
+    batch: int | None,
+    dtype: str | None,
+    compile: bool,
     cfg_options: Sequence[str],
 ) -> Answer:
     """Answer the command."""
-    if rounds < 1 or (threads is not None and threads < 1):
-        raise ValueError("--rounds and --threads must be at least 1.")
+    if any(count is not None and count < 1 for count in (rounds, threads, batch)):
+        raise ValueError("--rounds, --threads and --batch must be at least 1.")
     if (what == "serve") is (config is None) or (cfg_options and config is None):
         raise UsageError("CONFIG and --cfg-options belong to `benchmark serve CONFIG`.")
     notice("importing torch ...", passing=True)
     import torch
 
-    from zoo.benchmarks import convolution_peak, measure
+    from registry.trainee import fast_bfloat16
+    from zoo.benchmarks import Setup, measure
+    from zoo.timing import convolution_peak, copy_peak
 
     torch.set_num_threads(threads or torch.get_num_threads())
     if config is not None:
         from registry.config import load_config, parse_options
         from zoo.timed_steps import Steps, replies
 
-        for reply in replies(Steps(load_config(config, parse_options(cfg_options))), sys.stdin):
+        given = {"train.batch_size": batch, "train.amp": dtype and dtype == "bfloat16"}
+        options = {k: v for k, v in given.items() if v is not None} | parse_options(cfg_options)
+        for reply in replies(Steps(load_config(config, options)), sys.stdin):
             sys.stdout.write(json.dumps(reply) + "\n")
             sys.stdout.flush()
         return Answer(None, [])
     device = device or ("cuda" if torch.cuda.is_available() else "cpu")
-    peak = convolution_peak(device)
+    setup = Setup(device, batch, dtype == "bfloat16" if dtype else fast_bfloat16(device), compile)
+    peak, copied = convolution_peak(device), copy_peak(device)
     lines = [
         f"torch {torch.__version__}, {device}, {torch.get_num_threads()} threads, {rounds} rounds; "
-        f"a large convolution: {peak:.0f} GFLOP/s"
+        f"a large convolution: {peak:.0f} GFLOP/s; a copy: {copied:.1f} GB/s"
     ]
-    document: dict[str, Any] = {"convolution_gflops": peak}
-    for group, found in measure(what, rounds, device):
+    document: dict[str, Any] = {"convolution_gflops": peak, "copy_gb_per_second": copied}
+    for group, found in measure(what, rounds, setup):
         notice(f"measured: {group}", passing=True)
         first = next(iter(found.values()))
         rows = [(group, "time", "", "processor", "memory", "of convolution", "difference")]

@@ -1,0 +1,95 @@
+"""Convolutions that take fewer operations on a CPU; the results are torch's, up to rounding.
+
+Shapes and the kind of processor decide which way is taken, never a timing, so runs repeat exactly.
+The limits were measured with AVX2. With AVX-512, torch's convolutions can be more than twice as
+fast as the matrix products that would replace them, so those processors keep torch's own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+import torch
+from torch import Tensor, nn
+from torch.nn import functional as F
+
+from components.ops.winograd import TILE, winograd
+
+WORK = 2**23  # pixels of a batch times inputs times outputs; below, extra calls cost more
+FEW = 64  # pixels of a batch: rearranging the kernels takes torch longer than using them
+MANY = 512  # pixels of a batch that are worth transforming the kernels
+WIDE = 40  # harmonic mean of inputs and outputs that is worth transforming the maps
+
+_enabled = torch.backends.cpu.get_cpu_capability() == "AVX2"
+
+
+@contextmanager
+def shortcuts(enabled: bool) -> Iterator[None]:
+    """Turn the shortcuts on or off in all threads, to compare them with torch's convolutions."""
+    global _enabled
+    before, _enabled = _enabled, enabled
+    try:
+        yield
+    finally:
+        _enabled = before
+
+
+class Conv2d(nn.Conv2d):
+    """Torch's layer, by :func:`conv3x3` where it is such a convolution."""
+
+    def _conv_forward(self, input: Tensor, weight: Tensor, bias: Tensor | None) -> Tensor:
+        dense = self.stride == self.padding == self.dilation == (1, 1) and self.groups == 1
+        if dense and self.kernel_size == (3, 3) and self.padding_mode == "zeros":
+            return conv3x3(input, weight, bias)
+        return super()._conv_forward(input, weight, bias)
+
+
+def conv3x3(x: Tensor, weight: Tensor, bias: Tensor | None = None) -> Tensor:
+    """Return ``F.conv2d(x, weight, bias, padding=1)``.
+
+    Shapes:
+        x (B, C, H, W), weight (D, C, 3, 3), bias (D,) -> (B, D, H, W)
+    """
+    if _worthwhile(x, weight, WORK):
+        outputs, inputs = weight.shape[:2]
+        pixels = x.numel() // inputs
+        if pixels <= FEW:
+            patches = F.pad(x, (1, 1, 1, 1)).unfold(2, 3, 1).unfold(3, 3, 1).movedim(1, -1)
+            kernels = weight.movedim(1, -1).flatten(1)
+            return F.linear(patches.flatten(3), kernels, bias).movedim(-1, 1)
+        wide = 2 * inputs * outputs >= WIDE * (inputs + outputs)
+        if wide and pixels >= MANY and not (x.shape[2] % TILE or x.shape[3] % TILE):
+            return winograd(x, weight, bias)
+    return F.conv2d(x, weight, bias, padding=1)
+
+
+def upsampled_conv3x3(x: Tensor, weight: Tensor, bias: Tensor | None = None) -> Tensor:
+    """Return :func:`conv3x3` of maps in which each pixel is repeated 2 x 2 times.
+
+    Repeating is putting zeros between the pixels and summing over 2 x 2. That sum can come after
+    the convolution, which then skips the zeros: three quarters of its work.
+
+    Shapes:
+        x (B, C, H, W), weight (D, C, 3, 3), bias (D,) -> (B, D, 2 H, 2 W)
+    """
+    if not _worthwhile(x, weight, WORK // 8):
+        return conv3x3(F.interpolate(x, scale_factor=2, mode="nearest"), weight, bias)
+    if x[:, 0].numel() >= MANY:
+        spread = F.conv_transpose2d(x, weight.flip(2, 3).transpose(0, 1), stride=2)
+    else:  # the same without copying the kernels
+        taps = F.linear(x.flatten(2).mT, weight.movedim(1, -1).flatten(0, 2))
+        taps = taps.unflatten(2, (-1, 9)).flip(3).flatten(2).mT
+        spread = F.fold(taps, (2 * x.shape[2] + 1, 2 * x.shape[3] + 1), 3, stride=2)
+        spread = spread.contiguous(memory_format=torch.channels_last)
+    summed = F.avg_pool2d(spread, 2, stride=1, divisor_override=1)
+    return summed if bias is None else summed.add_(bias[:, None, None])
+
+
+def _worthwhile(x: Tensor, weight: Tensor, work: int) -> bool:
+    """Return whether to look for a shortcut; exporters, and input that is wrong, get none."""
+    if torch.compiler.is_compiling() or torch.jit.is_tracing() or not (_enabled and x.is_cpu):
+        return False
+    precise = x.dtype in (torch.float32, torch.float64) and not torch.is_autocast_enabled("cpu")
+    fits = x.ndim == 4 and x.shape[1] == weight.shape[1] and x.dtype == weight.dtype
+    return precise and fits and x.numel() * len(weight) >= work
