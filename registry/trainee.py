@@ -162,17 +162,17 @@ class Stepper(OptimWrapper):  # type: ignore[misc]
         self.optimizer.step(**kwargs)
 
 
-def keep_freed_memory() -> None:
-    """Have glibc keep what an iteration frees for the next one.
+def keep_freed_memory(keep: bool = True) -> None:
+    """Have glibc keep what an iteration frees for the next one, or return it at once.
 
-    Else it gives blocks back to the system, which has to clear them anew: on a CPU a tenth to a
-    sixth of the time of small models.
+    The system has to clear what it gets back: on a CPU a tenth to a sixth of the time of small
+    models. But what is kept has holes, which would undo most of ``train.checkpointing``.
     """
     with suppress(AttributeError, TypeError):  # other systems have no mallopt
         mallopt = ctypes.CDLL(None).mallopt
         mallopt(-1, 2**31 - 1)  # M_TRIM_THRESHOLD: what may be free at the end of the heap
-        for largest in (2**25, 2**30):  # M_MMAP_THRESHOLD: an older glibc refuses the second
-            mallopt(-3, largest)
+        for largest in (2**25, 2**30) if keep else (2**21,):  # an older glibc refuses 2**30
+            mallopt(-3, largest)  # M_MMAP_THRESHOLD
 
 
 def make_stepper(optimizer: torch.optim.Optimizer, settings: Train) -> Stepper:

@@ -6,9 +6,12 @@ import json
 import subprocess
 import sys
 
+import torch
+
 from registry.config import load_config
 from tests.runs import CONFIG, ROOT, environment, write_config
 from zoo.timed_steps import Steps, replies
+from zoo.timing import compare
 
 
 def test_what_is_asked_is_answered(tmp_path):
@@ -42,3 +45,15 @@ def test_the_command_talks_in_lines(tmp_path):
     )
     assert done.returncode == 0, done.stderr
     assert json.loads(done.stdout)["threads"] == 1
+
+
+def test_memory_and_operations_of_a_variant_are_counted():
+    given = torch.ones(512, 512)  # 1 MiB
+
+    def run():
+        x = given
+        for _ in range(3):  # two results live at a time; views and changes in place take nothing
+            x = (x @ given).T.zero_()
+
+    cost = compare({"": run}, 1, "cpu")[""]
+    assert (cost.mib, cost.gflop) == (2, 3 * 2 * 512**3 / 1e9)

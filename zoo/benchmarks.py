@@ -27,7 +27,7 @@ from components.layers.instance_norm import InstanceNorm
 from components.motions.dense_motion import local_motions
 from components.ops.gaussians import draw_gaussians, moments
 from components.ops.grid import plane
-from components.ops.segments import nearest_squared_distance, squared_distances
+from components.ops.segments import nearest_squared_distance
 from components.ops.tps import Spline, control_grid
 from components.ops.warp import warp
 from components.readers.images import Images
@@ -157,14 +157,20 @@ def skeletons(device: str, limbs: int) -> Variants:
     points = torch.rand(16, limbs + 1, 2, device=device) * 2 - 1
     edges = [(i, i + 1) for i in range(limbs)]
 
-    def run(distance: Callable[[Tensor], Any]) -> Callable[[], Any]:
-        return backward([points], lambda xy: torch.exp(-(distance(xy) + 1e-6).sqrt() / 0.04))
+    def line(squared: Tensor) -> Tensor:
+        return torch.exp(-(squared + 1e-6).sqrt() / 0.04)
+
+    def plain(xy: Tensor) -> Tensor:
+        limb = xy.diff(dim=1)[:, :, None, None]
+        away = plane(128, 128, like=xy) - xy[:, :-1, None, None]  # (B, E, H, W, 2)
+        along = ((away * limb).sum(dim=-1) / limb.square().sum(dim=-1)).clamp(0, 1)
+        return line((away - along[..., None] * limb).square().sum(dim=-1)).amax(dim=1)
 
     return {
-        "all limbs, then the largest": run(
-            lambda xy: squared_distances(xy, edges, 128, 128).amin(dim=1)
+        "all limbs, then the largest": backward([points], plain),
+        "nearest limb only (ours)": backward(
+            [points], lambda xy: line(nearest_squared_distance(xy, edges, 128, 128))
         ),
-        "nearest limb only (ours)": run(lambda xy: nearest_squared_distance(xy, edges, 128, 128)),
     }
 
 
@@ -225,7 +231,8 @@ def splines(device: str) -> Variants:
     def one_by_one() -> tuple[Tensor]:
         found = []
         for i in range(16):
-            grid = Spline(control[:1], weight[i : i + 1], affine[i : i + 1]).grid(128, 128)
+            spline = Spline(control[:1], weight[i : i + 1], affine[i : i + 1])
+            grid = spline(plane(128, 128, like=images).view(1, -1, 2)).view(1, 128, 128, 2)
             found.append(warp(images[i : i + 1], grid))
         return (torch.cat(found),)
 
@@ -248,22 +255,21 @@ def motions(device: str) -> Variants:
         for _ in range(2)
     ]
 
-    def run(sample: Callable[[Tensor], Any]) -> Callable[[], Any]:
-        def moved(xy: Tensor) -> Any:
-            landmarks = replace(points[0], xy=xy)
-            return sample(local_motions(landmarks, points[1], 64, 64, "half_pixel"))
+    def plain(xy: Tensor) -> Tensor:
+        places = plane(64, 64, like=xy).expand(16, 1, -1, -1, -1)
+        change = (points[1].affine @ torch.linalg.inv(points[0].affine))[:, :, None, None]
+        turned = change @ (places - xy[:, :, None, None])[..., None]
+        grids = torch.cat((places, points[1].xy[:, :, None, None] + turned[..., 0]), dim=1)
+        moved = warp(images.repeat_interleave(11, dim=0), grids.flatten(0, 1))
+        return moved.unflatten(0, (16, 11))
 
-        return backward([points[0].xy], moved)
-
-    def copied(grids: Tensor) -> Tensor:
-        copies = images[:, None].expand(-1, 11, -1, -1, -1).flatten(0, 1)
-        return (
-            warp(copies, grids.flatten(0, 1)).view(16, 11, 3, 64, 64).transpose(1, 2).flatten(2, 3)
-        )
+    def ours(xy: Tensor) -> Tensor:
+        grids = local_motions(replace(points[0], xy=xy), points[1], 64, 64, "half_pixel")
+        return warp(images, grids.flatten(1, 2)).unflatten(2, (11, 64)).transpose(1, 2)
 
     return {
-        "source copied 11 times": run(copied),
-        "grids stacked in height (ours)": run(lambda grids: warp(images, grids.flatten(1, 2))),
+        "a matrix per pixel, source copied 11 times": backward([points[0].xy], plain),
+        "grids stacked in height (ours)": backward([points[0].xy], ours),
     }
 
 
@@ -309,6 +315,10 @@ def steps(setup: Setup, name: str, size: int) -> Variants:
             recompute(pipeline)
         groups = [{"params": list(group)} for group in pipeline.parameter_groups().values()]
         adam = torch.optim.Adam(groups, lr=2e-4, fused=True)
+        for value in pipeline.parameters():  # Adam's moments are not part of a step's memory
+            value.grad = torch.zeros_like(value)
+        adam.step()
+        adam.zero_grad()
 
         def step() -> None:
             with torch.autocast(setup.device, torch.bfloat16, enabled=amp):

@@ -5,17 +5,17 @@ This way a machine whose speed drifts affects all variants alike. Compare only f
 
 from __future__ import annotations
 
-import ctypes
 import statistics
 import time
+import weakref
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
 
 import torch
 from torch import nn
+from torch.utils._python_dispatch import TorchDispatchMode
+from torch.utils._pytree import tree_leaves
 from torch.utils.flop_counter import FlopCounterMode
 
 Variants = dict[str, Callable[[], Any]]
@@ -27,7 +27,7 @@ class Timing:
 
     Attributes:
         seconds, processor: medians of wall and of processor time.
-        mib: memory at its highest, above that before; None if the system does not tell.
+        mib: the most memory that its own tensors take at a time; without compiling.
         gflop: floating-point operations in convolutions and products, in billions.
         difference: largest difference of its results from those of the first variant, relative to
             their largest; None if it returns none.
@@ -35,7 +35,7 @@ class Timing:
 
     seconds: float
     processor: float
-    mib: float | None
+    mib: float
     gflop: float
     difference: float | None
 
@@ -48,45 +48,55 @@ def compare(variants: Variants, rounds: int, device: str) -> dict[str, Timing]:
     """Return what each variant costs, after one warm-up round."""
     seconds: dict[str, list[tuple[float, float]]] = {name: [] for name in variants}
     first, rest = None, {}
-    mib: dict[str, float | None] = {}
     for name, run in variants.items():
-        with FlopCounterMode(display=False) as counter:
+        with FlopCounterMode(display=False) as counter, _Tensors() as tensors:  # type: ignore[no-untyped-call]
             result = run()
         first = result if first is None else first
-        rest[name] = (counter.get_total_flops() / 1e9, _difference(result, first))
-    for turn in range(rounds):
+        rest[name] = (
+            tensors.peak / 2**20,
+            counter.get_total_flops() / 1e9,
+            _difference(result, first),
+        )
+    for _ in range(rounds):
         for name, run in variants.items():
-            before = None if turn else _memory(device, reset=True)
             start = time.perf_counter(), time.process_time()
             run()
             if device == "cuda":
                 torch.cuda.synchronize()
             now = time.perf_counter(), time.process_time()
             seconds[name].append((now[0] - start[0], now[1] - start[1]))
-            if before is not None and (after := _memory(device)) is not None:
-                mib[name] = (after - before) / 2**20
     found = {}
     for name, values in seconds.items():
         wall, processor = (statistics.median(each) for each in zip(*values))
-        found[name] = Timing(wall, processor, mib.get(name), *rest[name])
+        found[name] = Timing(wall, processor, *rest[name])
     return found
 
 
-def _memory(device: str, reset: bool = False) -> int | None:
-    """Return the highest use of memory in bytes since the last reset, or now if it resets."""
-    if device == "cuda":
-        if reset:
-            torch.cuda.reset_peak_memory_stats()
-        return torch.cuda.max_memory_allocated()
-    try:
-        if reset:
-            with suppress(AttributeError):  # not glibc
-                ctypes.CDLL(None).malloc_trim(0)  # what was freed would hide what comes next
-            Path("/proc/self/clear_refs").write_text("5", "utf-8")
-        lines = Path("/proc/self/status").read_text("utf-8").splitlines()
-    except OSError:  # only Linux tells
-        return None
-    return 1024 * next(int(line.split()[1]) for line in lines if line.startswith("VmHWM"))
+class _Tensors(TorchDispatchMode):
+    """Counts the bytes of the tensors that are made, as long as they live.
+
+    The size of the process would also depend on the holes that other variants left in its heap.
+    """
+
+    now = peak = 0
+
+    def __torch_dispatch__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
+        result = func(*args, **(kwargs or {}))
+        given = _storages((args, kwargs))
+        for key, storage in _storages(result).items():
+            if key not in given:
+                self._add(storage.nbytes())
+                weakref.finalize(storage, self._add, -storage.nbytes())
+        return result
+
+    def _add(self, size: int) -> None:
+        self.now += size
+        self.peak = max(self.peak, self.now)
+
+
+def _storages(values: Any) -> dict[int, torch.UntypedStorage]:
+    found = (one.untyped_storage() for one in tree_leaves(values) if isinstance(one, torch.Tensor))
+    return {id(storage): storage for storage in found}
 
 
 def _difference(result: Any, first: Any) -> float | None:

@@ -160,13 +160,13 @@ def local_motions(
         change: Tensor | None = turned_by_neighbours(xy, source_xy, reach)
     else:
         change = _change(landmarks, source_landmarks)
+    start = source_xy[..., None, None].unbind(2)  # added while the terms are still rows and columns
     if change is None:
-        offsets = torch.stack(torch.broadcast_tensors(dx, dy), dim=-1)
+        rows = torch.broadcast_tensors(start[0] + dx, start[1] + dy)
     else:
         m = change[..., None, None]
-        rows = [m[:, :, i, 0] * dx + m[:, :, i, 1] * dy for i in (0, 1)]
-        offsets = torch.stack(rows, dim=-1)
-    moved = source_xy[:, :, None, None] + offsets
+        rows = [start[i] + m[:, :, i, 0] * dx + m[:, :, i, 1] * dy for i in (0, 1)]
+    moved = torch.stack(rows, dim=-1)
     behind = plane(height, width, grid, xy).expand(xy.shape[0], -1, -1, -1)
     if background is not None:
         behind = affine(background, behind)

@@ -7,6 +7,7 @@ T(z) = A (z, 1) + sum_n w_n U(|z - c_n|).
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Literal
 
 import torch
@@ -59,6 +60,15 @@ class Spline:
         Shapes:
             -> (B, height, width, 2)
         """
+        learned = any(part.requires_grad for part in (self.control, self.weight, self.affine))
+        eager = not (torch.compiler.is_compiling() or torch.jit.is_tracing())
+        if eager and self.control.stride(0) == 0 and self.control.is_cpu and not learned:
+            control = tuple(map(tuple, self.control[0].tolist()))
+            basis = _basis(
+                control, self.kernel, self.canvas, height, width, grid, self.weight.dtype
+            )
+            factors = torch.cat((self.weight.mT, self.affine), dim=-1)
+            return torch.stack((factors @ basis).unbind(1), dim=-1).unflatten(1, (height, width))
         xy = plane(height, width, grid, self.weight).flatten(0, 1)[None]
         return self(xy).unflatten(1, (height, width))
 
@@ -87,6 +97,22 @@ class Spline:
             error = self(guess) - xy
             guess = guess - torch.linalg.solve(self.slope(guess), error[..., None])[..., 0]
         return guess
+
+
+@lru_cache(maxsize=8)
+def _basis(
+    control: tuple[tuple[float, ...], ...],
+    kernel: Kernel,
+    canvas: float,
+    height: int,
+    width: int,
+    grid: Grid,
+    dtype: torch.dtype,
+) -> Tensor:
+    """Return what w and A multiply at each pixel (N + 3, H W); a sampler asks for it every step."""
+    points = torch.tensor(control, dtype=dtype)
+    z = plane(height, width, grid, points).flatten(0, 1) / canvas
+    return canvas * torch.cat((radial(z, points, kernel).T, z.T, z.new_ones(1, len(z))))
 
 
 def radial(xy: Tensor, control: Tensor, kernel: Kernel) -> Tensor:

@@ -91,7 +91,7 @@ def run(
     for group, found in measure(what, rounds, setup):
         notice(f"measured: {group}", passing=True)
         first = next(iter(found.values()))
-        rows = [(group, "time", "", "processor", "memory", "of convolution", "difference")]
+        rows = [(group, "time", "", "processor", "tensors", "of convolution", "difference")]
         for name, cost in found.items():
             used = cost.speed(device) / peak
             rows.append(
@@ -100,7 +100,7 @@ def run(
                     f"{1000 * cost.seconds:.1f} ms",
                     f"{first.seconds / cost.seconds:.2f} x",
                     f"{1000 * cost.processor:.1f} ms",
-                    "" if cost.mib is None else f"{cost.mib:.0f} MiB",
+                    f"{cost.mib:.0f} MiB" if cost.mib else "",
                     f"{100 * used:.0f} %" if used > 0.01 else "",
                     "" if cost.difference is None else f"{cost.difference:.1g}",
                 )
