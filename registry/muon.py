@@ -45,7 +45,7 @@ class Muon(torch.optim.Adam):
                 ahead = grad.lerp(state["momentum"].lerp_(grad, 1 - beta), beta)
                 direction = orthogonal(ahead.flatten(1)).view_as(kernel)
                 kernel.sub_(direction, alpha=self.factor * group["lr"])
-        super().step()  # type: ignore[no-untyped-call]
+        super().step()
 
 
 def orthogonal(matrix: Tensor) -> Tensor:

@@ -261,11 +261,11 @@ def motions(device: str) -> Variants:
         turned = change @ (places - xy[:, :, None, None])[..., None]
         grids = torch.cat((places, points[1].xy[:, :, None, None] + turned[..., 0]), dim=1)
         moved = warp(images.repeat_interleave(11, dim=0), grids.flatten(0, 1))
-        return moved.unflatten(0, (16, 11))
+        return moved.view(16, 11, 3, 64, 64)
 
     def ours(xy: Tensor) -> Tensor:
         grids = local_motions(replace(points[0], xy=xy), points[1], 64, 64, "half_pixel")
-        return warp(images, grids.flatten(1, 2)).unflatten(2, (11, 64)).transpose(1, 2)
+        return warp(images, grids.flatten(1, 2)).view(16, 3, 11, 64, 64).transpose(1, 2)
 
     return {
         "a matrix per pixel, source copied 11 times": backward([points[0].xy], plain),

@@ -72,7 +72,7 @@ def compare(variants: Variants, rounds: int, device: str) -> dict[str, Timing]:
     return found
 
 
-class _Tensors(TorchDispatchMode):
+class _Tensors(TorchDispatchMode):  # type: ignore[no-untyped-call]
     """Counts the bytes of the tensors that are made, as long as they live.
 
     The size of the process would also depend on the holes that other variants left in its heap.
@@ -121,4 +121,4 @@ def copy_peak(device: str) -> float:
     """Return how many GB per second this device copies."""
     source, target = torch.ones(2, 2**26, device=device)
     (timing,) = compare({"": lambda: target.copy_(source)}, 5, device).values()
-    return source.nbytes / timing.seconds / 1e9
+    return int(source.nbytes) / timing.seconds / 1e9

@@ -14,6 +14,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.ops.tracing import is_traced
 from components.ops.winograd import TILE, winograd
 
 WORK = 2**23  # pixels of a batch times inputs times outputs; below, extra calls cost more
@@ -88,7 +89,7 @@ def upsampled_conv3x3(x: Tensor, weight: Tensor, bias: Tensor | None = None) -> 
 
 def _worthwhile(x: Tensor, weight: Tensor, work: int) -> bool:
     """Return whether to look for a shortcut; exporters, and input that is wrong, get none."""
-    if torch.compiler.is_compiling() or torch.jit.is_tracing() or not (_enabled and x.is_cpu):
+    if is_traced() or not (_enabled and x.is_cpu):
         return False
     precise = x.dtype in (torch.float32, torch.float64) and not torch.is_autocast_enabled("cpu")
     fits = x.ndim == 4 and x.shape[1] == weight.shape[1] and x.dtype == weight.dtype

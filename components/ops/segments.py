@@ -11,6 +11,7 @@ import torch
 from torch import Tensor
 
 from components.ops.grid import Grid, at_least_float32, axis
+from components.ops.tracing import is_traced
 
 _SHORTEST = 1e-6  # squared length below which a segment is a point
 
@@ -45,7 +46,7 @@ def nearest_squared_distance(
     Source: keypointgan eq 2
     Differs: of segments that are equally near to 1e-5 (float32), any one gets the gradient
     """
-    if torch.compiler.is_compiling() or torch.jit.is_tracing():  # ONNX cannot read a float's bits
+    if is_traced():  # ONNX cannot read a float's bits
         return squared_distances(xy, edges, height, width, grid).amin(dim=1)
     xy = at_least_float32(xy)
     start, end = _ends(xy, edges)

@@ -14,6 +14,7 @@ import torch
 from torch import Tensor
 
 from components.ops.grid import Grid, axis, plane
+from components.ops.tracing import is_traced
 
 Kernel = Literal["r2_log_r2", "l1"]
 
@@ -61,8 +62,7 @@ class Spline:
             -> (B, height, width, 2)
         """
         learned = any(part.requires_grad for part in (self.control, self.weight, self.affine))
-        eager = not (torch.compiler.is_compiling() or torch.jit.is_tracing())
-        if eager and self.control.stride(0) == 0 and self.control.is_cpu and not learned:
+        if not (learned or is_traced()) and self.control.stride(0) == 0 and self.control.is_cpu:
             control = tuple(map(tuple, self.control[0].tolist()))
             basis = _basis(
                 control, self.kernel, self.canvas, height, width, grid, self.weight.dtype

@@ -49,7 +49,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         metavar="KEY=VALUE",
         help="options of the data set, lists as a,b or a,: `keypoint-zoo components readers/NAME`",
     )
-    sets.add_argument("--launcher", **{**LAUNCHER, "default": None})
+    sets.add_argument("--launcher", **LAUNCHER).default = None
     flow = parser.add_argument_group("flow")
     flow.add_argument(
         "--estimator",
