@@ -296,7 +296,7 @@ def test_a_missing_runtime_is_named_before_anything_is_done(tmp_path, monkeypatc
         # the side of each map, of 32 pixels
         (
             "keypointgan_puppets",
-            {"levels.0": 32, "levels.3": 4, "neck": 4, "up": 8, "up@3": 32, "climb.3": 32},
+            {"levels.0": 32, "levels.3": 4, "neck": 4, "up": 8, "up@3": 32, "merge.2": 32},
         ),
         ("factorized_puppets", {"encoder.net[0]": 16, "encoder.net[1]": 16}),
         ("fomm_puppets_flow", {"hourglass": 16, "head": 16}),

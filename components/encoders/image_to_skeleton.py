@@ -42,7 +42,7 @@ class ImageToSkeleton(nn.Module):
         self.merge, self.climb = nn.ModuleList(), nn.ModuleList()
         self.climb.append(nn.Sequential(*conv_norm_relu(wide, wide), *conv_norm_relu(wide, wide)))
         for c in (4 * width, 2 * width, width):
-            self.merge.append(Conv2d(3 * c, 2 * c, 1, bias=False) if merge else nn.Identity())
+            self.merge.append(_Merge(3 * c, 2 * c, 1, bias=False) if merge else _Concatenate())
             layers = conv_norm_relu(2 * c if merge else 3 * c, c)
             if c > width or not merge:
                 layers += conv_norm_relu(c, c)
@@ -59,12 +59,19 @@ class ImageToSkeleton(nn.Module):
             skips.append(x)  # full, 1/2, 1/4, 1/8
         x = self.climb[0](self.neck(skips.pop()))
         for merge, climb in zip(self.merge, self.climb[1:]):
-            x = climb(self._joined(x, skips.pop(), merge))
+            x = climb(merge(x, skips.pop(), self.up))
         return Encoding(maps=x)
 
-    def _joined(self, x: Tensor, skip: Tensor, merge: nn.Module) -> Tensor:
-        if not isinstance(merge, Conv2d):
-            return torch.cat((self.up(x), skip), dim=1)
-        # a 1x1 convolution commutes with upsampling, before which it has a quarter of the pixels
-        of_x, of_skip = merge.weight.split((x.shape[1], skip.shape[1]), dim=1)
-        return self.up(F.conv2d(x, of_x)).add_(F.conv2d(skip, of_skip))
+
+class _Concatenate(nn.Module):
+    def forward(self, x: Tensor, skip: Tensor, up: nn.Module) -> Tensor:
+        return torch.cat((up(x), skip), dim=1)
+
+
+class _Merge(nn.Conv2d):
+    """A 1x1 convolution of what :class:`_Concatenate` returns."""
+
+    def forward(self, x: Tensor, skip: Tensor, up: nn.Module) -> Tensor:  # type: ignore[override]
+        # it commutes with upsampling, before which it has a quarter of the pixels
+        of_x, of_skip = self.weight.split((x.shape[1], skip.shape[1]), dim=1)
+        return F.conv2d(skip, of_skip).add_(up(F.conv2d(x, of_x)))

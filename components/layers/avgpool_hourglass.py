@@ -13,7 +13,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.layers.conv import Conv2d, upsampled_conv3x3
+from components.layers.conv import Conv2d, UpsampledConv
 from components.layers.instance_norm import InstanceNorm
 
 Norm = Literal["batch", "instance"]
@@ -52,13 +52,12 @@ class Up(nn.Module):
 
     def __init__(self, inputs: int, outputs: int, norm: Norm = "batch") -> None:
         super().__init__()
-        self.conv = Conv2d(inputs, outputs, 3, padding=1)
+        self.conv = UpsampledConv(inputs, outputs)
         self.norm = norm_of(norm, outputs)
 
     def forward(self, x: Tensor) -> Tensor:
         """Return the upsampled features."""
-        x = upsampled_conv3x3(x, self.conv.weight, self.conv.bias)
-        return F.relu_(self.norm(x))
+        return F.relu_(self.norm(self.conv(x)))
 
 
 class Residual(nn.Module):

@@ -46,6 +46,16 @@ class Conv2d(nn.Conv2d):
         return super()._conv_forward(input, weight, bias)
 
 
+class UpsampledConv(nn.Conv2d):
+    """:func:`upsampled_conv3x3` as a layer, with the parameters of torch's."""
+
+    def __init__(self, inputs: int, outputs: int) -> None:
+        super().__init__(inputs, outputs, 3, padding=1)
+
+    def _conv_forward(self, input: Tensor, weight: Tensor, bias: Tensor | None) -> Tensor:
+        return upsampled_conv3x3(input, weight, bias)
+
+
 def conv3x3(x: Tensor, weight: Tensor, bias: Tensor | None = None) -> Tensor:
     """Return ``F.conv2d(x, weight, bias, padding=1)``.
 
