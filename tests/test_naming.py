@@ -191,6 +191,8 @@ def test_landmarks_that_a_model_has_discovered_are_there_to_click_on(data, tmp_p
 def test_a_named_model_comes_with_its_error(data, tmp_path, capsys, monkeypatch):
     # two processes, as without a GPU on two cores
     monkeypatch.setattr("zoo.side_by_side.torch.get_num_threads", lambda: 2)
+    # after two iterations it is chance which trials agree, so all of them count
+    monkeypatch.setattr("zoo.naming.FAILED", np.inf)
     annotated(data)
     out = tmp_path / "named"
     monkeypatch.chdir(data.parent)
@@ -332,12 +334,16 @@ def test_a_point_that_only_some_of_the_labels_have(tmp_path):
     assert _others(files) == {"tracking": 8.0, "ridge_blob": None}
 
 
-def test_labels_are_tracked_to_both_sides_within_their_clip(data):
-    seen, sheet = Prepared(data, 128), Sheet(data, NAMES)
-    true = {t: 2 * np.array(shares(sheet, 0, t)) - 1 for t in range(60)}
-    found = _tracked(seen, {(0, 1): true[1], (0, 30): true[30]})
-    assert {0, 2, 29, 31} <= {t for _, t in found} <= {0, 2, 3, 4, 27, 28, 29, 31, 32, 33}
-    assert np.nanmedian([np.abs(xy - true[t]) for (_, t), xy in found.items()]) < 0.02
+def test_labels_are_tracked_to_both_sides_within_their_clip(tmp_path):
+    scene = floor()  # moves to the left by a pixel per frame
+    write_video(tmp_path / "clip.mp4", [scene[:128, t : t + 128].copy() for t in range(33)], 25)
+    words = ["prepare", "video", str(tmp_path / "clip.mp4"), "--out", str(tmp_path / "set")]
+    assert main([*words, "--workers", "0", "--set", "follow=false"]) == 0
+    true = {t: np.array([[0.5 - t / 64, 0.2], [-t / 64, -0.4]]) for t in range(33)}
+    found = _tracked(Prepared(tmp_path / "set", 128), {(0, 1): true[1], (0, 30): true[30]})
+    assert {t for _, t in found} == {0, 2, 3, 4, 27, 28, 29, 31, 32}
+    for (_, t), xy in found.items():
+        np.testing.assert_allclose(xy, true[t], atol=0.5 / 64)
 
 
 def test_a_track_ends_at_a_cut():
