@@ -245,6 +245,15 @@ EXAMPLES = {
         through_critic=True,
         joint=True,
     ),
+    "pipelines/regression": dict(
+        image_pipeline=dict(
+            type="pipelines/detector",
+            encoder=dict(type="encoders/unet", num_landmarks=3, first=2, widths=(8, 8, 4)),
+            bottleneck=dict(type="bottlenecks/gaussian"),
+        ),
+        num_landmarks=3,
+        num_keypoints=2,
+    ),
     "pipelines/next_frames": dict(
         predictor=dict(type="predictors/svg", **SVG),
         given=2,

@@ -26,6 +26,7 @@ from tests.zoo_packages import loadable_package
 from zoo.annotating import PAGE, Sheet
 from zoo.cli import main
 from zoo.naming import _failed, _learnable, _others, _tracked, _turned
+from zoo.regressing import Ridge
 from zoo.serving import serve
 
 NAMES = ("body", "tail")
@@ -242,6 +243,46 @@ def test_a_named_model_comes_with_its_error(data, tmp_path, capsys, monkeypatch)
     assert "has learned from other labels" in capsys.readouterr().err
     data.rename(tmp_path / "away")  # as on another computer
     assert zoo.load(out).keypoints["names"] == list(NAMES)
+    assert main(["publish", str(out), "--license", "mit"]) == 0
+    assert "heatmaps, from 8 labelled frames" in (out / "package" / "README.md").read_text()
+    assert zoo.load(out / "package").keypoints["names"] == list(NAMES)
+
+
+def test_ridge_is_chosen_for_points_that_lie_between_discovered_landmarks(data, tmp_path, capsys):
+    model, sheet, out = zoo.load("factorized-puppets"), Sheet(data, NAMES), tmp_path / "named"
+    seen = Prepared(data, model.preprocess.image_size)
+    images = torch.from_numpy(np.stack([seen.image(0, t) for t in range(60)]))
+    images = images.permute(0, 3, 1, 2) / 255
+    xy = model.predict(images).landmarks.xy
+    true = torch.stack((xy[:, 3], (xy[:, 0] + xy[:, 5]) / 2), dim=1)
+    for t in range(0, 60, 2):
+        sheet.place(0, t, ((true[t] + 1) / 2).tolist())
+    words = ["name", str(data), "--out", str(out), "--cfg-options", "train.iterations=2", "width=4"]
+    assert main([*words, "--model", "forecast-puppets"]) == 2
+    assert "has no landmarks of its own" in capsys.readouterr().err
+    assert not out.exists()
+    assert main([*words, "--model", "factorized-puppets", "--json"]) == 0
+    found = json.loads(capsys.readouterr().out)
+    assert found["folder"] == str(out / "ridge")
+    assert found["share"] == found["methods"]["ridge"] < 0.5 < found["methods"]["heatmaps"]
+    assert main(["publish", found["folder"], "--license", "mit"]) == 0
+    package, file = out / "ridge" / "package", tmp_path / "ridge.pt2"
+    assert main(["export", str(package), "--format", "torch_export", "--out", str(file)]) == 0
+    assert (
+        "ridge regression on discovered landmarks, from 30" in (package / "README.md").read_text()
+    )
+    for named in map(zoo.load, (found["folder"], package)):
+        assert named.keypoints["names"] == list(NAMES)
+        torch.testing.assert_close(named.predict(images).landmarks.xy, true, atol=0.01, rtol=0)
+
+
+def test_ridge_does_not_see_the_labels_that_it_is_tested_on(data):
+    labels = annotated(data, 9).file
+    ridge = Ridge("factorized-puppets", {"root": str(data), "annotations": str(labels)})
+    part = np.repeat([0, 1, 2], 3)
+    before = ridge.left_out(part)
+    ridge.keypoints[:3] += 0.5
+    assert (ridge.left_out(part) != before).any(axis=(1, 2)).tolist() == (part > 0).tolist()
 
 
 @pytest.mark.parametrize("parts", [2, 4])

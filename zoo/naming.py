@@ -28,6 +28,7 @@ from registry.progress import say
 from registry.runner import run, train
 from zoo.annotating import POINTS, guess, places, table_of, write_table
 from zoo.model import load
+from zoo.regressing import Ridge
 from zoo.side_by_side import side_by_side
 
 CONFIG = "named_frames"
@@ -46,6 +47,7 @@ TURNED = 15  # degrees by which pictures are then turned in training
 COMPARED = 100  # frames in which trials are compared with the model
 FAILED = 3  # times the others' distance from its points: 7 in a failed trial, else at most 1.8
 POWER = 0.3  # of the number of labelled frames, with which errors fall: measured from 5 to 20
+HOW = {"heatmaps": "a network of heatmaps", "ridge": "ridge regression on discovered landmarks"}
 
 Array = NDArray[Any]
 Place = tuple[int, int]  # clip and frame
@@ -56,7 +58,8 @@ class Named:
     """Keypoints that a model has learned, and their expected errors on frames of the same set.
 
     Attributes:
-        folder: the run, for `zoo.load`, `keypoint-zoo predict` and `publish`.
+        folder: the run of the best method, for `zoo.load`, `keypoint-zoo predict` and `publish`.
+        methods: ``heatmaps``, and ``ridge`` if a model was given -> expected error, as ``share``.
         names: of the J keypoints.
         frames: labelled frames that it learned from.
         error: expected distance (J,) from where a person would put each, in original pixels.
@@ -68,6 +71,7 @@ class Named:
     """
 
     folder: Path
+    methods: Mapping[str, float]
     names: Sequence[str]
     frames: int
     error: Sequence[float]
@@ -82,6 +86,7 @@ def name(
     out: str | Path,
     *,
     labels: str | Path | None = None,
+    model: str | Path | None = None,
     options: Sequence[str] = (),
 ) -> Named:
     """Train ``named_frames`` on all labelled frames, and without each third of them for its error.
@@ -103,84 +108,61 @@ def name(
         out: folder of the run.
         labels: file of its keypoints, as ``keypoint-zoo annotate`` writes it; None for those in the
             set, or else for ``points.csv`` in its folder.
+        model: one that was trained without labels. A ridge regression on its landmarks is then
+            tested on the same thirds and kept in ``out/ridge``; the better method is returned.
         options: further ``KEY=VALUE`` options of the config.
 
     Raises:
         ConfigError: there are too few labelled frames, or ``out`` has learned from others.
     """
-    if not is_prepared(data):
-        raise ConfigError(
-            f"'{data}' is not a prepared set. Make one with keypoint-zoo prepare video."
-        )
-    folder, found = Path(out), Prepared(data)
-    if labels is None and not len(found.labelled):
-        labels = Path(data, POINTS)
-        if not labels.is_file():
-            raise ConfigError(
-                f"'{data}' has no labelled frames. Place points with keypoint-zoo annotate {data}, "
-                "or give a file of them with --labels."
-            )
-    if labels is not None:
-        found = Prepared(data, annotations=str(labels))
-    names, frames = found.keypoint_names, len(found.labelled)
-    if frames < FEWEST:
-        raise ConfigError(
-            f"'{data}' has points in {frames} of its frames. Label at least {FEWEST}."
-        )
+    labels, found = _labelled(data, labels)
+    folder, names, frames = Path(out), found.keypoint_names, len(found.labelled)
     points = {at: found.points(*at)[0] for at in places(found, found.labelled)}
-    never = np.isnan(np.stack(list(points.values()))).all(axis=(0, 2))
-    if never.any():
-        lacking = ", ".join(np.array(names)[never])
-        raise ConfigError(
-            f"no frame has the point {lacking}. Place it with keypoint-zoo annotate, or take it "
-            "out of the labels."
-        )
     text, kept = table_of(found, names, points), folder / "trials" / POINTS
     if kept.is_file() and kept.read_text("utf-8", "surrogateescape") != text:
         raise ConfigError(f"'{out}' has learned from other labels than these. Give another --out.")
     shared = options_for(data, labels, options)
-    todo = []
-    tested = kept.with_name("tested.csv")
+    whole = load_config(CONFIG, {**shared, "data.fit": None, "data.test": None})
+    ridge = None if model is None else Ridge(model, whole["data"]["train"])
+    todo, tested = [], kept.with_name("tested.csv")
     for k in range(PARTS):
         chosen = {f"data.{part}.without": [k, PARTS] for part in ("train", "fit")}
         tests = {"data.test.part": [k, PARTS], "data.test.annotations": str(tested.absolute())}
         cfg = load_config(CONFIG, {**shared, **chosen, **tests})
         todo.append((cfg, folder / "trials" / f"without_{k + 1}"))
-    trials = [trial for _, trial in todo]
-    todo.append((load_config(CONFIG, {**shared, "data.fit": None, "data.test": None}), folder))
     write_table(kept, text)
     learnable = _learnable(np.stack(list(points.values())))
     write_table(tested, table_of(found, names, dict(zip(points, learnable))))
-    side_by_side(learn, todo)
+    side_by_side(learn, [*todo, (whole, folder)])
 
-    pictures = Prepared(data, todo[-1][0]["data"]["train"]["image_size"])
+    trials = [trial for _, trial in todo]
+    pictures = Prepared(data, whole["data"]["train"]["image_size"])
     for trial, failed in zip(tuple(trials), _failed(_points((folder, *trials), pictures))):
         if failed:
             say(f"{trial} has not learned its points; the expected error is that of the others")
             trials.remove(trial)
-    missed, sides, files = (np.concatenate(each) for each in zip(*map(_tried, trials)))
-    distance = np.linalg.norm(missed, axis=-1)  # (F, J) in % of the side
+    guessed, truth, sides, files = (np.concatenate(each) for each in zip(*map(_tried, trials)))
     others = _others([trial / "metrics.json" for trial in trials])
-    row = {
-        "protocol": "left_out",
-        "metric": "keypoint_error",
-        "unit": "% of image",
-        **over_frames(np.nanmean(distance, axis=1), files.tolist(), ()),
-        "baselines": others,
-        "higher_is_better": False,
-        "of": {"metric": {"type": "metrics/keypoint_error"}, "data": {"type": "datasets/frames"}},
-        "crop": "none",
-        "selection": "last",
-    }
-    # a point that no trial tells of is as far off as the others are
-    unseen = np.where(np.isfinite(distance).any(axis=0), np.nan, row["value"])
-    each = np.nanmean(np.vstack((distance, unseen)), axis=0)
-    row["extra"] |= dict(zip(names, each.tolist()))
-    write_metrics([row], folder / "metrics.json")
+    folders = {"heatmaps": folder, "ridge": folder / "ridge"}
+    rows = {"heatmaps": _row(guessed - truth, files, names, others)}
+    if ridge is not None:
+        ridge.save(folders["ridge"])
+        regressed = dict(zip(ridge.frames, ridge.left_out(_parts(frames))))
+        # the middle of the picture for a point that no other third shows
+        guessed = np.nan_to_num(np.stack([regressed[file] for file in files]))
+        rows["ridge"] = _row(guessed - truth, files, names, {**others, "untrained": None})
+    for method, row in rows.items():
+        row["definition"] = (
+            f"Named by {HOW[method]}, from {frames} labelled frames. Mean distance from the labels "
+            "of each third of these frames, of a model that learned from the other two."
+        )
+        write_metrics([row], folders[method] / "metrics.json")
+    best, row = min(rows.items(), key=lambda each: each[1]["value"])
     # the order of the points is known better than their differences
-    each = np.sqrt(row["value"] * each)
+    each = np.sqrt([row["value"] * row["extra"][point] for point in names])
     return Named(
-        folder=folder,
+        folder=folders[best],
+        methods={method: row["value"] for method, row in rows.items()},
         names=names,
         frames=frames,
         error=(each / 100 * sides.mean()).tolist(),
@@ -193,6 +175,66 @@ def name(
             default=None,
         ),
     )
+
+
+def _labelled(data: str | Path, labels: str | Path | None) -> tuple[str | Path | None, Prepared]:
+    """Return the file of labels, None if they are part of the set, and the set with them."""
+    if not is_prepared(data):
+        raise ConfigError(
+            f"'{data}' is not a prepared set. Make one with keypoint-zoo prepare video."
+        )
+    found = Prepared(data)
+    if labels is None and not len(found.labelled):
+        labels = Path(data, POINTS)
+        if not labels.is_file():
+            raise ConfigError(
+                f"'{data}' has no labelled frames. Place points with keypoint-zoo annotate {data}, "
+                "or give a file of them with --labels."
+            )
+    if labels is not None:
+        found = Prepared(data, annotations=str(labels))
+    poses = [found.points(*at)[0] for at in places(found, found.labelled)]
+    if len(poses) < FEWEST:
+        raise ConfigError(
+            f"'{data}' has points in {len(poses)} of its frames. Label at least {FEWEST}."
+        )
+    never = np.isnan(poses).all(axis=(0, 2))
+    if never.any():
+        lacking = ", ".join(np.array(found.keypoint_names)[never])
+        raise ConfigError(
+            f"no frame has the point {lacking}. Place it with keypoint-zoo annotate, or take it "
+            "out of the labels."
+        )
+    return labels, found
+
+
+def _row(
+    missed: Array, files: Array, names: Sequence[str], others: Mapping[str, float | None]
+) -> dict[str, Any]:
+    """Return the row of metrics.json for offsets (F, J, 2) from labels that were left out."""
+    distance = 50 * np.linalg.norm(missed, axis=-1)  # in % of the side
+    tested = {"type": "datasets/frames", "split": "left_out"}
+    row = {
+        "protocol": "left_out",
+        "metric": "keypoint_error",
+        "unit": "% of image",
+        **over_frames(np.nanmean(distance, axis=1), files.tolist(), ()),
+        "baselines": others,
+        "higher_is_better": False,
+        "of": {"metric": {"type": "metrics/keypoint_error"}, "data": tested},
+        "command": "keypoint-zoo name",
+        "crop": "none",
+        "selection": "last",
+    }
+    # a point that no trial tells of is as far off as the others are
+    unseen = np.where(np.isfinite(distance).any(axis=0), np.nan, row["value"])
+    row["extra"] |= dict(zip(names, np.nanmean(np.vstack((distance, unseen)), axis=0).tolist()))
+    return row
+
+
+def _parts(frames: int) -> Array:
+    """Return the part (F,) of each labelled frame, as datasets/frames has them."""
+    return np.arange(frames) * PARTS // frames
 
 
 def options_for(
@@ -267,7 +309,7 @@ def _learnable(points: Array) -> Array:
     that shows no other points keeps them.
     """
     there = ~np.isnan(points[..., 0])
-    part = np.arange(len(points)) * PARTS // len(points)  # as datasets/frames has them
+    part = _parts(len(points))
     counts = np.stack([there[part == k].sum(axis=0) for k in range(PARTS)])
     rare = 2 * counts[part] > there.sum(axis=0)
     others = (there & ~rare).any(axis=1, keepdims=True)
@@ -339,11 +381,11 @@ def _others(files: Sequence[Path]) -> dict[str, float | None]:
     return found
 
 
-def _tried(folder: Path) -> tuple[Array, Array, Array]:
-    """Return how far off a finished run is in its ``data.test``, and the frames' sizes and names.
+def _tried(folder: Path) -> tuple[Array, Array, Array, Array]:
+    """Return a run's points in its ``data.test``, the labels, and the frames' sizes and names.
 
-    Shapes: offsets (F, J, 2) in % of the side of the crop, NaN where nothing is annotated; sizes
-        (F, 2) in original pixels; names (F,).
+    Shapes: points, labels (F, J, 2) in [-1, 1], NaN where nothing is annotated; sizes (F, 2) in
+        original pixels; names (F,).
     """
     model, cfg = load(folder), load_config(folder / "config.json")
     tested = Datasets(section(cfg, "data"))("test")
@@ -354,4 +396,4 @@ def _tried(folder: Path) -> tuple[Array, Array, Array]:
         xy = model.predict(images.permute(0, 3, 1, 2) / 255).landmarks.xy.double().cpu().numpy()
     truth = np.stack([np.where(i["visible"][:, None] > 0, i["keypoints"], np.nan) for i in items])
     sizes, files = np.stack([i["size"] for i in items]), np.array([i["name"] for i in items])
-    return 50 * (xy - truth), sizes, files
+    return xy, truth, sizes, files

@@ -105,7 +105,7 @@ def package_run(
     shared = {"library": schema.LIBRARY, "command": command, "date": f"{date:%Y-%m-%d}"}
     shared["task"] = model.task
     try:
-        evaluation = [{**_result(row, *_measured(row, cfg, test)), **shared} for row in rows]
+        evaluation = [{**shared, **_result(row, *_measured(row, cfg, test))} for row in rows]
     except (KeyError, TypeError, AttributeError) as error:
         raise ConfigError(
             f"{metrics or work_dir / 'metrics.json'} does not hold the rows of a metrics.json "
@@ -196,6 +196,7 @@ def _result(row: Mapping[str, Any], node: Any, data: Mapping[str, Any]) -> dict[
         "interval": row["interval"] if all(map(_finite, row["interval"])) else None,
         "baselines": baselines,
         "origin": "ours",
+        **{key: row[key] for key in ("definition", "command") if key in row},  # as of `name`
     }
 
 

@@ -29,20 +29,27 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         help="keypoints of some of its frames, also from DeepLabCut, SLEAP or COCO; default: those "
         "in the set, or DATA/points.csv",
     )
+    parser.add_argument(
+        "--model",
+        metavar="REF",
+        help="a model trained without labels: also try a ridge regression on its landmarks",
+    )
     parser.add_argument("--out", metavar="DIR", default="work_dirs/named", help="(%(default)s)")
     parser.add_argument(
         "--cfg-options", action="extend", nargs="+", default=[], metavar="KEY=VALUE"
     )
 
 
-def run(data: str, labels: str | None, out: str, cfg_options: Sequence[str]) -> Answer:
+def run(
+    data: str, labels: str | None, model: str | None, out: str, cfg_options: Sequence[str]
+) -> Answer:
     """Answer the command."""
     notice("importing torch ...", passing=True)
     from registry.runner import Interrupted
     from zoo.naming import name
 
     try:
-        found = name(data, out, labels=labels, options=cfg_options)
+        found = name(data, out, labels=labels, model=model, options=cfg_options)
     except Interrupted as stop:
         said = "Stopped. The same command continues."
         return Answer({"checkpoint": stop.checkpoint}, [said], 128 + stop.signal)
@@ -52,6 +59,7 @@ def run(data: str, labels: str | None, out: str, cfg_options: Sequence[str]) -> 
     if found.simple is not None:
         method, error = found.simple
         simple = f"; without a network, by {method.replace('_', ' ')}: {error:.1f} %"
+    both = ", ".join(f"{method} {error:.1f} %" for method, error in found.methods.items())
     low, high = found.interval
     lines = [
         *table(rows),
@@ -59,6 +67,7 @@ def run(data: str, labels: str | None, out: str, cfg_options: Sequence[str]) -> 
         f"{found.share:.1f} % of the crop's side on average (95 % interval {low:.1f} to "
         f"{high:.1f}), from {found.frames} frames; with ten more, about {found.with_more:.1f} %"
         f"{simple}",
-        f"next: keypoint-zoo predict {out} YOUR_VIDEO --out results/",
+        *([f"the better of two methods: {both}"] if model else []),
+        f"next: keypoint-zoo predict {found.folder} YOUR_VIDEO --out results/",
     ]
     return Answer(found, lines)
