@@ -5,7 +5,10 @@ Legend: B batch, K points, E edges, H W map size.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import warnings
+from collections.abc import Callable, Sequence
+from functools import cache
+from importlib.util import find_spec
 
 import torch
 from torch import Tensor
@@ -116,6 +119,9 @@ def _least(start: Tensor, end: Tensor, handicap: Tensor, x: Tensor, y: Tensor) -
     reach = half.norm(dim=-1, keepdim=True)
     anywhere = half.new_tensor((1, 0))  # the direction of a point
     ux, uy = torch.where(reach > _SHORTEST, half / reach, anywhere).split(1, dim=-1)  # (B, E, 1)
+    if start.dtype == torch.float32 and not is_traced() and (kernel := _kernel(start.device)):
+        handicaps = handicap[:, None].expand_as(reach)
+        return kernel(torch.cat((middle, ux, uy, reach, handicaps), dim=-1), x, y)
     dx, dy = x - middle[..., :1], y - middle[..., 1:]
     terms = (dx * ux)[:, :, None], (dy * uy)[..., None], (dx * uy)[:, :, None], (dy * ux)[..., None]
     reach, handicap = reach[..., None], handicap[:, None, None]
@@ -134,6 +140,21 @@ def _least(start: Tensor, end: Tensor, handicap: Tensor, x: Tensor, y: Tensor) -
         least = code if least is None else torch.minimum(least, code)
     assert least is not None
     return (least & last).long()
+
+
+@cache
+def _kernel(device: torch.device) -> Callable[[Tensor, Tensor, Tensor], Tensor] | None:
+    """Return Triton's search for the nearest segment, if it runs on this device."""
+    if device.type != "cuda" or find_spec("triton") is None:
+        return None
+    try:
+        from components.ops.segments_triton import least
+
+        least(*(torch.zeros(shape, device=device) for shape in ((1, 2, 6), (2,), (2,))))
+    except Exception as error:  # no C compiler, an old GPU, a read-only cache ...
+        warnings.warn(f"skeletons are drawn without Triton, which failed: {error}", stacklevel=2)
+        return None
+    return least
 
 
 def _to_chosen(start: Tensor, end: Tensor, chosen: Tensor, x: Tensor, y: Tensor) -> Tensor:

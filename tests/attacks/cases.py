@@ -120,7 +120,8 @@ def warm() -> None:
     common.warm()
     package = importlib.import_module("components")
     for module in pkgutil.walk_packages(package.__path__, "components."):
-        importlib.import_module(module.name)
+        if not module.name.endswith("_triton"):  # for GPUs only
+            importlib.import_module(module.name)
     import cv2
 
     cv2.setNumThreads(1)
