@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import math
+import shlex
 import warnings
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
@@ -172,6 +173,13 @@ def read(stated: Mapping[str, Any] | Path | None) -> Usual | None:
     if isinstance(stated, Path):
         stated = json.loads(stated.read_text(encoding="utf-8")) if stated.is_file() else None
     return Usual(**stated) if stated else None
+
+
+def predict_command(ref: str | Path, stated: Mapping[str, Any] | Path | None) -> str:
+    """Return the command that uses a model on a video; ``stated`` is as for :func:`read`."""
+    usual = read(stated)
+    crop = " --crop" if usual is not None and usual.room else ""
+    return f"keypoint-zoo predict {shlex.quote(str(ref))} YOUR_VIDEO{crop} --out results/"
 
 
 def warn_of(remarks: Sequence[str], where: str = "", cure: str = "") -> None:

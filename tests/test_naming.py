@@ -265,6 +265,8 @@ def test_ridge_is_chosen_for_points_that_lie_between_discovered_landmarks(data, 
     found = json.loads(capsys.readouterr().out)
     assert found["folder"] == str(out / "ridge")
     assert found["share"] == found["methods"]["ridge"] < 0.5 < found["methods"]["heatmaps"]
+    assert main([*words, "--model", "factorized-puppets"]) == 0  # again, in words
+    assert f"predict {out / 'ridge'} YOUR_VIDEO --crop --out" in capsys.readouterr().out
     assert main(["publish", found["folder"], "--license", "mit"]) == 0
     package, file = out / "ridge" / "package", tmp_path / "ridge.pt2"
     assert main(["export", str(package), "--format", "torch_export", "--out", str(file)]) == 0

@@ -181,9 +181,10 @@ def _measured(
     if of is None:
         return cfg["evaluate"]["metrics"][row["protocol"]], test
     own = (cfg["data"].get("test") or {}).get("frame_dataset", cfg["data"].get("test") or {})
-    if (own.get("type"), own.get("split")) == (of["data"]["type"], of["data"]["split"]):
+    kind, split = of["data"]["type"], of["data"].get("split")
+    if (own.get("type"), own.get("split")) == (kind, split):
         return of["metric"], test
-    return of["metric"], {"id": of["data"]["type"].split("/")[-1], "split": of["data"]["split"]}
+    return of["metric"], {"id": kind.split("/")[-1], "split": split}
 
 
 def _result(row: Mapping[str, Any], node: Any, data: Mapping[str, Any]) -> dict[str, Any]:

@@ -55,7 +55,7 @@ class Ridge:
         self.frames = np.array([f"{data.name(c)}/{data.frame_name(c, t)}" for c, t in where])
         self.keypoints = np.stack([data.points(*at)[0] for at in where]).astype(np.float64)
         images = torch.from_numpy(np.stack([data.image(*at) for at in where])).permute(0, 3, 1, 2)
-        found = [self.model.predict(some / 255).landmarks.xy for some in images.split(16)]
+        found = [self.model.predict(some / 255).landmarks.xy for some in torch.split(images, 16)]
         self.landmarks = torch.cat(found).double().numpy()
 
     def predict(self, landmarks: Array, known: Array | slice = slice(None)) -> Array:
@@ -63,7 +63,7 @@ class Ridge:
         x, frames = self.landmarks[known], self.frames[known]
 
         def fitted(rows: Array, y: Array) -> Array:
-            return ridge_on_points(x[rows], y, landmarks, left_out_together(frames[rows]))
+            return ridge_on_points(x[rows], y, landmarks, left_out_together(frames[rows].tolist()))
 
         return by_annotation(self.keypoints[known], len(landmarks), fitted)
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import html
 import json
-import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 from registry.errors import ConfigError
 from registry.evaluation import RIDGE
+from registry.usual import predict_command
 from zoo import sources
 from zoo.card import number
 from zoo.comparison import Table, html_page, html_picture, html_table, write_text
@@ -57,7 +57,7 @@ def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[s
         run = open_run(reference.value)
         folder = run.checkpoint.parent
         title, facts = folder.resolve().name, _facts(run.config)
-        file = folder / "metrics.json"
+        file, use = folder / "metrics.json", predict_command(ref, folder / "usual.json")
         scores = json.loads(file.read_text(encoding="utf-8")) if file.is_file() else []
         pictures = {folder / name: text for name, text in PICTURES.items()}
         for panel in sorted((folder / "panels").glob("*.png"))[-1:]:
@@ -65,6 +65,7 @@ def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[s
     else:
         package = sources.locate(ref).package
         folder, title, facts = Path(), package.config["name"], _facts(package.config["training"])
+        use = predict_command(ref, package.config.get("usual"))
         scores = [row for row in package.evaluation["results"] if row["origin"] == "ours"]
         pictures = dict.fromkeys(sorted((package.root / "assets").glob("*.png")), "The model")
     try:
@@ -80,7 +81,6 @@ def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[s
     for picture, text in pictures.items():
         if picture.is_file():
             page += [f"<h2>{text}</h2>", html_picture(picture, text)]
-    use = f"keypoint-zoo predict {shlex.quote(str(ref))} YOUR_VIDEO --out results"
     page += ["<h2>Use</h2>", f"<pre>{html.escape(use)}</pre>"]
     written = Path(out) if out is not None else folder / "report.html"
     write_text(written, html_page(title, page))

@@ -12,6 +12,7 @@ import torch
 
 from components.data.video import write_gif
 from components.drawing import scored_frames, shown_frames, training_images, write_png
+from registry import usual
 from registry.evaluation import table
 from registry.job import lr_factor
 from registry.progress import bar
@@ -181,7 +182,7 @@ def next_steps(job: Any) -> list[str]:
     pipeline, work = job.trainee.pipeline, shlex.quote(str(job.work_dir))
     lines = ["next:"]
     if pipeline.infers:
-        lines.append(f"  keypoint-zoo predict {work} YOUR_VIDEO --out results/")
+        lines.append(f"  {usual.predict_command(job.work_dir, job.work_dir / 'usual.json')}")
     if hasattr(pipeline, "animator"):
         lines.append(f"  keypoint-zoo animate {work} PICTURE YOUR_VIDEO --out animation.mp4")
     lines.append(f"  keypoint-zoo publish {work} --license YOUR_LICENSE --dry-run")

@@ -3,7 +3,7 @@
   keypoint-zoo prepare video clip.mp4 --out data/mouse
   keypoint-zoo annotate data/mouse --points nose,left_ear,right_ear,tail
   keypoint-zoo name data/mouse --out work_dirs/mouse
-  keypoint-zoo predict work_dirs/mouse clip.mp4 --out results
+  keypoint-zoo predict work_dirs/mouse clip.mp4 --crop --out results
 
 It trains named_frames four times: without each third of the labelled frames,
 to tell how far its points will be from where you would put them, and on all of
@@ -46,6 +46,7 @@ def run(
     """Answer the command."""
     notice("importing torch ...", passing=True)
     from registry.runner import Interrupted
+    from registry.usual import predict_command
     from zoo.naming import name
 
     try:
@@ -68,6 +69,6 @@ def run(
         f"{high:.1f}), from {found.frames} frames; with ten more, about {found.with_more:.1f} %"
         f"{simple}",
         *([f"the better of two methods: {both}"] if model else []),
-        f"next: keypoint-zoo predict {found.folder} YOUR_VIDEO --out results/",
+        f"next: {predict_command(found.folder, found.folder / 'usual.json')}",
     ]
     return Answer(found, lines)
