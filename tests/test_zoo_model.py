@@ -26,10 +26,15 @@ from zoo.errors import (
 CONFIGS = Path(__file__).parents[1] / "configs"
 SMALL = ("keypointgan", "factorized", "fomm", "monkeynet", "imm", "lorenz", "forecast", "i2v")
 SMALL += ("zhang", "thewlis", "svg")
-SAVED = [f"{name}_puppets" for name in SMALL] + ["keypointgan_puppets_regressor"]
+SAVED = [f"{name}_puppets" for name in SMALL] + ["keypointgan_puppets_regressor", "ridge"]
 
 
 def config(name):
+    if name == "ridge":  # keypoint-zoo name --model writes this config; no file has it
+        inner = config("imm_puppets")
+        sizes = {"num_landmarks": inner["num_landmarks"], "num_keypoints": 3}
+        named = {"type": "pipelines/regression", "image_pipeline": inner["model"], **sizes}
+        return {"model": named, "data": inner["data"], "train": inner["train"]}
     return load_config(CONFIGS / f"{name}.py")
 
 

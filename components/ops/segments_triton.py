@@ -12,6 +12,7 @@ import triton.language as tl
 from torch import Tensor
 
 BLOCK = 256  # pixels per program
+OPTIONS = {"enable_fp_fusion": True}  # Triton 3.9 warns unless told: its default is to change
 
 
 def least(segments: Tensor, x: Tensor, y: Tensor) -> Tensor:
@@ -27,8 +28,9 @@ def least(segments: Tensor, x: Tensor, y: Tensor) -> Tensor:
     (batch, count), height, width = segments.shape[:2], len(y), len(x)
     out = segments.new_empty(batch, height, width, dtype=torch.int64)
     given = (each.contiguous() for each in (segments, x, y))
+    programs = batch, triton.cdiv(height * width, BLOCK)
     with torch.cuda.device_of(out):
-        kernel[batch, triton.cdiv(height * width, BLOCK)](*given, out, height, width, count, BLOCK)
+        kernel[programs](*given, out, height, width, count, BLOCK, **OPTIONS)
     return out
 
 
