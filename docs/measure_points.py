@@ -23,6 +23,7 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+import cv2
 import numpy as np
 
 from components.data.annotation_files import read_annotations
@@ -30,6 +31,7 @@ from components.data.labels import FACE_FLIPS, FACE_NAMES
 from components.data.prepared import Prepared
 from components.data.preparing import prepare
 from components.data.reading import frames_of_video, images_of
+from components.ops.regression import by_annotation, ridge
 from components.readers.video import Video
 from registry.config import load_config
 from registry.raw import RawClip
@@ -39,6 +41,8 @@ from zoo.annotating import places, table_of, write_table
 from zoo.timed_steps import Steps
 
 HALVES = ("known", "scored")
+SIDE = 128  # of the prepared pictures
+PERCENTILES = (3, 5, 10, 20, 80, 90, 95, 97)  # of grey, as thresholds; the best result counts
 STRETCH = 5  # labelled pictures of a mouse
 FLY = 192  # side of its crop, pixels
 FLY_STRETCH = 50  # frames
@@ -125,7 +129,7 @@ def prepare_halves(name: str, recordings: Path, out: Path) -> None:
             flip_pairs=FACE_FLIPS if name == "faces" else (),
             clips=partial(iter, [clip for own, clip in clips if own == number]),
         )
-        prepare(reader, out / half, origin={}, image_size=128)
+        prepare(reader, out / half, origin={}, image_size=SIDE)
 
 
 def draw(folder: Path, count: int, seed: int, unet: bool, expected: bool) -> dict[str, Any]:
@@ -147,6 +151,8 @@ def draw(folder: Path, count: int, seed: int, unet: bool, expected: bool) -> dic
         naming.learn([(cfg, out / "named")])
         (row,) = json.loads((out / "named" / "metrics.json").read_text("utf-8"))
         found = {"named": row["value"], "seconds": time.process_time() - start, **row["baselines"]}
+    if "threshold" not in found:
+        found["threshold"] = min(ridge_on_blobs(folder, chosen, each) for each in PERCENTILES)
     if unet and "unet" not in found:
         found["unet"] = plain_unet(options, found["seconds"], out / "unet")
     if expected and "expected" not in found:
@@ -154,6 +160,32 @@ def draw(folder: Path, count: int, seed: int, unet: bool, expected: bool) -> dic
         found |= {"expected": stated.share, "interval": stated.interval}
     write_table(kept, json.dumps(found))
     return found
+
+
+def blob(image: Any, percentile: float) -> Any:
+    """Return centre, second moments and axis (7,) of the largest dark, or bright, region."""
+    grey = cv2.cvtColor(image, cv2.COLOR_RGB2GRAY)
+    threshold = np.percentile(grey, percentile)
+    mask = grey <= threshold if percentile < 50 else grey >= threshold
+    regions = cv2.connectedComponents(mask.astype(np.uint8))[1]
+    pixels = np.argwhere(regions == 1 + np.bincount(regions.ravel())[1:].argmax()) / SIDE
+    centre, moments = pixels.mean(axis=0), np.cov(pixels.T)
+    axis = np.linalg.eigh(moments)[1][:, -1]
+    axis *= np.sign((((pixels - centre) @ axis) ** 3).sum())  # towards the thin end
+    return np.concatenate((centre, moments[np.triu_indices(2)], axis))
+
+
+def ridge_on_blobs(folder: Path, chosen: Any, percentile: float) -> float:
+    """Return the error of ridge on a thresholded blob; ``ridge_blob`` needs a still background."""
+    known, scored = (Prepared(folder / half, SIDE) for half in HALVES)
+    both = (known, chosen), (scored, places(scored, scored.labelled))
+    x, other = (np.stack([blob(data.image(*at), percentile) for at in own]) for data, own in both)
+    labels, truth = (np.stack([data.points(*at)[0] for at in own]) for data, own in both)
+    scale, each = x.std(axis=0) + 1e-9, np.arange(len(x))
+    found = by_annotation(
+        labels, len(other), lambda rows, y: ridge(x[rows] / scale, y, other / scale, each[rows])
+    )
+    return 50 * float(np.nanmean(np.linalg.norm(found - truth, axis=-1)))
 
 
 def plain_unet(options: dict[str, Any], seconds: float, out: Path) -> float:
