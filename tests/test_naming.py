@@ -18,8 +18,10 @@ from components.data.fit import fit_image
 from components.data.prepared import Prepared
 from components.data.tracking import there_and_back
 from components.data.video import VideoReader, write_video
+from components.losses.annotated import Annotated
 from registry.build import build, build_model
 from registry.config import load_config
+from registry.contract import Batch, Landmarks, Outputs
 from tests.browser import opened
 from tests.test_moving import animal, floor, walk
 from tests.zoo_packages import loadable_package
@@ -395,3 +397,23 @@ def test_a_track_ends_at_a_cut():
     images = [one, np.roll(one, 2, axis=1), np.zeros_like(other), other]
     (found,) = there_and_back(images, np.array([[0.0, 0.1], [np.nan, np.nan]]))
     np.testing.assert_allclose(found, [[2 / 32, 0.1], [np.nan, np.nan]], atol=1e-3)
+
+
+@pytest.mark.parametrize("deviation", [0.03, 0.05, 0.5])
+def test_the_loss_is_the_cross_entropy_of_whole_maps(deviation):
+    torch.manual_seed(0)
+    logits = torch.randn(1, 5, 48, 64, dtype=torch.float64, requires_grad=True)
+    # inside, in a corner, beyond the edge, between pixels, not labelled
+    xy = torch.tensor([[[0.3, -0.2], [-1, 1], [1.2, 0.1], [0, 0], [np.nan] * 2]]).double()
+    rows, columns = np.indices((48, 64)) + 0.5
+    pixels = torch.from_numpy(np.stack((columns / 32 - 1, rows / 24 - 1), -1).reshape(-1, 2))
+    spots = (-torch.cdist(xy[0, :4], pixels).square() / (2 * deviation**2)).softmax(dim=-1)
+    expected = torch.nn.functional.cross_entropy(logits[0, :4].flatten(1), spots)
+    prob = logits.flatten(2).softmax(dim=-1).view_as(logits)
+    found = Annotated(deviation=deviation)(
+        Outputs(landmarks=Landmarks(xy=torch.zeros_like(xy), prob=prob)),
+        Batch(keypoints=xy, visible=xy[..., 0].isfinite().double()),
+    )
+    assert found.item() == pytest.approx(expected.item(), abs=1e-5)
+    gradients = (torch.autograd.grad(each, logits)[0] for each in (found, expected))
+    torch.testing.assert_close(*gradients, atol=1e-6, rtol=0)

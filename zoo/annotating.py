@@ -27,6 +27,7 @@ POINTS = "points.csv"  # in the folder of a set
 PAGE = Path(__file__).with_name("annotate.html")
 SIDE = 512  # pixels of the pictures on the page
 LOOKED_AT = 400  # frames from which those to label are chosen
+BATCH = 8  # frames that a model sees at once
 NEAR = 60  # frames over which points are followed
 SCORER = "annotated"
 
@@ -90,7 +91,7 @@ class Sheet:
             return found
         images = [self.data.image(*at) for at in found]
         if self.discovered:
-            looks = [guess(self.model, image)[0] for image in images]
+            looks = list(guess(self.model, images)[0])
         else:
             grey = [cv2.cvtColor(image, cv2.COLOR_RGB2GRAY) for image in images]
             looks = [cv2.resize(g, (16, 16), interpolation=cv2.INTER_AREA) for g in grey]
@@ -101,7 +102,7 @@ class Sheet:
         apart = np.square(rows[:, None] - centres).sum(axis=-1)
         order: Array = apart.min(axis=1)
         if self.model is not None and not self.discovered:
-            order = np.array([guess(self.model, image)[1].mean() for image in images])
+            order = guess(self.model, images)[1].mean(axis=1)
         groups = apart.argmin(axis=1)
         members = (np.flatnonzero(groups == group) for group in range(count))
         return [found[own[np.argmin(order[own])]] for own in members if len(own)]
@@ -172,7 +173,7 @@ class Sheet:
     def _found(self, clip: int, t: int) -> list[list[float] | None]:
         with self.lock:
             image = self.data.image(clip, t)
-        return _shares(guess(self.model, image)[0])
+        return _shares(guess(self.model, [image])[0][0])
 
     def place(self, clip: int, t: int, points: Sequence[Any]) -> int:
         """Keep the points of a frame, shares of its sides or None, and write the file.
@@ -209,11 +210,14 @@ def places(data: Prepared, frames: Iterable[int]) -> list[tuple[int, int]]:
     return list(zip(clips.tolist(), (frames - (ends - data.lengths)[clips]).tolist()))
 
 
-def guess(model: Any, image: Array) -> tuple[Array, Array]:
-    """Return a model's points in an image of any size, (J, 2), and how sure it is of each, (J,)."""
-    found = model.predict(model.preprocess(image).images).landmarks
-    sure = torch.ones(found.xy.shape[:2]) if found.score is None else found.score
-    return found.xy[0].double().cpu().numpy(), sure[0].double().cpu().numpy()
+def guess(model: Any, images: Sequence[Array]) -> tuple[Array, Array]:
+    """Return a model's points in images of any size, (F, J, 2), and how sure it is, (F, J)."""
+    xy, sure = [], []
+    for start in range(0, len(images), BATCH):
+        found = model.predict(model.preprocess(images[start : start + BATCH]).images).landmarks
+        xy.append(found.xy)
+        sure.append(torch.ones(found.xy.shape[:2]) if found.score is None else found.score)
+    return torch.cat(xy).double().cpu().numpy(), torch.cat(sure).double().cpu().numpy()
 
 
 def table_of(data: Prepared, names: Sequence[str], points: Mapping[tuple[int, int], Array]) -> str:

@@ -289,7 +289,7 @@ def _points(models: Sequence[Path], data: Prepared) -> Array:
     """Return the points (M, F, J, 2) that models find in the same frames, labelled or not."""
     frames = places(data, spread(int(data.lengths.sum()), COMPARED))
     images = [data.image(*at) for at in frames]
-    return np.array([[guess(model, image)[0] for image in images] for model in map(load, models)])
+    return np.stack([guess(model, images)[0] for model in map(load, models)])
 
 
 def _failed(points: Array) -> Array:
@@ -346,11 +346,11 @@ def _guess(labelled: Mapping[str, Any], model: Path, out: Path) -> None:
     for clip, t in places(data, data.labelled):
         if f"{data.name(clip)}/{data.frame_name(clip, t)}" in known:
             points[clip, t] = data.points(clip, t)[0].astype(np.float64)
-    finder, tracked = load(model), _tracked(data, points)
-    for at in {*places(data, spread(int(data.lengths.sum()), GUESSED)), *tracked} - {*points}:
-        xy, sure = guess(finder, data.image(*at))
+    tracked = _tracked(data, points)
+    frames = sorted({*places(data, spread(int(data.lengths.sum()), GUESSED)), *tracked})
+    for at, xy, sure in zip(frames, *guess(load(model), [data.image(*at) for at in frames])):
         xy = np.where(sure[:, None] >= SURE, xy, tracked.get(at, np.nan))
-        if np.isfinite(xy).any():
+        if at not in points and np.isfinite(xy).any():
             points[at] = xy
     write_table(out, table_of(data, data.keypoint_names, points))
 

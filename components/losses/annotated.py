@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+import math
+
+import torch
 from torch import Tensor, nn
 
-from components.ops.grid import at_least_float32, axis
+from components.ops.grid import around, at_least_float32
+from components.ops.pixels import from_pixel, to_pixel
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
+
+REACH = 5  # deviations; beyond them lies a millionth of a spot
 
 
 @LOSSES.register_module("losses/annotated")
@@ -42,14 +48,22 @@ class Annotated(nn.Module):
                 f"losses/annotated: {maps[0].shape[1]} landmarks, but {xy.shape[1]} annotated "
                 f"keypoints. Set num_landmarks={xy.shape[1]}."
             )
-        # the spot is a product of one along x and one along y
-        along_x, along_y = (
-            (-(axis(size, like=maps[0]) - places[..., None]).square() / (2 * self.deviation**2))
-            for size, places in zip(maps[0].shape[:1:-1], xy.nan_to_num().unbind(-1))
-        )
+        # the spot is a product of one along x and one along y; only its window of the map is read
+        height, width = maps[0].shape[-2:]
+        x, y = xy.to(maps[0]).nan_to_num().unbind(-1)
+        (columns, along_x), (rows, along_y) = self._spot(x, width), self._spot(y, height)
+        window = (rows[..., None] * width + columns[..., None, :]).flatten(2)
+        spot = (along_y[..., None] * along_x[..., None, :]).flatten(2)
         total = maps[0].new_zeros(())
         for prob in maps:
-            in_rows = prob.clamp_min(1e-9).log() @ along_x.softmax(dim=-1)[..., None]
-            missed = -(in_rows[..., 0] * along_y.softmax(dim=-1)).sum(dim=-1)
+            missed = -(spot * prob.flatten(2).gather(2, window).clamp_min(1e-9).log()).sum(dim=-1)
             total = total + (missed * there).sum() / there.sum().clamp_min(1)
         return self.weight * total
+
+    def _spot(self, places: Tensor, size: int) -> tuple[Tensor, Tensor]:
+        """Return the pixels (B, K, n) of an axis around places (B, K), and their shares of 1."""
+        nearest = to_pixel(places, size).round().clamp(0, size - 1).long()
+        pixels = around(nearest, min(math.ceil(REACH * self.deviation * size / 2), size - 1))
+        far = (from_pixel(pixels.to(places), size) - places[..., None]) / self.deviation
+        inside = pixels.clamp(0, size - 1)
+        return inside, torch.where(pixels == inside, -far.square() / 2, -torch.inf).softmax(dim=-1)

@@ -93,7 +93,7 @@ class Spline:
         """
         straight = torch.linalg.inv(self.affine[..., :2]).transpose(-1, -2)
         guess = (xy - self.canvas * self.affine[..., None, :, 2]) @ straight
-        for _ in range(steps):
+        for _ in range(steps if self.weight.any() else 0):
             error = self(guess) - xy
             guess = guess - torch.linalg.solve(self.slope(guess), error[..., None])[..., 0]
         return guess
