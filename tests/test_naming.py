@@ -208,8 +208,9 @@ def test_a_named_model_comes_with_its_error(data, tmp_path, capsys, monkeypatch)
     assert model.keypoints["names"] == list(NAMES)
     assert model.keypoints["semantics"] == "annotated"
     [row] = json.loads((out / "metrics.json").read_text())
-    assert found["share"] == row["value"]
-    assert found["interval"] == row["interval"]
+    assert found["measured"] == row["value"]
+    gain = 1.5**-0.3  # from half as many labels again
+    assert found["interval"] == pytest.approx([gain * end for end in row["interval"]])
     assert 0 < found["with_more"] < found["share"]
     # how far the models are off in the frames that they do not know, by hand
     seen, off = Prepared(data, 128), {}
@@ -225,9 +226,9 @@ def test_a_named_model_comes_with_its_error(data, tmp_path, capsys, monkeypatch)
     assert off.keys() == labelled.keys()
     errors = np.stack(list(off.values()))
     usual, each = np.nanmean(errors, axis=1).mean(), np.nanmean(errors, axis=0)
-    assert found["share"] == pytest.approx(usual, rel=1e-4)
+    assert found["share"] == pytest.approx(gain * usual, rel=1e-4)
     side = seen.window(0, 0)[2]  # of all crops, in pixels of the recording
-    shrunk = np.sqrt(usual * each)
+    shrunk = gain * np.sqrt(usual * each)
     np.testing.assert_allclose(found["error"], shrunk / 100 * side, rtol=1e-4)
     assert row["baselines"]["ridge_pixels"] >= found["simple"][1] > 0
     learned = (tmp_path / "first_named" / "learned.csv").read_text()

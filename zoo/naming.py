@@ -47,6 +47,7 @@ TURNED = 15  # degrees by which pictures are then turned in training
 COMPARED = 100  # frames in which trials are compared with the model
 FAILED = 3  # times the others' distance from its points: 7 in a failed trial, else at most 1.8
 POWER = 0.3  # of the number of labelled frames, with which errors fall: measured from 5 to 20
+GAIN = (1 - 1 / PARTS) ** POWER  # the error of the model over that of a trial, with fewer labels
 HOW = {"heatmaps": "a network of heatmaps", "ridge": "ridge regression on discovered landmarks"}
 
 Array = NDArray[Any]
@@ -64,6 +65,7 @@ class Named:
         frames: labelled frames that it learned from.
         error: expected distance (J,) from where a person would put each, in original pixels.
         share: expected error of all in % of the side of the crop.
+        measured: that of the trials, which had two thirds of the labels; it is in metrics.json.
         interval: where that lies, with 95 % confidence; wide if the labelled frames are few.
         with_more: the same with ten more labelled frames.
         simple: the best method without a network, and its error of the same points; None if a
@@ -76,6 +78,7 @@ class Named:
     frames: int
     error: Sequence[float]
     share: float
+    measured: float
     interval: Sequence[float]
     with_more: float
     simple: tuple[str, float] | None
@@ -95,10 +98,10 @@ def name(
     was sure: an animal that it did not know is then found better. In the frames next to its
     labels, tracking adds points that the model is not sure of.
 
-    The thirds are stretches of time. The expected error is the one measured in them:
-    docs/results.md has how it compares with the true one. A third is left out if the training
-    without it failed, which shows in the points that its model finds in other frames; and so is a
-    point there, if the third has most of its labels.
+    The thirds are stretches of time. The expected error is the one measured in them, less the 11 %
+    that half as many labels again usually bring: docs/results.md has how it compares with the true
+    one. A third is left out if the training without it failed, which shows in the points that its
+    model finds in other frames; and so is a point there, if the third has most of its labels.
     Pictures are turned in any direction as it learns, unless eight or more labelled frames show
     that up is always up; then surer points tell where to look for the others. Repeat an interrupted
     call: finished trainings are kept.
@@ -159,16 +162,18 @@ def name(
         write_metrics([row], folders[method] / "metrics.json")
     best, row = min(rows.items(), key=lambda each: each[1]["value"])
     # the order of the points is known better than their differences
-    each = np.sqrt([row["value"] * row["extra"][point] for point in names])
+    each = GAIN * np.sqrt([row["value"] * row["extra"][point] for point in names])
+    share = GAIN * row["value"]
     return Named(
         folder=folders[best],
-        methods={method: row["value"] for method, row in rows.items()},
+        methods={method: GAIN * row["value"] for method, row in rows.items()},
         names=names,
         frames=frames,
         error=(each / 100 * sides.mean()).tolist(),
-        share=row["value"],
-        interval=row["interval"],
-        with_more=row["value"] * (frames / (frames + MORE)) ** POWER,
+        share=share,
+        measured=row["value"],
+        interval=[GAIN * end for end in row["interval"]],
+        with_more=share * (frames / (frames + MORE)) ** POWER,
         simple=min(
             ((k, v) for k, v in others.items() if v is not None and k != "untrained"),
             key=lambda each: each[1],

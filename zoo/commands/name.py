@@ -66,8 +66,8 @@ def run(
         *table(rows),
         "",
         f"{found.share:.1f} % of the crop's side on average (95 % interval {low:.1f} to "
-        f"{high:.1f}), from {found.frames} frames; with ten more, about {found.with_more:.1f} %"
-        f"{simple}",
+        f"{high:.1f}), from {found.frames} frames; with ten more, about {found.with_more:.1f} %",
+        f"measured with two thirds of the labels: {found.measured:.1f} %{simple}",
         *([f"the better of two methods: {both}"] if model else []),
         f"next: {predict_command(found.folder, found.folder / 'usual.json')}",
     ]
