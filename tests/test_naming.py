@@ -27,7 +27,7 @@ from tests.test_moving import animal, floor, walk
 from tests.zoo_packages import loadable_package
 from zoo.annotating import PAGE, Sheet
 from zoo.cli import main
-from zoo.naming import _failed, _learnable, _others, _tracked, _turned
+from zoo.naming import _failed, _labelled, _learnable, _others, _tracked, _turned
 from zoo.regressing import Ridge
 from zoo.serving import serve
 
@@ -102,6 +102,40 @@ def test_frames_are_shown_with_the_detail_of_their_recording(rate, tmp_path):
     np.testing.assert_array_equal(data.detailed(0, 161), data.image(0, 161))
 
 
+def test_the_last_point_can_be_taken_away(data):
+    sheet = Sheet(data, NAMES)
+    sheet.place(0, 3, [[0.5, 0.5], None])
+    assert sheet.place(0, 3, [None, None]) == 0
+    assert Sheet(data, NAMES).points == {}
+
+
+def test_labels_are_imported_by_name_and_points_that_were_placed_stay(data, tmp_path):
+    sheet, file = Sheet(data, NAMES), tmp_path / "labels.csv"
+    sheet.place(0, 3, shares(sheet, 0, 3))
+    file.write_text(
+        "file,tail_x,tail_y,body_x,body_y\nclip/000003,1,2,3,4\nclip/000007,90,80,70,60\n"
+    )
+    assert sorted(Sheet(data, labels=str(file)).points) == [(0, 3), (0, 7)]
+    read = read_annotations(sheet.file)
+    np.testing.assert_allclose(read.xy, [truth(3), [[70, 60], [90, 80]]], atol=0.01)
+    file.write_text("file,ear_x,ear_y\nclip/000009,1,2\n")
+    with pytest.raises(ValueError, match="has the points ear, not body, tail"):
+        Sheet(data, labels=str(file))
+    assert read_annotations(sheet.file).files == read.files
+
+
+def test_points_that_are_added_to_a_labelled_set_are_learned(prepared, tmp_path):
+    file, data = tmp_path / "labels.csv", tmp_path / "set"
+    rows = [f"clip/{t:06d},{','.join(map(str, np.ravel(truth(t))))}" for t in range(0, 50, 10)]
+    file.write_text("\n".join(["file,body_x,body_y,tail_x,tail_y", *rows]))
+    words = ["prepare", "video", str(prepared.with_name("clip.mp4")), "--out", str(data)]
+    assert main([*words, "--workers", "0", "--set", f"annotations={file}"]) == 0
+    assert len(_labelled(data, None)[1].labelled) == 5
+    sheet = Sheet(data)
+    sheet.place(0, 55, shares(sheet, 0, 55))
+    assert _labelled(data, None)[1].labelled.tolist() == [0, 10, 20, 30, 40, 55]
+
+
 def test_points_of_a_near_frame_are_followed(data):
     sheet = Sheet(data, NAMES)
     sheet.place(0, 20, shares(sheet, 0, 20))
@@ -173,6 +207,21 @@ def test_the_page_in_a_browser(data):
         with page.expect_response("**/points/*/*"):
             page.keyboard.press("Enter")
         assert len(sheet.points) == 2
+
+
+def test_a_slow_save_undoes_no_later_click(data):
+    sheet, held = Sheet(data, NAMES), []
+    with opened(serve(PAGE, sheet.answer)) as page:
+        page.wait_for_selector("#names button")
+        first = sheet.proposed[0]
+        page.route("**/points/*/*", lambda route: held.append(route), times=1)
+        for key in ("Enter", "ArrowRight", "Enter", "n"):
+            page.keyboard.press(key)
+        page.evaluate("ask('/state')")  # what was sent before has arrived
+        held[0].continue_()
+        page.wait_for_function(f"t !== {first[1]}")
+        assert np.isfinite(sheet.points[first]).all()
+        assert page.evaluate("[...done]") == [f"0/{first[1]}"]
 
 
 def test_landmarks_that_a_model_has_discovered_are_there_to_click_on(data, tmp_path):

@@ -44,6 +44,7 @@ class Sheet:
         model: as for ``zoo.load``. One of these keypoints: its guesses are shown, and of frames
             that look alike, the one is proposed of which it is least sure. One that has discovered
             landmarks: these are shown, to click on, and the proposed frames differ in them.
+        labels: file of keypoints to import, for the frames that have none yet.
 
     Raises:
         OSError, ValueError: the set or the file cannot be read, or their keypoints differ.
@@ -56,6 +57,7 @@ class Sheet:
         names: Sequence[str] = (),
         wanted: int = 10,
         model: str | None = None,
+        labels: str | None = None,
     ) -> None:
         self.file, self.lock = Path(data, POINTS), threading.Lock()
         # the detail of a recording can take seconds: one at a time, and only the newest counts
@@ -63,7 +65,9 @@ class Sheet:
         known = Prepared(data, SIDE)
         if self.file.is_file():
             known = Prepared(data, SIDE, annotations=str(self.file))
-        self.data, self.names = known, tuple(names) or known.keypoint_names
+        imported = Prepared(data, SIDE, annotations=labels) if labels else known
+        self.data = known
+        self.names = tuple(names) or known.keypoint_names or imported.keypoint_names
         if not self.names:
             raise ValueError("say which points to place: --points nose,left_ear,right_ear,tail")
         if len(set(self.names)) < len(self.names):
@@ -73,6 +77,11 @@ class Sheet:
                 f"'{data}' already has other points: {', '.join(known.keypoint_names)}. Leave out "
                 f"--points, or move {self.file} away."
             )
+        if labels and {*imported.keypoint_names} != {*self.names}:
+            raise ValueError(
+                f"'{labels}' has the points {', '.join(imported.keypoint_names)}, not "
+                f"{', '.join(self.names)}. Rename them there."
+            )
         self.model, self.discovered = None, False
         if model is not None:
             self.model = load(model, device=best_device())
@@ -80,8 +89,12 @@ class Sheet:
             if not self.discovered and tuple(self.model.keypoints["names"]) != self.names:
                 raise ValueError(f"{model} finds other points than {', '.join(self.names)}.")
         self.points: dict[tuple[int, int], Array] = {}  # (J, 2) in contract coordinates
-        for place in places(known, known.labelled):
-            self.points[place] = known.points(*place)[0].astype(np.float64)
+        for source in (imported, known):
+            for place in places(source, source.labelled):
+                order = [source.keypoint_names.index(name) for name in self.names]
+                self.points[place] = source.points(*place)[0][order].astype(np.float64)
+        if labels:
+            write_table(self.file, table_of(known, self.names, self.points))
         self.proposed = sorted({*self.points, *self._different(wanted)})
 
     def _different(self, count: int) -> list[tuple[int, int]]:
@@ -195,7 +208,10 @@ class Sheet:
                 self.points[clip, t] = 2 * xy - 1
             else:
                 self.points.pop((clip, t), None)
-            write_table(self.file, table_of(self.data, self.names, self.points))
+            if self.points:
+                write_table(self.file, table_of(self.data, self.names, self.points))
+            else:  # a table without rows could not be read again
+                self.file.unlink(missing_ok=True)
         return len(self.points)
 
 

@@ -109,8 +109,8 @@ def name(
     Args:
         data: a set from ``keypoint-zoo prepare``.
         out: folder of the run.
-        labels: file of its keypoints, as ``keypoint-zoo annotate`` writes it; None for those in the
-            set, or else for ``points.csv`` in its folder.
+        labels: file of its keypoints, as ``keypoint-zoo annotate`` writes it; None for
+            ``points.csv`` in its folder, or else for those in the set.
         model: one that was trained without labels. A ridge regression on its landmarks is then
             tested on the same thirds and kept in ``out/ridge``; the better method is returned.
         options: further ``KEY=VALUE`` options of the config.
@@ -189,15 +189,15 @@ def _labelled(data: str | Path, labels: str | Path | None) -> tuple[str | Path |
             f"'{data}' is not a prepared set. Make one with keypoint-zoo prepare video."
         )
     found = Prepared(data)
-    if labels is None and not len(found.labelled):
-        labels = Path(data, POINTS)
-        if not labels.is_file():
-            raise ConfigError(
-                f"'{data}' has no labelled frames. Place points with keypoint-zoo annotate {data}, "
-                "or give a file of them with --labels."
-            )
+    if labels is None and Path(data, POINTS).is_file():
+        labels = Path(data, POINTS)  # annotate has copied those of the set into it
     if labels is not None:
         found = Prepared(data, annotations=str(labels))
+    elif not len(found.labelled):
+        raise ConfigError(
+            f"'{data}' has no labelled frames. Place points with keypoint-zoo annotate {data}, "
+            "or give a file of them with --labels."
+        )
     poses = [found.points(*at)[0] for at in places(found, found.labelled)]
     if len(poses) < FEWEST:
         raise ConfigError(

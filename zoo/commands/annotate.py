@@ -26,6 +26,11 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         metavar="A,B,...",
         help="their names; not needed if some are already placed",
     )
+    parser.add_argument(
+        "--labels",
+        metavar="FILE",
+        help="start from these: DeepLabCut, SLEAP, COCO or CSV; frames that have points keep them",
+    )
     parser.add_argument("--model", metavar="REF", help="show what it finds; see above")
     parser.add_argument("--frames", type=int, default=10, metavar="N", help="to propose (10)")
     parser.add_argument("--port", type=int, default=0, help="of the page; default: any free one")
@@ -33,14 +38,20 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(
-    data: str, points: str, model: str | None, frames: int, port: int, no_browser: bool
+    data: str,
+    points: str,
+    labels: str | None,
+    model: str | None,
+    frames: int,
+    port: int,
+    no_browser: bool,
 ) -> Answer:
     """Answer the command."""
     from zoo.annotating import PAGE, Sheet
     from zoo.serving import serve, show
 
     names = [name.strip() for name in points.split(",") if name.strip()]
-    sheet = Sheet(data, names, frames, model)
+    sheet = Sheet(data, names, frames, model, labels)
     show(serve(PAGE, sheet.answer, port), browser=not no_browser)
     count = len(sheet.points)
     lines = [f"{sheet.file}: {count} frames have points", f"next: keypoint-zoo name {data}"]

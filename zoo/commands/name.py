@@ -26,8 +26,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--labels",
         metavar="FILE",
-        help="keypoints of some of its frames, also from DeepLabCut, SLEAP or COCO; default: those "
-        "in the set, or DATA/points.csv",
+        help="keypoints of some of its frames, also from DeepLabCut, SLEAP or COCO; default: "
+        "DATA/points.csv, or else those in the set",
     )
     parser.add_argument(
         "--model",
