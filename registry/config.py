@@ -78,6 +78,9 @@ class Train:
             memory. Steps stay the same, but batch norm sees only one part at a time.
         checkpointing: compute activations again in the backward pass instead of keeping them:
             less memory, more time, the same result.
+        fsdp: with several processes, each keeps only its share of the weights, their gradients and
+            Adam's moments; for backbones that do not fit otherwise. Not with ``ema``, ``muon`` or
+            ``sync_batch_norm``.
         lr, betas, weight_decay: of Adam, for every parameter group.
         muon: train convolution kernels with Muon instead, at this multiple of ``lr``.
         clip: maximum gradient norm of each parameter group; None for no clipping.
@@ -107,6 +110,7 @@ class Train:
     batch_size: int
     micro_batches: int = 1
     checkpointing: bool = False
+    fsdp: bool = False
     lr: float
     betas: tuple[float, float] = (0.9, 0.999)
     weight_decay: float = 0.0
@@ -130,7 +134,12 @@ class Train:
     hooks: Sequence[Part] = ()
 
     def __post_init__(self) -> None:
-        """Raise ConfigError if the parts of a batch would differ in size."""
+        """Raise ConfigError if the parts of a batch would differ in size, or options clash."""
+        if self.fsdp and (self.ema is not None or self.muon or self.sync_batch_norm):
+            raise ConfigError(
+                "train.fsdp cannot be combined with train.ema, train.muon or "
+                "train.sync_batch_norm. Turn them off, or save memory with train.checkpointing."
+            )
         if self.batch_size % self.micro_batches:
             raise ConfigError(
                 f"train.micro_batches={self.micro_batches} does not divide the {self.batch_size} "

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import MISSING, fields, replace
@@ -32,6 +33,7 @@ FREE = (
     "amp",
     "checkpointing",
     "compile",
+    "fsdp",
     "micro_batches",
     "timeout",
     "hooks",
@@ -105,6 +107,7 @@ class Job:
     Attributes:
         trainee: pipeline and losses.
         ema: the averaged pipeline, or None.
+        sharded: whether the trainee's parameters are divided between the processes.
         settings, data: the sections ``train`` and ``data`` of the config.
         datasets: the datasets of the config, built once.
         left_out: one line per score without data, with the reason.
@@ -122,6 +125,8 @@ class Job:
     progress: Any
     rows: Sequence[dict[str, Any]] = ()
     summary: str = ""
+    sharded = False
+    _whole: nn.Module | None = None  # the first process's copy of a sharded pipeline
 
     def __init__(self, cfg: Mapping[str, Any], work_dir: Path, resume: Path | None = None) -> None:
         self.cfg, self.work_dir, self.resume = cfg, work_dir, resume
@@ -172,8 +177,35 @@ class Job:
             )
 
     def evaluated(self) -> nn.Module:
-        """Return the pipeline to evaluate: the averaged one if the run keeps an average."""
+        """Return the pipeline to evaluate: the averaged one if the run keeps an average.
+
+        Of a sharded run, the first process gets a whole copy with the weights of the last `gather`.
+        """
+        if self._whole is not None:
+            return self._whole
         return self.ema.module if self.ema is not None else self.trainee.pipeline
+
+    def shard(self) -> None:
+        """Divide the parameters between the processes; make the optimizer afterwards."""
+        from registry import fsdp  # slow to import
+
+        if get_rank() == 0:
+            self._whole = copy.deepcopy(self.trainee.pipeline)
+        fsdp.shard(self.trainee)
+        self.sharded = True
+
+    def gather(self) -> None:
+        """Bring the whole copy of a sharded pipeline up to date; all processes must call this."""
+        weights = self._gathered(self.trainee.pipeline.state_dict())
+        if self._whole is not None:
+            self._whole.load_state_dict(weights)
+
+    def _gathered(self, state: Any) -> Any:
+        if not self.sharded:
+            return state
+        from registry.fsdp import gathered
+
+        return gathered(state)
 
     def score(self) -> list[dict[str, Any]]:
         """Evaluate the last weights and write ``metrics.json``.
@@ -201,14 +233,16 @@ class Job:
         if dist.is_initialized():
             ranks = [None] * runner.world_size
             dist.all_gather_object(ranks, own)
+        model = self._gathered(self.trainee.state_dict())
+        optimizer = self._gathered(runner.optim_wrapper.optimizer.state_dict())
         if runner.rank == 0:
             state = {
                 "iteration": iteration,
                 "config": json.dumps(self.cfg),
-                "model": self.trainee.state_dict(),
+                "model": model,
                 "ema": self.ema.module.state_dict() if self.ema is not None else None,
                 "ema_count": int(self.ema.n_averaged) if self.ema is not None else 0,
-                "optimizer": runner.optim_wrapper.optimizer.state_dict(),
+                "optimizer": optimizer,
                 "ranks": ranks,
                 "batch": self.settings.batch_size * runner.world_size,
             }
@@ -226,11 +260,15 @@ class Job:
         """Restore model, average, optimizer and generators; return the checkpoint's iteration."""
         assert self.state is not None
         state, self.state = self.state, None
-        self.trainee.load_state_dict(state["model"])
+        optimizer = runner.optim_wrapper.optimizer
+        now = self.trainee.state_dict()
+        self.trainee.load_state_dict({k: self._like(now[k], v) for k, v in state["model"].items()})
+        parameters = [p for group in optimizer.param_groups for p in group["params"]]
+        for index, kept in state["optimizer"]["state"].items():
+            kept |= {k: self._like(parameters[index], v) for k, v in kept.items() if k != "step"}
         if self.ema is not None:
             self.ema.module.load_state_dict(state["ema"])
             self.ema.n_averaged.fill_(state["ema_count"])
-        optimizer = runner.optim_wrapper.optimizer
         groups = optimizer.state_dict()["param_groups"]  # rates and betas may change on resuming
         optimizer.load_state_dict({**state["optimizer"], "param_groups": groups})
         ranks = state["ranks"]
@@ -239,6 +277,17 @@ class Job:
         if runner.rank < len(ranks):  # a further process has a generator of its own
             checkpoint.set_random_state(own["random"])
         return int(state["iteration"])
+
+    def _like(self, own: Tensor, saved: Tensor) -> Tensor:
+        """Return a saved tensor laid out, or sharded, as one of this run is.
+
+        Fused Adam pairs weights and moments by their place in memory.
+        """
+        if not self.sharded:
+            return torch.empty_like(own).copy_(saved)
+        from registry.fsdp import share_of
+
+        return share_of(saved, own)
 
     def _require_resumable(self, state: Mapping[str, Any], file: Path) -> None:
         """Check a checkpoint against the config.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from contextlib import nullcontext
 from types import MethodType
 from typing import Any
@@ -13,23 +14,24 @@ from torch.utils.checkpoint import checkpoint
 BLOCK = 9  # layers with weights: smaller blocks keep more inputs, larger ones more activations
 
 
-def recompute(network: nn.Module) -> bool:
-    """Make the blocks of a network recompute their activations; return whether it has any.
+def recompute(network: nn.Module) -> None:
+    """Make the blocks of a network recompute their activations.
 
-    Blocks are its largest parts with at most `BLOCK` layers, and longer ones that have no such
-    parts. Outputs, gradients, buffers and the names in the state dict stay the same.
+    Outputs, gradients, buffers and the names in the state dict stay the same.
     """
-    found = False
+    for block in blocks(network):
+        block.forward = MethodType(_forward, block)
+
+
+def blocks(network: nn.Module) -> Iterator[nn.Module]:
+    """Yield its largest parts with at most `BLOCK` layers, and longer ones without such parts."""
     for part in network.children():
         layers = [each for each in part.modules() if isinstance(each, (nn.Conv2d, nn.Linear))]
         if not layers or layers[0] is part:
             continue
         container = isinstance(part, (nn.ModuleList, nn.ModuleDict))
-        if (container or len(layers) > BLOCK) and recompute(part):
-            found = True
-        elif not container:
-            part.forward, found = MethodType(_forward, part), True
-    return found
+        inner = list(blocks(part)) if container or len(layers) > BLOCK else []
+        yield from inner if inner or container else [part]
 
 
 def _forward(block: nn.Module, *args: Any, **kwargs: Any) -> Any:

@@ -154,6 +154,8 @@ class Loop(BaseLoop):  # type: ignore[misc]
             if job.ema is not None:
                 job.ema.update_parameters(job.trainee.pipeline)
             self._at("hooks")
+            if job.sharded and self._looked_at(self.iter + 1):
+                job.gather()
             runner.call_hook("after_train_iter", batch_idx=self.iter, data_batch=data, outputs=log)
             self._at("end of the iteration")
             self.iter += 1
@@ -167,6 +169,11 @@ class Loop(BaseLoop):  # type: ignore[misc]
             if stop:
                 raise Interrupted(job.work_dir / "last.pth", stop)
             self._at("loading data")
+
+    def _looked_at(self, done: int) -> bool:
+        """Return whether a hook draws or scores the model after so many iterations."""
+        intervals = (self.job.settings.panels_every, self.job.settings.evaluate_every)
+        return done == self.max_iters or any(every and not done % every for every in intervals)
 
     def _at(self, stage: str, iteration: int | None = None) -> None:
         """Tell the other processes where this one is."""
@@ -201,6 +208,14 @@ class _Quiet(Runner):  # type: ignore[misc]
 
     def build_visualizer(self, visualizer: Any = None) -> Any:
         return SimpleNamespace(add_config=lambda cfg: None)
+
+    def wrap_model(self, model_wrapper_cfg: Any, model: Any) -> Any:
+        # a sharded model exchanges its gradients itself
+        return super().wrap_model(model_wrapper_cfg, model) if model_wrapper_cfg else model
+
+    def _init_model_weights(self) -> None:
+        if not self.job.sharded:  # it copies the first process's weights, of which that has a share
+            super()._init_model_weights()
 
     def dump_config(self) -> None:
         pass
@@ -374,6 +389,9 @@ def _train(cfg: Mapping[str, Any], work_dir: Path, resume: str | Path | None, la
         for text in told:
             progress.log(text)
     prepare(job, rank, ranks)
+    if settings.fsdp and ranks > 1:
+        job.shard()
+        optimizer = make_optimizer(job.trainee.pipeline, settings)
     loader = train_loader(
         job.datasets,
         iterations=settings.iterations,
@@ -415,7 +433,7 @@ def make_runner(
     """Return mmengine's Runner around a job; hooks find the job as ``runner.job``."""
     settings = job.settings
     wrapper: dict[str, Any] = {"type": "MMDistributedDataParallel", "broadcast_buffers": False}
-    cfg: dict[str, Any] = {"model_wrapper_cfg": wrapper}
+    cfg: dict[str, Any] = {"model_wrapper_cfg": None if job.sharded else wrapper}
     if not torch.cuda.is_available():
         wrapper["device_ids"] = None
     elif settings.sync_batch_norm:

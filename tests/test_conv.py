@@ -15,7 +15,7 @@ from components.ops.winograd import winograd
 from registry.config import load_config
 from registry.contract import each
 from registry.loading import to_batch
-from registry.recomputing import recompute
+from registry.recomputing import blocks, recompute
 from tests.runs import write_config
 from zoo.timed_steps import Steps
 
@@ -124,7 +124,8 @@ def test_a_whole_step_is_the_same_with_shortcuts_and_with_recomputation(always, 
     trainee, batch = trained
     with shortcuts(False):
         expected, before = step(copy.deepcopy(trainee), batch)
-    assert recompute(trainee.pipeline)
+    assert list(blocks(trainee.pipeline))
+    recompute(trainee.pipeline)
     found, after = step(copy.deepcopy(trainee), batch)
     torch.testing.assert_close(found, expected, rtol=1e-9, atol=1e-9)
     assert after < 0.7 * before
