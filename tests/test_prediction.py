@@ -15,6 +15,7 @@ import zoo
 from components.data.preparing import prepare
 from components.data.reading import frames_of_video
 from components.data.video import VideoReader, write_video
+from components.datasets.puppets import Puppets
 from registry.errors import ConfigError
 from registry.raw import About, RawClip
 from tests.zoo_packages import loadable_package
@@ -394,3 +395,24 @@ def test_points_of_low_score_are_left_out(clip, tmp_path):
     assert np.isnan(some[unsure][:, :2]).all()
     sure = every[..., 2] > limit + 1e-4
     np.testing.assert_array_equal(some[sure], every[sure])
+
+
+def test_bfloat16_is_used_where_it_is_fast_and_hardly_moves_points(tmp_path, monkeypatch, capsys):
+    puppets, clip = Puppets(image_size=64, split="test", clips=1), tmp_path / "clip.avi"
+    write_video(clip, [puppets.image(t) for t in range(4)], 20)
+
+    def points(name, **options):
+        [done] = predict("fomm-puppets", [clip], tmp_path / name, video=False, **options)
+        return np.array(
+            [
+                [float(v) for k, v in row.items() if k[-2:] in ("_x", "_y")]
+                for row in numbers(done.table)
+            ]
+        )
+
+    exact = points("exact")
+    monkeypatch.setattr(prediction, "fast_bfloat16", lambda device: False)
+    np.testing.assert_array_equal(points("emulated", amp=True), exact)
+    assert "--amp is ignored" in capsys.readouterr().err
+    monkeypatch.setattr(prediction, "fast_bfloat16", lambda device: True)
+    assert 0 < np.abs(points("fast", amp=True) - exact).mean() < 0.1

@@ -56,7 +56,7 @@ class Setup:
         device: ``cpu`` or ``cuda``.
         batch: images at a time; None for 4 in training and 8 in finding landmarks.
         bfloat16: also run the networks under autocast.
-        compile: also draw maps through ``torch.compile``, which needs a compiler.
+        compile: also time maps and landmarks under ``torch.compile``, which needs a compiler.
     """
 
     device: str
@@ -342,9 +342,15 @@ def steps(setup: Setup, name: str, size: int) -> Variants:
 def predictions(setup: Setup, name: str, size: int) -> Variants:
     """Return ways to find landmarks."""
 
-    def variant(layout: torch.memory_format, amp: bool = False) -> Callable[[], Any]:
+    def variant(
+        layout: torch.memory_format, amp: bool = False, compiled: bool = False
+    ) -> Callable[[], Any]:
         pipeline, _, batch = published(setup.device, layout, name, size)
         pipeline.eval()
+        if compiled:
+            for part in (pipeline.encoder, pipeline.bottleneck):
+                part.compile()
+            pipeline.predict(batch.driving)  # not while operations are counted
 
         def step() -> tuple[Tensor]:
             with torch.autocast(setup.device, torch.bfloat16, enabled=amp):
@@ -357,7 +363,9 @@ def predictions(setup: Setup, name: str, size: int) -> Variants:
         "default": variant(torch.channels_last),
     }
     if setup.bfloat16:
-        found["bfloat16"] = variant(torch.channels_last, amp=True)
+        found["bfloat16 (--amp)"] = variant(torch.channels_last, amp=True)
+    if setup.compile:
+        found["compiled"] = variant(torch.channels_last, compiled=True)
     return found
 
 
@@ -400,8 +408,8 @@ def pairs(folder: Path) -> Variants:
 
     def read(dataset: Any, image: Callable[[int], Any] | None = None) -> Callable[[], None]:
         def step() -> None:
-            for draw in range(PAIRS):
-                rng = np.random.default_rng(draw)
+            rng = np.random.default_rng(0)
+            for _ in range(PAIRS):
                 index = int(rng.integers(len(dataset)))
                 if image is None:
                     dataset.sample(index, rng)

@@ -31,7 +31,8 @@ from registry.claim import claim
 from registry.errors import ConfigError
 from registry.launch import apart
 from registry.loading import spread
-from registry.progress import counted
+from registry.progress import counted, say
+from registry.trainee import fast_bfloat16
 from registry.usual import CHECKED, warn_of
 from zoo.model import best_device, load
 from zoo.tracks import FORMATS, Tracks, check_formats, joined, write_tracks
@@ -123,6 +124,7 @@ def predict(
     sure: float = 0.0,
     crop: bool = False,
     video: bool = True,
+    amp: bool = False,
     launcher: str = "none",
 ) -> Iterator[Predicted]:
     """Find landmarks in images, folders and videos; yield each input when it is done.
@@ -143,6 +145,7 @@ def predict(
         crop: first cut out what moves in videos and folders of frames, as ``keypoint-zoo prepare
             video`` does; the result is kept in ``out`` and used again.
         video: draw the landmarks on videos, too.
+        amp: autocast to bfloat16, unless the device would only emulate it.
         launcher: none, pytorch (torchrun), slurm or mpi; its processes share the inputs.
 
     Raises:
@@ -165,6 +168,10 @@ def predict(
         raise ConfigError(
             f"{ref} does not find landmarks in images. Give a model of images with an image_size."
         )
+    if amp and fast_bfloat16(best_device()):
+        model.predict = partial(_in_bfloat16, model.predict)
+    elif amp:
+        say("--amp is ignored: this processor would only emulate bfloat16, which is slower.")
     results = _Results(Path(out), formats, smooth, video, sure, set(map(realpath, inputs)), {})
     if ranks > 1:  # all must agree on the names, which depend on those given before
         for path in map(Path, inputs):
@@ -179,6 +186,11 @@ def predict(
             yield _predict_images(model, path, results, max(batch_size, 1))
         else:
             yield _predict_video(model, path, results, max(batch_size, 1))
+
+
+def _in_bfloat16(predict: Callable[[Tensor], Any], images: Tensor) -> Any:
+    with torch.autocast(images.device.type, torch.bfloat16):  # it holds for one thread only
+        return predict(images)
 
 
 def _recordings(path: Path, crop: bool) -> list[Path]:

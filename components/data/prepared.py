@@ -147,6 +147,7 @@ class Prepared:
         self._database: sqlite3.Connection | None = None
         self._pid = -1
         self._kept: dict[int, Array] = {}  # images by number
+        self._answers: dict[tuple[str, int], tuple[Any, ...]] = {}  # their names, crops, points
         rows = self._rows("SELECT key, value FROM about")
         self.about: dict[str, Any] = {key: json.loads(value) for key, value in rows}
         if not self.about.get("complete"):
@@ -208,7 +209,7 @@ class Prepared:
         return float(options.get("room", ROOM))
 
     def __getstate__(self) -> dict[str, Any]:
-        return {**self.__dict__, "_database": None, "_kept": {}}
+        return {**self.__dict__, "_database": None, "_kept": {}, "_answers": {}}
 
     def __del__(self) -> None:
         database = getattr(self, "_database", None)
@@ -226,16 +227,20 @@ class Prepared:
 
     def _one(self, columns: str, clip: int, t: int) -> tuple[Any, ...]:
         number = int(self._clips["first"][clip]) + t
-        return next(self._rows(f"SELECT {columns} FROM frames WHERE number = ?", (number,)))
+        return self._row(f"SELECT {columns} FROM frames WHERE number = ?", number)
+
+    def _row(self, query: str, number: int) -> tuple[Any, ...]:
+        """Return one row; of a small set only once, as asking takes longer than copying a frame."""
+        if (row := self._answers.get((query, number))) is None:
+            row = next(self._rows(query, (number,)))
+            if self._few:
+                self._answers[query, number] = row
+        return row
 
     def name(self, clip: int) -> str:
         """Return the name of a clip."""
-        [name] = next(
-            self._rows(
-                "SELECT name FROM clips WHERE number = ?", (int(self._clips["number"][clip]),)
-            )
-        )
-        return str(name)
+        number = int(self._clips["number"][clip])
+        return str(self._row("SELECT name FROM clips WHERE number = ?", number)[0])
 
     def names(self) -> list[str]:
         """Return the names of all clips."""
@@ -313,7 +318,8 @@ class Prepared:
         return 0 < int(self.lengths.sum()) * 3 * self.image_size**2 <= KEPT
 
     def _stored(self, clip: int, t: int) -> Array:
-        [data] = self._one("image", clip, t)
+        number = int(self._clips["first"][clip]) + t
+        [data] = next(self._rows("SELECT image FROM frames WHERE number = ?", (number,)))
         image = None if data is None else cv2.imdecode(np.frombuffer(data, np.uint8), 1)
         if image is None:
             what = "has no image" if data is None else "is damaged"

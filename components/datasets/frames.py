@@ -239,7 +239,7 @@ class Frames:
         """Return the clip of an item's target and the target's position in it."""
         if self._labelled is not None:
             return self._place(int(self._labelled[index]))
-        clip = int(np.searchsorted(self._item_ends, index, side="right"))
+        clip = int(self._item_ends.searchsorted(index, side="right"))
         return clip, index - int(self._item_ends[clip]) + int(self._last[clip])
 
     def _place(self, frame: int) -> tuple[int, int]:
@@ -315,8 +315,9 @@ class Frames:
 
     def _partner(self, t: int, start: int, end: int, rng: np.random.Generator) -> int:
         low, high = self.pair_range
-        near = np.arange(max(t - high, start), min(t + high + 1, end))
-        near = near[np.abs(near - t) >= low]
-        if not near.size:
+        first, last = max(t - high, start), min(t + high + 1, end)
+        before, after = range(first, t - low + 1), range(max(t + max(low, 1), first), last)
+        if not before and not after:
             return start if 2 * t >= start + end else end - 1
-        return int(near[rng.integers(near.size)])
+        drawn = int(rng.integers(len(before) + len(after)))
+        return before[drawn] if drawn < len(before) else after[drawn - len(before)]

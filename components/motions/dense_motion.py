@@ -9,7 +9,7 @@ from torch.nn import functional as F
 from components.layers.avgpool_hourglass import AvgpoolHourglass
 from components.layers.conv import Conv2d
 from components.layers.motion_dropout import MotionDropout
-from components.ops.affine import affine, between, inverse, product, turned_by_neighbours
+from components.ops.affine import between, inverse, product, turned_by_neighbours
 from components.ops.antialias import reduce
 from components.ops.gaussians import circular, draw_gaussians
 from components.ops.grid import Grid, at_least_float32, axis, plane
@@ -154,23 +154,20 @@ def local_motions(
         equation 2 in place of J_k in equation 3
     """
     xy, source_xy = at_least_float32(landmarks.xy), at_least_float32(source_landmarks.xy)
-    dx = axis(width, grid, xy) - xy[..., 0, None, None]  # (B, K, 1, w)
-    dy = axis(height, grid, xy)[:, None] - xy[..., 1, None, None]  # (B, K, h, 1)
     if reach:
         change: Tensor | None = turned_by_neighbours(xy, source_xy, reach)
     else:
         change = _change(landmarks, source_landmarks)
-    start = source_xy[..., None, None].unbind(2)  # added while the terms are still rows and columns
+    still = torch.eye(2, 3, dtype=xy.dtype, device=xy.device).expand(len(xy), -1, -1)
     if change is None:
-        rows = torch.broadcast_tensors(start[0] + dx, start[1] + dy)
-    else:
-        m = change[..., None, None]
-        rows = [start[i] + m[:, :, i, 0] * dx + m[:, :, i, 1] * dy for i in (0, 1)]
-    moved = torch.stack(rows, dim=-1)
-    behind = plane(height, width, grid, xy).expand(xy.shape[0], -1, -1, -1)
-    if background is not None:
-        behind = affine(background, behind)
-    return torch.cat((behind[:, None], moved), dim=1)
+        change = still[:, None, :, :2].expand(-1, xy.shape[1], -1, -1)
+    shift = source_xy - (change * xy[:, :, None]).sum(dim=-1)
+    behind = still if background is None else background.to(xy)
+    maps = torch.cat((behind[:, None], torch.cat((change, shift[..., None]), dim=-1)), dim=1)
+    # all maps as one sum of rows and columns, x and y in planes of their own
+    of_x, of_y, start = maps.transpose(1, 2)[..., None, None].unbind(3)  # (B, 2, K + 1, 1, 1)
+    planes = (start + of_x * axis(width, grid, xy)) + of_y * axis(height, grid, xy)[:, None]
+    return planes.movedim(1, -1)
 
 
 def _change(landmarks: Landmarks, source_landmarks: Landmarks) -> Tensor | None:

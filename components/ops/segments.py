@@ -30,9 +30,9 @@ def squared_distances(
     """
     xy = at_least_float32(xy)
     start, end = _ends(xy, edges)  # (B, E, 2)
-    a, b = start[..., None, None, :], end[..., None, None, :]
+    a, along = start[..., None, None, :], (end - start)[..., None, None, :]
     x, y = axis(width, grid, xy), axis(height, grid, xy)[:, None]
-    return _to_segment(a[..., 0], a[..., 1], b[..., 0], b[..., 1], x, y)
+    return _squared(a[..., 0] - x, a[..., 1] - y, along[..., 0], along[..., 1])
 
 
 def nearest_squared_distance(
@@ -159,9 +159,9 @@ def _kernel(device: torch.device) -> Callable[[Tensor, Tensor, Tensor], Tensor] 
 
 def _to_chosen(start: Tensor, end: Tensor, chosen: Tensor, x: Tensor, y: Tensor) -> Tensor:
     """Return the squared distance of each pixel to the edge chosen for it (B, H, W)."""
-    ends = torch.cat((start, end), dim=-1).unbind(-1)  # four of (B, E)
-    ax, ay, bx, by = (each.gather(1, chosen.flatten(1)).view_as(chosen) for each in ends)
-    return _to_segment(ax, ay, bx, by, x, y)
+    edges = torch.cat((start, end - start), dim=-1).unbind(-1)  # four of (B, E)
+    ax, ay, dx, dy = (each.gather(1, chosen.flatten(1)).view_as(chosen) for each in edges)
+    return _squared(ax - x, ay - y, dx, dy)
 
 
 def _ends(xy: Tensor, edges: Sequence[Sequence[int]]) -> tuple[Tensor, Tensor]:
@@ -169,10 +169,14 @@ def _ends(xy: Tensor, edges: Sequence[Sequence[int]]) -> tuple[Tensor, Tensor]:
     return xy[:, index[:, 0]], xy[:, index[:, 1]]
 
 
-def _to_segment(ax: Tensor, ay: Tensor, bx: Tensor, by: Tensor, x: Tensor, y: Tensor) -> Tensor:
-    """Return squared distances of points (x, y) to segments a-b; x and y are separate planes."""
-    dx, dy = bx - ax, by - ay
-    scale = 1 / (dx * dx + dy * dy).clamp_min(_SHORTEST)
-    t = (((x - ax) * dx + (y - ay) * dy) * scale).clamp(0, 1)
-    rx, ry = ax + t * dx - x, ay + t * dy - y
+def _squared(ax: Tensor, ay: Tensor, dx: Tensor, dy: Tensor) -> Tensor:
+    """Return the squared distances of the origin to segments from a to a + d, x and y apart.
+
+    The nearest place on a segment counts as fixed. That leaves the gradient as it is, since the
+    distance is least there, and halves the backward pass; second derivatives would be wrong.
+    """
+    with torch.no_grad():
+        t = -(ax * dx + ay * dy) / (dx * dx + dy * dy).clamp_min(_SHORTEST)
+        t = t.clamp(0, 1)
+    rx, ry = ax + t * dx, ay + t * dy
     return rx * rx + ry * ry

@@ -37,7 +37,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         choices=("float32", "bfloat16"),
         help="the lowest precision; default: bfloat16 if the device computes in it",
     )
-    parser.add_argument("--compile", action="store_true", help="also time compiled maps")
+    parser.add_argument("--compile", action="store_true", help="also time torch.compile")
     parser.add_argument(
         "--json", nargs="?", const=True, metavar="FILE", help="print JSON, or write it to FILE"
     )

@@ -43,6 +43,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--no-video", action="store_false", dest="video", help="do not draw on videos"
     )
+    parser.add_argument(
+        "--amp", action="store_true", help="compute in bfloat16, on devices that are faster in it"
+    )
     parser.add_argument("--batch-size", type=int, default=16, metavar="N")
     parser.add_argument("--launcher", **LAUNCHER)
 
