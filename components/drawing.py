@@ -68,17 +68,32 @@ def draw_landmarks(
             colour = palette[a].tolist()
             cv2.line(image, start, end, colour, max(1, size // 160), cv2.LINE_AA, 4)
     radius = max(24, size // 80 * 16)
-    for at in np.flatnonzero(there).tolist():
+    shown = np.flatnonzero(there).tolist()
+    named = [at for at in shown if at < len(names) and not names[at].isdecimal()]
+    beside = (points // 16 + radius // 12).tolist()
+    _write_names(image, [(names[at], beside[at]) for at in named], max(side / 1600, 0.35))
+    for at in shown:  # last, so that no name hides a point
         colour = palette[at].tolist()
         cv2.circle(image, tuple(points[at].tolist()), radius, colour, -1, cv2.LINE_AA, 4)
-        if at < len(names) and not names[at].isdecimal():
-            x, y = (points[at] // 16 + radius // 12).tolist()
-            scale = max(side / 1600, 0.35)
-            x = min(x, image.shape[1] - text_width(names[at], scale) - 2)  # not cut off
-            for ink, width in ((0, 3), (255, 1)):
-                colour = (ink, ink, ink)
-                cv2.putText(image, names[at], (x, y), 0, scale, colour, width, cv2.LINE_AA)
     return image
+
+
+def _write_names(image: np.ndarray, names: Sequence[tuple[str, list[int]]], scale: float) -> None:
+    """Write each name at its place (x, y), or up to two lines lower if another one is there.
+
+    A name that finds no room is left out: two on top of each other cannot be read.
+    """
+    line, taken = round(30 * scale), list[tuple[int, int, int]]()
+    for name, (x, y) in sorted(names, key=lambda each: each[1][1]):
+        width = text_width(name, scale)
+        x = min(x, image.shape[1] - width - 2)  # not cut off
+        row = max([y, *(at + line for left, right, at in taken if left < x + width and x < right)])
+        if row <= y + 2 * line:
+            taken.append((x, x + width, row))
+            # a rim of shifted copies: from OpenCV 5 on, thicker letters are also wider
+            for dx, dy in ((-1, -1), (-1, 1), (1, -1), (1, 1)):
+                write(image, name, (x + dx, row + dy), scale, (0, 0, 0))
+            write(image, name, (x, row), scale, (255, 255, 255))
 
 
 def to_uint8(image: Tensor) -> np.ndarray:

@@ -27,7 +27,8 @@ from tests.test_moving import animal, floor, walk
 from tests.zoo_packages import loadable_package
 from zoo.annotating import PAGE, Sheet
 from zoo.cli import main
-from zoo.naming import _failed, _labelled, _learnable, _others, _tracked, _turned
+from zoo.label_free import label_free
+from zoo.naming import _failed, _labelled, _learnable, _others, _tracked, _turned, options_for
 from zoo.regressing import Ridge
 from zoo.serving import serve
 
@@ -356,6 +357,16 @@ def test_parts_of_the_labelled_frames_are_stretches_of_time(data, parts):
     assert [name for part in cut for name in part] == every == sorted(every)
     for k, part in enumerate(cut):
         assert names(without=(k, parts)) == [name for name in every if name not in part]
+
+
+def test_jitter_is_measured_on_neighbouring_frames_with_or_without_labels(data):
+    sheet = Sheet(data, NAMES)
+    for t in range(0, 60, 10):
+        sheet.place(0, t, shares(sheet, 0, t))
+    cfg = load_config("named_frames", options_for(data, sheet.file, ["width=4", "image_size=32"]))
+    cfg["data"]["test"] = None
+    [jitter] = [row for row in label_free(build_model(cfg), cfg) if row["protocol"] == "jitter"]
+    assert jitter["n"] == 58  # all but the first and the last
 
 
 def test_what_is_missing_is_said(data, tmp_path, capsys):

@@ -16,6 +16,7 @@ from components.data.preparing import prepare
 from components.data.reading import frames_of_video
 from components.data.video import VideoReader, write_video
 from components.datasets.puppets import Puppets
+from components.drawing import draw_landmarks
 from registry.errors import ConfigError
 from registry.raw import About, RawClip
 from tests.zoo_packages import loadable_package
@@ -416,3 +417,23 @@ def test_bfloat16_is_used_where_it_is_fast_and_hardly_moves_points(tmp_path, mon
     assert "--amp is ignored" in capsys.readouterr().err
     monkeypatch.setattr(prediction, "fast_bfloat16", lambda device: True)
     assert 0 < np.abs(points("fast", amp=True) - exact).mean() < 0.1
+
+
+def test_a_name_has_an_even_rim_and_hides_no_point():
+    grey, points = np.full((64, 160, 3), 128, np.uint8), np.array([[10.0, 30], [30, 30]])
+    plain = draw_landmarks(grey, points)
+    named = draw_landmarks(grey, points, names=["right_hind_paw", "1"])
+    dark, light = (
+        np.flatnonzero(ink.all(axis=2).any(axis=0)) for ink in (named < 100, named > 160)
+    )
+    assert 0 <= dark[-1] - light[-1] <= 2
+    np.testing.assert_array_equal(named[30, 30], plain[30, 30])
+
+
+def test_names_of_near_points_stand_below_each_other():
+    black, points = np.zeros((96, 160, 3), np.uint8), np.array([[10.0, 30], [10, 31]])
+    one, two = (
+        (draw_landmarks(black, points, names=names)[:, 14:] > 0).sum()
+        for names in (["nose"], ["nose", "nose"])
+    )
+    assert two == pytest.approx(2 * one, rel=0.05)

@@ -24,9 +24,11 @@ def test_a_simple_method_that_does_as_well_is_named():
         ],
         [],
     )
-    assert better == "a: better than what it was compared with (ridge on pixels: 3 against 4 %)."
-    assert worse == "b: ridge on pixels is as good or better (5 against 4 %). Do not rely on it."
-    assert "(ridge on pixels: 2 against 4 %)" in ridged
+    assert (
+        better == "a: 3 %, better than ridge on pixels (4), the best of what it was compared with."
+    )
+    assert worse == "b: 5 %, no better than ridge on pixels (4). Do not rely on it."
+    assert ridged.startswith("c: 2 %, better than ridge on pixels (4)")
 
 
 def test_useless_landmarks_are_told():

@@ -26,9 +26,9 @@ def label_free(
 ) -> list[dict[str, Any]]:
     """Score a trained pipeline without annotations, beside the untrained one.
 
-    The frames are those of ``data.test``, else of ``data.val``, else of ``data.train`` (without
-    augmentation): the first of them whose pairs are different frames, or the last if none has such.
-    Lower is better.
+    The frames are those of ``data.test``, else of ``data.val``, else of ``data.train`` (labelled or
+    not, without augmentation): the first of them whose pairs are different frames, or the last if
+    none has such. Lower is better.
 
     Args:
         pipeline: trained; left in evaluation mode.
@@ -49,7 +49,10 @@ def label_free(
     if split is None or "landmarks" not in pipeline.infers:
         return []
     chosen = Datasets(section(cfg, "data"))
-    chosen.replace("test", _Triples(datasets(split)))
+    dataset, node = datasets(split), getattr(datasets.data, split)
+    if split == "train" and node.get("labelled_only"):  # these are seldom next to each other
+        dataset = build({**node, "labelled_only": False}, "data.train", "datasets")
+    chosen.replace("test", _Triples(dataset))
     every = {**cfg, "evaluate": {**cfg.get("evaluate", {}), "max_items": None}}
     device = next(pipeline.parameters()).device
     with torch.random.fork_rng(devices=[]):
@@ -71,7 +74,7 @@ def label_free(
             }
         except ValueError:  # no clips, or no pairs
             continue
-        data = {"type": getattr(section(cfg, "data"), split)["type"], "split": f"data.{split}"}
+        data = {"type": node["type"], "split": f"data.{split}"}
         row |= {"higher_is_better": False, "of": {"metric": METRICS[name], "data": data}}
         rows.append(row | {"crop": section(cfg, "evaluate").crop, "selection": "last"})
     return rows

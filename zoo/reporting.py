@@ -103,12 +103,12 @@ def remarks(scores: Sequence[Row], free: Sequence[Row]) -> Iterator[str]:
             row["value"], row.get("extra", {}).get(RIDGE, row["value"]), key=lambda v: sign * v
         )
         best = max(others, key=lambda name: sign * others[name])
-        figures = f"{number(own)} against {number(others[best])} {row['unit']}"
-        name = best.replace("_", " ")
+        ours = f"{row['protocol']}: {number(own)} {row['unit']}"
+        other = f"{best.replace('_', ' ')} ({number(others[best])})"
         if sign * own > sign * others[best]:
-            yield f"{row['protocol']}: better than what it was compared with ({name}: {figures})."
+            yield f"{ours}, better than {other}, the best of what it was compared with."
         else:
-            yield f"{row['protocol']}: {name} is as good or better ({figures}). Do not rely on it."
+            yield f"{ours}, no better than {other}. Do not rely on it."
     found = {row["protocol"]: row for row in free}
     extra = found.get("health", {}).get("extra", {})
     for kind, advice in USELESS.items():
@@ -131,9 +131,10 @@ def _facts(stated: Mapping[str, Any]) -> str:
     data = data.get("frame_dataset", data)
     where = f" ({data['root']})" if "root" in data else ""
     train = stated["train"]
+    origins = ", ".join(dict.fromkeys((train.get("init") or {}).values()))
     return (
         f"{stated['model']['type']}, trained on {data['type']}{where} for {train['iterations']} "
-        f"iterations of {train['batch_size']} items."
+        f"iterations of {train['batch_size']} items{origins and f', starting from {origins}'}."
     )
 
 
