@@ -116,7 +116,7 @@ def test_synchronised_batch_norm_is_asked_for_on_gpus_alone(
     monkeypatch.setattr(runner, "_Quiet", lambda **given: SimpleNamespace(rank=1, **given))
     settings = Train(iterations=1, batch_size=1, lr=1.0, sync_batch_norm=asked)
     pipeline = SimpleNamespace(pipeline=None)
-    job = SimpleNamespace(settings=settings, trainee=pipeline, work_dir=tmp_path)
+    job = SimpleNamespace(settings=settings, trainee=pipeline, work_dir=tmp_path, sharded=False)
     optimizer = torch.optim.SGD([torch.zeros(1)])
     made = runner.make_runner(job, optimizer, loader=[], hooks=[], ranks=2)
     assert made.launcher == "pytorch"

@@ -158,7 +158,7 @@ def local_motions(
         change: Tensor | None = turned_by_neighbours(xy, source_xy, reach)
     else:
         change = _change(landmarks, source_landmarks)
-    still = torch.eye(2, 3, dtype=xy.dtype, device=xy.device).expand(len(xy), -1, -1)
+    still = torch.eye(2, 3, dtype=xy.dtype, device=xy.device).expand(xy.shape[0], -1, -1)
     if change is None:
         change = still[:, None, :, :2].expand(-1, xy.shape[1], -1, -1)
     shift = source_xy - (change * xy[:, :, None]).sum(dim=-1)
