@@ -32,11 +32,12 @@ from registry.claim import claim
 from registry.config import config_name, load_config, section
 from registry.engine import BaseLoop, Hook, Runner
 from registry.errors import ConfigError, RunError, run_error
+from registry.heap import keep_freed_memory
 from registry.job import Job, save_config, tell, untrained
 from registry.launch import join_processes, watch
 from registry.loading import Cache, train_loader
 from registry.recomputing import recompute
-from registry.trainee import keep_freed_memory, make_optimizer, make_stepper, take_step
+from registry.trainee import make_optimizer, make_stepper, take_step
 from registry.trial import trial
 
 
@@ -104,7 +105,7 @@ class Loop(BaseLoop):  # type: ignore[misc]
             RunError: memory ran out, or a loader process or another process of the run died.
         """
         runner, job = self.runner, self.job
-        keep_freed_memory(not job.settings.checkpointing)
+        keep_freed_memory()
         torch.manual_seed(job.settings.seed + runner.rank)
         if job.resume is not None:
             self.iter = self.saved = job.restore(runner)

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import ctypes
 import math
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
@@ -18,6 +17,7 @@ from registry.engine import BaseModel, OptimWrapper
 from registry.errors import ConfigError
 from registry.loading import to_batch
 from registry.muon import Muon
+from registry.sparing import sparing
 
 
 class _AsItIs(nn.Module):
@@ -53,7 +53,8 @@ class Trainee(BaseModel):  # type: ignore[misc]
         device = next(self.pipeline.parameters()).device
         with torch.autocast(device.type, enabled=False):  # bfloat16 splines are off by a pixel
             batch: Batch = to_batch(arrays, device, self.transforms)
-        outputs = self.pipeline(batch)
+        with sparing(device.type):
+            outputs = self.pipeline(batch)
         with torch.autocast(device.type, enabled=False):
             found = {f"loss_{name}": loss(outputs, batch) for name, loss in self.losses.items()}
             render, target = outputs.render, batch.target
@@ -160,19 +161,6 @@ class Stepper(OptimWrapper):  # type: ignore[misc]
                     "checkpoint is from before this step. Lower train.lr or set train.clip."
                 )
         self.optimizer.step(**kwargs)
-
-
-def keep_freed_memory(keep: bool = True) -> None:
-    """Have glibc keep what an iteration frees for the next one, or return it at once.
-
-    The system has to clear what it gets back: on a CPU a tenth to a sixth of the time of small
-    models. But what is kept has holes, which would undo most of ``train.checkpointing``.
-    """
-    with suppress(AttributeError, TypeError):  # other systems have no mallopt
-        mallopt = ctypes.CDLL(None).mallopt
-        mallopt(-1, 2**31 - 1)  # M_TRIM_THRESHOLD: what may be free at the end of the heap
-        for largest in (2**25, 2**30) if keep else (2**21,):  # an older glibc refuses 2**30
-            mallopt(-3, largest)  # M_MMAP_THRESHOLD
 
 
 def make_stepper(optimizer: torch.optim.Optimizer, settings: Train) -> Stepper:

@@ -16,6 +16,7 @@ from registry.config import load_config
 from registry.contract import each
 from registry.loading import to_batch
 from registry.recomputing import blocks, recompute
+from registry.sparing import sparing
 from tests.runs import write_config
 from zoo.timed_steps import Steps
 
@@ -50,11 +51,25 @@ def always(monkeypatch):
 
 # few pixels; no multiple of a tile; several images at once, and a rest; rows of one, and a rest
 @pytest.mark.parametrize(
-    "shape", [(2, 3, 1, 1), (2, 3, 3, 5), (2, 3, 17, 20), (7, 3, 24, 32), (2, 3, 72, 132)]
+    "shape",
+    [
+        *((2, 3, 1, 1), (2, 3, 3, 5), (2, 3, 17, 20), (300, 3, 1, 2), (7, 3, 24, 32)),
+        *((2, 3, 72, 132), (2, 3, 61, 131), (1, 3, 9, 1100)),
+    ],
 )
 @pytest.mark.parametrize("ways", [(conv3x3, plain), (upsampled_conv3x3, plain_upsampled)])
 def test_results_and_gradients_are_torchs(always, shape, ways):
     ours, theirs = (with_gradients(way, inputs(shape)) for way in ways)
+    torch.testing.assert_close(ours, theirs, rtol=1e-10, atol=1e-9)
+
+
+@pytest.mark.parametrize("wanted", [0, 1, 2])
+def test_each_gradient_alone_is_torchs(wanted):
+    given = [one.requires_grad_(i == wanted) for i, one in enumerate(inputs((2, 3, 50, 50)))]
+    ours, theirs = (
+        torch.autograd.grad(way(*given).relu_().square().sum(), given[wanted])
+        for way in (winograd, plain)
+    )
     torch.testing.assert_close(ours, theirs, rtol=1e-10, atol=1e-9)
 
 
@@ -129,3 +144,11 @@ def test_a_whole_step_is_the_same_with_shortcuts_and_with_recomputation(always, 
     found, after = step(copy.deepcopy(trainee), batch)
     torch.testing.assert_close(found, expected, rtol=1e-9, atol=1e-9)
     assert after < 0.7 * before
+
+
+def test_a_whole_step_is_the_same_when_activations_are_spared(trained, monkeypatch):
+    monkeypatch.setattr("registry.sparing.LARGE", 0)
+    trainee, batch = trained
+    expected, _ = step(copy.deepcopy(trainee), batch)
+    trainee.pipeline.forward = sparing("cpu")(trainee.pipeline.forward)
+    torch.testing.assert_close(step(trainee, batch)[0], expected, rtol=1e-9, atol=1e-9)

@@ -6,6 +6,7 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -22,6 +23,7 @@ from components.data.preparing import prepare
 from components.data.video import write_video
 from components.datasets.frames import Frames
 from components.datasets.puppets import Puppets
+from components.encoders.image_to_skeleton import Merge
 from components.layers.conv import conv3x3, shortcuts, upsampled_conv3x3
 from components.layers.instance_norm import InstanceNorm
 from components.motions.dense_motion import local_motions
@@ -33,7 +35,9 @@ from components.ops.warp import warp
 from components.readers.images import Images
 from registry import build, load_config
 from registry.contract import Batch, Landmarks, Outputs
+from registry.heap import keep_freed_memory
 from registry.recomputing import recompute
+from registry.sparing import sparing
 from zoo.model import construct, load
 from zoo.package import open_package
 from zoo.saving import save
@@ -43,7 +47,12 @@ from zoo.verifying import verify
 PAIRS = 200
 FRAMES = 4
 PAPERS = {"KeypointGAN": "keypointgan_h36m", "factorized": "factorized_bbc", "FOMM": "fomm_vox"}
-PLAIN = "torch's convolutions, channels first"
+PLAIN = "torch's layers, channels first"
+# how the official implementations compute the layers that we have rewritten
+PLAINLY: dict[type, Callable[..., Tensor]] = {
+    InstanceNorm: nn.InstanceNorm2d.forward,
+    Merge: lambda conv, x, skip, up: nn.Conv2d.forward(conv, torch.cat((up(x), skip), dim=1)),
+}
 
 Groups = Iterator[tuple[str, Variants]]
 
@@ -74,6 +83,7 @@ def measure(what: str, rounds: int, setup: Setup) -> Iterator[tuple[str, dict[st
         setup: what to measure on.
     """
     torch.manual_seed(0)
+    keep_freed_memory()  # as in train and predict; the plain ways gain by it, too
     for section in SECTIONS if what == "all" else (what,):
         for title, variants in SECTIONS[section](setup):
             yield title, compare(variants, rounds, setup.device)
@@ -293,6 +303,9 @@ def published(
     torch.manual_seed(0)
     cfg = load_config(name, {"losses.perceptual.weights": "random"})
     pipeline = build(cfg["model"], "model").to(device, memory_format=layout)
+    for layer in pipeline.modules() if layout == torch.contiguous_format else ():
+        if type(layer) in PLAINLY:
+            layer.forward = partial(PLAINLY[type(layer)], layer)
     losses: Any = nn.ModuleDict(build(cfg["losses"], "losses"))
     losses.to(device, memory_format=layout)
     image = torch.rand(size, 3, 128, 128, device=device).contiguous(memory_format=layout)
@@ -321,7 +334,8 @@ def steps(setup: Setup, name: str, size: int) -> Variants:
         adam.zero_grad()
 
         def step() -> None:
-            with torch.autocast(setup.device, torch.bfloat16, enabled=amp):
+            spared = sparing(setup.device) if layout == torch.channels_last else nullcontext()
+            with torch.autocast(setup.device, torch.bfloat16, enabled=amp), spared:
                 outputs = pipeline(batch)
             total(outputs).backward()
             adam.step()

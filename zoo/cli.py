@@ -44,6 +44,7 @@ exit status:
 
 
 NAMES = tuple(name for names in COMMANDS.values() for name in names)
+TRAINING = ("train", "name", "compare", "benchmark")
 # Of OpenCV and FFmpeg, which read them when they are imported: our own lines say what is wrong with
 # a file, and a small file must not become a huge picture.
 DECODERS = {
@@ -66,6 +67,10 @@ def main(argv: Sequence[str] | None = None) -> int:
         argv: its words; None for those of the process.
     """
     words = sys.argv[1:] if argv is None else list(argv)
+    if argv is None and words[:1] and words[0] in TRAINING:
+        from registry.heap import restart_without_holes
+
+        restart_without_holes()
     for name, value in DECODERS.items():
         os.environ.setdefault(name, value)
     with _stoppable() as stops:

@@ -13,16 +13,10 @@ from torch.utils.flop_counter import FlopCounterMode
 
 from registry.build import build, build_model
 from registry.config import section
+from registry.heap import keep_freed_memory
 from registry.loading import Datasets, train_loader
 from registry.recomputing import recompute
-from registry.trainee import (
-    Trainee,
-    fast_bfloat16,
-    keep_freed_memory,
-    make_optimizer,
-    make_stepper,
-    take_step,
-)
+from registry.trainee import Trainee, fast_bfloat16, make_optimizer, make_stepper, take_step
 
 NEVER = 2**31  # more steps than anybody asks for
 
@@ -49,7 +43,7 @@ class Steps:
         batch = {"batch_size": settings.batch_size, "seed": settings.seed}
         loader = train_loader(Datasets(data), iterations=NEVER, **batch, rank=0, ranks=1)
         self.batches = iter(loader)
-        keep_freed_memory(not settings.checkpointing)
+        keep_freed_memory()
         self.idle = self._memory()
 
     def info(self) -> dict[str, Any]:

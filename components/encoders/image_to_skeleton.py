@@ -42,7 +42,7 @@ class ImageToSkeleton(nn.Module):
         self.merge, self.climb = nn.ModuleList(), nn.ModuleList()
         self.climb.append(nn.Sequential(*conv_norm_relu(wide, wide), *conv_norm_relu(wide, wide)))
         for c in (4 * width, 2 * width, width):
-            self.merge.append(_Merge(3 * c, 2 * c, 1, bias=False) if merge else _Concatenate())
+            self.merge.append(Merge(3 * c, 2 * c, 1, bias=False) if merge else _Concatenate())
             layers = conv_norm_relu(2 * c if merge else 3 * c, c)
             if c > width or not merge:
                 layers += conv_norm_relu(c, c)
@@ -68,8 +68,8 @@ class _Concatenate(nn.Module):
         return torch.cat((up(x), skip), dim=1)
 
 
-class _Merge(nn.Conv2d):
-    """A 1x1 convolution of what :class:`_Concatenate` returns."""
+class Merge(nn.Conv2d):
+    """A 1x1 convolution of upsampled maps and a skip, concatenated."""
 
     def forward(self, x: Tensor, skip: Tensor, up: nn.Module) -> Tensor:  # type: ignore[override]
         # it commutes with upsampling, before which it has a quarter of the pixels

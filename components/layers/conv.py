@@ -15,12 +15,13 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.ops.tracing import is_traced
-from components.ops.winograd import TILE, winograd
+from components.ops.winograd import winograd
 
 WORK = 2**23  # pixels of a batch times inputs times outputs; below, extra calls cost more
 FEW = 64  # pixels of a batch: rearranging the kernels takes torch longer than using them
-MANY = 512  # pixels of a batch that are worth transforming the kernels
+MANY = 256  # pixels of a batch that are worth transforming the kernels
 WIDE = 40  # harmonic mean of inputs and outputs that is worth transforming the maps
+TRAINED = 32  # the same for kernels that get a gradient, at which torch is slowest
 
 _enabled = torch.backends.cpu.get_cpu_capability() == "AVX2"
 
@@ -69,8 +70,8 @@ def conv3x3(x: Tensor, weight: Tensor, bias: Tensor | None = None) -> Tensor:
             patches = F.pad(x, (1, 1, 1, 1)).unfold(2, 3, 1).unfold(3, 3, 1).movedim(1, -1)
             kernels = weight.movedim(1, -1).flatten(1)
             return F.linear(patches.flatten(3), kernels, bias).movedim(-1, 1)
-        wide = 2 * inputs * outputs >= WIDE * (inputs + outputs)
-        if wide and pixels >= MANY and not (x.shape[2] % TILE or x.shape[3] % TILE):
+        least = min(WIDE, TRAINED) if weight.requires_grad and torch.is_grad_enabled() else WIDE
+        if pixels >= MANY and 2 * inputs * outputs >= least * (inputs + outputs):
             return winograd(x, weight, bias)
     return F.conv2d(x, weight, bias, padding=1)
 
@@ -86,7 +87,7 @@ def upsampled_conv3x3(x: Tensor, weight: Tensor, bias: Tensor | None = None) -> 
     """
     if not _worthwhile(x, weight, WORK // 8):
         return conv3x3(F.interpolate(x, scale_factor=2, mode="nearest"), weight, bias)
-    if x[:, 0].numel() >= MANY:
+    if x[:, 0].numel() >= 2 * MANY:
         spread = F.conv_transpose2d(x, weight.flip(2, 3).transpose(0, 1), stride=2)
     else:  # the same without copying the kernels
         taps = F.linear(x.flatten(2).mT, weight.movedim(1, -1).flatten(0, 2))

@@ -5,22 +5,27 @@ kernel is turned into 36 numbers, whose 36 products give a tile of 4 x 4 results
 takes 144. Summed over channels, these are 36 matrix products. cuDNN does this on GPUs; on a CPU,
 torch does not.
 
+The transforms are sparse matrices that also pad the maps and cut them up. Their transposes give
+the gradients.
+
 Legend: B batch, C input channels, D output channels, H W map size, N tiles.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from dataclasses import dataclass
+from functools import lru_cache
 from typing import Any
 
 import numpy as np
 import torch
 from torch import Tensor
-from torch.nn import functional as F
+
+from components.ops.sparse import Sparse, for_each
 
 TILE, PATCH = 4, 6
 POINTS = (0, 2 / 3, -2 / 3, 3 / 2, -3 / 2)  # and infinity; they round better than 0, ±1, ±2
-AT_ONCE = 256  # tiles: enough for fast products, few enough for the cache
+AT_ONCE = 128  # tiles for each thread: enough for fast products, few enough for the cache
 
 
 def winograd(x: Tensor, weight: Tensor, bias: Tensor | None = None) -> Tensor:
@@ -29,7 +34,7 @@ def winograd(x: Tensor, weight: Tensor, bias: Tensor | None = None) -> Tensor:
     In float32 they differ by a few millionths of the largest value.
 
     Shapes:
-        x (B, C, H, W), H and W multiples of 4; weight (D, C, 3, 3); bias (D,) -> (B, D, H, W)
+        x (B, C, H, W) on a CPU, weight (D, C, 3, 3), bias (D,) -> (B, D, H, W)
     """
     return _Winograd.apply(x, weight, bias)
 
@@ -42,21 +47,48 @@ class _Winograd(torch.autograd.Function):
         # frozen kernels, such as VGG's, need only the shape of the input
         kept = x if ctx.needs_input_grad[1] else x.new_zeros(()).expand_as(x)
         ctx.save_for_backward(kept, weight)
-        return _convolve(x, _kernels(weight).mT, bias)
+        shape = len(x), len(weight), *x.shape[2:]
+        result = torch.empty(shape, dtype=x.dtype, memory_format=torch.channels_last)
+        kernels, pixels, out = _kernels(weight).mT, _pixels(x), result.movedim(1, -1)
+        for patches, tiles in _parts(x, weight):
+            found = tiles.back(torch.bmm(patches.of(pixels), kernels))
+            if bias is None:
+                out[tiles.where] = found
+            else:
+                torch.add(found, bias, out=out[tiles.where])
+        return result
 
     @staticmethod
     def backward(ctx: Any, grad: Tensor) -> tuple[Tensor | None, ...]:
         x, weight = ctx.saved_tensors
-        of_x, of_weight, of_bias = ctx.needs_input_grad
+        wanted = ctx.needs_input_grad
         if torch.is_grad_enabled():  # the gradient will be differentiated, too
             geometry = [len(weight)], [1, 1], [1, 1], [1, 1], False, [0, 0], 1
-            wanted = ctx.needs_input_grad
             return torch.ops.aten.convolution_backward(grad, x, weight, *geometry, wanted)
-        return (
-            _convolve(grad, _kernels(weight, turned=True)) if of_x else None,
-            _weight_gradient(x, grad) if of_weight else None,
-            grad.sum(dim=(0, 2, 3)) if of_bias else None,
-        )
+        grad, of_x, of_weight = _pixels(grad), None, None
+        if wanted[0]:
+            kernels, of_x = _kernels(weight), x.new_zeros(*grad.shape[:3], x.shape[1])
+        if wanted[1]:
+            pixels, sums = (
+                _pixels(x),
+                x.new_zeros(len(weight), PATCH**2, x.shape[1]).transpose(0, 1),
+            )
+        for patches, tiles in _parts(x, weight):
+            given = tiles.of(grad)
+            if of_x is not None:
+                of_x[patches.where].add_(patches.back(torch.bmm(given, kernels)))
+            if wanted[1]:
+                torch.baddbmm(sums, given.mT, patches.of(pixels), out=sums)
+        if wanted[1]:
+            taps = _of_kernels(len(weight), x.dtype)(sums.transpose(0, 1), True)
+            of_weight = taps.view(len(weight), 3, 3, -1)
+        maps = (None if each is None else each.movedim(-1, 1) for each in (of_x, of_weight))
+        return *maps, grad.sum(dim=(0, 1, 2)) if wanted[2] else None
+
+
+def _pixels(maps: Tensor) -> Tensor:
+    """Return maps (B, C, H, W) as contiguous (B, H, W, C), without a graph."""
+    return maps.detach().movedim(1, -1).contiguous()
 
 
 def _powers(count: int) -> Any:
@@ -64,63 +96,82 @@ def _powers(count: int) -> Any:
     return np.vstack((np.vander(POINTS, count, increasing=True), np.eye(count)[-1]))
 
 
-# the transforms along one axis; that of kernels along both, as they are so small
-OF_PATCH, OF_TILE = np.linalg.inv(_powers(PATCH)).T, _powers(TILE)
-OF_KERNEL = np.kron(_powers(3), _powers(3))
+@lru_cache(maxsize=64)
+def _of_kernels(outputs: int, dtype: torch.dtype) -> Sparse:
+    return Sparse(for_each([np.kron(_powers(3), _powers(3))], outputs), dtype)
 
 
-def _both_axes(matrix: Any, squares: Tensor) -> Tensor:
-    """Return squares (n, n, ..., C) as (m * m, N, C), times a matrix (m, n) along each axis."""
-    transform, (m, n) = squares.new_tensor(matrix), matrix.shape
-    half = (transform @ squares.reshape(n, -1)).view(m, n, -1)
-    return torch.bmm(transform.expand(m, m, n), half).view(m * m, -1, squares.shape[-1])
+def _kernels(weight: Tensor) -> Tensor:
+    """Return kernels (D, C, 3, 3) transformed to (36, D, C)."""
+    found = _of_kernels(len(weight), weight.dtype)(_pixels(weight))
+    return found.view(len(weight), PATCH**2, -1).transpose(0, 1)
 
 
-def _kernels(weight: Tensor, turned: bool = False) -> Tensor:
-    """Return kernels (D, C, 3, 3) as (36, D, C), if ``turned`` after half a turn."""
-    transform = weight.new_tensor(OF_KERNEL)
-    transform = transform.flip(1) if turned else transform
-    return (transform @ weight.permute(2, 3, 0, 1).reshape(9, -1)).view(-1, *weight.shape[:2])
+@dataclass(frozen=True, slots=True)
+class _Squares:
+    """The patches or the tiles of some images, or of some rows of one."""
+
+    where: tuple[slice, slice]
+    shape: tuple[int, int, int]
+    across: Sparse
+    down: Sparse
+
+    def of(self, pixels: Tensor) -> Tensor:
+        """Return their transforms (36, N, C), given all maps (B, H, W, C)."""
+        return self.down(self.across(pixels[self.where])).view(PATCH**2, -1, pixels.shape[-1])
+
+    def back(self, found: Tensor) -> Tensor:
+        """Return the transpose of that: from (36, N, C) to the maps at ``where``."""
+        return self.across(self.down(found, True), True).view(*self.shape, -1)
 
 
-def _tiles(maps: Tensor, side: int = TILE) -> Tensor:
-    """Return a view (side, side, B, rows, columns, C) of the squares at every fourth pixel."""
-    return maps.unfold(2, side, TILE).unfold(3, side, TILE).permute(4, 5, 0, 2, 3, 1)
+def _parts(x: Tensor, weight: Tensor) -> list[tuple[_Squares, _Squares]]:
+    """Return the patches and the tiles of each part of the maps."""
+    tiles = max(AT_ONCE * torch.get_num_threads(), min(weight.shape[:2]))
+    return _divided(len(x), x.shape[2], x.shape[3], tiles, x.dtype)
 
 
-def _patches(x: Tensor) -> Iterator[tuple[tuple[slice, ...], Tensor]]:
-    """Yield some images, or some rows of one: their index, and their patches as (36, N, C)."""
-    batch, _, height, width = x.shape
-    rows = TILE * max(AT_ONCE * TILE // width, 1)
+@lru_cache(maxsize=256)
+def _divided(
+    batch: int, height: int, width: int, tiles: int, dtype: torch.dtype
+) -> list[tuple[_Squares, _Squares]]:
+    rows = TILE * max(tiles * TILE // width, 1)
     images = max(rows // height, 1)
-    for first in range(0, batch, images):
-        own = slice(first, first + images)
-        for top in range(0, height, rows):
-            part = x[own, :, max(top - 1, 0) : top + rows + 1]
-            part = F.pad(part, (1, 1, int(top == 0), int(top + rows >= height)))
-            part = part.contiguous(memory_format=torch.channels_last)
-            index = own, slice(None), slice(top, top + rows)
-            yield index, _both_axes(OF_PATCH, _tiles(part, PATCH))
+
+    def squares(first: int, top: int, halo: int) -> _Squares:
+        start, stop = max(top - halo, 0), min(top + rows + halo, height)
+        shape = min(images, batch - first), stop - start, width
+        both = _transforms(shape, halo, top - start, min(rows, height - top), dtype)
+        return _Squares((slice(first, first + images), slice(start, stop)), shape, *both)
+
+    return [
+        (squares(first, top, 1), squares(first, top, 0))
+        for first in range(0, batch, images)
+        for top in range(0, height, rows)
+    ]
 
 
-def _convolve(x: Tensor, kernels: Tensor, bias: Tensor | None = None) -> Tensor:
-    """Return maps (B, C, H, W) convolved with transformed kernels (36, C, D)."""
-    shape = len(x), kernels.shape[2], *x.shape[2:]
-    out = torch.empty(shape, dtype=x.dtype, device=x.device, memory_format=torch.channels_last)
-    for index, patches in _patches(x):
-        tiles = _tiles(out[index])
-        found = _both_axes(OF_TILE.T, torch.bmm(patches, kernels)).view(tiles.shape)
-        if bias is None:
-            tiles.copy_(found)
-        else:
-            torch.add(found, bias, out=tiles)
-    return out
+@lru_cache(maxsize=256)
+def _transforms(
+    shape: tuple[int, int, int], halo: int, above: int, rows: int, dtype: torch.dtype
+) -> tuple[Sparse, Sparse]:
+    """Return the transforms along both axes, of squares that are ``halo`` wider than a tile.
 
+    Their tiles cover so many ``rows`` of the maps (images, height, width), after those ``above``.
+    """
+    from scipy.sparse import vstack
 
-def _weight_gradient(x: Tensor, grad: Tensor) -> Tensor:
-    """Return the gradient (D, C, 3, 3) from the input (B, C, H, W) and that of the result."""
-    channels = grad.shape[1], x.shape[1]
-    total = x.new_zeros(PATCH**2, *channels)
-    for index, patches in _patches(x):
-        torch.baddbmm(total, _both_axes(OF_TILE, _tiles(grad[index])).mT, patches, out=total)
-    return (x.new_tensor(OF_KERNEL.T) @ total.flatten(1)).view(3, 3, *channels).permute(2, 3, 0, 1)
+    matrix = np.linalg.inv(_powers(PATCH)).T if halo else _powers(TILE)
+    matrix[abs(matrix) < 1e-12] = 0
+
+    def along(size: int, before: int, covered: int) -> Any:
+        starts = range(0, covered, TILE)
+        found = np.zeros((PATCH, len(starts), starts[-1] + TILE + 2 * halo))
+        for i, start in enumerate(starts):
+            found[:, i, start : start + TILE + 2 * halo] = matrix
+        return found[..., halo - before :][..., :size]  # what is cut off would meet the padding
+
+    images, height, width = shape
+    across = for_each(along(width, 0, width), images * height)
+    down = vstack([for_each([each], PATCH * images) for each in along(height, above, rows)])
+    return Sparse(across, dtype), Sparse(down, dtype)

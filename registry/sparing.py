@@ -1,0 +1,100 @@
+"""Activations that are cheap to compute again are not kept for the backward pass.
+
+A norm keeps its input. The ReLU and the convolution after it would keep its result, and a
+convolution after upsampling four times as much: half of all that our networks keep. Here they keep
+a recipe instead. It is read off the graph, so networks need not know of it; what has no recipe is
+kept as usual.
+"""
+
+from __future__ import annotations
+
+import weakref
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, nullcontext
+from functools import cache
+from typing import Any
+
+import torch
+from torch import Tensor
+from torch.nn import functional as F
+
+LARGE = 2**18  # numbers; less is not worth the time
+
+Recipe = Callable[[], Tensor]
+
+
+@contextmanager
+def sparing(device: str) -> Iterator[None]:
+    """Spare memory in a forward pass. Results and gradients stay the same.
+
+    It does nothing on a GPU, where its cost has not been measured.
+    """
+    hooks = torch.autograd.graph.saved_tensors_hooks(_pack, lambda recipe: recipe())
+    with hooks if device == "cpu" else nullcontext():
+        yield
+
+
+def _pack(tensor: Tensor) -> Recipe:
+    return (tensor.numel() >= LARGE and _shared(tensor.grad_fn)) or _Kept(tensor)
+
+
+class _Kept:
+    """A tensor itself. With hooks, torch no longer notices if it is overwritten, so this does."""
+
+    def __init__(self, tensor: Tensor) -> None:
+        self.tensor, self.version = tensor.detach(), tensor._version
+
+    def __call__(self) -> Tensor:
+        if self.tensor._version != self.version:
+            raise RuntimeError(
+                f"a tensor of shape {tuple(self.tensor.shape)} that is needed for gradient "
+                "computation has been modified by an inplace operation."
+            )
+        return self.tensor
+
+
+def _shared(node: Any) -> Recipe | None:
+    """Return a recipe that runs only once for all who keep the result of a node."""
+    if node is None:
+        return None
+    # weakly: the node lives until the whole backward pass is over
+    found: Recipe | None = node.metadata.get("recipe", lambda: None)()
+    if found is None and (fresh := _recipe(node)):
+        found = cache(fresh)
+        node.metadata["recipe"] = weakref.ref(found)
+    return found
+
+
+def _recipe(node: Any) -> Recipe | None:
+    """Return what computes the result of a node again, if that is cheap.
+
+    A ``torch.autograd.Function`` can offer it as ``ctx.again``, a function of its saved tensors.
+    """
+    match node and node.name():
+        case "NativeBatchNormBackward0" if node._saved_training:
+            x, eps = _kept(node._raw_saved_input), node._saved_eps
+            leaves = [getattr(each, "variable", None) for each, _ in node.next_functions[1:]]
+            # copies, since train.fsdp empties parameters between their uses
+            affine = [each.detach().clone() for each in leaves if each is not None]
+            if x and len(affine) == 2:
+                return lambda: torch.native_batch_norm(x(), *affine, None, None, True, 0.0, eps)[0]
+        case "ReluBackward0" if before := _recipe(node.next_functions[0][0]):
+            return lambda: before().relu_()
+        case "LeakyReluBackward0" if before := _recipe(node.next_functions[0][0]):
+            slope = node._saved_negative_slope
+            return lambda: F.leaky_relu_(before(), slope)
+        case "UpsampleBilinear2DBackward0" if before := _shared(node.next_functions[0][0]):
+            size, corners = node._saved_output_size, node._saved_align_corners
+            scales = node._saved_scales_h, node._saved_scales_w
+            return lambda: torch.ops.aten.upsample_bilinear2d(before(), size, corners, *scales)
+        case _ if again := getattr(node, "again", None):
+            saved = [_kept(each) for each in node._raw_saved_tensors]
+            if all(saved):
+                return lambda: again(*(each() for each in saved if each))
+    return None
+
+
+def _kept(saved: Any) -> _Kept | None:
+    """Return what a node saved, unless other hooks packed it, or torch is too old to tell."""
+    packed = getattr(saved, "data", None)
+    return packed if isinstance(packed, _Kept) else None
