@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import weakref
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager
 from functools import cache
 from typing import Any
 
@@ -18,24 +18,38 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
-LARGE = 2**18  # numbers; less is not worth the time
+WORTH = 2**26  # bytes
 
 Recipe = Callable[[], Tensor]
 
 
-@contextmanager
-def sparing(device: str) -> Iterator[None]:
-    """Spare memory in a forward pass. Results and gradients stay the same.
+class Sparing:
+    """Spares memory in the forward passes of a network. Results and gradients stay the same.
 
-    It does nothing on a GPU, where its cost has not been measured.
+    That takes a few percent of the time of a large network, but a tenth of a small one's. So it
+    ends after the first pass that has little to spare. It does nothing on a GPU, where its cost has
+    not been measured.
     """
-    hooks = torch.autograd.graph.saved_tensors_hooks(_pack, lambda recipe: recipe())
-    with hooks if device == "cpu" else nullcontext():
-        yield
 
+    def __init__(self) -> None:
+        self.spared: int | None = None  # bytes, in the last pass that was tried
 
-def _pack(tensor: Tensor) -> Recipe:
-    return (tensor.numel() >= LARGE and _shared(tensor.grad_fn)) or _Kept(tensor)
+    @contextmanager
+    def forward(self, device: str) -> Iterator[None]:
+        """Return the context for a forward pass."""
+        if device != "cpu" or (self.spared is not None and self.spared < WORTH):
+            yield
+            return
+        sizes: dict[int, int] = {}
+
+        def pack(tensor: Tensor) -> Recipe:
+            if recipe := _shared(tensor.grad_fn):
+                sizes[id(recipe)] = tensor.nbytes
+            return recipe or _Kept(tensor)
+
+        with torch.autograd.graph.saved_tensors_hooks(pack, lambda recipe: recipe()):
+            yield
+        self.spared = sum(sizes.values())
 
 
 class _Kept:

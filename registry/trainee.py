@@ -17,7 +17,7 @@ from registry.engine import BaseModel, OptimWrapper
 from registry.errors import ConfigError
 from registry.loading import to_batch
 from registry.muon import Muon
-from registry.sparing import sparing
+from registry.sparing import Sparing
 
 
 class _AsItIs(nn.Module):
@@ -43,6 +43,7 @@ class Trainee(BaseModel):  # type: ignore[misc]
         self.pipeline = pipeline
         self.losses = nn.ModuleDict(losses)
         self.transforms = transforms
+        self.sparing = Sparing()
 
     def forward(self, mode: str = "loss", **arrays: Any) -> dict[str, Tensor]:
         """Return the losses of one collated batch, and errors that are shown but not minimised.
@@ -53,7 +54,7 @@ class Trainee(BaseModel):  # type: ignore[misc]
         device = next(self.pipeline.parameters()).device
         with torch.autocast(device.type, enabled=False):  # bfloat16 splines are off by a pixel
             batch: Batch = to_batch(arrays, device, self.transforms)
-        with sparing(device.type):
+        with self.sparing.forward(device.type):
             outputs = self.pipeline(batch)
         with torch.autocast(device.type, enabled=False):
             found = {f"loss_{name}": loss(outputs, batch) for name, loss in self.losses.items()}

@@ -16,7 +16,7 @@ from registry.config import load_config
 from registry.contract import each
 from registry.loading import to_batch
 from registry.recomputing import blocks, recompute
-from registry.sparing import sparing
+from registry.sparing import Sparing
 from tests.runs import write_config
 from zoo.timed_steps import Steps
 
@@ -146,9 +146,8 @@ def test_a_whole_step_is_the_same_with_shortcuts_and_with_recomputation(always, 
     assert after < 0.7 * before
 
 
-def test_a_whole_step_is_the_same_when_activations_are_spared(trained, monkeypatch):
-    monkeypatch.setattr("registry.sparing.LARGE", 0)
+def test_a_whole_step_is_the_same_when_activations_are_spared(trained):
     trainee, batch = trained
     expected, _ = step(copy.deepcopy(trainee), batch)
-    trainee.pipeline.forward = sparing("cpu")(trainee.pipeline.forward)
+    trainee.pipeline.forward = Sparing().forward("cpu")(trainee.pipeline.forward)
     torch.testing.assert_close(step(trainee, batch)[0], expected, rtol=1e-9, atol=1e-9)

@@ -16,10 +16,10 @@ from torch.nn import functional as F
 from torch.utils.checkpoint import checkpoint
 
 from components.layers.instance_norm import InstanceNorm
-from registry import sparing as module
 from registry.heap import TUNABLES
-from registry.sparing import sparing
+from registry.sparing import Sparing
 
+READS_THE_GRAPH = hasattr(torch._C._autograd.SavedTensor, "data")  # torch 2.6 does not
 NORMS = {
     "batch": lambda: nn.BatchNorm2d(4),
     "instance": lambda: InstanceNorm(4),
@@ -34,11 +34,6 @@ AFTER = {
 }
 
 
-@pytest.fixture(autouse=True)
-def _small_tensors_too(monkeypatch):
-    monkeypatch.setattr(module, "LARGE", 0)
-
-
 def network(*middle):
     torch.manual_seed(0)
     net = nn.Sequential(nn.Conv2d(3, 4, 3), *middle, nn.Conv2d(4, 2, 3)).double()
@@ -51,7 +46,7 @@ def passed(net, x, device, run=None):
     """Return gradients, second gradients and buffers; and whether the last input was kept."""
     net, seen = copy.deepcopy(net), []
     net[-1].register_forward_pre_hook(lambda _, x: seen.append(weakref.ref(x[0].untyped_storage())))
-    with sparing(device):
+    with Sparing().forward(device):
         total = (run(net, x) if run else net(x)).sin().sum()
     kept = seen[0]() is not None
     first = torch.autograd.grad(total, x, create_graph=True)[0]
@@ -66,7 +61,7 @@ def test_what_follows_a_norm_is_not_kept_and_gradients_stay_the_same(norm, after
     (expected, before), (found, kept) = passed(*given, "cuda"), passed(*given, "cpu")
     torch.testing.assert_close(found, expected, rtol=1e-12, atol=1e-12)
     assert before
-    assert kept is not hasattr(torch._C._autograd.SavedTensor, "data")  # not in torch 2.6
+    assert kept is not READS_THE_GRAPH
 
 
 @pytest.mark.parametrize(
@@ -96,9 +91,20 @@ def test_a_norm_inside_a_checkpoint_is_left_to_it(norm):
     assert kept
 
 
+@pytest.mark.parametrize("enough", [False, True])
+def test_sparing_ends_where_there_is_little_to_spare(enough, monkeypatch):
+    size = 3 * 4 * 6 * 6 * 8
+    monkeypatch.setattr("registry.sparing.WORTH", size if enough else size + 1)
+    sparing, (net, x) = Sparing(), network(nn.BatchNorm2d(4), nn.ReLU())
+    for images in (x, x[:1]):
+        with sparing.forward("cpu"):
+            net(images)
+    assert sparing.spared == READS_THE_GRAPH * (size // 3 if enough else size)
+
+
 def test_overwriting_what_is_needed_is_still_an_error():
     x = torch.ones(3, requires_grad=True)
-    with sparing("cpu"):
+    with Sparing().forward("cpu"):
         total = x.exp().add_(1).sum()
     with pytest.raises(RuntimeError, match=r"shape \(3,\) .* modified by an inplace operation"):
         total.backward()

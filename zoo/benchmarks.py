@@ -37,7 +37,7 @@ from registry import build, load_config
 from registry.contract import Batch, Landmarks, Outputs
 from registry.heap import keep_freed_memory
 from registry.recomputing import recompute
-from registry.sparing import sparing
+from registry.sparing import Sparing
 from zoo.model import construct, load
 from zoo.package import open_package
 from zoo.saving import save
@@ -156,7 +156,7 @@ def backward(
     def step() -> tuple[Tensor, ...]:
         given = [each.clone().requires_grad_() for each in points]
         drawn = draw(*given)
-        drawn.square().sum().backward()
+        drawn.backward(drawn.detach())  # a loss would add its own time and memory
         return drawn.detach(), *(each.grad for each in given if each.grad is not None)
 
     return step
@@ -332,9 +332,11 @@ def steps(setup: Setup, name: str, size: int) -> Variants:
             value.grad = torch.zeros_like(value)
         adam.step()
         adam.zero_grad()
+        sparing = Sparing()
 
         def step() -> None:
-            spared = sparing(setup.device) if layout == torch.channels_last else nullcontext()
+            plain = layout == torch.contiguous_format
+            spared = nullcontext() if plain else sparing.forward(setup.device)
             with torch.autocast(setup.device, torch.bfloat16, enabled=amp), spared:
                 outputs = pipeline(batch)
             total(outputs).backward()

@@ -9,6 +9,7 @@ from torch import Tensor, nn
 
 from components.layers.conv import Conv2d
 from components.layers.tensorflow import TfUpsample2, init_truncated, tf_conv_norm_relu
+from components.ops.layout import laid_out_as
 from registry.contract import Appearance, need
 from registry.roles import DECODERS
 
@@ -57,7 +58,8 @@ class Imm(nn.Module):
 
     def forward(self, drawn: Tensor, appearance: Appearance | None = None) -> Tensor:
         features = need(appearance, "image", "an image encoder (model.appearance_encoder)")
-        x = self.climb(torch.cat((features, drawn.to(features.dtype)), dim=1))
+        drawn = laid_out_as(drawn.to(features.dtype), features)
+        x = self.climb(torch.cat((features, drawn), dim=1))
         return x[:, :3] / self.white
 
     def example(self, make: Example) -> tuple[Any, ...]:

@@ -15,6 +15,7 @@ from torch.nn import functional as F
 
 from components.layers.conv import Conv2d, UpsampledConv
 from components.layers.instance_norm import InstanceNorm
+from components.ops.layout import laid_out_as
 
 Norm = Literal["batch", "instance"]
 
@@ -137,7 +138,7 @@ class AvgpoolHourglass(nn.Module):
                 f"an hourglass of depth {len(self.downs)} needs maps whose sides are multiples of "
                 f"{step}, got {tuple(x.shape[-2:])}. Change image_size, stride or depth."
             )
-        skips = [x]
+        skips = [laid_out_as(x, next(self.parameters()))]
         for down in self.downs:
             skips.append(down(skips[-1]))
         return skips
@@ -151,6 +152,7 @@ class AvgpoolHourglass(nn.Module):
         *skips, x = skips
         found = []
         for up, skip in zip(self.ups, reversed(skips)):
-            x = torch.cat((up(x), skip), dim=1)
+            x = up(x)
+            x = torch.cat((x, laid_out_as(skip, x)), dim=1)
             found.append(x)
         return found

@@ -8,6 +8,7 @@ from torch import Tensor
 from torch.nn import functional as F
 
 from components.ops.grid import at_least_float32
+from components.ops.layout import laid_out_as
 
 
 def warp(
@@ -36,4 +37,5 @@ def warp(
         padding_mode=padding,
         align_corners=align_corners,
     )
-    return moved.to(image.dtype)
+    moved = moved.to(image.dtype)
+    return laid_out_as(moved, image) if image.shape[1] > 3 else moved  # features, not pictures
