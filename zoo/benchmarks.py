@@ -83,7 +83,7 @@ def measure(what: str, rounds: int, setup: Setup) -> Iterator[tuple[str, dict[st
         setup: what to measure on.
     """
     torch.manual_seed(0)
-    keep_freed_memory()  # as in train and predict; the plain ways gain by it, too
+    keep_freed_memory()  # as in training; the plain ways gain by it, too
     for section in SECTIONS if what == "all" else (what,):
         for title, variants in SECTIONS[section](setup):
             yield title, compare(variants, rounds, setup.device)

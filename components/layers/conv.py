@@ -19,7 +19,7 @@ from components.ops.winograd import winograd
 
 WORK = 2**23  # pixels of a batch times inputs times outputs; below, extra calls cost more
 FEW = 64  # pixels of a batch: rearranging the kernels takes torch longer than using them
-MANY = 256  # pixels of a batch that are worth transforming the kernels
+MANY = 512  # pixels of a batch that are worth transforming the kernels
 WIDE = 40  # harmonic mean of inputs and outputs that is worth transforming the maps
 TRAINED = 32  # the same for kernels that get a gradient, at which torch is slowest
 
@@ -87,7 +87,7 @@ def upsampled_conv3x3(x: Tensor, weight: Tensor, bias: Tensor | None = None) -> 
     """
     if not _worthwhile(x, weight, WORK // 8):
         return conv3x3(F.interpolate(x, scale_factor=2, mode="nearest"), weight, bias)
-    if x[:, 0].numel() >= 2 * MANY:
+    if x[:, 0].numel() >= MANY:
         spread = F.conv_transpose2d(x, weight.flip(2, 3).transpose(0, 1), stride=2)
     else:  # the same without copying the kernels
         taps = F.linear(x.flatten(2).mT, weight.movedim(1, -1).flatten(0, 2))

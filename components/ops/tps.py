@@ -68,7 +68,7 @@ class Spline:
                 control, self.kernel, self.canvas, height, width, grid, self.weight.dtype
             )
             factors = torch.cat((self.weight.mT, self.affine), dim=-1)
-            return torch.stack((factors @ basis).unbind(1), dim=-1).unflatten(1, (height, width))
+            return (factors @ basis).mT.unflatten(1, (height, width))
         xy = plane(height, width, grid, self.weight).flatten(0, 1)[None]
         return self(xy).unflatten(1, (height, width))
 
