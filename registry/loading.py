@@ -6,8 +6,11 @@ own random generator. So results do not depend on workers, ranks or where a run 
 
 from __future__ import annotations
 
+import multiprocessing
+import os
 import signal
 import sys
+import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
@@ -280,15 +283,24 @@ def train_loader(
 
 
 def one_thread(worker: int) -> None:
-    """Keep a loader process from using every core, and leave Ctrl-C to the training process."""
+    """Keep a loader process from using every core, and leave signals to the training process."""
     import cv2
 
     signal.signal(signal.SIGINT, signal.SIG_IGN)
-    if hasattr(signal, "pthread_sigmask"):  # by now SIGTERM has torch's handler, which ends quietly
+    if hasattr(signal, "sigwaitinfo") and (parent := multiprocessing.parent_process()):
+        threading.Thread(target=_end_with, args=(parent.pid,), daemon=True).start()
+    elif hasattr(signal, "pthread_sigmask"):  # by now SIGTERM has torch's handler, which is quiet
         signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM])
     cv2.setNumThreads(0)
     torch.set_num_threads(1)
     sys.excepthook = _unless_alone
+
+
+def _end_with(parent: int) -> None:
+    """Obey only the training's SIGTERM: Slurm sends one to all, and the checkpoint comes first."""
+    while signal.sigwaitinfo([signal.SIGTERM]).si_pid != parent:
+        pass
+    os._exit(0)
 
 
 def _unless_alone(kind: type[BaseException], error: BaseException, trace: Any) -> None:

@@ -15,6 +15,7 @@ import shlex
 import signal
 import tempfile
 import threading
+import warnings
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from types import SimpleNamespace
@@ -188,9 +189,9 @@ class Loop(BaseLoop):  # type: ignore[misc]
         return f"{last} is complete up to iteration {self.saved}; --resume continues it."
 
     def _on_interrupt(self, number: int, _: Any) -> None:
-        if self.interrupted:
+        if self.interrupted and number == signal.SIGINT:  # Slurm sends SIGTERM twice to preempt
             raise KeyboardInterrupt(f"interrupted. {self._advice()}")
-        self.interrupted = number
+        self.interrupted = self.interrupted or number
 
     def _stop_asked(self) -> int:
         """Return the signal that any process got, or 0: all must stop at the same iteration."""
@@ -446,7 +447,12 @@ def make_runner(
 
     standard = ("runtime_info", "timer", "sampler_seed", "logger", "param_scheduler", "checkpoint")
     # mmengine writes a log, which repeats log.txt, scalars.jsonl and config.json
-    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
+    with (
+        tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder,
+        warnings.catch_warnings(),
+    ):
+        # each process would say these; older torch has no other name for the second
+        warnings.filterwarnings("ignore", "Setting ..._NUM_THREADS|`broadcast_buffers` is deprec")
         runner = _Quiet(
             model=job.trainee,
             work_dir=folder,

@@ -182,6 +182,21 @@ TRAIN = {
                 signal.raise_signal(signal.SIGTERM)
         registry.job.Job.set_lr = set_lr
         """,
+    # as Slurm preempts a job: twice, and to the loader processes too, which must go on
+    "preempted": """
+        import multiprocessing, os, subprocess
+        import registry.job
+        real = registry.job.Job.set_lr
+        def set_lr(self, optimizer, iteration):
+            real(self, optimizer, iteration)
+            if iteration == 2:
+                loaders = multiprocessing.active_children()
+                everyone = " ".join(map(str, [os.getpid(), *(each.pid for each in loaders)]))
+                for _ in range(2):
+                    subprocess.run(f"kill -TERM {everyone}", shell=True, check=True)
+                assert [each.join(0.5) or each.is_alive() for each in loaders] == [True, True]
+        registry.job.Job.set_lr = set_lr
+        """,
 }
 
 
@@ -192,7 +207,8 @@ def test_training_stopped(place, tmp_path):
     work = tmp_path / "work"
     words = ("train", tmp_path / "tiny.py", "--work-dir", work, "--cfg-options", "data.workers=2")
     done = shell(TRAIN[place], *words)
-    assert done.returncode == (143 if place == "sigterm" else 130), done.stderr
+    ended = place in ("sigterm", "preempted")
+    assert done.returncode == (143 if ended else 130), done.stderr
     assert "Traceback" not in done.stderr
     assert "ignored" not in done.stderr
     last = {
@@ -201,7 +217,7 @@ def test_training_stopped(place, tmp_path):
         "twice": f"interrupted. {work}/last.pth is complete up to iteration 2; --resume continues "
         "it.",
     }
-    if place == "sigterm":
+    if ended:
         assert f"Stopped; {work}/last.pth is complete. Resume with:" in done.stdout
     else:
         assert done.stderr.splitlines()[-1] == last[place]
