@@ -18,7 +18,7 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
-WORTH = 2**26  # bytes
+WORTH = 2**26  # bytes that a pass must spare
 
 Recipe = Callable[[], Tensor]
 
@@ -91,18 +91,18 @@ def _recipe(node: Any) -> Recipe | None:
             # copies, since train.fsdp empties parameters between their uses
             affine = [each.detach().clone() for each in leaves if each is not None]
             if x and len(affine) == 2:
-                return lambda: torch.native_batch_norm(x(), *affine, None, None, True, 0.0, eps)[0]
-        case "ReluBackward0" if before := _recipe(node.next_functions[0][0]):
-            return lambda: before().relu_()
-        case "LeakyReluBackward0" if before := _recipe(node.next_functions[0][0]):
-            slope = node._saved_negative_slope
-            return lambda: F.leaky_relu_(before(), slope)
-        case "UpsampleBilinear2DBackward0" if before := _shared(node.next_functions[0][0]):
+                return lambda: F.batch_norm(x(), None, None, affine[0], affine[1], True, 0.0, eps)
+        case "ReluBackward0" | "LeakyReluBackward0":
+            slope = getattr(node, "_saved_negative_slope", 0)
+            if fresh := _recipe(node.next_functions[0][0]):
+                return lambda: F.leaky_relu_(fresh(), slope) if slope else fresh().relu_()
+        case "UpsampleBilinear2DBackward0":
             size, corners = node._saved_output_size, node._saved_align_corners
             scales = node._saved_scales_h, node._saved_scales_w
-            return lambda: torch.ops.aten.upsample_bilinear2d(before(), size, corners, *scales)
-        case _ if again := getattr(node, "again", None):
-            saved = [_kept(each) for each in node._raw_saved_tensors]
+            if small := _shared(node.next_functions[0][0]):
+                return lambda: torch.ops.aten.upsample_bilinear2d(small(), size, corners, *scales)
+        case _ if hasattr(node, "again"):
+            again, saved = node.again, [_kept(each) for each in node._raw_saved_tensors]
             if all(saved):
                 return lambda: again(*(each() for each in saved if each))
     return None

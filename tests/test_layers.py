@@ -88,6 +88,7 @@ def test_one_file_makes_coordinate_grids():
     makers = {"linspace", "meshgrid", "mgrid", "ogrid", "affine_grid", "indices"}
     allowed = {
         "components/ops/grid.py",
+        "components/ops/sparse.py",  # an attribute of scipy's matrices
         "components/datasets/puppets.py",  # angles of a circle
         "components/data/scenes.py",  # evenly spaced frames
         "components/data/sheets.py",  # evenly spaced frames

@@ -91,6 +91,14 @@ def test_a_norm_inside_a_checkpoint_is_left_to_it(norm):
     assert kept
 
 
+def test_a_compiled_network_is_left_alone():
+    net, x = network(nn.BatchNorm2d(4), nn.ReLU(), InstanceNorm(4), nn.ReLU())
+    with Sparing().forward("cpu"):
+        total = torch.compile(net, backend="aot_eager", fullgraph=True)(x).sin().sum()
+    found, expected = (torch.autograd.grad(each, x) for each in (total, net(x).sin().sum()))
+    torch.testing.assert_close(found, expected)
+
+
 @pytest.mark.parametrize("enough", [False, True])
 def test_sparing_ends_where_there_is_little_to_spare(enough, monkeypatch):
     size = 3 * 4 * 6 * 6 * 8

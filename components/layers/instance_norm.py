@@ -49,7 +49,7 @@ class _Normalised(torch.autograd.Function):
         return _scaled(centred, scale, *shift).to(x.dtype)
 
     @staticmethod
-    def backward(ctx: Any, grad: Tensor) -> tuple[Tensor | None, ...]:
+    def backward(ctx: Any, grad: Tensor) -> tuple[Any, ...]:
         x, mean, scale, *affine = ctx.saved_tensors
         weight, wanted = next(iter(affine), None), [True, bool(affine), bool(affine)]
         x, grad = (each.contiguous(memory_format=torch.channels_last) for each in (x, grad))
