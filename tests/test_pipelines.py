@@ -79,6 +79,17 @@ def test_front_back_correction_uses_the_reference_only_at_test_time():
     assert not frozen & set(map(id, trained))
 
 
+def test_redrawing_does_without_the_front_back_correction():
+    stem = dict(type="encoders/stem", takes="pose_image", width=2, norm="instance", out_channels=15)
+    reference = dict(type="bottlenecks/skeleton_regressor", encoder=stem)
+    pipeline = tiny(reference_bottleneck=reference, flip_pairs=((3, 4), (5, 6)))
+    pipeline.reference_bottleneck.register_forward_hook(lambda *_: pytest.fail("it was asked"))
+    source, driving = images(1).expand(2, -1, -1, -1), images(3)[1:]
+    as_trained = pipeline(Batch(source=source, driving=driving)).render
+    torch.testing.assert_close(pipeline.reconstruct(source, driving), as_trained)
+    torch.testing.assert_close(pipeline.transfer(source[0], driving), as_trained)
+
+
 def test_cyclegan_decodes_the_pose_image_itself():
     pipeline = tiny(through_bottleneck=False)
     image = images()

@@ -333,6 +333,13 @@ class Reconstruction(nn.Module):
         """Return the decoder's input for predicted landmarks."""
         return need(found, "drawn" if self.through_bottleneck else "pose_image")
 
+    @torch.no_grad()
+    def _drawn(self, images: Tensor) -> Tensor:
+        """Return the decoder's input for images; a drawing does not tell front from back."""
+        if self.reference_bottleneck is None:
+            return self._decoded(self.predict(images))  # which, in a loaded model, checks them
+        return self._pose(images).drawn
+
     def edit(self, image: Tensor, landmarks: Landmarks) -> Tensor:
         """Redraw ``image`` with its landmarks moved to ``landmarks``; their shapes are kept.
 
@@ -363,7 +370,7 @@ class Reconstruction(nn.Module):
             (B, 3, H, W), (B, 3, H, W) -> (B, 3, H, W)
         Source: keypointgan sec 5.6; keypointgan fig 11
         """
-        return need(self.infer(Batch(source=source, driving=driving)), "render")
+        return need(self.compose(source, self._drawn(driving)), "render")
 
     @torch.no_grad()
     def animator(
@@ -388,12 +395,11 @@ class Reconstruction(nn.Module):
 
         @torch.no_grad()
         def move(frames: Tensor) -> Tensor:
-            found = self.predict(frames)
             if start is not None and own is not None:
-                now = need(found, "landmarks")
+                now = need(self.predict(frames), "landmarks")
                 drawn = self.rasterizer(follow(own, now, start, adapt_scale))
             else:
-                drawn = self._decoded(found)
+                drawn = self._drawn(frames)
             still = repeated((appearance, image, pose), len(frames))
             return self._render(drawn, *still)[0]
 
