@@ -11,15 +11,18 @@ from contextlib import suppress
 TUNABLES = "glibc.malloc.tcache_count=0:glibc.malloc.mxfast=0"
 
 
-def keep_freed_memory() -> None:
+def keep_freed_memory(large: bool = True) -> None:
     """Have glibc keep what an iteration frees for the next one.
 
     The system has to clear what it gets back, which takes a tenth to a third of the time.
+
+    Args:
+        large: also blocks of over 16 MiB. Their holes would undo much of ``train.checkpointing``.
     """
     with suppress(AttributeError, TypeError):  # other systems have no mallopt
         mallopt = ctypes.CDLL(None).mallopt
         mallopt(-1, 2**31 - 1)  # M_TRIM_THRESHOLD: what may be free at the end of the heap
-        for largest in (2**25, 2**30):  # an older glibc refuses 2**30
+        for largest in (2**25, 2**30) if large else (2**24,):  # an older glibc refuses 2**30
             mallopt(-3, largest)  # M_MMAP_THRESHOLD
 
 

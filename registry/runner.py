@@ -106,7 +106,7 @@ class Loop(BaseLoop):  # type: ignore[misc]
             RunError: memory ran out, or a loader process or another process of the run died.
         """
         runner, job = self.runner, self.job
-        keep_freed_memory()
+        keep_freed_memory(not job.settings.checkpointing)
         torch.manual_seed(job.settings.seed + runner.rank)
         if job.resume is not None:
             self.iter = self.saved = job.restore(runner)

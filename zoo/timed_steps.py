@@ -43,7 +43,7 @@ class Steps:
         batch = {"batch_size": settings.batch_size, "seed": settings.seed}
         loader = train_loader(Datasets(data), iterations=NEVER, **batch, rank=0, ranks=1)
         self.batches = iter(loader)
-        keep_freed_memory()
+        keep_freed_memory(not settings.checkpointing)
         self.idle = self._memory()
 
     def info(self) -> dict[str, Any]:
