@@ -544,7 +544,7 @@ def test_help_fits_80_columns(ask, monkeypatch, words):
 def test_every_tool_is_its_command():
     for tool in (ROOT / "tools").glob("*.py"):
         text = tool.read_text()
-        assert f'main(["{tool.stem}", *sys.argv[1:]])' in text
+        assert f'sys.argv.insert(1, "{tool.stem}")\n    sys.exit(main())' in text
         assert text.count("\n") < 20
         assert tool.stem in SUBCOMMANDS
 
