@@ -79,7 +79,7 @@ def measure(what: str, rounds: int, setup: Setup) -> Iterator[tuple[str, dict[st
 
     Args:
         what: a key of ``SECTIONS``, or ``all``.
-        rounds: how often each variant runs, after a first time that does not count.
+        rounds: how often each variant runs, after two times that are not timed.
         setup: what to measure on.
     """
     torch.manual_seed(0)

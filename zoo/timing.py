@@ -45,11 +45,14 @@ class Timing:
 
 
 def compare(variants: Variants, rounds: int, device: str) -> dict[str, Timing]:
-    """Return what each variant costs, after one warm-up round."""
+    """Return what each variant costs, after two rounds that count operations and memory."""
     seconds: dict[str, list[tuple[float, float]]] = {name: [] for name in variants}
     first, rest = None, {}
     for name, run in variants.items():
-        with FlopCounterMode(display=False) as counter, _Tensors() as tensors:  # type: ignore[no-untyped-call]
+        with FlopCounterMode(display=False) as counter:
+            run()
+        # apart: the counter keeps tensors alive that checkpointing would free
+        with _Tensors() as tensors:  # type: ignore[no-untyped-call]
             result = run()
         first = result if first is None else first
         rest[name] = (
