@@ -1,4 +1,4 @@
-"""Settings of glibc's allocator, which holds all tensors of a CPU. Other systems have no such."""
+"""Settings of glibc's allocator, which holds the tensors of a CPU. Elsewhere they do nothing."""
 
 from __future__ import annotations
 

@@ -11,8 +11,8 @@ from torch import Tensor
 class Sparse:
     """A matrix (m, n) of scipy's, for products without a gradient.
 
-    Torch's bags of embeddings compute them: they are several times as fast as its sparse tensors,
-    and as dense products with a matrix that is this small.
+    Torch's bags of embeddings compute them: that is faster than copying the rows together for
+    dense products with a matrix that is this small.
     """
 
     def __init__(self, matrix: Any, dtype: torch.dtype) -> None:
