@@ -11,6 +11,7 @@ from torchvision.models.detection import (
 )
 
 from registry.contract import Landmarks
+from registry.downloads import torchvision_state_dict
 from registry.roles import BOTTLENECKS
 from registry.weights import read_weights
 
@@ -39,6 +40,8 @@ class KeypointRCNN(nn.Module):
     def __init__(self, *, weights: str = "torchvision", side: int = 512) -> None:
         super().__init__()
         known = KeypointRCNN_ResNet50_FPN_Weights.DEFAULT if weights == "torchvision" else None
+        if known is not None:  # fills the cache: the download of the builder has no timeout
+            torchvision_state_dict(known, "Keypoint R-CNN")
         self.detector: Any = keypointrcnn_resnet50_fpn(
             weights=known, weights_backbone=None, min_size=side, max_size=2 * side,
             rpn_post_nms_top_n_test=100, box_detections_per_img=1,  # one person is enough

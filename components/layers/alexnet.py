@@ -9,6 +9,7 @@ from pathlib import Path
 import torch
 from torch import Tensor, nn
 
+from registry.downloads import MissingWeightsError, torchvision_state_dict
 from registry.errors import ConfigError
 from registry.weights import read_weights
 
@@ -66,19 +67,12 @@ def _trunk(source: str) -> dict[str, Tensor]:
 def _download() -> dict[str, Tensor]:
     from torchvision.models import AlexNet_Weights
 
-    origin = AlexNet_Weights.IMAGENET1K_V1
-    try:
-        return dict(origin.get_state_dict(progress=True, check_hash=True))
-    except OSError as error:
-        raise ConfigError(
-            f"cannot download AlexNet weights from {origin.url}: {error}. Download that file "
-            "elsewhere and pass its path as trunk=."
-        ) from error
+    return torchvision_state_dict(AlexNet_Weights.IMAGENET1K_V1, "AlexNet", "trunk")
 
 
 def _read(path: Path) -> dict[str, Tensor]:
     if not path.is_file():
-        raise ConfigError(
+        raise MissingWeightsError(
             f"no AlexNet weights at '{path}'. Set trunk= to 'torchvision' or the path of a "
             "downloaded alexnet .pth or .safetensors."
         )

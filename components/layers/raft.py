@@ -13,6 +13,7 @@ from torchvision.ops import FrozenBatchNorm2d
 
 from components.ops.flow import to_contract
 from components.ops.grid import at_least_float32
+from registry.downloads import MissingWeightsError, torchvision_state_dict
 from registry.errors import ConfigError
 from registry.weights import read_weights
 
@@ -86,14 +87,7 @@ def _build(network: str, weights: str) -> nn.Module:
     if weights == "random":
         return net
     if weights == "torchvision":
-        origin = get_model_weights(network)["DEFAULT"]
-        try:
-            net.load_state_dict(origin.get_state_dict(progress=True, check_hash=True))
-        except OSError as error:
-            raise ConfigError(
-                f"cannot download {network} weights from {origin.url}: {error}. Download that file "
-                "elsewhere and pass its path as weights=."
-            ) from error
+        net.load_state_dict(torchvision_state_dict(get_model_weights(network)["DEFAULT"], network))
         return net
     try:
         net.load_state_dict(_read(Path(weights)))
@@ -107,7 +101,7 @@ def _build(network: str, weights: str) -> nn.Module:
 
 def _read(path: Path) -> dict[str, Any]:
     if not path.is_file():
-        raise ConfigError(
+        raise MissingWeightsError(
             f"no RAFT weights at '{path}'. Set weights= to 'torchvision' or the path of a "
             "downloaded .pth or .safetensors file."
         )

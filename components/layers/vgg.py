@@ -10,6 +10,7 @@ import numpy as np
 import torch
 from torch import Tensor
 
+from registry.downloads import MissingWeightsError, torchvision_state_dict
 from registry.errors import ConfigError
 from registry.weights import read_weights
 
@@ -76,7 +77,7 @@ def _read(source: Path | str, convs: Sequence[str], backbone: Backbone) -> Weigh
         return _by_index(_download(backbone), convs, "torchvision", backbone)
     assert isinstance(source, Path)
     if not source.is_file():
-        raise ConfigError(
+        raise MissingWeightsError(
             f"no {backbone.upper()} weights at '{source}'. Set weights= to 'torchvision' or the "
             f"path of a downloaded {backbone} .pth, .safetensors or "
             f"imagenet-vgg-verydeep-{backbone[3:]}.mat."
@@ -90,13 +91,7 @@ def _download(backbone: Backbone) -> dict[str, Tensor]:
     from torchvision.models import get_model_weights
 
     weights = get_model_weights(backbone)["IMAGENET1K_V1"]
-    try:
-        return dict(weights.get_state_dict(progress=True, check_hash=True))
-    except OSError as error:
-        raise ConfigError(
-            f"cannot download {backbone.upper()} weights from {weights.url}: {error}. Download "
-            "that file elsewhere and pass its path as weights=."
-        ) from error
+    return torchvision_state_dict(weights, backbone.upper())
 
 
 def _by_index(

@@ -1,0 +1,116 @@
+"""Fetch or check all inputs of a run, and of the runs that it starts from, before the first step.
+
+A config with ``train.init`` is built only after its origins have been trained, which can take days.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+from registry import checkpoint, origins
+from registry.build import build, resolve
+from registry.config import section
+from registry.downloads import MissingWeightsError
+from registry.errors import ConfigError
+from registry.job import untrained
+from registry.kinds import arguments_of
+from registry.loading import Datasets
+
+WEIGHT_ARGUMENTS = ("weights", "trunk")  # a string there names a download or a file
+SPLITS = ("train", "prior", "val", "fit", "test")
+
+
+def check_inputs(cfg: Mapping[str, Any], work_dir: Path, *, resuming: bool) -> None:
+    """Download or read all pretrained weights of a run and its untrained origins; check their data.
+
+    The data of a run that starts at once are left to :class:`registry.job.Job`, which reads them
+    before the first step. Only download caches are written, and the states of the random number
+    generators are preserved.
+
+    Args:
+        cfg: resolved config.
+        work_dir: folder of its run; the folders of its origins are beside it.
+        resuming: the run continues from a checkpoint, which holds the weights of the model.
+
+    Raises:
+        ConfigError: an input is missing or unusable. For pretrained weights, the message names the
+            ``--cfg-options`` key that takes a local file.
+    """
+    runs = {"": cfg} if resuming else dict(_pending_runs(cfg, work_dir))
+    state = checkpoint.random_state()
+    try:
+        _check_weights(runs, resuming)
+        if len(runs) > 1:
+            _check_data(runs)
+    finally:
+        checkpoint.set_random_state(state)
+
+
+def _pending_runs(
+    cfg: Mapping[str, Any], work_dir: Path, prefix: str = ""
+) -> Iterator[tuple[str, Mapping[str, Any]]]:
+    """Yield a config and all origins that remain to be trained, each with its option prefix."""
+    yield prefix, cfg
+    for name in origins.names(cfg):
+        if name not in cfg.get("origins", {}):  # it has no config, so it cannot be trained here
+            checkpoint.load(work_dir.parent / name / "last.pth")
+    for name, folder, origin in untrained(cfg, work_dir):
+        yield from _pending_runs(origin, folder, f"{prefix}origins.{name}.")
+
+
+def _check_weights(runs: Mapping[str, Mapping[str, Any]], resuming: bool) -> None:
+    """Build each distinct component that reads pretrained weights, and discard it."""
+    sections = (
+        ("losses", "evaluate", "data") if resuming else ("model", "losses", "evaluate", "data")
+    )
+    found = [
+        component
+        for prefix, cfg in runs.items()
+        for name in sections
+        for component in _pretrained_components(cfg.get(name), prefix + name)
+    ]
+    checked = []
+    for path, node, argument in found:
+        if node in checked:
+            continue
+        checked.append(node)
+        try:
+            build(node, path)
+        except ConfigError as error:
+            if not isinstance(error.__cause__, (MissingWeightsError, OSError)):
+                raise
+            options = " ".join(f"{key}.{argument}=FILE" for key, other, _ in found if other == node)
+            raise ConfigError(f"{error} On the command line: --cfg-options {options}") from error
+
+
+def _pretrained_components(node: Any, path: str) -> Iterator[tuple[str, Mapping[str, Any], str]]:
+    """Yield key, config and weight argument of components that read weights, inner ones first."""
+    if isinstance(node, (list, tuple)):
+        node = dict(enumerate(node))
+    if not isinstance(node, Mapping):
+        return
+    for key, value in node.items():
+        yield from _pretrained_components(value, f"{path}.{key}")
+    if "type" in node:
+        parameters = arguments_of(resolve(node["type"], path)) or {}
+        for argument in WEIGHT_ARGUMENTS:
+            source = node.get(argument, getattr(parameters.get(argument), "default", None))
+            if isinstance(source, str) and source != "random":
+                yield path, node, argument
+
+
+def _check_data(runs: Mapping[str, Mapping[str, Any]]) -> None:
+    """Build each distinct data set, and the additional hooks, of several runs."""
+    checked = []
+    for prefix, cfg in runs.items():
+        data = section(cfg, "data")
+        datasets = Datasets(data)
+        for split in SPLITS:
+            node = getattr(data, split)
+            unused = split in ("fit", "test") and not cfg.get("evaluate")
+            if not (unused or node in checked or datasets.absence(split)):
+                checked.append(node)
+                build(node, f"{prefix}data.{split}", "datasets")
+        build(list(section(cfg, "train").hooks), f"{prefix}train.hooks", "hooks")
