@@ -5,11 +5,16 @@ Data sets in their official layout, and prepared from it, are made once for all 
 
 import os
 import sys
+import tempfile
 from functools import cache
 from importlib import import_module
 from pathlib import Path
 
 os.environ.setdefault("OMP_NUM_THREADS", "1")
+# neither the user's installed weights nor their lab's namespace; subprocesses inherit both
+ZOO_HOME = tempfile.TemporaryDirectory(prefix="keypoint-zoo-home-")
+os.environ["KEYPOINT_ZOO_HOME"] = ZOO_HOME.name
+os.environ["KEYPOINT_ZOO_NAMESPACE"] = ""
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
 import cv2
@@ -19,6 +24,11 @@ import torch
 
 torch.set_num_threads(1)
 cv2.setNumThreads(0)
+
+
+def pytest_unconfigure():
+    """Remove the folder for installed weights."""
+    ZOO_HOME.cleanup()
 
 
 @pytest.fixture(scope="session")

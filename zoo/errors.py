@@ -51,7 +51,11 @@ class NotAPackageError(ZooError, ValueError, code=USAGE):
 
 
 class NoWeightsError(ZooError, FileNotFoundError, code=NOT_FOUND):
-    """The entry is known, but no weights have been published for it."""
+    """The entry is known, but has no weights; the text has one line per way to get some."""
+
+    def __str__(self) -> str:
+        lines = str(self.args[0] if self.args else "")[:MAX_TEXT].split("\n")
+        return "\n".join(map(printable, lines))
 
 
 class NotCachedError(ZooError, FileNotFoundError, code=NETWORK):
@@ -92,6 +96,10 @@ class AccessError(ZooError, PermissionError, code=ACCESS):
 
 class UnsafeWeightsError(ZooError, code=INCOMPATIBLE):
     """The repository or folder has only pickled weights, which are never loaded."""
+
+
+class InstallRefusedError(ZooError, ValueError, code=USAGE):
+    """Weights cannot be installed under that name, or the name cannot be inferred."""
 
 
 class PublishConflictError(ZooError):

@@ -12,7 +12,8 @@ An index is a JSON file::
 
 ``ROW`` has all keys of a row. The weights are in ``package``, a folder below that of the file, or
 on the Hub at ``repo_id``, ``commit`` and ``digest`` together; without either, they are not
-published. ``summary`` defaults to the first line of the config.
+published. ``summary`` defaults to the first line of the config. ``download`` lists the addresses at
+which the authors offer a checkpoint for ``converter``.
 
 A distribution adds its index by an entry point in its ``pyproject.toml``::
 
@@ -59,6 +60,7 @@ ROW = {
     **dict.fromkeys(("summary?", "paper?", "data_licence?", "how?", "config?"), TEXT),
     **{"options?": {"*": object}, "paper_results?": [REPORTED], "converter?": (str, NOTHING)},
     **dict.fromkeys(("package?", "repo_id?", "commit?", "digest?", "license?"), TEXT),
+    "download?": [TEXT],
 }
 ALIAS = {"to": TEXT, "until": TEXT}
 INDEX = {"format_version": int, "entries": {"*": ROW}, "aliases?": {"*": ALIAS}}
@@ -77,9 +79,9 @@ class Entry(NamedTuple):  # importing dataclasses would make listing half as slo
     paper_results: tuple[dict[str, Any], ...] = ()  # papers' numbers for this very model
     results: tuple[dict[str, Any], ...] = ()  # measured with this library
     license: str | None = None  # of the weights
-    weights: Literal["bundled", "hub", "folder", "none"] = "none"  # where they are
+    weights: Literal["bundled", "installed", "hub", "folder", "none"] = "none"  # where they are
     how: str = ""  # how to train it or get weights, in one sentence
-    converter: str | None = None  # SOURCE of keypoint-zoo convert, if official checkpoints fit
+    converter: str | None = None  # SOURCE of keypoint-zoo convert, for files of the official code
     provider: str = OURS  # or a distribution with its version, or a registered file
     folder: Path | None = None  # of the package, if local
     config: Path | None = None  # the training config, if any
@@ -87,6 +89,8 @@ class Entry(NamedTuple):  # importing dataclasses would make listing half as slo
     repo_id: str | None = None  # of the package, if on the Hub
     commit: str | None = None
     digest: str | None = None
+    download: tuple[str, ...] = ()  # addresses of the authors' checkpoint, if they released one
+    origin: str = ""  # of weights that are installed, or in the user's Hub namespace
 
     def __repr__(self) -> str:
         """Return name, task, dataset and weights; ``_asdict()`` has all fields."""
@@ -145,23 +149,44 @@ def is_known(name: str) -> bool:
     return name in entries() or any(name in index.aliases for index in _indices())
 
 
-def no_weights_text(entry: Entry) -> str:
-    """Return the advice for a user who wants the weights of an entry without weights."""
-    ways = [f"or take the untrained model: zoo.load('{entry.name}', pretrained=False)."]
-    if entry.converter is not None:
-        command = f"keypoint-zoo convert {entry.converter} FILE --config {entry.name}"
-        ways.insert(0, f"convert the official checkpoint: {command} --license L --out DIR")
+def convert_command(entry: Entry) -> str:
+    """Return the command that installs the authors' checkpoint; empty if they released none."""
+    # a plugin's row may name a converter without saying where the checkpoint is
+    if entry.converter is None or (entry.provider == OURS and not entry.download):
+        return ""
+    return f"keypoint-zoo convert {entry.converter} FILE --install {entry.name}"
+
+
+def no_weights_text(entry: Entry, searched: str = "") -> str:
+    """Return the ways to get weights for an entry that has none, one per line.
+
+    Args:
+        entry: the row of the index.
+        searched: why the user's Hub namespace gave none; empty if there is no namespace.
+    """
+    name, ways = entry.name, []
     if entry.config is not None:
         changed = [f"{key}={value}" for key, value in entry.options.items()]
         # a shipped config is given by name, that of a plugin by file
         config = entry.config.stem if entry.provider == OURS else str(entry.config)
         words = [config, *(["--cfg-options", *changed] if changed else [])]
-        ways.insert(0, f"train it: keypoint-zoo train {shlex.join(words)}")
+        ways.append(
+            f"Train it: keypoint-zoo train {shlex.join(words)}, then keypoint-zoo publish "
+            f"work_dirs/{entry.config.stem} --install {name}"
+        )
     elif entry.how:
-        ways.insert(0, entry.how.rstrip("."))
-    text = "; ".join(ways)
+        ways.append(entry.how)
+    if command := convert_command(entry):
+        download = f" from {' or '.join(entry.download)}" if entry.download else ""
+        ways.append(f"Download the authors' checkpoint{download} and convert it: {command}")
+    if searched:
+        ways.append(f"Publish them in your Hub namespace, which was searched: {searched}")
+    else:
+        ways.append(f"Use your lab's hf:LAB/{name}: set KEYPOINT_ZOO_NAMESPACE=LAB")
+    ways.append(f"Take the untrained model: zoo.load('{name}', pretrained=False)")
     data = f" Data: {entry.data_licence}." if entry.data_licence else ""
-    return f"No weights of '{entry.name}' are published.{data} {text[0].upper()}{text[1:]}"
+    first = f"No weights of '{name}' are published or installed.{data}"
+    return "\n".join([first, *(f"  ({i}) {way}" for i, way in enumerate(ways, 1))])
 
 
 def problems() -> list[str]:
@@ -292,6 +317,7 @@ def _entry(name: str, row: Mapping[str, Any], file: Path, provider: str) -> Entr
         )
     attributes = {key: value for key, value in row.items() if key not in ("package", "config")}
     attributes["paper_results"] = tuple(row.get("paper_results", ()))
+    attributes["download"] = tuple(row.get("download", ()))
     if "package" in row:
         inside = PurePosixPath(row["package"])
         if inside.is_absolute() or ".." in inside.parts or "\\" in row["package"]:

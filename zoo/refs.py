@@ -28,6 +28,9 @@ class Access:
     token: str | None = None  # for the Hub; None for the stored one
     progress: bool | None = None  # show downloads; None: only on a terminal
     force: bool = False  # fetch again even if cached
+    # Hub user or organisation with weights for entries that have none; None follows
+    # KEYPOINT_ZOO_NAMESPACE, "" searches none
+    namespace: str | None = None
 
 
 class Reference(NamedTuple):

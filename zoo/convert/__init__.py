@@ -72,7 +72,7 @@ def convert(
         return _write(load(source, file), out, license, options.get("overwrite", False))
     from zoo.saving import save
 
-    name, cfg, dataset = _config(source, config)
+    name, cfg, dataset = _config(source, config, file)
     model = _filled(load(source, file), cfg, source, file)
     read = getattr(_module(source), "files", lambda path: {"": path})(file).values()
     sums = [f"{path.name} (sha256 {sha256(path.read_bytes()).hexdigest()})" for path in read]
@@ -95,13 +95,17 @@ def _module(source: str) -> Any:
     return import_module(f"zoo.convert.{source.replace('-', '_')}")
 
 
-def _config(source: str, config: str | Path | None) -> tuple[str, dict[str, Any], str | None]:
+def _config(
+    source: str, config: str | Path | None, file: Path
+) -> tuple[str, dict[str, Any], str | None]:
     """Return name, resolved config and data set of the model that the weights are for."""
     from registry import load_config
     from zoo import index
 
     rows = [row for row in index.entries().values() if row.converter == source]
     if config is None:
+        if source == "keypointgan":  # one file is a regressor, a folder the whole model
+            rows = [row for row in rows if row.name.endswith("-regressor") == file.is_file()]
         if len(rows) != 1:
             names = ", ".join(row.name for row in rows)
             raise ConfigError(f"--config is missing. Give one of {names}, or a config file.")
