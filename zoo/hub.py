@@ -9,8 +9,9 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
+import logging
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Any
@@ -24,6 +25,8 @@ from zoo.errors import HubUnreachableError, IntegrityError, PublishConflictError
 from zoo.index import Entry
 from zoo.package import PATTERNS, PICKLES, Package, check_publishable, open_package
 from zoo.refs import Access
+
+log = logging.getLogger("keypoint_zoo")
 
 LIBRARY_TAG = "keypoint-zoo"
 TIMEOUT = 30.0  # seconds that the Hub may take to answer about a revision
@@ -107,6 +110,35 @@ def fetch(repo_id: str, access: Access, *, weights: bool = True) -> tuple[Path, 
     if commit != revision:
         cache.remember(storage, revision or "main", commit)
     return snapshot, commit
+
+
+def download_package(repo_id: str, access: Access, *, weights: bool = True) -> tuple[Package, str]:
+    """Fetch a package into the Hub client's cache and check it; fetch it once more if damaged.
+
+    Args:
+        repo_id: ``owner/name``.
+        access: revision, token, cache folder and offline mode.
+        weights: also fetch and check the weights.
+
+    Returns:
+        The checked package, and its commit.
+
+    Raises:
+        UnknownEntryError: the repository or revision does not exist, or is not a package.
+        NotCachedError: offline mode is on, and it is not in the cache.
+        IntegrityError: it is damaged, and fetching it again is impossible or did not help.
+        ZooError: it is unavailable for another reason; see the classes in ``zoo.errors``.
+    """
+    snapshot, commit = fetch(repo_id, access, weights=weights)
+    name = f"{repo_id}@{commit[:8]}"
+    try:
+        return open_package(snapshot, name, weights=weights, links=True), commit
+    except IntegrityError as error:
+        if access.force or is_offline(access.offline):
+            raise
+        log.warning("%s Fetching it again.", error)
+    snapshot, _ = fetch(repo_id, replace(access, revision=commit, force=True), weights=weights)
+    return open_package(snapshot, name, weights=weights, links=True), commit
 
 
 def remote_files(repo_id: str, commit: str, token: str | None = None) -> dict[str, int]:

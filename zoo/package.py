@@ -58,7 +58,7 @@ def open_package(
     name: str | None = None,
     *,
     weights: bool = True,
-    links: Path | None = None,
+    links: Path | bool | None = None,
     edited: str | None = None,
 ) -> Package:
     """Check a package folder byte by byte and return its content.
@@ -67,7 +67,8 @@ def open_package(
         root: its folder.
         name: the entry's name in messages; default: that of the folder.
         weights: also read and check the weights.
-        links: files may be links into this folder, as in the Hub's cache, but no others.
+        links: True for a snapshot in the Hub client's cache, whose files may be links to anywhere;
+            their digests prove the content. A folder allows only links into it. Default: none.
         edited: a file that its owner has changed; it is not checked.
 
     Raises:
@@ -86,7 +87,7 @@ def open_package(
 
 
 def _open(
-    root: Path, name: str | None, weights: bool, links: Path | None, edited: str | None
+    root: Path, name: str | None, weights: bool, links: Path | bool | None, edited: str | None
 ) -> Package:
     where = f"'{name or root.absolute().name}'"  # of dir:. too
     root = _present(root)
@@ -183,7 +184,7 @@ def _check_names(files: Mapping[str, Any], where: str) -> None:
 
 
 def _check_presence(
-    root: Path, files: Mapping[str, Any], where: str, links: Path | None, weights: bool
+    root: Path, files: Mapping[str, Any], where: str, links: Path | bool | None, weights: bool
 ) -> None:
     needed = [path for path in files if weights or path != "model.safetensors"]
     if missing := [path for path in needed if not os.path.lexists(root / path)]:
@@ -208,10 +209,11 @@ def _check_presence(
             _unlinked(file, links, where)
 
 
-def _unlinked(file: Path, links: Path | None, where: str) -> Path:
-    """Return a file after checking that it is not a link, except into ``links``."""
+def _unlinked(file: Path, links: Path | bool | None, where: str) -> Path:
+    """Return a file after checking that it is not a link, except as ``links`` allows."""
     real, expected = file.resolve(), file.parent.resolve() / file.name
-    if file.parent.is_symlink() or (real != expected and not (links and real.parent == links)):
+    allowed = real == expected or links is True or real.parent == links
+    if file.parent.is_symlink() or not allowed:
         raise IntegrityError(f"{where}: '{file}' is a link. A package may hold plain files only.")
     if not real.is_file():
         raise IntegrityError(f"{where}: '{file}' is not a plain file.")
