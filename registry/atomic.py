@@ -9,7 +9,8 @@ import re
 import signal
 import sys
 import threading
-from collections.abc import Iterator
+import time
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from types import FrameType
 
@@ -51,17 +52,20 @@ def replacing(path: str | os.PathLike[str], *, sync: bool = False) -> Iterator[P
     path = Path(path)
     # unique: process numbers are the same in several containers; the suffix decides the format
     temporary = path.with_name(f".{path.stem}.{os.urandom(4).hex()}.part{path.suffix}")
-    with _unwinding():
+    with _unwinding(), contextlib.ExitStack() as stack:
         try:
             path.parent.mkdir(parents=True, exist_ok=True)
-            _begin(temporary)
+            if claim.WINDOWS:  # a lock on the file itself would keep the block from writing it
+                stack.enter_context(claim.claim(_claim_of(temporary)))
+            else:
+                _begin(temporary)
             yield temporary
             if not temporary.exists() or (temporary in _writing and not temporary.stat().st_mtime):
                 raise OSError(f"cannot write '{path}': nothing was written.")
             if sync:
                 with temporary.open("r+b") as file:
                     os.fsync(file.fileno())
-            os.replace(temporary, path)
+            move(os.replace, temporary, path)
             if path in _writing:  # itself the temporary file of a block around this one
                 claim.release(_writing[path])
                 _writing[path] = _writing.pop(temporary)
@@ -71,8 +75,35 @@ def replacing(path: str | os.PathLike[str], *, sync: bool = False) -> Iterator[P
                 raise
             raise told from error
         finally:
-            temporary.unlink(missing_ok=True)
+            with contextlib.suppress(FileNotFoundError, PermissionError):  # Windows: still open
+                temporary.unlink()
             claim.release(_writing.pop(temporary, -1))
+
+
+def move(rename: Callable[[Path, Path], None], source: Path, target: Path) -> None:
+    """Call ``os.replace`` or ``os.rename``; on Windows, wait up to two seconds for files in use.
+
+    Virus scanners and readers hold files open for a moment, and Windows then refuses to move them.
+
+    Raises:
+        OSError: the rename fails; PermissionError if a file stays in use.
+    """
+    if not claim.WINDOWS:
+        return rename(source, target)
+    for _ in range(40):
+        with contextlib.suppress(PermissionError):
+            return rename(source, target)
+        time.sleep(0.05)
+    visible = source if target.name.startswith(".") else target
+    raise PermissionError(
+        f"cannot replace '{visible}': it is open in another program, read-only, or a folder. "
+        "Close it, or write elsewhere."
+    )
+
+
+def _claim_of(temporary: Path) -> Path:
+    """Return the file whose lock shows, on Windows, that the writer of a temporary file lives."""
+    return temporary.with_name(f"{temporary.name}.claim")
 
 
 def _begin(temporary: Path) -> None:
@@ -80,8 +111,6 @@ def _begin(temporary: Path) -> None:
 
     Its time is set to 0, which changes as soon as the block writes.
     """
-    if not claim.LOCKS:  # Windows does not rename open files
-        return
     while True:
         descriptor = _writing[temporary] = claim.opened(temporary, os.O_RDWR | os.O_CREAT)
         claim.lock(descriptor, wait=True)
@@ -145,7 +174,11 @@ def leftovers(folder: str | os.PathLike[str], *, remove: bool = False) -> list[P
     for at, _, names in os.walk(folder):
         files = (Path(at, name) for name in sorted(names))
         ours = (file for file in files if PART.fullmatch(file.name) or claim.is_claim(file))
-        found += [file for file in ours if claim.abandoned(file, remove=remove)]
+        for file in ours:
+            lock = _claim_of(file)
+            in_use = os.path.exists(lock) and not claim.abandoned(lock)
+            if not in_use and claim.abandoned(file, remove=remove):
+                found.append(file)
     return found
 
 

@@ -2,27 +2,28 @@
 
 A lock also excludes other threads of the same process, other containers, and other machines that
 share a file system with locks. Forked processes, such as those that load data, do not keep it.
+
+The locks are filelock's ``lock_descriptor``: ``flock``, or ``LockFileEx`` on Windows. Its class
+``FileLock`` is not used, because it owns the file and leaves it behind on Unix.
 """
 
 from __future__ import annotations
 
 import contextlib
-import errno
 import os
 import platform
 import stat
+import sys
 import time
 from collections.abc import Iterator
 from pathlib import Path
 
+from filelock import lock_descriptor
+
 from registry.errors import ConfigError
 
-try:
-    import fcntl
-except ImportError:  # Windows
-    fcntl = None  # type: ignore[assignment]
-
-LOCKS = fcntl is not None
+LOCKS = True  # every supported system has locks; `claim` yields whether the file system has them
+WINDOWS = sys.platform == "win32"  # where an open file can be neither renamed nor deleted
 HOUR = 3600.0  # without locks: the age in seconds from which a file counts as left over
 _held: set[int] = set()  # descriptors of this process
 _warned = False
@@ -53,54 +54,69 @@ def claim(file: Path, busy: str = "") -> Iterator[bool]:
     """
     folders = [file.parent, *file.parent.parents]
     made = [folder for folder in folders if not folder.exists()]
-    descriptor = _taken(file, busy) if LOCKS else None
+    descriptor = _acquire(file, busy)
     try:
         if descriptor is None:
             _warn(file.parent)
         yield descriptor is not None
     finally:
         if descriptor is not None:
-            with contextlib.suppress(OSError):
-                if is_at(descriptor, file):
-                    os.unlink(file)
-            release(descriptor)
+            _remove(descriptor, file)
         with contextlib.suppress(OSError):
             for folder in made:
                 folder.rmdir()
 
 
-def _taken(file: Path, busy: str) -> int | None:
+def _acquire(file: Path, busy: str) -> int | None:
     """Create and lock a file; return its descriptor, or None if the file system has no locks."""
-    vanished = 0
+    failures = 0
     while True:
         try:
             file.parent.mkdir(parents=True, exist_ok=True)
             descriptor = opened(file, os.O_RDWR | os.O_CREAT)
-        except (FileNotFoundError, FileExistsError):  # its holder has just removed the folder
-            vanished += 1
-            if vanished > 100:
+        except (FileNotFoundError, FileExistsError, PermissionError) as error:
+            # Its holder has just removed the folder, or Windows is still deleting the file.
+            failures += 1
+            if failures > 100 or (isinstance(error, PermissionError) and not WINDOWS):
                 raise
+            time.sleep(0.005)
             continue
         try:
             held = lock(descriptor, wait=not busy)
             if held is False:
                 raise ConfigError(busy.replace("{}", _holder(descriptor)))
-            there = is_at(descriptor, file)
-            if there and held:
+            if held and is_at(descriptor, file):
                 now = time.strftime("%Y-%m-%d %H:%M")
                 with contextlib.suppress(OSError):  # a full disk: then nobody knows who it is
                     os.ftruncate(descriptor, 0)
                     text = f"process {os.getpid()} on host {platform.node()}, since {now}"
-                    os.pwrite(descriptor, text.encode(), 0)
+                    os.write(descriptor, text.encode())
                 return descriptor
         except BaseException:
             release(descriptor)
             raise
         release(descriptor)
         if held is None:
-            file.unlink(missing_ok=True)
+            with contextlib.suppress(OSError):
+                file.unlink()
             return None
         # otherwise its holder has removed it meanwhile: try again
+
+
+def _remove(descriptor: int, file: Path) -> bool:
+    """Delete a locked file and release it; return whether it was deleted.
+
+    The next holder's file is never deleted: on Unix the lock is held meanwhile, and Windows refuses
+    to delete a file that somebody has opened since.
+    """
+    with contextlib.ExitStack() as stack, contextlib.suppress(OSError):
+        stack.callback(release, descriptor)
+        if is_at(descriptor, file):
+            if WINDOWS:
+                stack.close()
+            os.unlink(file)
+            return True
+    return False
 
 
 def is_claim(file: Path) -> bool:
@@ -113,8 +129,9 @@ def is_claim(file: Path) -> bool:
 
 
 def _holder(descriptor: int) -> str:
-    text = os.pread(descriptor, 200, 0).decode("utf-8", "replace")
-    return text if text.isprintable() and text else "another process"
+    os.lseek(descriptor, 1, os.SEEK_SET)  # Windows lets nobody else read the locked first byte
+    text = "p" + os.read(descriptor, 200).decode("utf-8", "replace")
+    return text if text.startswith("process ") and text.isprintable() else "another process"
 
 
 def _warn(folder: Path) -> None:
@@ -146,10 +163,9 @@ def release(descriptor: int) -> None:
 def lock(descriptor: int, *, wait: bool = False) -> bool | None:
     """Lock a file; return whether that succeeded, or None if the file system has no locks."""
     try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | (0 if wait else fcntl.LOCK_NB))
-    except OSError as error:
-        return False if error.errno in (errno.EAGAIN, errno.EACCES) else None
-    return True
+        return lock_descriptor(descriptor, blocking=wait, poll_interval=0.01)
+    except OSError:
+        return None
 
 
 def is_at(descriptor: int, file: Path) -> bool:
@@ -169,20 +185,17 @@ def abandoned(file: Path, *, remove: bool = False) -> bool:
         if not stat.S_ISREG(found.st_mode):
             return False
         # time of the change, not of the content, which a writer may have set
-        free: bool | None = time.time() - max(found.st_mtime, found.st_ctime) > HOUR
-        if not LOCKS:
-            if free and remove:
-                os.unlink(file)
-            return bool(free)
+        old = time.time() - max(found.st_mtime, found.st_ctime) > HOUR
         descriptor = opened(file, os.O_RDWR)  # network file systems lock only what can be written
     except OSError:
         return False
     try:
         locked = lock(descriptor)
-        free = free if locked is None else locked and is_at(descriptor, file)
+        free = old if locked is None else locked and is_at(descriptor, file)
         if free and remove:
-            os.unlink(file)
-        return bool(free)
+            locked_file, descriptor = descriptor, -1  # released by _remove, and only once
+            return _remove(locked_file, file)
+        return free
     except OSError:
         return False
     finally:

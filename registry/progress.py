@@ -46,7 +46,7 @@ class Bar(tqdm):  # type: ignore[misc]
         counted = over is None or isinstance(over, int)
         total = over if counted else len(over) if hasattr(over, "__len__") else None
         terminal = sys.stderr.isatty()
-        known = terminal and os.get_terminal_size(sys.stderr.fileno()).columns > 0
+        known = terminal and _columns() > 0
         of, left = ("", "") if total is None else ("/{total_fmt}", ", {remaining} left")
         scale = "|{bar}| " if terminal and total is not None else ""
         super().__init__(
@@ -87,6 +87,14 @@ class Bar(tqdm):  # type: ignore[misc]
         if hasattr(self, "stop"):
             self.stop.set()
         super().close()
+
+
+def _columns() -> int:
+    """Return the width of the terminal on stderr, or 0 if it is unknown."""
+    try:
+        return os.get_terminal_size(sys.stderr.fileno()).columns
+    except OSError:  # on Windows, NUL passes for a terminal
+        return 0
 
 
 def _tick(found: weakref.ref[Bar], stop: threading.Event) -> None:

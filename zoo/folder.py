@@ -48,7 +48,7 @@ def write_folder(
         IntegrityError: its digest is not the expected one.
         OSError: the disk is full or not writable; ``dest`` is unchanged.
     """
-    from registry.atomic import explaining  # not sooner, here and below: it imports mmengine
+    from registry.atomic import explaining, move  # not sooner, here and below: it imports mmengine
 
     dest = Path(dest).absolute()
     with staging(dest) as made:
@@ -65,8 +65,8 @@ def write_folder(
         old = _beside(dest, "old")
         try:
             if dest.exists():
-                os.rename(dest, old)
-            os.rename(made, dest)
+                move(os.rename, dest, old)
+            move(os.rename, made, dest)
             _sync(dest.parent)
         finally:
             _recover(old, dest)

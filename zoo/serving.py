@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import os
 import webbrowser
 from collections.abc import Callable
 from http import HTTPStatus
@@ -79,7 +80,10 @@ def serve(page: Path, answer: Callable[[str, Any], Any], port: int = 0) -> Threa
         def log_message(self, *_: Any) -> None:
             pass
 
-    return ThreadingHTTPServer(("127.0.0.1", port), Handler)
+    class Server(ThreadingHTTPServer):
+        allow_reuse_address = os.name != "nt"  # Windows would let it share a port that is in use
+
+    return Server(("127.0.0.1", port), Handler)
 
 
 def show(server: ThreadingHTTPServer, *, browser: bool) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -85,12 +86,31 @@ def link_release(name: str, raw: str | os.PathLike[str], out: str | os.PathLike[
     """Try a data set, and let ``out`` point to it.
 
     Raises:
-        ConfigError: something is missing or damaged, or ``out`` is something else.
+        ConfigError: something is missing or damaged, ``out`` is something else, or its file system
+            has no links.
     """
     lines, out = try_release(raw, name), Path(out)
     if out.resolve() != Path(raw).resolve():
         if out.exists() or out.is_symlink():
             raise ConfigError(f"'{out}' exists already. Choose another --out, or remove it.")
         out.parent.mkdir(parents=True, exist_ok=True)
-        out.symlink_to(Path(raw).resolve(), target_is_directory=True)
+        try:
+            _link_folder(out, Path(raw).resolve())
+        except OSError as error:
+            raise ConfigError(
+                f"cannot link '{out}' to '{raw}': {error.strerror}. Move the data to '{out}', or "
+                "choose another --out."
+            ) from error
     return lines
+
+
+def _link_folder(link: Path, target: Path) -> None:
+    try:
+        link.symlink_to(target, target_is_directory=True)
+    except OSError:
+        if sys.platform == "win32":  # symbolic links need a privilege there, junctions do not
+            import _winapi
+
+            _winapi.CreateJunction(str(target), str(link))
+        else:
+            raise

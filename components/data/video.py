@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import errno
 import io
 import itertools
 import os
@@ -426,8 +427,11 @@ def frames_of(path: str | os.PathLike[str]) -> Iterator[Frame]:
         yield from map(read_image, files)
         return
     with plain_name(_checked(path)) as name:
-        is_picture = cv2.haveImageReader(name) and not _is_gif(path)
-    if is_picture:
+        if os.name == "nt" and not name.isascii():  # OpenCV's image readers cannot open these
+            still = path.suffix.lower() in IMAGE_SUFFIXES
+        else:
+            still = cv2.haveImageReader(name)
+    if still and not _is_gif(path):
         yield read_image(path)
     else:
         yield from VideoReader(path)
@@ -484,19 +488,30 @@ def write_video(
         with subprocess.Popen(words, stdin=subprocess.PIPE, stderr=said) as program:
             assert program.stdin is not None
             try:
-                with contextlib.suppress(BrokenPipeError):  # it ended, and has said why
+                with _ignore_broken_pipe():  # it ended, and has said why
                     for frame in frames:
                         program.stdin.write(np.ascontiguousarray(frame[:height, :width]).data)
             except BaseException:
                 program.kill()
                 raise
             finally:
-                with contextlib.suppress(BrokenPipeError):
+                with _ignore_broken_pipe():
                     program.stdin.close()
         if program.returncode:
             said.seek(0)
             reason = said.read().decode(errors="replace").strip() or "FFmpeg was stopped"
             raise OSError(f"cannot write '{path}': {reason.splitlines()[-1]}")
+
+
+@contextlib.contextmanager
+def _ignore_broken_pipe() -> Iterator[None]:
+    """Suppress the error of writing to a program that has ended; Windows reports it as EINVAL."""
+    try:
+        yield
+    except OSError as error:
+        closed = os.name == "nt" and error.errno == errno.EINVAL and error.filename is None
+        if not closed and not isinstance(error, BrokenPipeError):
+            raise
 
 
 def write_gif(path: str | os.PathLike[str], frames: Iterable[Frame], fps: float) -> None:

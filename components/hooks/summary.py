@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import inspect
-import shlex
 import sys
 from collections.abc import Iterator
 from typing import Any
@@ -12,7 +11,7 @@ import torch
 
 from components.data.video import write_gif
 from components.drawing import scored_frames, shown_frames, training_images, write_png
-from registry import usual
+from registry import shell, usual
 from registry.evaluation import table
 from registry.job import lr_factor
 from registry.progress import bar
@@ -179,7 +178,7 @@ def panel_of(job: Any) -> dict[str, str]:
 
 def next_steps(job: Any) -> list[str]:
     """Return likely next commands, ready to be pasted."""
-    pipeline, work = job.trainee.pipeline, shlex.quote(str(job.work_dir))
+    pipeline, work = job.trainee.pipeline, shell.quote(str(job.work_dir))
     lines = ["next:"]
     if pipeline.infers:
         lines.append(f"  {usual.predict_command(job.work_dir, job.work_dir / 'usual.json')}")

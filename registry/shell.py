@@ -1,0 +1,27 @@
+"""Quoting of the commands that are printed for the user to paste."""
+
+from __future__ import annotations
+
+import re
+import shlex
+import subprocess
+import sys
+from collections.abc import Iterable
+
+
+def quote(word: str) -> str:
+    """Quote one argument for this system's shell: sh, or cmd and PowerShell on Windows.
+
+    The two Windows shells share no way to escape ``%NAME%`` and ``$NAME``; these stay as they are.
+    """
+    if sys.platform != "win32":
+        return shlex.quote(word)
+    if re.fullmatch(r"[\w+=:./\\-]+", word):
+        return word
+    # cmd knows no single quotes; list2cmdline adds double quotes only if there is a space
+    return '"' + subprocess.list2cmdline([f" {word}"])[2:]
+
+
+def join(words: Iterable[str]) -> str:
+    """Return a command line with each argument quoted by :func:`quote`."""
+    return " ".join(map(quote, words))
