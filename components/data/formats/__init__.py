@@ -1,0 +1,1 @@
+"""Readers and writers of keypoint annotation formats."""

@@ -1,0 +1,88 @@
+"""Decode annotation files in the encodings that editors and spreadsheets save them in."""
+
+from __future__ import annotations
+
+import codecs
+import os
+import re
+from pathlib import Path
+
+from components.data.formats.limits import check_file_size
+
+_BYTE_ORDER_MARKS = (
+    (codecs.BOM_UTF32_LE, "utf-32"),  # begins with the mark of UTF-16, so it comes first
+    (codecs.BOM_UTF32_BE, "utf-32"),
+    (codecs.BOM_UTF16_LE, "utf-16"),
+    (codecs.BOM_UTF16_BE, "utf-16"),
+)
+# What other code pages look like when decoded as Windows-1252: rare symbols, a run of accented
+# letters (Cyrillic, Greek, CJK), or an accented capital inside a word (Mac Roman).
+_MOJIBAKE = re.compile(
+    r"[^\x00-\x7fÀ-ÿŒœŠšŽž°µ²€–—‘’“”\xa0]|[À-ÿ]{3}|(?<![A-Za-z])[À-ÿ]{2}(?![A-Za-z])"  # noqa: RUF001
+    r"|(?<=[a-z])[À-ÖØ-ÞŒŠŽ]|(?<=[A-Z])[À-ÖØ-ÞŒŠŽ](?=[a-z])|(?<=[a-z])[‘“”–—](?=[a-z])"  # noqa: RUF001
+)
+
+
+def read_text(path: str | os.PathLike[str]) -> str:
+    """Return the text of a file in UTF-8, UTF-16, UTF-32 or Windows-1252.
+
+    After a UTF-8 byte order mark, invalid bytes are kept as surrogates, as in file names.
+
+    Raises:
+        FileNotFoundError: the file does not exist.
+        ValueError: the file is empty, too large, binary or in another encoding.
+    """
+    path = Path(path)
+    if not path.is_file():
+        raise FileNotFoundError(f"no annotation file '{path}'. Check the path.")
+    check_file_size(path)
+    text = decode_text(path.read_bytes(), path)
+    if not text or text.isspace():
+        raise ValueError(f"annotation file '{path}' is empty. Copy or download it again.")
+    return text
+
+
+def decode_text(data: bytes, path: str | os.PathLike[str]) -> str:
+    """Decode the content of the file `path` as `read_text` does; it may be empty."""
+    encoding = next((name for mark, name in _BYTE_ORDER_MARKS if data.startswith(mark)), None)
+    if encoding is None and data[:2].count(0) == 1:  # UTF-16 without a mark
+        encoding = "utf-16-le" if data[0] else "utf-16-be"
+    if encoding:
+        try:
+            text = data.decode(encoding)
+        except UnicodeDecodeError as error:
+            raise ValueError(
+                f"'{path}' is not valid {encoding.upper()} at byte {error.start}. Save it as UTF-8."
+            ) from error
+    elif b"\0" in data or data.startswith(b"PK\3\4"):
+        raise ValueError(f"'{path}' is not a text file. Save a spreadsheet as 'CSV UTF-8'.")
+    elif data.startswith(codecs.BOM_UTF8):
+        text = data.decode("utf-8-sig", "surrogateescape")
+    else:
+        try:
+            text = data.decode("utf-8")
+        except UnicodeDecodeError:
+            text = _decode_windows_1252(data, path)
+    return text.lstrip("\ufeff").removesuffix("\x1a")  # Ctrl-Z ends files joined by `copy`
+
+
+def _decode_windows_1252(data: bytes, path: str | os.PathLike[str]) -> str:
+    text = data.decode("cp1252", "replace")
+    if match := _MOJIBAKE.search(text):
+        line = text.count("\n", 0, match.start()) + 1
+        column = match.start() - text.rfind("\n", 0, match.start())
+        raise ValueError(
+            f"'{path}', line {line}, character {column}: the text is neither UTF-8 nor Western "
+            "Windows-1252, and its encoding is not stated. Save it as UTF-8 ('CSV UTF-8' in Excel)."
+        )
+    return text
+
+
+def native_name(name: str) -> str:
+    """Convert a file name read from a text file to the form that `os` uses in this locale."""
+    return os.fsdecode(name.encode("utf-8", "surrogateescape"))
+
+
+def portable_name(name: str) -> str:
+    """Convert a file name from `os` to the form for UTF-8 files, whatever the locale."""
+    return name.encode("utf-8", "surrogateescape").decode("utf-8", "surrogateescape")
