@@ -11,10 +11,6 @@ from importlib import import_module
 from pathlib import Path
 
 os.environ.setdefault("OMP_NUM_THREADS", "1")
-# neither the user's installed weights nor their lab's namespace; subprocesses inherit both
-ZOO_HOME = tempfile.TemporaryDirectory(prefix="keypoint-zoo-home-")
-os.environ["KEYPOINT_ZOO_HOME"] = ZOO_HOME.name
-os.environ["KEYPOINT_ZOO_NAMESPACE"] = ""
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
 import cv2
@@ -24,6 +20,11 @@ import torch
 
 torch.set_num_threads(1)
 cv2.setNumThreads(0)
+
+# neither the user's installed weights nor their lab's namespace; subprocesses inherit both
+ZOO_HOME = tempfile.TemporaryDirectory(prefix="keypoint-zoo-home-")
+os.environ["KEYPOINT_ZOO_HOME"] = ZOO_HOME.name
+os.environ["KEYPOINT_ZOO_NAMESPACE"] = ""
 
 
 def pytest_unconfigure():

@@ -199,7 +199,7 @@ def test_info_counts_what_is_there(answer, model):
 def test_info_of_an_entry_without_weights(ask, answer):
     _, out, _ = ask("info", "fomm-vox")
     assert "weights       none published\n" in out
-    line = "keypoint-zoo convert fomm FILE --config fomm-vox --license L --out DIR"
+    line = "keypoint-zoo convert fomm FILE --install fomm-vox"
     assert f"convert       {line}\n" in out
     assert f"config        {ROOT / 'configs/fomm_vox.py'}\n" in out
     assert "Measured" not in out
@@ -495,7 +495,6 @@ def test_errors_are_one_line_and_one_document(ask, demo, tmp_path):
     for words, code, kind, text in (
         (("info", "fom-vox"), 3, "UnknownEntryError", "Did you mean: fomm-vox"),
         (("info", "a/b"), 2, "AmbiguousReferenceError", "For a Hub repository write 'hf:a/b'"),
-        (("pull", "fomm-vox"), 3, "NoWeightsError", "Train it: keypoint-zoo train fomm_vox"),
         (("pull", f"dir:{demo}"), 1, "IncompleteEntryError", "1 of 7 files are missing"),
         (("pull", f"dir:{too_new}"), 6, "FormatTooNewError", "has format 9; this version"),
         (("list", "--metric", "x"), 2, "ValueError", "must be like 'regression<=5'"),
@@ -515,6 +514,12 @@ def test_errors_are_one_line_and_one_document(ask, demo, tmp_path):
         error = json.loads(out)["error"]
         assert {"class": kind, "exit_code": code} == {k: error[k] for k in ("class", "exit_code")}
         assert text in error["message"]
+
+
+def test_a_name_without_weights_is_not_found(ask):
+    code, out, err = ask("pull", "fomm-vox", "--json")
+    assert (code, json.loads(out)["error"]["class"]) == (3, "NoWeightsError")
+    assert "Train it: keypoint-zoo train fomm_vox" in err
 
 
 def test_help_tells_the_exit_statuses(ask):

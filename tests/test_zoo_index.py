@@ -559,24 +559,29 @@ def test_a_name_with_one_or_two_wrong_letters_is_suggested():
 
 
 def test_who_asks_for_weights_that_are_not_there_is_told_the_ways():
-    assert no_weights_text(find("factorized-bbc")) == (
-        "No weights of 'factorized-bbc' are published. Data: BBC Pose cannot be redistributed; "
-        "get it from its provider. Train it: keypoint-zoo train factorized_bbc; "
-        "convert the "
-        "official checkpoint: keypoint-zoo convert factorized FILE --config factorized-bbc "
-        "--license L --out DIR; or take the "
-        "untrained model: zoo.load('factorized-bbc', pretrained=False)."
-    )
-    bare = Entry(name="acme-net", **{**ROW, "dataset": "x"})
-    assert no_weights_text(bare) == (
-        "No weights of 'acme-net' are published. Or take the untrained model: "
-        "zoo.load('acme-net', pretrained=False)."
-    )
-    own = bare._replace(how="Ask acme.", data_licence="free")
-    assert no_weights_text(own) == (
-        "No weights of 'acme-net' are published. Data: free. Ask acme; or take the untrained "
-        "model: zoo.load('acme-net', pretrained=False)."
-    )
+    assert no_weights_text(find("factorized-bbc")).splitlines() == [
+        "No weights of 'factorized-bbc' are published or installed. Data: BBC Pose cannot be "
+        "redistributed; get it from its provider.",
+        "  (1) Train it: keypoint-zoo train factorized_bbc, then keypoint-zoo publish "
+        "work_dirs/factorized_bbc --install factorized-bbc",
+        "  (2) Use your lab's hf:LAB/factorized-bbc: set KEYPOINT_ZOO_NAMESPACE=LAB",
+        "  (3) Take the untrained model: zoo.load('factorized-bbc', pretrained=False)",
+    ]
+    released = no_weights_text(find("fomm-vox")).splitlines()[2]
+    assert "https://yadi.sk/d/lEw8uRm140L_eQ" in released
+    assert released.endswith("keypoint-zoo convert fomm FILE --install fomm-vox")
+    own = Entry(name="acme-net", **ROW)._replace(how="Ask acme.", data_licence="free")
+    assert no_weights_text(own).splitlines()[:2] == [
+        "No weights of 'acme-net' are published or installed. Data: free.",
+        "  (1) Ask acme.",
+    ]
+
+
+def test_only_released_checkpoints_are_offered():
+    offered = {name for name in OURS if "keypoint-zoo convert" in no_weights_text(find(name))}
+    assert offered == {name for name, row in OURS.items() if row.get("download")}
+    assert not [name for name in offered if name.startswith(("factorized", "bkind"))]
+    assert [name for name in offered if "keypointgan" in name] == ["keypointgan-h36m-regressor"]
 
 
 def test_the_licence_of_a_card():

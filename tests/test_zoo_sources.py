@@ -194,7 +194,7 @@ def test_who_asks_for_unpublished_weights_is_told_what_to_do():
     for words in (
         "BBC Pose",
         "keypoint-zoo train factorized_bbc",
-        "keypoint-zoo convert factorized FILE",
+        "KEYPOINT_ZOO_NAMESPACE",
         "zoo.load('factorized-bbc', pretrained=False)",
     ):
         assert words in text

@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from zoo.package import Package
 
 UNKNOWN_LICENSE = "unknown"  # the Hub's identifier, for weights that stay on this machine
+NOT_INSTALLED = "Nothing was installed."
 
 
 def home() -> Path:
@@ -170,7 +171,7 @@ def install(package: Package, name: str, origin: str, *, dry_run: bool = False) 
     from zoo.folder import write_folder
     from zoo.model import assemble
 
-    check_package(package, entry, origin, "Nothing was installed.")
+    check_package(package, entry, origin, NOT_INSTALLED)
     assemble(package)
     root = package_folder(entry.name)
     if dry_run:
@@ -192,6 +193,11 @@ def install(package: Package, name: str, origin: str, *, dry_run: bool = False) 
     if previous is not None and previous != package.digest:
         _origin_file(root, previous).unlink(missing_ok=True)
     return root
+
+
+def confirmation(name: str) -> str:
+    """Return the line that a command prints after installing weights."""
+    return f'installed in {package_folder(name)}; load it with zoo.load("{name}")'
 
 
 def uninstall(name: str, *, dry_run: bool = False) -> Path:
@@ -242,6 +248,18 @@ def check_package(package: Package, entry: Entry, origin: str, advice: str) -> N
     else:
         found = _architecture(model, package.config["preprocess"]["image_size"])
         differences = _differences(found, _config_architecture(_entry_config(entry)))
+    _require_fit(differences, entry, origin, advice)
+
+
+def check_config(cfg: Mapping[str, Any], entry: Entry, origin: str) -> None:
+    """Check a run's resolved config as :func:`check_package` would check its package."""
+    if entry.config is not None:
+        expected = _config_architecture(_entry_config(entry))
+        differences = _differences(_config_architecture(cfg), expected)
+        _require_fit(differences, entry, origin, NOT_INSTALLED)
+
+
+def _require_fit(differences: list[str], entry: Entry, origin: str, advice: str) -> None:
     if differences:
         more = f"; and {len(differences) - 2} more" if len(differences) > 2 else ""
         raise WeightsMismatchError(

@@ -9,6 +9,8 @@ from contextlib import suppress
 from fnmatch import fnmatchcase
 from typing import Any, Literal
 
+from zoo import installed
+from zoo.errors import ZooError
 from zoo.index import Entry, entries
 
 COMPARE: dict[str, Callable[[Any, Any], bool]] = {
@@ -29,6 +31,7 @@ def list_entries(
     source: Literal["index", "hub"] = "index",
     cached: bool | None = None,
     sort: str = "name",
+    namespace: str | None = None,
 ) -> list[Entry]:
     """Return the entries that match all filters; uses the network only with ``source="hub"``.
 
@@ -42,6 +45,7 @@ def list_entries(
         source: ``index`` for the entries of the installed indices, ``hub`` to ask the Hub.
         cached: True for entries that load without network, False for the others.
         sort: ``name`` (2 before 10), or a metric, best first and entries without it last.
+        namespace: as for ``zoo.load``. Its weights are listed once they are in the Hub's cache.
 
     Raises:
         ValueError: ``metric``, ``source`` or ``sort`` is not valid.
@@ -55,7 +59,9 @@ def list_entries(
 
         found = list_hub()
     elif source == "index":
-        found = list(entries().values())
+        found = installed.with_installed(entries().values())
+        if owner := installed.hub_namespace(namespace):
+            found = [_from_namespace(e, owner) if e.weights == "none" else e for e in found]
     else:
         raise ValueError(f"source must be 'index' or 'hub', not {source!r}.")
 
@@ -89,6 +95,20 @@ def list_entries(
 def names(pattern: str | Iterable[str] = "*", **filters: Any) -> list[str]:
     """Return the names of the entries that match the filters of ``list``."""
     return [entry.name for entry in list_entries(pattern, **filters)]
+
+
+def _from_namespace(entry: Entry, namespace: str) -> Entry:
+    """Return an entry with the weights of ``NAMESPACE/NAME`` if they are cached, else unchanged."""
+    from zoo import cache
+
+    repo_id = f"{namespace}/{entry.name}"
+    with suppress(OSError, ZooError):  # loading reports what is damaged
+        storage = cache.folder_of(repo_id, None, None)
+        if commit := cache.cached_commit(storage, None):
+            entry = installed.described(entry, storage / "snapshots" / commit)
+            origin = f"hf:{repo_id}@{commit[:8]}"
+            return entry._replace(weights="hub", repo_id=repo_id, commit=commit, origin=origin)
+    return entry
 
 
 def _globs(words: str | Iterable[str]) -> list[str]:

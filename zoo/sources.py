@@ -11,8 +11,17 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from zoo import folder, index, package, schema
-from zoo.errors import IntegrityError, NotAPackageError, NoWeightsError, UnknownEntryError, ZooError
+from zoo import folder, index, installed, package, schema
+from zoo.errors import (
+    HubUnreachableError,
+    InstallRefusedError,
+    IntegrityError,
+    NotAPackageError,
+    NotCachedError,
+    NoWeightsError,
+    UnknownEntryError,
+    ZooError,
+)
 from zoo.index import Entry
 from zoo.package import Package
 from zoo.refs import Access, Reference, parse
@@ -30,13 +39,17 @@ class Located:
     commit: str | None = None
 
 
-def find(ref: str | Path, revision: str | None = None) -> tuple[Reference, Entry | None]:
+def find(
+    ref: str | Path, revision: str | None = None, namespace: str | None = None
+) -> tuple[Reference, Entry | None]:
     """Return what a reference names, and its index row; None for paths and repositories."""
     reference = parse(ref, revision)
     if reference.kind != "name":
         return reference, None
     entry = index.find(reference.value)
-    if reference.revision is not None and entry.repo_id is None:
+    if reference.revision is None or entry.repo_id is not None:
+        return reference, entry
+    if entry.weights != "none" or installed.hub_namespace(namespace) is None:
         raise UnknownEntryError(
             f"'{entry.name}' of {entry.provider} is not on the Hub, so it has no revision "
             f"'{reference.revision}'. Leave out the revision."
@@ -44,8 +57,23 @@ def find(ref: str | Path, revision: str | None = None) -> tuple[Reference, Entry
     return reference, entry
 
 
+def _find_weights(ref: str | Path, access: Access) -> tuple[Reference, Entry | None]:
+    """Like :func:`find`; a row without weights gets the installed ones, else the namespace's."""
+    reference, entry = find(ref, access.revision, access.namespace)
+    if entry is None or entry.weights != "none":
+        return reference, entry
+    if reference.revision is None:  # only the Hub has revisions
+        [entry] = installed.with_installed([entry])
+    if entry.weights == "none" and (namespace := installed.hub_namespace(access.namespace)):
+        entry = entry._replace(repo_id=f"{namespace}/{entry.name}")
+    return reference, entry
+
+
 def locate(ref: str | Path, access: Access | None = None, *, weights: bool = True) -> Located:
     """Find the package that a reference names, fetch it if needed, and check it.
+
+    A name has the weights that its row states; else those that the user installed; else those of
+    ``NAMESPACE/NAME`` on the Hub, if there is a namespace.
 
     Args:
         ref: as for ``zoo.load``.
@@ -56,7 +84,7 @@ def locate(ref: str | Path, access: Access | None = None, *, weights: bool = Tru
         ZooError: it does not exist, is unavailable, or is damaged.
     """
     access = access or Access()
-    reference, entry = find(ref, access.revision)
+    reference, entry = _find_weights(ref, access)
     if reference.kind == "run":
         raise NotAPackageError(
             f"'{ref}' is a run, not a package. Make a package: keypoint-zoo publish "
@@ -66,6 +94,8 @@ def locate(ref: str | Path, access: Access | None = None, *, weights: bool = Tru
     if reference.kind == "dir":
         found = package.open_package(reference.value, weights=weights)
         return Located(_described(found, "folder"), found)
+    if entry is not None and entry.weights == "installed":
+        return Located(entry, _open_installed(entry, weights))
     if entry is not None and entry.folder is not None:
         found = package.open_package(entry.folder, entry.name, weights=weights)
         if entry.digest not in (None, found.digest):
@@ -76,8 +106,12 @@ def locate(ref: str | Path, access: Access | None = None, *, weights: bool = Tru
         return Located(entry, found)
     if entry is not None and entry.repo_id is None:
         raise NoWeightsError(index.no_weights_text(entry))
+    from zoo import hub
+
     repo_id, access = _on_hub(reference, entry, access)
-    found, commit = _fetched(repo_id, access, weights)
+    if entry is not None and entry.weights == "none":
+        return _from_namespace(entry, repo_id, access, weights)
+    found, commit = hub.download_package(repo_id, access, weights=weights)
     if entry is None:
         return Located(_described(found, "hub", repo_id), found, repo_id, commit)
     if reference.revision is None and entry.digest not in (None, found.digest):
@@ -100,27 +134,33 @@ def _on_hub(reference: Reference, entry: Entry | None, access: Access) -> tuple[
     return repo_id or reference.value, dataclasses.replace(access, revision=revision)
 
 
-def _fetched(repo_id: str, access: Access, weights: bool) -> tuple[Package, str]:
-    """Fetch and check a package; if it is damaged, fetch it once more."""
+def _open_installed(entry: Entry, weights: bool) -> Package:
+    """Open installed weights; with ``weights``, also check that they still fit their entry."""
+    root = installed.package_folder(entry.name)
+    advice = f"To remove the installed weights: keypoint-zoo pull {entry.name} --uninstall"
+    try:
+        found = package.open_package(root, entry.name, weights=weights)
+    except ZooError as error:
+        raise type(error)(f"{error} {advice}") from error
+    if weights:  # the folder may have been copied by hand, or the entry's config changed
+        installed.check_package(found, entry, str(root), advice)
+    return found
+
+
+def _from_namespace(entry: Entry, repo_id: str, access: Access, weights: bool) -> Located:
+    """Fetch the weights of an entry from the user's namespace, and check that they fit it."""
     from zoo import hub
 
-    snapshot, commit = hub.fetch(repo_id, access, weights=weights)
-
-    def opened() -> Package:
-        # in the cache, a snapshot's files are links to blobs, two folders up
-        blobs = (snapshot.parent.parent / "blobs").resolve()
-        return package.open_package(
-            snapshot, f"{repo_id}@{commit[:8]}", weights=weights, links=blobs
-        )
-
     try:
-        return opened(), commit
-    except IntegrityError as error:
-        if access.force or hub.is_offline(access.offline):
+        found, commit = hub.download_package(repo_id, access, weights=weights)
+    except UnknownEntryError as error:
+        if access.revision is not None:
             raise
-        log.warning("%s Fetching it again.", error)
-    hub.fetch(repo_id, dataclasses.replace(access, revision=commit, force=True), weights=weights)
-    return opened(), commit
+        raise NoWeightsError(index.no_weights_text(entry, str(error))) from error
+    origin = f"hf:{repo_id}@{commit[:8]}"
+    installed.check_package(found, entry, origin, f"To use them anyway, load hf:{repo_id}.")
+    entry = entry._replace(weights="hub", commit=commit, digest=found.digest, origin=origin)
+    return Located(installed.described(entry, found.root), found, repo_id, commit)
 
 
 def _described(found: Package, weights: Any, repo_id: str | None = None) -> Entry:
@@ -169,15 +209,26 @@ def info(ref: str | Path, **access: Any) -> Info:
         ZooError: the entry does not exist, or its description is unavailable.
     """
     how = Access(**access)
-    _, entry = find(ref, how.revision)
-    if entry is not None and entry.weights == "none":
+    reference, entry = _find_weights(ref, how)
+    if entry is not None and entry.weights == "none" and entry.repo_id is None:
         return Info(entry)
-    found = locate(ref, how, weights=False)
+    try:
+        found = locate(ref, how, weights=False)
+    except (NoWeightsError, NotCachedError, HubUnreachableError) as error:
+        if entry is None or entry.weights != "none" or reference.revision is not None:
+            raise
+        # the row itself can be described without the namespace
+        log.warning("No weights from hf:%s: %s", entry.repo_id, _namespace_problem(error))
+        return Info(entry._replace(repo_id=None))
     package, config = found.package, found.package.config
     stated = config["weights"]["model.safetensors"]
     counts = sizes(package), stated["parameters"], stated["flops"]
     where = package.digest, package.root, found.commit
     return Info(found.entry, config, *counts, *where, missing(config))
+
+
+def _namespace_problem(error: ZooError) -> str:
+    return str(error.__cause__ if isinstance(error, NoWeightsError) else error)
 
 
 def missing(config: dict[str, Any]) -> tuple[str, ...]:
@@ -202,25 +253,35 @@ class Pulled:
     commit: str | None  # on the Hub
     digest: str | None  # of the package; None after a dry run
     files: dict[str, int]  # file -> bytes
+    installed: str | None = None  # the name under which it was installed
 
 
 def pull(
-    ref: str | Path, *, dest: str | Path | None = None, dry_run: bool = False, **access: Any
+    ref: str | Path,
+    *,
+    dest: str | Path | None = None,
+    dry_run: bool = False,
+    install: str | bool = False,
+    **access: Any,
 ) -> Pulled:
-    """Fetch an entry completely and check it; optionally copy it into a folder.
+    """Fetch an entry completely and check it; optionally copy or install it.
 
     Args:
         ref: as for ``zoo.load``.
         dest: copy it there, atomically; an existing package is replaced.
         dry_run: only return what would be fetched.
+        install: the name of the entry whose weights it becomes on this machine; True for the name
+            of its repository or package. See :func:`zoo.installed.install`.
         **access: as for ``zoo.load``.
 
     Raises:
-        ZooError: it is unavailable, or damaged.
+        ZooError: it is unavailable or damaged, or cannot be installed under that name.
         FileExistsError: ``dest`` holds something else.
     """
     how = Access(**access)
-    reference, entry = find(ref, how.revision) if dry_run else (None, None)
+    if install and isinstance(install, str):
+        installed.installable(install)  # before any download
+    reference, entry = _find_weights(ref, how) if dry_run else (None, None)
     if reference and (reference.kind == "hub" or (entry is not None and entry.repo_id)):
         from zoo import hub
 
@@ -230,12 +291,32 @@ def pull(
     found = locate(ref, how)
     if dry_run:
         return Pulled(None, found.commit, None, sizes(found.package))
-    root = found.package.root
+    root, name = found.package.root, None
+    if install:
+        name = index.find(install if isinstance(install, str) else _entry_name(found)).name
+        root = installed.install(found.package, name, _origin(found))
     if dest is not None:
         files = {path: root / path for path in found.package.manifest["files"]}
         folder.write_folder(dest, files, overwrite=True, expected=found.package.digest)
         root = Path(dest)
-    return Pulled(root, found.commit, found.package.digest, sizes(found.package))
+    return Pulled(root, found.commit, found.package.digest, sizes(found.package), name)
+
+
+def _entry_name(found: Located) -> str:
+    """Return the entry that a package is meant for: that of its repository's name, or its own."""
+    for name in ((found.repo_id or "").rpartition("/")[2], found.entry.name):
+        if index.is_known(name):
+            return name
+    raise InstallRefusedError(
+        f"The package is called '{found.entry.name}', which is not an entry. Give one: --install "
+        "NAME."
+    )
+
+
+def _origin(found: Located) -> str:
+    if found.repo_id is not None and found.commit is not None:
+        return f"hf:{found.repo_id}@{found.commit[:8]}"
+    return found.entry.origin or f"package {found.package.root.absolute()}"
 
 
 def doctor(
@@ -243,10 +324,10 @@ def doctor(
 ) -> list[str]:
     """Find what is broken or left over, and return one line per finding.
 
-    Bundled entries and those of plugins are checked byte by byte. In the Hub's cache, leftovers of
-    interrupted downloads of keypoint-zoo packages are found; below a folder, what killed commands
-    left: temporary files, packages half written, claims. With ``fix`` they are removed, but never
-    what a command that still runs is writing, on whatever machine.
+    Bundled entries, those of plugins and installed weights are checked byte by byte. In the Hub's
+    cache, leftovers of interrupted downloads of keypoint-zoo packages are found; below a folder,
+    what killed commands left: temporary files, packages half written, claims. With ``fix`` they are
+    removed, but never what a command that still runs is writing, on whatever machine.
 
     Args:
         below: a folder of runs, packages or results.
@@ -265,6 +346,8 @@ def doctor(
             except ZooError as error:
                 findings.append(f"{entry.name}: {error}")
             unfinished.append(entry.folder)
+    findings += _installed_problems()
+    unfinished += folder.unfinished(installed.home() / "weights")
     if below is not None:
         if not Path(below).is_dir():
             raise NotADirectoryError(f"'{below}' is not a folder. Give one to look through.")
@@ -288,6 +371,25 @@ def doctor(
         if fix and said.startswith("left over"):
             os.unlink(file)
     return findings
+
+
+def _installed_problems() -> list[str]:
+    """Return a line for each installed package that is damaged, does not fit, or is never used."""
+    problems, entries = [], index.entries()
+    for name in installed.names():
+        entry = entries.get(name)
+        if entry is None or entry.weights != "none":
+            reason = "there is no such entry" if entry is None else "the entry has its own"
+            problems.append(
+                f"{name}: the installed weights are not used, as {reason}. To remove them: "
+                f"keypoint-zoo pull {name} --uninstall"
+            )
+            continue
+        try:
+            _open_installed(entry, weights=True)
+        except ZooError as error:
+            problems.append(f"{name}: {error}")
+    return problems
 
 
 def _mmengine(top: Path) -> list[Path]:

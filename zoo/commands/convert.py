@@ -1,28 +1,64 @@
-"""Turn an official checkpoint into a package."""
+"""Turn an official checkpoint into a package, or install it under a name.
+
+`keypoint-zoo info NAME` says where the authors offer their checkpoint. With
+--install alone, neither --out nor --license is needed.
+"""
 
 from __future__ import annotations
 
 import argparse
+import tempfile
 from pathlib import Path
 from typing import Any
 
-from zoo.answer import Answer
+from zoo.answer import Answer, UsageError
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Declare what follows the command."""
     parser.add_argument("source", metavar="SOURCE", help="the official code that wrote the file")
     parser.add_argument("file", metavar="FILE", help="the official checkpoint")
-    parser.add_argument("--out", required=True, metavar="DIR")
+    parser.add_argument("--out", metavar="DIR", help="the package to write")
+    text = "install it as the weights of this entry; default: the entry of --config"
+    parser.add_argument("--install", nargs="?", const=True, metavar="NAME", help=text)
     parser.add_argument("--config", help="config file or zoo entry of the same model")
-    parser.add_argument("--license", required=True, help="of the weights: apache-2.0, other ...")
+    parser.add_argument("--license", help="of the weights: apache-2.0, other ...")
     parser.add_argument("--license-text", metavar="FILE", help="the text of the licence")
 
 
-def run(source: str, file: str, out: str, license_text: str | None, **options: Any) -> Answer:
+def run(
+    source: str,
+    file: str,
+    out: str | None,
+    license_text: str | None,
+    install: str | bool | None = None,
+    **options: Any,
+) -> Answer:
     """Answer the command."""
-    from zoo.convert import convert
+    from zoo import installed
+    from zoo.convert import VGG, convert
+    from zoo.package import open_package
 
+    if out is None and not install:
+        raise UsageError("Give --out DIR, --install NAME, or both.")
+    if options["license"] is None:
+        if out is not None:
+            raise UsageError("--out needs --license: that of the weights, apache-2.0, other ...")
+        options["license"] = "other" if license_text else installed.UNKNOWN_LICENSE
     text = Path(license_text).read_text("utf-8") if license_text else None
-    made = convert(source, file, out, license_text=text, **options)
-    return Answer({"path": made}, [str(made)])
+    if out is not None and not install:
+        made = convert(source, file, out, license_text=text, **options)
+        return Answer({"path": made}, [str(made)])
+    if source == VGG:
+        raise UsageError(f"{VGG} is a loss's network, not an entry. Give --out without --install.")
+    if not isinstance(install, str):
+        if options["config"] is None:
+            raise UsageError("--install needs the name of an entry. See `keypoint-zoo list`.")
+        install = Path(options["config"]).stem.replace("_", "-")
+    name = installed.installable(install).name
+    options["config"] = options["config"] or name
+    with tempfile.TemporaryDirectory() as temporary:
+        made = convert(source, file, out or Path(temporary, name), license_text=text, **options)
+        root = installed.install(open_package(made), name, f"checkpoint {Path(file).absolute()}")
+    lines = [*([str(made)] if out else []), installed.confirmation(name)]
+    return Answer({"path": made if out else root, "installed": name}, lines)

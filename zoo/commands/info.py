@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from zoo.answer import REF, Answer, plain, score_of, size_of, table
 from zoo.card import ORIGINS, number
+from zoo.index import convert_command
 
 if TYPE_CHECKING:
     from zoo.sources import Info
@@ -16,14 +17,16 @@ if TYPE_CHECKING:
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Declare what follows the command."""
     parser.add_argument("ref", metavar="REF", help=REF)
+    text = "Hub user or organisation with weights for entries; default: KEYPOINT_ZOO_NAMESPACE"
+    parser.add_argument("--namespace", metavar="OWNER", help=text)
 
 
-def run(ref: str) -> Answer:
+def run(ref: str, namespace: str | None = None) -> Answer:
     """Answer the command."""
     from zoo.schema import read_json
     from zoo.sources import info
 
-    found = info(ref)
+    found = info(ref, namespace=namespace)
     results = list(found.entry.results)
     if found.path is not None:  # including those reported by the paper or others
         results = read_json(found.path / "evaluation.json", ref)["results"]
@@ -48,10 +51,11 @@ def _facts(found: Info) -> Iterator[tuple[str, str]]:
     yield "paper", entry.paper
     yield "provider", entry.provider
     yield "licence", f"{entry.license or 'none stated'}, of the weights" if config else ""
-    yield "weights", "" if config else "none published"
+    yield "weights", {"none": "none published", "installed": "installed"}.get(entry.weights, "")
+    yield "origin", entry.origin
     yield "how", entry.how
-    official = f"keypoint-zoo convert {entry.converter} FILE --config {entry.name}"
-    yield "convert", f"{official} --license L --out DIR" if entry.converter else ""
+    yield "download", " or ".join(entry.download)
+    yield "convert", convert_command(entry)
     options = ", ".join(f"{key}={value}" for key, value in entry.options.items())
     yield "config", f"{entry.config or ''}{f' with {options}' if options else ''}"
     if config is None:

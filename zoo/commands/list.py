@@ -26,19 +26,27 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
     text = "only entries that load without network"
     parser.add_argument("--cached", action="store_true", default=None, help=text)
+    text = "Hub user or organisation with weights for entries; default: KEYPOINT_ZOO_NAMESPACE"
+    parser.add_argument("--namespace", metavar="OWNER", help=text)
 
 
 def run(pattern: Sequence[str], exclude: Sequence[str] | None, **filters: Any) -> Answer:
     """Answer the command."""
+    from zoo.installed import hub_namespace
     from zoo.listing import list_entries
 
     found = list_entries(pattern or "*", exclude=exclude or (), **filters)
     if not found:
         notice("no entry matches")
         return Answer([], ())
-    rows: list[Sequence[str]] = [("name", "task", "dataset", "weights", "licence", "result")]
+    origin = "origin" if any(entry.origin for entry in found) else ""
+    header = ("name", "task", "dataset", "weights", "licence", "result", origin)
+    rows: list[Sequence[str]] = [header]
     for entry in sorted(found, key=lambda entry: entry.weights == "none"):
         first = [f"{row['protocol']} {score_of(row)}" for row in entry.results[:1]]
         own = (entry.name, entry.task, entry.dataset, entry.weights, entry.license or "")
-        rows.append((*own, *(first or [""])))
+        rows.append((*own, *(first or [""]), entry.origin))
+    namespace = hub_namespace(filters.get("namespace"))
+    if namespace and any(entry.weights == "none" for entry in found):
+        notice(f"{namespace} may have more weights: keypoint-zoo list --hub '{namespace}/*'")
     return Answer(found, table(rows))

@@ -1,27 +1,34 @@
-"""Package a finished run and publish it on the Hub.
+"""Package a finished run and publish it on the Hub, or install it.
 
 Writes WORK_DIR/package, says what goes where, and sends it as one commit to a
 repository that is private unless --public is given. Without OWNER/NAME or with
 --dry-run nothing is sent. With --half or --best the model is scored again.
+
+With --install, the run becomes the weights of an entry on this machine, so that
+its name loads them. Without OWNER/NAME and --out, no licence is needed and no
+other package is written. `pull NAME --uninstall` removes the weights.
 """
 
 from __future__ import annotations
 
 import argparse
+import tempfile
 from pathlib import Path
 from typing import Any
 
-from zoo.answer import Answer, notice, size_of, table
+from zoo.answer import Answer, UsageError, notice, size_of, table
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Declare what follows the command."""
     parser.add_argument("work_dir", metavar="WORK_DIR", type=Path, help="folder of a run")
     parser.add_argument("repo", metavar="OWNER/NAME", nargs="?", help="created if missing")
-    parser.add_argument("--license", required=True, help="of the weights: apache-2.0, other ...")
+    parser.add_argument("--license", help="of the weights: apache-2.0, other ...")
     parser.add_argument("--license-text", metavar="FILE", type=Path, help="the text of the licence")
     parser.add_argument("--name", help="of the entry; default: that of the folder")
     parser.add_argument("--out", metavar="DIR", help="the package; default: WORK_DIR/package")
+    text = "install it as the weights of this entry; default: the entry of the run's config"
+    parser.add_argument("--install", nargs="?", const=True, metavar="NAME", help=text)
     parser.add_argument("--best", action="store_true", help="best.pth instead of last.pth")
     parser.add_argument("--half", action="store_true", help="store numbers as float16")
     parser.add_argument(
@@ -46,34 +53,64 @@ def run(
     private: bool | None,
     tag: str | None,
     dry_run: bool,
+    install: str | bool | None = None,
     **about: Any,
 ) -> Answer:
     """Answer the command."""
+    from zoo import installed
     from zoo.schema import is_repo_id
 
     if repo is not None and not is_repo_id(repo):
         raise ValueError(f"'{repo}' is not the name of a Hub repository. Write owner/name.")
+    install_only = bool(install) and repo is None and out is None
+    if about["license"] is None:
+        if not install_only:
+            raise UsageError(
+                "--license is required: that of the weights, apache-2.0, other ... Only --install "
+                "without OWNER/NAME and --out needs none."
+            )
+        about["license"] = "other" if license_text else installed.UNKNOWN_LICENSE
     notice("importing torch ...", passing=True)
     import torch
 
+    from registry.config import load_config
     from zoo.hub import push
+    from zoo.package import open_package
     from zoo.publication import package_run
     from zoo.sources import info
 
-    folder = package_run(
-        work_dir,
-        out or work_dir / "package",
-        license_text=license_text.read_text(encoding="utf-8") if license_text else None,
-        checkpoint_name="best.pth" if best else "last.pth",
-        dtype=torch.float16 if half else None,
-        repo_id=repo,
-        overwrite=True,
-        **about,
-    )
-    files = info(folder).files
+    name, origin = None, f"run {work_dir.absolute()}{' (best.pth)' if best else ''}"
+    if install:
+        cfg = load_config(work_dir / "config.json")
+        if not isinstance(install, str):
+            install = installed.entry_of_run(cfg, work_dir).name
+        entry = installed.installable(install)
+        installed.check_config(cfg, entry, origin)  # before scoring, which may take long
+        name = entry.name
+        about["name"] = about["name"] or name
+    with tempfile.TemporaryDirectory() as temporary:
+        folder = package_run(
+            work_dir,
+            Path(temporary, "package") if install_only else out or work_dir / "package",
+            license_text=license_text.read_text(encoding="utf-8") if license_text else None,
+            checkpoint_name="best.pth" if best else "last.pth",
+            dtype=torch.float16 if half else None,
+            repo_id=repo,
+            overwrite=True,
+            **about,
+        )
+        files = info(folder).files
+        if name is not None:
+            root = installed.install(open_package(folder), name, origin, dry_run=dry_run)
+            folder = root if install_only else folder
     lines = table([(file, size_of(size)) for file, size in files.items()])
-    lines.append(f"{folder} is complete and loads")
-    document = {"package": folder, "files": files}
+    document: dict[str, Any] = {"package": folder, "files": files}
+    if not install_only:
+        lines.append(f"{folder} is complete and loads")
+    if name is not None:
+        unchanged = f"it fits '{name}'; nothing was installed"
+        lines.append(unchanged if dry_run else installed.confirmation(name))
+        document["installed"] = None if dry_run else name
     if repo is None:
         return Answer(document, lines)
     done = push(folder, repo, private=private, tag=tag, dry_run=dry_run, announce=notice)
