@@ -55,7 +55,7 @@ class Competitors:
         """Add a batch of ``data.fit``: driving, keypoints, name."""
         if batch.keypoints is not None:
             self._fitted.add(batch)
-            self._truth.append(batch.keypoints.double().cpu().numpy())
+            self._truth.append(batch.keypoints.cpu().double().numpy())
 
     def update(self, batch: Batch) -> None:
         """Add a batch of frames to predict: driving, name; annotations are ignored."""

@@ -66,6 +66,7 @@ def train(
     *,
     resume: str | Path | None = None,
     launcher: str = "none",
+    device: str | None = None,
 ) -> Job:
     """Train, evaluate, draw and print the summary; see :func:`registry.runner.run`.
 
@@ -77,7 +78,7 @@ def train(
 
     from registry.runner import run
 
-    job = run(cfg, work_dir, resume=resume, launcher=launcher)
+    job = run(cfg, work_dir, resume=resume, launcher=launcher, device=device)
     sys.stdout.write(f"{job.summary}\n" if job.summary else "")
     return job
 

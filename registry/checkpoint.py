@@ -22,6 +22,7 @@ import torch
 from torch import Tensor, nn
 
 from registry.atomic import replacing
+from registry.device import select_device
 from registry.errors import ConfigError
 
 MARK = b"keypoint-zoo sha256 "  # followed by 64 hexadecimal digits
@@ -276,9 +277,11 @@ def check_fit(own: Mapping[str, Tensor], wanted: Mapping[str, Tensor], where: st
 def random_state() -> dict[str, Any]:
     """Return the state of every random generator that training may use, as plain types."""
     kind, keys, position, has_gauss, gauss = np.random.get_state(legacy=True)  # noqa: NPY002
+    device = select_device()
     return {
         "torch": torch.get_rng_state(),
-        "cuda": torch.cuda.get_rng_state_all() if torch.cuda.is_available() else [],
+        "cuda": torch.cuda.get_rng_state_all() if device.type == "cuda" else [],
+        **({"mps": torch.mps.get_rng_state()} if device.type == "mps" else {}),
         "numpy": [
             kind,
             torch.from_numpy(np.asarray(keys).astype(np.int64)),
@@ -294,7 +297,9 @@ def set_random_state(state: Mapping[str, Any]) -> None:
     """Restore what :func:`random_state` returned."""
     own, cuda, numbers, python = _unpacked(state)
     torch.set_rng_state(own)
-    if torch.cuda.is_available():
+    if select_device().type == "mps" and "mps" in state:
+        torch.mps.set_rng_state(state["mps"])
+    if select_device().type == "cuda":
         for device, found in zip(range(torch.cuda.device_count()), cuda):
             torch.cuda.set_rng_state(found, device)
     np.random.set_state(numbers)  # noqa: NPY002
@@ -314,6 +319,7 @@ def _unpacked(state: Any) -> tuple[Tensor, list[Tensor], Any, Any]:
         _is_plain(state["torch"])
         and isinstance(cuda, list)
         and all(_is_plain(v) and (v.dtype, v.shape) == (torch.uint8, (16,)) for v in cuda)
+        and ("mps" not in state or (_is_plain(state["mps"]) and state["mps"].dtype == torch.uint8))
         and _is_plain(keys)
         and (keys.dtype, keys.shape) == (torch.int64, (624,))
         and 0 <= int(keys.min()) <= int(keys.max()) < 2**32

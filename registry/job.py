@@ -19,6 +19,7 @@ from registry import checkpoint, origins, progress
 from registry.atomic import replacing
 from registry.build import build, build_model
 from registry.config import Data, Train, section
+from registry.device import select_device
 from registry.errors import ConfigError
 from registry.evaluation import applicable, build_metrics, evaluate, write_metrics
 from registry.loading import Datasets
@@ -416,4 +417,4 @@ def load_pipeline(cfg: Mapping[str, Any], file: str | Path) -> Any:
     pipeline = build_model(cfg, to_fill=True)
     checkpoint.load_part(pipeline, checkpoint.load(file), "pipeline", str(file))
     pipeline = pipeline.eval().to(memory_format=torch.channels_last)
-    return pipeline.to("cuda" if torch.cuda.is_available() else "cpu")
+    return pipeline.to(select_device())

@@ -21,6 +21,7 @@ from torch import distributed as dist
 from torch.distributed.distributed_c10d import PrefixStore
 from torch.distributed.rendezvous import rendezvous
 
+from registry.device import select_device
 from registry.errors import ConfigError, RunError
 
 BEAT = 1.0  # seconds between two signs of life
@@ -216,7 +217,13 @@ def place(launcher: str) -> tuple[int, int] | None:
                 f"--launcher {launcher}: {theirs} is not set. Start the command with that launcher."
             )
         os.environ[ours] = os.environ[theirs]
-    if torch.cuda.is_available():  # Slurm may show each process only its own
+    device = select_device()
+    if device.index is not None and int(os.environ["WORLD_SIZE"]) > 1:
+        raise ConfigError(
+            f"--device {device} would put all processes on one GPU. Use --device cuda, and choose "
+            "GPUs with CUDA_VISIBLE_DEVICES."
+        )
+    if device == torch.device("cuda"):  # Slurm may show each process only its own GPU
         torch.cuda.set_device(int(os.environ["LOCAL_RANK"]) % torch.cuda.device_count())
     return int(os.environ["RANK"]), int(os.environ["WORLD_SIZE"])
 
@@ -236,6 +243,8 @@ def join_processes(launcher: str) -> None:
     """Join the process group of a launcher (see `place`), by NCCL with GPUs and gloo without."""
     if dist.is_initialized() or place(launcher) is None:
         return
+    if select_device().type == "mps":
+        raise ConfigError("--device mps supports one process. Omit the launcher, or use the CPU.")
     if launcher == "slurm" and "MASTER_ADDR" not in os.environ:
         nodes = subprocess.run(
             ["scontrol", "show", "hostnames", os.environ["SLURM_NODELIST"]],
@@ -250,7 +259,7 @@ def join_processes(launcher: str) -> None:
     os.environ.setdefault("MASTER_ADDR", platform.node())
     os.environ.setdefault("MASTER_PORT", "29500")
     global _watch
-    backend = "cpu:gloo,cuda:nccl" if torch.cuda.is_available() else "gloo"
+    backend = "cpu:gloo,cuda:nccl" if select_device().type == "cuda" else "gloo"
     try:
         store, rank, ranks = next(rendezvous("env://", timeout=START))
     except (RuntimeError, ValueError) as error:

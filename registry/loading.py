@@ -25,6 +25,7 @@ from torch.utils.data import DataLoader, Dataset, Sampler, default_collate
 from registry.build import build
 from registry.config import Data
 from registry.contract import Batch
+from registry.device import select_device
 from registry.errors import ConfigError
 
 
@@ -165,6 +166,8 @@ def to_batch(
     dtype = torch.get_default_dtype()
     for key, value in arrays.items():
         if isinstance(value, Tensor):
+            if value.dtype == torch.float64:  # converted first: MPS has no float64
+                value = value.to(dtype)
             value = value.to(device, non_blocking=True)
         if key in ("source", "target", "driving", "frames", "scene", "source_scene"):
             # NHWC in memory viewed as NCHW: channels-last without a copy
@@ -275,7 +278,7 @@ def train_loader(
         num_workers=data.workers,
         persistent_workers=data.workers > 0,
         collate_fn=collate,
-        pin_memory=torch.cuda.is_available(),
+        pin_memory=select_device().type == "cuda",
         worker_init_fn=one_thread,
         # its own generator: creating the iterator must not advance the one that training uses
         generator=torch.Generator().manual_seed(seed),

@@ -24,6 +24,7 @@ from typing import Any
 import torch
 from mmengine.config import Config
 from mmengine.dist import get_dist_info
+from mmengine.model import MMDistributedDataParallel
 from torch import distributed as dist
 from torch.optim.swa_utils import AveragedModel, get_ema_multi_avg_fn
 
@@ -31,12 +32,14 @@ from registry import atomic, checkpoint, origins, usual
 from registry.build import build
 from registry.claim import claim
 from registry.config import config_name, load_config, section
+from registry.device import select_device, use_device
 from registry.engine import BaseLoop, Hook, Runner
 from registry.errors import ConfigError, RunError, run_error
 from registry.heap import keep_freed_memory
 from registry.job import Job, save_config, tell, untrained
 from registry.launch import join_processes, watch
 from registry.loading import Cache, train_loader
+from registry.preflight import check_inputs
 from registry.recomputing import recompute
 from registry.trainee import make_optimizer, make_stepper, take_step
 from registry.trial import trial
@@ -202,6 +205,19 @@ class Loop(BaseLoop):  # type: ignore[misc]
         return int(flag)
 
 
+def wrap_distributed(model: torch.nn.Module, *, sync_batch_norm: bool) -> Any:
+    """Wrap a model for distributed training on the device that it is on."""
+    if sync_batch_norm:
+        # unlike mmengine's and torch's, this conversion keeps the activation of BatchNormAct2d
+        from timm.layers.norm_act import convert_sync_batchnorm
+
+        model = convert_sync_batchnorm(model)
+    device = next(model.parameters()).device
+    # not LOCAL_RANK: Slurm may show each process only its own GPU
+    device_ids = [device.index] if device.type == "cuda" else None
+    return MMDistributedDataParallel(module=model, device_ids=device_ids, broadcast_buffers=False)
+
+
 class _Quiet(Runner):  # type: ignore[misc]
     """mmengine's Runner without its dumps: the resolved config is already saved as JSON.
 
@@ -212,8 +228,10 @@ class _Quiet(Runner):  # type: ignore[misc]
         return SimpleNamespace(add_config=lambda cfg: None)
 
     def wrap_model(self, model_wrapper_cfg: Any, model: Any) -> Any:
-        # a sharded model exchanges its gradients itself
-        return super().wrap_model(model_wrapper_cfg, model) if model_wrapper_cfg else model
+        # replaces mmengine's, which moves the model to a device of its own choice (MPS on a Mac)
+        if not self.distributed or not model_wrapper_cfg:  # a sharded model needs no wrapper
+            return model
+        return wrap_distributed(model, sync_batch_norm=bool(self.cfg.get("sync_bn")))
 
     def _init_model_weights(self) -> None:
         if not self.job.sharded:  # it copies the first process's weights, of which that has a share
@@ -232,6 +250,7 @@ def run(
     *,
     resume: str | Path | None = None,
     launcher: str = "none",
+    device: str | None = None,
 ) -> Job:
     """Train, evaluate and draw: all that ``keypoint-zoo train`` does, except printing the result.
 
@@ -239,7 +258,7 @@ def run(
         cfg: resolved, from :func:`registry.config.load_config`; or a path or name for it.
         work_dir: as in :func:`train`; also gets metrics.json and held_out.gif (training_frames.gif
             without other frames). Default for a path or name: that of ``default_work_dir``.
-        resume, launcher: as in :func:`train`.
+        resume, launcher, device: as in :func:`train`.
 
     Returns:
         The finished job with its ``rows`` and its ``summary``; in a distributed run, these are
@@ -249,14 +268,13 @@ def run(
         ConfigError: the config, the data or the checkpoint is wrong.
         Interrupted: Ctrl-C; ``work_dir/last.pth`` resumes.
     """
-    join_processes(launcher)
     if isinstance(cfg, Mapping):
         if work_dir is None:
             raise ConfigError("a resolved config has no name. Give work_dir=.")
     else:
         work_dir = work_dir or default_work_dir(cfg)
         cfg = load_config(cfg)
-    with claimed(Path(work_dir)):
+    with _session(Path(work_dir), launcher, device):
         job = _train(cfg, Path(work_dir), resume, launcher)
         summary = build({"type": "hooks/summary"}, "train")
         job.rows = job.score()
@@ -277,6 +295,7 @@ def train(
     *,
     resume: str | Path | None = None,
     launcher: str = "none",
+    device: str | None = None,
 ) -> Job:
     """Train a resolved config in ``work_dir``, after the configs that it starts from.
 
@@ -287,6 +306,8 @@ def train(
         work_dir: gets config.json, log, scalars, curve, panels, last.pth and best.pth.
         resume: checkpoint to continue from; ``"auto"`` for ``work_dir/last.pth`` if it exists.
         launcher: none, pytorch (torchrun), slurm or mpi.
+        device: see :func:`registry.device.select_device`. It is not stored with the run, which
+            can resume on another device.
 
     Returns:
         The finished job.
@@ -295,9 +316,17 @@ def train(
         ConfigError: the config, the data or the checkpoint is wrong.
         Interrupted: Ctrl-C; ``work_dir/last.pth`` resumes.
     """
-    join_processes(launcher)
-    with claimed(Path(work_dir)):
+    with _session(Path(work_dir), launcher, device):
         return _train(cfg, Path(work_dir), resume, launcher)
+
+
+@contextlib.contextmanager
+def _session(work_dir: Path, launcher: str, device: str | None) -> Iterator[None]:
+    """Select the device, join the other processes and claim the run's folder."""
+    with use_device(device):
+        join_processes(launcher)
+        with claimed(work_dir):
+            yield
 
 
 @contextlib.contextmanager
@@ -359,6 +388,7 @@ def _train(cfg: Mapping[str, Any], work_dir: Path, resume: str | Path | None, la
     every, folder = section(cfg, "train").log_every, str(work_dir)
     progress = build({"type": "hooks/progress", "every": every, "folder": folder}, "train")
     told = []
+    check_inputs(cfg, work_dir, resuming=start is not None)
     if start is None:
         for name, beside, origin in untrained(cfg, work_dir):
             trial(cfg)  # find mistakes in this config before its origin is trained
@@ -367,8 +397,8 @@ def _train(cfg: Mapping[str, Any], work_dir: Path, resume: str | Path | None, la
             train(origin, beside, resume="auto", launcher=launcher)
     job = Job(cfg, work_dir, start)
     settings = job.settings
-    cuda = torch.cuda.is_available()
-    job.trainee.to(torch.device("cuda", torch.cuda.current_device()) if cuda else "cpu")
+    device = select_device()
+    job.trainee.to(device)
     if settings.ema is not None:
         average = get_ema_multi_avg_fn(settings.ema)  # type: ignore[no-untyped-call]
         job.ema = AveragedModel(job.trainee.pipeline, multi_avg_fn=average)
@@ -402,7 +432,7 @@ def _train(cfg: Mapping[str, Any], work_dir: Path, resume: str | Path | None, la
         rank=rank,
         ranks=ranks,
     )
-    if rank == 0 and settings.sync_batch_norm and ranks > 1 and not cuda:
+    if rank == 0 and settings.sync_batch_norm and ranks > 1 and device.type != "cuda":
         job.progress.say("train.sync_batch_norm needs GPUs; it is ignored here.")
     runner = make_runner(job, optimizer, loader, hooks, ranks)
     if rank == 0:
@@ -434,12 +464,10 @@ def make_runner(
 ) -> _Quiet:
     """Return mmengine's Runner around a job; hooks find the job as ``runner.job``."""
     settings = job.settings
-    wrapper: dict[str, Any] = {"type": "MMDistributedDataParallel", "broadcast_buffers": False}
+    wrapper = {"type": "MMDistributedDataParallel"}
     cfg: dict[str, Any] = {"model_wrapper_cfg": None if job.sharded else wrapper}
-    if not torch.cuda.is_available():
-        wrapper["device_ids"] = None
-    elif settings.sync_batch_norm:
-        cfg["sync_bn"] = "torch"  # mmengine converts the layers if there are several processes
+    if settings.sync_batch_norm and select_device().type == "cuda":
+        cfg["sync_bn"] = "torch"  # wrap_model converts the layers if there are several processes
 
     def loop(runner: Any, dataloader: Any) -> Loop:
         # a closure: mmengine deep-copies the arguments in a loop's config, including the model

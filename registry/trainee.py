@@ -13,6 +13,7 @@ from torch import Tensor, nn
 
 from registry.config import Train
 from registry.contract import Batch
+from registry.device import fast_bfloat16 as fast_bfloat16  # also public here
 from registry.engine import BaseModel, OptimWrapper
 from registry.errors import ConfigError
 from registry.loading import to_batch
@@ -96,25 +97,13 @@ class Trainee(BaseModel):  # type: ignore[misc]
         """Do nothing: components initialise themselves."""
 
 
-def fast_bfloat16(device: str) -> bool:
-    """Return whether a device computes in bfloat16.
-
-    A CPU without instructions for it emulates them, which took 3 to 10 times as long as float32.
-    """
-    if device != "cpu":
-        return True
-    # with AVX-512 alone, oneDNN claims to support it
-    emulated = torch.cpu._is_avx512_supported() and not torch.cpu._is_avx512_bf16_supported()
-    return bool(torch.ops.mkldnn._is_mkldnn_bf16_supported()) and not emulated
-
-
 class Stepper(OptimWrapper):  # type: ignore[misc]
     """Adam's step after clipping, and bfloat16 autocast on any device.
 
     Args:
         optimizer: Adam.
         clip: maximum gradient norm; None for no clipping. A group's own ``clip`` overrides it.
-        amp: autocast, unless the CPU has no instructions for it.
+        amp: autocast, if the device has native bfloat16.
         clip_each: clip each tensor instead of each parameter group.
         clip_largest: the norm is the largest absolute entry.
         parts: step after so many losses, with their mean.

@@ -149,7 +149,7 @@ def usual_of(pipeline: Any, cfg: Mapping[str, Any], images: int = IMAGES) -> Usu
             batch = to_batch(arrays, device)
             shown = need(batch, "driving") if batch.frames is None else batch.frames[:, 0]
             for name, values in observe(pipeline, shown).items():
-                seen.setdefault(name, []).append(values.double().cpu())
+                seen.setdefault(name, []).append(values.cpu().double())
     finally:
         pipeline.train(training)
     at = torch.tensor(QUANTILES, dtype=torch.float64)

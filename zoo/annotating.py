@@ -233,7 +233,7 @@ def guess(model: Any, images: Sequence[Array]) -> tuple[Array, Array]:
         found = model.predict(model.preprocess(images[start : start + BATCH]).images).landmarks
         xy.append(found.xy)
         sure.append(torch.ones(found.xy.shape[:2]) if found.score is None else found.score)
-    return torch.cat(xy).double().cpu().numpy(), torch.cat(sure).double().cpu().numpy()
+    return torch.cat(xy).cpu().double().numpy(), torch.cat(sure).cpu().double().numpy()
 
 
 def table_of(data: Prepared, names: Sequence[str], points: Mapping[tuple[int, int], Array]) -> str:

@@ -20,6 +20,10 @@ LAUNCHER: dict[str, Any] = {
     "default": "none",
     "help": "share the work between its processes; torchrun is detected",
 }
+DEVICE: dict[str, Any] = {
+    "metavar": "DEVICE",
+    "help": "cpu, cuda, cuda:N or mps; default: cuda if available, else cpu",
+}
 REF = (
     "the name of a zoo entry, hf:owner/name[@revision], the folder of a run or package, or a "
     "checkpoint (.pth)"

@@ -18,6 +18,7 @@ from torch import Tensor, nn
 from registry import checkpoint, plugins
 from registry.build import build_model, resolve
 from registry.config import load_config
+from registry.device import select_device
 from registry.errors import ConfigError
 from registry.roles import PIPELINES
 from registry.roles import ROLES as ROLE_TABLES
@@ -111,8 +112,8 @@ def load(
 
 
 def best_device() -> str:
-    """Return the device on which the commands run a model: a GPU if available."""
-    return "cuda" if torch.cuda.is_available() else "cpu"
+    """Return the device on which the commands run a model; see :mod:`registry.device`."""
+    return str(select_device())
 
 
 def build(ref: str | Path, *, overrides: Mapping[str, Any] | None = None, **access: Any) -> Any:

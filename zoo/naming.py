@@ -27,7 +27,7 @@ from registry.loading import Datasets, spread
 from registry.progress import say
 from registry.runner import run, train
 from zoo.annotating import POINTS, guess, places, table_of, write_table
-from zoo.model import load
+from zoo.model import best_device, load
 from zoo.regressing import Ridge
 from zoo.side_by_side import side_by_side
 
@@ -353,7 +353,8 @@ def _guess(labelled: Mapping[str, Any], model: Path, out: Path) -> None:
             points[clip, t] = data.points(clip, t)[0].astype(np.float64)
     tracked = _tracked(data, points)
     frames = sorted({*places(data, spread(int(data.lengths.sum()), GUESSED)), *tracked})
-    for at, xy, sure in zip(frames, *guess(load(model), [data.image(*at) for at in frames])):
+    detector = load(model, device=best_device())
+    for at, xy, sure in zip(frames, *guess(detector, [data.image(*at) for at in frames])):
         xy = np.where(sure[:, None] >= SURE, xy, tracked.get(at, np.nan))
         if at not in points and np.isfinite(xy).any():
             points[at] = xy
@@ -392,13 +393,13 @@ def _tried(folder: Path) -> tuple[Array, Array, Array, Array]:
     Shapes: points, labels (F, J, 2) in [-1, 1], NaN where nothing is annotated; sizes (F, 2) in
         original pixels; names (F,).
     """
-    model, cfg = load(folder), load_config(folder / "config.json")
+    model, cfg = load(folder, device=best_device()), load_config(folder / "config.json")
     tested = Datasets(section(cfg, "data"))("test")
     device, rng = next(model.parameters()).device, np.random.default_rng(0)
     items = [tested.sample(i, rng) for i in range(len(tested))]
     images = torch.from_numpy(np.stack([item["target"] for item in items])).to(device)
     with torch.no_grad():
-        xy = model.predict(images.permute(0, 3, 1, 2) / 255).landmarks.xy.double().cpu().numpy()
+        xy = model.predict(images.permute(0, 3, 1, 2) / 255).landmarks.xy.cpu().double().numpy()
     truth = np.stack([np.where(i["visible"][:, None] > 0, i["keypoints"], np.nan) for i in items])
     sizes, files = np.stack([i["size"] for i in items]), np.array([i["name"] for i in items])
     return xy, truth, sizes, files

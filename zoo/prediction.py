@@ -28,11 +28,11 @@ from components.data.video import VideoReader, is_image, is_video, natural, read
 from components.drawing import draw_landmarks, write_png
 from registry.atomic import explaining
 from registry.claim import claim
+from registry.device import fast_bfloat16
 from registry.errors import ConfigError
 from registry.launch import apart
 from registry.loading import spread
 from registry.progress import counted, say
-from registry.trainee import fast_bfloat16
 from registry.usual import CHECKED, warn_of
 from zoo.model import best_device, load
 from zoo.tracks import FORMATS, Tracks, check_formats, joined, write_tracks
@@ -171,7 +171,7 @@ def predict(
     if amp and fast_bfloat16(best_device()):
         model.predict = partial(_in_bfloat16, model.predict)
     elif amp:
-        say("--amp is ignored: this processor would only emulate bfloat16, which is slower.")
+        say("--amp is ignored: this device would only emulate bfloat16, which is slower.")
     results = _Results(Path(out), formats, smooth, video, sure, set(map(realpath, inputs)), {})
     if ranks > 1:  # all must agree on the names, which depend on those given before
         for path in map(Path, inputs):

@@ -21,7 +21,7 @@ from registry.atomic import replacing
 from registry.build import build_model
 from registry.errors import ConfigError
 from zoo.annotating import places
-from zoo.model import architecture_of, load, open_run
+from zoo.model import architecture_of, best_device, load, open_run
 
 Array = NDArray[Any]
 
@@ -42,7 +42,7 @@ class Ridge:
     """
 
     def __init__(self, ref: str | Path, labelled: Mapping[str, Any]) -> None:
-        self.ref, self.model = ref, load(ref)
+        self.ref, self.model = ref, load(ref, device=best_device())
         size = self.model.preprocess and self.model.preprocess.image_size
         if not size or not hasattr(self.model, "predict") or hasattr(self.model, "image_pipeline"):
             raise ConfigError(
@@ -55,7 +55,8 @@ class Ridge:
         self.frames = np.array([f"{data.name(c)}/{data.frame_name(c, t)}" for c, t in where])
         self.keypoints = np.stack([data.points(*at)[0] for at in where]).astype(np.float64)
         images = torch.from_numpy(np.stack([data.image(*at) for at in where])).permute(0, 3, 1, 2)
-        found = [self.model.predict(some / 255).landmarks.xy for some in torch.split(images, 16)]
+        batches = (batch.to(best_device()) / 255 for batch in torch.split(images, 16))
+        found = [self.model.predict(batch).landmarks.xy.cpu() for batch in batches]
         self.landmarks = torch.cat(found).double().numpy()
 
     def predict(self, landmarks: Array, known: Array | slice = slice(None)) -> Array:

@@ -10,6 +10,7 @@ from typing import Any
 
 import torch
 
+from registry.device import select_device, use_device
 from registry.errors import ConfigError, RunError
 from registry.progress import say
 from registry.runner import Interrupted
@@ -22,8 +23,11 @@ def places() -> list[dict[str, str]]:
 
     Small networks gain little from a second core, but trainings side by side do.
     """
+    selected = select_device()
+    if selected.type == "mps" or selected.index is not None:
+        return [{}]
     named = os.environ.get("CUDA_VISIBLE_DEVICES")
-    if count := torch.cuda.device_count():
+    if selected.type != "cpu" and (count := torch.cuda.device_count()):
         devices = named.split(",")[:count] if named else map(str, range(count))
         return [{"CUDA_VISIBLE_DEVICES": device} for device in devices]
     return [{"OMP_NUM_THREADS": "1"}] * min(torch.get_num_threads(), MOST)
@@ -49,7 +53,7 @@ def side_by_side(work: Callable[[Sequence[Any]], None], todo: Sequence[Any]) -> 
         for i, environment in enumerate(environments):
             before = {name: os.environ.get(name) for name in environment}
             os.environ |= environment  # read when the process starts
-            share = work, todo[i :: len(environments)]
+            share = work, todo[i :: len(environments)], select_device().type
             process = multiprocessing.get_context("spawn").Process(target=_worker, args=share)
             process.start()
             processes.append(process)
@@ -74,11 +78,14 @@ def _restore(before: Mapping[str, str | None]) -> None:
             os.environ[name] = value
 
 
-def _worker(work: Callable[[Sequence[Any]], None], todo: Sequence[Any]) -> None:
+def _worker(
+    work: Callable[[Sequence[Any]], None], todo: Sequence[Any], device: str | None = None
+) -> None:
     if hasattr(os, "setsid"):
         os.setsid()  # Ctrl-C reaches the parent alone, which then ends this process once
     try:
-        work(todo)
+        with use_device(device):
+            work(todo)
     except Interrupted as stop:
         sys.exit(128 + stop.signal)
     except (ConfigError, OSError) as error:

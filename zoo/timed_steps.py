@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import resource
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -13,10 +12,11 @@ from torch.utils.flop_counter import FlopCounterMode
 
 from registry.build import build, build_model
 from registry.config import section
+from registry.device import fast_bfloat16, select_device, synchronize
 from registry.heap import keep_freed_memory
 from registry.loading import Datasets, train_loader
 from registry.recomputing import recompute
-from registry.trainee import Trainee, fast_bfloat16, make_optimizer, make_stepper, take_step
+from registry.trainee import Trainee, make_optimizer, make_stepper, take_step
 
 NEVER = 2**31  # more steps than anybody asks for
 
@@ -34,7 +34,7 @@ class Steps:
         transforms = build(list(data.transforms), "data.transforms", "transforms")
         losses = build(cfg["losses"], "losses", "losses")
         self.trainee = Trainee(build_model(cfg), losses, transforms)
-        self.device = "cuda" if torch.cuda.is_available() else "cpu"
+        self.device = select_device().type
         self.trainee.to(self.device, memory_format=torch.channels_last).train()
         if settings.checkpointing:
             recompute(self.trainee.pipeline)
@@ -65,8 +65,7 @@ class Steps:
             data = next(self.batches)
             start = time.perf_counter(), time.process_time()
             take_step(self.trainee, data, self.stepper)
-            if self.device == "cuda":
-                torch.cuda.synchronize()
+            synchronize(self.device)
             seconds.append(time.perf_counter() - start[0])
             processor.append(time.process_time() - start[1])
         return {"seconds": seconds, "processor_seconds": processor}
@@ -77,13 +76,18 @@ class Steps:
             self.time()
         return {"flops": counter.get_total_flops()}
 
-    def peak(self) -> dict[str, int]:
-        """Return the largest memory so far above that before the first step, in bytes."""
-        return {"bytes": self._memory() - self.idle}
+    def peak(self) -> dict[str, int | None]:
+        """Return the peak memory above that before the first step, in bytes; None if unknown."""
+        peak = self._memory()
+        return {"bytes": None if peak is None or self.idle is None else peak - self.idle}
 
-    def _memory(self) -> int:
+    def _memory(self) -> int | None:
         if self.device == "cuda":
             return torch.cuda.max_memory_allocated()
+        try:
+            import resource
+        except ImportError:  # Windows
+            return None
         unit = 1 if sys.platform == "darwin" else 1024
         return unit * resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
 

@@ -18,6 +18,8 @@ from torch.utils._python_dispatch import TorchDispatchMode
 from torch.utils._pytree import tree_leaves
 from torch.utils.flop_counter import FlopCounterMode
 
+from registry.device import synchronize
+
 Variants = dict[str, Callable[[], Any]]
 
 
@@ -64,8 +66,7 @@ def compare(variants: Variants, rounds: int, device: str) -> dict[str, Timing]:
         for name, run in variants.items():
             start = time.perf_counter(), time.process_time()
             run()
-            if device == "cuda":
-                torch.cuda.synchronize()
+            synchronize(device)
             now = time.perf_counter(), time.process_time()
             seconds[name].append((now[0] - start[0], now[1] - start[1]))
     found = {}

@@ -25,6 +25,7 @@ from components.data.flow import (
 from components.layers.raft import Raft
 from registry.atomic import leftovers, replacing
 from registry.build import build
+from registry.device import select_device
 from registry.errors import ConfigError
 from registry.loading import one_thread
 from registry.progress import bar
@@ -130,7 +131,7 @@ def estimator_of(
     mark = hashlib.sha256()
     for value in net.buffers():
         mark.update(value.numpy().tobytes())
-    net.to(device or ("cuda" if torch.cuda.is_available() else "cpu"))
+    net.to(select_device(device))
 
     @torch.no_grad()
     def estimate(targets: Any, sources: Any) -> Iterator[Any]:

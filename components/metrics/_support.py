@@ -45,7 +45,7 @@ def landmarks_of(outputs: Outputs) -> Landmarks:
 
 def numpy_of(tensor: Tensor) -> Array:
     """Return a tensor in double precision."""
-    return tensor.detach().double().cpu().numpy()
+    return tensor.detach().cpu().double().numpy()
 
 
 def scaled(offsets: Any, sides: Any) -> Any:

@@ -10,6 +10,7 @@ from torch import Tensor
 from torch.nn import functional as F
 
 from components.metrics._support import Array, landmarks_of, names_of, numpy_of
+from components.ops._precision import to_float64
 from components.ops.statistics import summary
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.roles import METRICS
@@ -37,9 +38,9 @@ class Containment:
 
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch."""
-        mask = _mask(batch).double()
+        mask = to_float64(_mask(batch))
         maps = "a bottleneck that reads probability maps"
-        prob = need(landmarks_of(outputs), "prob", maps).double()
+        prob = to_float64(need(landmarks_of(outputs), "prob", maps))
         shares = (prob * F.adaptive_avg_pool2d(mask, prob.shape[-2:])).sum(dim=(2, 3))
         self.shares.append(100 * numpy_of(shares))
         self.names += names_of(batch, len(mask))

@@ -9,8 +9,9 @@ import torch
 from torch import Tensor, nn
 
 from components.metrics._support import ImageScore
+from components.ops._precision import to_float64
 from registry.checkpoint import load, load_part
-from registry.contract import Encoding
+from registry.contract import Encoding, as_encoding
 from registry.protocols import Encoder
 from registry.roles import METRICS
 
@@ -57,7 +58,7 @@ class EmbeddingDistance(ImageScore):
     def compare(self, image: Tensor, target: Tensor) -> Tensor:
         """Return the squared distance of each image (B,)."""
         encoder = self.encoder.to(image.device)
-        first, second = (_embedding(encoder(x.float())) for x in (image, target))
+        first, second = (_embedding(as_encoding(encoder(x.float()))) for x in (image, target))
         self.all = [
             (n + len(x), total + x.sum(dim=0), squares + x.T @ x)
             for (n, total, squares), x in zip(self.all, (first, second))
@@ -96,4 +97,4 @@ def _embedding(found: Encoding) -> Tensor:
     value = next(v for v in (found.features, found.codes, found.maps) if v is not None)
     if value.ndim == 4:
         value = value.mean(dim=(2, 3))
-    return value.flatten(1).double()
+    return to_float64(value.flatten(1))

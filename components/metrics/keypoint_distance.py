@@ -10,9 +10,10 @@ import torch
 from torch import Tensor, nn
 
 from components.metrics._support import ImageScore, scaled
+from components.ops._precision import to_float64
 from components.ops.statistics import summary
 from registry.checkpoint import load, load_part
-from registry.contract import Landmarks
+from registry.contract import Landmarks, as_encoding
 from registry.errors import ConfigError
 from registry.protocols import Bottleneck, Encoder
 from registry.roles import METRICS
@@ -70,7 +71,8 @@ class KeypointDistance(ImageScore):
             for each in (ours, theirs)
         )
         side = xy.new_tensor(image.shape[:-3:-1])  # width, height
-        offset = scaled((xy - true_xy).double(), side)
+        offset = scaled(to_float64(xy - true_xy), to_float64(side))
+        found, wanted = found.to(offset.device), wanted.to(offset.device)
         both, wanted = found.bool() & wanted.bool(), wanted.bool()
         values = torch.stack((offset.abs().mean(dim=-1), offset.norm(dim=-1)), dim=-1)
         values = values.where(both[..., None], 0.0).sum(dim=1) / both.sum(dim=1, keepdim=True)
@@ -111,4 +113,4 @@ class _Trained(nn.Module):
         self.encoder, self.bottleneck = parts["encoder"], parts["bottleneck"]
 
     def forward(self, maps: Tensor) -> Landmarks:
-        return self.bottleneck(self.encoder(maps).maps)
+        return self.bottleneck(as_encoding(self.encoder(maps)).maps)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from torch import Tensor
 
 from components.metrics._support import ImageScore
+from components.ops._precision import to_float64
 from registry.roles import METRICS
 
 
@@ -22,4 +23,4 @@ class L1(ImageScore):
 
     def compare(self, image: Tensor, target: Tensor) -> Tensor:
         """Return the mean absolute difference of each image (B,)."""
-        return (image.double() - target.double()).abs().mean(dim=(1, 2, 3))
+        return (to_float64(image) - to_float64(target)).abs().mean(dim=(1, 2, 3))

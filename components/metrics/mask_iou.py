@@ -8,6 +8,7 @@ import numpy as np
 import torch
 
 from components.metrics._support import Array, names_of, numpy_of
+from components.ops._precision import to_float64
 from components.ops.statistics import summary
 from registry.contract import Batch, Layers, Outputs, need
 from registry.roles import METRICS
@@ -37,15 +38,15 @@ class MaskIou:
 
     def fit(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch of ``data.fit`` to the mean mask."""
-        mask = need(batch, "mask", "a data set with foreground masks (data.fit)").double()
+        mask = to_float64(need(batch, "mask", "a data set with foreground masks (data.fit)"))
         self.sum, self.count = self.sum.to(mask) + mask.sum(dim=0), self.count + len(mask)
 
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch of the test set."""
         truth = need(batch, "mask", "a data set with foreground masks (data.test)") > 0.5
         layers = need(outputs, "layers", "a pipeline with a compositor")
-        mask = need(layers, "mask", "a compositor with a mask (compositors/mask_blend)").double()
-        found = mask > 0.5
+        mask = to_float64(need(layers, "mask", "a compositor with a mask (compositors/mask_blend)"))
+        found, truth = mask > 0.5, truth.to(mask.device)
         both, either = (part.sum(dim=(1, 2, 3)) for part in (found & truth, found | truth))
         iou = (both / either).nan_to_num(1.0)  # both masks are empty
         means = (mask.mean(dim=(1, 2, 3)), (2 * mask - 1).abs().mean(dim=(1, 2, 3)))
@@ -55,7 +56,7 @@ class MaskIou:
     def guess(self, batch: Batch) -> Outputs:
         """Predict the mean mask of ``data.fit`` for any image."""
         image = need(batch, "driving", "the data set (data.test)")
-        mask = (self.sum / self.count).to(image.device).expand(len(image), -1, -1, -1)
+        mask = (self.sum / self.count).expand(len(image), -1, -1, -1)
         return Outputs(layers=Layers(foreground=image, background=image, mask=mask))
 
     def compute(self) -> dict[str, Any]:

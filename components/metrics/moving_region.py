@@ -8,6 +8,7 @@ import numpy as np
 
 from components.competitors import MOVED
 from components.metrics._support import Array, names_of, numpy_of
+from components.ops._precision import to_float64
 from components.ops.statistics import summary
 from registry.contract import Batch, Outputs, need
 from registry.roles import METRICS
@@ -37,8 +38,8 @@ class MovingRegion:
 
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch: render; source, target, name."""
-        render = need(outputs, "render", "a pipeline with a decoder").double().clamp(0, 1)
-        source, target = (need(batch, k, "a data set of pairs").double() for k in PAIR)
+        render = to_float64(need(outputs, "render", "a pipeline with a decoder")).clamp(0, 1)
+        source, target = (to_float64(need(batch, k, "a data set of pairs")) for k in PAIR)
         moving = (source - target).abs().amax(dim=1) > MOVED / 255
         errors = [
             ((image - target).abs().mean(dim=1) * moving).sum(dim=(1, 2))

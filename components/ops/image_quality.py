@@ -6,6 +6,8 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
+from components.ops._precision import to_float64
+
 
 def psnr(image: Tensor, target: Tensor) -> Tensor:
     """Return the peak signal-to-noise ratio of each image in dB, for a peak of 1.
@@ -15,7 +17,7 @@ def psnr(image: Tensor, target: Tensor) -> Tensor:
     Range:
         infinite for equal images
     """
-    return -10 * (image.double() - target.double()).square().mean(dim=(1, 2, 3)).log10()
+    return -10 * (to_float64(image) - to_float64(target)).square().mean(dim=(1, 2, 3)).log10()
 
 
 def ssim(image: Tensor, target: Tensor) -> Tensor:
@@ -29,7 +31,8 @@ def ssim(image: Tensor, target: Tensor) -> Tensor:
     Range:
         [-1, 1], 1 for equal images
     """
-    x, y = image.double(), target.double()  # a variance is a small difference of large numbers
+    # a variance is a small difference of large numbers
+    x, y = to_float64(image), to_float64(target)
     luminance, structure = similarity(x, y)
     return (luminance * structure).mean(dim=(1, 2, 3))
 

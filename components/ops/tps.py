@@ -13,6 +13,7 @@ from typing import Literal
 import torch
 from torch import Tensor
 
+from components.ops._precision import to_float64
 from components.ops.grid import Grid, axis, plane
 from components.ops.tracing import is_traced
 
@@ -166,7 +167,8 @@ def fit(control: Tensor, moved: Tensor, smoothing: float = 0.0) -> Spline:
     system = system + smoothing * torch.eye(n + 3, dtype=system.dtype, device=system.device)
     right = torch.cat((moved, moved.new_zeros(len(moved), 3, 2)), dim=1)
     # float64: the system of a 10 x 10 grid is too ill-conditioned for float32
-    solution = torch.linalg.solve(system.double(), right.double()).to(moved.dtype)
+    solution = torch.linalg.solve(to_float64(system), to_float64(right))
+    solution = solution.to(moved.dtype).to(moved.device)
     affine = solution[:, n:].transpose(1, 2)[..., [1, 2, 0]]
     return Spline(control.expand_as(moved), solution[:, :n], affine)
 

@@ -39,10 +39,10 @@ from registry.contract import (
     Motion,
     Outputs,
 )
+from registry.device import fast_bfloat16
 from registry.docs import docstring
 from registry.protocols import PROTOCOLS, BackgroundMotion, ImageDataset, MotionDecoder
 from registry.testing.examples import BATCH, Example
-from registry.trainee import fast_bfloat16
 
 NO_SHAPES = ("pipelines", "hooks", "datasets", "readers", "metrics", "losses")
 NO_SOURCE = ("datasets", "readers", "transforms", "warps", "metrics", "hooks")

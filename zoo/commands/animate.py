@@ -13,7 +13,7 @@ import argparse
 from pathlib import Path
 from typing import Any
 
-from zoo.answer import REF, Answer, notice
+from zoo.answer import DEVICE, REF, Answer, notice
 from zoo.errors import OK, PARTIAL
 
 
@@ -42,15 +42,18 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         help="scale the motion if the picture's landmarks spread wider than the video's",
     )
     parser.add_argument("--batch-size", type=int, default=8, metavar="N")
+    parser.add_argument("--device", **DEVICE)
 
 
-def run(relative: bool, **options: Any) -> Answer:
+def run(relative: bool, device: str | None = None, **options: Any) -> Answer:
     """Answer the command."""
     notice("importing torch ...", passing=True)
+    from registry.device import use_device
     from zoo.animation import animate
 
     try:
-        done = animate(**options)
+        with use_device(device):
+            done = animate(**options)
     except KeyboardInterrupt:
         out = options["out"]
         raise KeyboardInterrupt(f"interrupted; {out} was not written") from None

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import argparse
 
-from zoo.answer import Answer
+from zoo.answer import DEVICE, Answer
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -35,6 +35,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--frames", type=int, default=10, metavar="N", help="to propose (10)")
     parser.add_argument("--port", type=int, default=0, help="of the page; default: any free one")
     parser.add_argument("--no-browser", action="store_true", help="only print its address")
+    parser.add_argument("--device", **DEVICE)
 
 
 def run(
@@ -45,13 +46,16 @@ def run(
     frames: int,
     port: int,
     no_browser: bool,
+    device: str | None = None,
 ) -> Answer:
     """Answer the command."""
+    from registry.device import use_device
     from zoo.annotating import PAGE, Sheet
     from zoo.serving import serve, show
 
     names = [name.strip() for name in points.split(",") if name.strip()]
-    sheet = Sheet(data, names, frames, model, labels)
+    with use_device(device):
+        sheet = Sheet(data, names, frames, model, labels)
     show(serve(PAGE, sheet.answer, port), browser=not no_browser)
     count = len(sheet.points)
     lines = [f"{sheet.file}: {count} frames have points", f"next: keypoint-zoo name {data}"]

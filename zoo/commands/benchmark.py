@@ -18,9 +18,12 @@ import json
 import sys
 from collections.abc import Sequence
 from dataclasses import asdict
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from zoo.answer import Answer, UsageError, notice, table
+from zoo.answer import DEVICE, Answer, UsageError, notice, table
+
+if TYPE_CHECKING:
+    from zoo.benchmarks import Setup
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -29,7 +32,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("what", nargs="?", choices=parts, default="all")
     parser.add_argument("config", nargs="?", metavar="CONFIG", help="for serve: a name or a file")
     parser.add_argument("--rounds", type=int, default=7, metavar="N")
-    parser.add_argument("--device", choices=("cpu", "cuda"), help="default: cuda if there is one")
+    parser.add_argument("--device", **DEVICE)
     parser.add_argument("--threads", type=int, metavar="N", help="default: torch's own choice")
     parser.add_argument("--batch", type=int, metavar="B", help="default: 4 to train, 8 to infer")
     parser.add_argument(
@@ -65,9 +68,7 @@ def run(
     notice("importing torch ...", passing=True)
     import torch
 
-    from registry.trainee import fast_bfloat16
-    from zoo.benchmarks import Setup, measure
-    from zoo.timing import convolution_peak, copy_peak
+    from registry.device import fast_bfloat16, use_device
 
     torch.set_num_threads(threads or torch.get_num_threads())
     if config is not None:
@@ -76,12 +77,25 @@ def run(
 
         given = {"train.batch_size": batch, "train.amp": dtype and dtype == "bfloat16"}
         options = {k: v for k, v in given.items() if v is not None} | parse_options(cfg_options)
-        for reply in replies(Steps(load_config(config, options)), sys.stdin):
-            sys.stdout.write(json.dumps(reply) + "\n")
-            sys.stdout.flush()
+        with use_device(device):
+            for reply in replies(Steps(load_config(config, options)), sys.stdin):
+                sys.stdout.write(json.dumps(reply) + "\n")
+                sys.stdout.flush()
         return Answer(None, [])
-    device = device or ("cuda" if torch.cuda.is_available() else "cpu")
-    setup = Setup(device, batch, dtype == "bfloat16" if dtype else fast_bfloat16(device), compile)
+    from zoo.benchmarks import Setup
+
+    with use_device(device) as selected:
+        amp = dtype == "bfloat16" if dtype else fast_bfloat16(selected.type)
+        return _measure(what, rounds, Setup(selected.type, batch, amp, compile))
+
+
+def _measure(what: str, rounds: int, setup: Setup) -> Answer:
+    import torch
+
+    from zoo.benchmarks import measure
+    from zoo.timing import convolution_peak, copy_peak
+
+    device = setup.device
     peak, copied = convolution_peak(device), copy_peak(device)
     lines = [
         f"torch {torch.__version__}, {device}, {torch.get_num_threads()} threads, {rounds} rounds; "

@@ -13,7 +13,7 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 
-from zoo.answer import LAUNCHER, Answer, notice, table
+from zoo.answer import DEVICE, LAUNCHER, Answer, notice, table
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -32,6 +32,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--data", metavar="FILE", help="use the data of this config for all")
     parser.add_argument("--out", metavar="DIR", default="work_dirs/compare", help="(%(default)s)")
     parser.add_argument("--launcher", **LAUNCHER)
+    parser.add_argument("--device", **DEVICE)
 
 
 def run(
@@ -42,17 +43,20 @@ def run(
     data: str | None,
     out: str,
     launcher: str,
+    device: str | None = None,
 ) -> Answer:
     """Answer the command."""
     notice("importing torch ...", passing=True)
+    from registry.device import use_device
     from registry.runner import Interrupted
     from zoo.comparing import compare
     from zoo.comparison import tables
 
     try:
-        found = compare(
-            configs, out, minutes=minutes, sets=set, seeds=seeds, data=data, launcher=launcher
-        )
+        with use_device(device):
+            found = compare(
+                configs, out, minutes=minutes, sets=set, seeds=seeds, data=data, launcher=launcher
+            )
     except Interrupted as stop:
         lines = ["Stopped. The same command continues."]
         return Answer({"checkpoint": stop.checkpoint}, lines, 128 + stop.signal)

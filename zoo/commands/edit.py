@@ -12,7 +12,7 @@ import argparse
 import re
 from collections.abc import Sequence
 
-from zoo.answer import REF, Answer, UsageError, notice
+from zoo.answer import DEVICE, REF, Answer, UsageError, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -30,6 +30,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--out", metavar="FILE", help="the redrawn picture, .png")
     parser.add_argument("--port", type=int, default=0, help="of the page; default: any free one")
     parser.add_argument("--no-browser", action="store_true", help="only print its address")
+    parser.add_argument("--device", **DEVICE)
 
 
 def run(
@@ -39,6 +40,7 @@ def run(
     out: str | None,
     port: int,
     no_browser: bool,
+    device: str | None = None,
 ) -> Answer:
     """Answer the command."""
     number = r"-?\d+(?:\.\d+)?"
@@ -50,14 +52,17 @@ def run(
     if move and out is None:
         raise UsageError("--move needs --out, the file of the redrawn picture.")
     notice("importing torch ...", passing=True)
+    from registry.device import use_device
     from zoo.editing import PAGE, Editor, edit
     from zoo.serving import serve, show
 
     if out is None:
-        editor = Editor(ref, inputs)
+        with use_device(device):
+            editor = Editor(ref, inputs)
         show(serve(PAGE, editor.answer, port), browser=not no_browser)
         return Answer({"frames": len(editor.frames)}, [])
     moves = {int(m[1]): (float(m[2]), float(m[3])) for m in found if m}
-    landmarks = edit(ref, inputs[0], moves, out)
+    with use_device(device):
+        landmarks = edit(ref, inputs[0], moves, out)
     lines = [f"{k}: {x:.1f}, {y:.1f}" for k, (x, y) in enumerate(landmarks)]
     return Answer({"out": out, "landmarks": landmarks}, [out, *lines])

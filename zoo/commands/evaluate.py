@@ -19,7 +19,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from zoo.answer import LAUNCHER, REF, Answer, UsageError, notice
+from zoo.answer import DEVICE, LAUNCHER, REF, Answer, UsageError, notice
 from zoo.answer import table as aligned
 from zoo.paper_tables import paper_tables
 
@@ -62,6 +62,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         help="print one JSON document, or write it to FILE (for publish --metrics)",
     )
     parser.add_argument("--launcher", **LAUNCHER)
+    parser.add_argument("--device", **DEVICE)
 
 
 def run(
@@ -75,6 +76,7 @@ def run(
     table: str | None,
     cfg_options: Sequence[str],
     launcher: str,
+    device: str | None = None,
 ) -> Answer:
     """Answer the command."""
     from registry.config import parse_options
@@ -84,6 +86,7 @@ def run(
             raise UsageError("Give a model, or a table of a paper: --table keypointgan:1.")
         return Answer(paper_tables(table, {}), _lines(table, {}))
     notice("importing torch ...", passing=True)
+    from registry.device import use_device
     from registry.evaluation import table as written
     from zoo.scoring import score
 
@@ -94,17 +97,19 @@ def run(
             raise UsageError("--frames takes a config, with --cfg-options and --table alone.")
         from zoo.other_frames import score_frames
 
-        model, rows = frames, score_frames(ref, Path(frames), options)
+        with use_device(device):
+            model, rows = frames, score_frames(ref, Path(frames), options)
         if not rows:
             text = f"{frames} has a folder for each test item. From the images in its 'seen', draw "
             return Answer([], [f"{text}those in 'drawn'; then repeat this command."])
     elif landmarks and without_labels:
         raise UsageError("--landmarks serves scores of keypoints, not --without-labels.")
     else:
-        rows = score(
-            model, config, data=data, options=options, without_labels=without_labels,
-            protocols=protocol, landmarks=landmarks, launcher=launcher,
-        )  # fmt: skip
+        with use_device(device):
+            rows = score(
+                model, config, data=data, options=options, without_labels=without_labels,
+                protocols=protocol, landmarks=landmarks, launcher=launcher,
+            )  # fmt: skip
         if not rows:  # one of several processes
             notice("The first process has the scores.")
             return Answer(None, [])

@@ -9,7 +9,7 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from zoo.answer import REF, Answer, notice
+from zoo.answer import DEVICE, REF, Answer, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -18,14 +18,17 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("clip", metavar="CLIP", help="video, GIF or folder of images")
     parser.add_argument("--out", required=True, metavar="FILE", help=".mp4 or .gif")
     parser.add_argument("--frames", type=int, default=10, metavar="N", help="to predict (10)")
+    parser.add_argument("--device", **DEVICE)
 
 
-def run(**options: Any) -> Answer:
+def run(device: str | None = None, **options: Any) -> Answer:
     """Answer the command."""
     notice("importing torch ...", passing=True)
+    from registry.device import use_device
     from zoo.animation import forecast
 
-    seen = forecast(**options)
+    with use_device(device):
+        seen = forecast(**options)
     out, frames = options["out"], options["frames"]
     line = f"{out}: {seen} frames seen, {frames} predicted"
     return Answer({"out": out, "seen": seen, "predicted": frames}, [line])

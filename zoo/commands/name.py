@@ -17,7 +17,7 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 
-from zoo.answer import Answer, notice, table
+from zoo.answer import DEVICE, Answer, notice, table
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -38,19 +38,27 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--cfg-options", action="extend", nargs="+", default=[], metavar="KEY=VALUE"
     )
+    parser.add_argument("--device", **DEVICE)
 
 
 def run(
-    data: str, labels: str | None, model: str | None, out: str, cfg_options: Sequence[str]
+    data: str,
+    labels: str | None,
+    model: str | None,
+    out: str,
+    cfg_options: Sequence[str],
+    device: str | None = None,
 ) -> Answer:
     """Answer the command."""
     notice("importing torch ...", passing=True)
+    from registry.device import use_device
     from registry.runner import Interrupted
     from registry.usual import predict_command
     from zoo.naming import name
 
     try:
-        found = name(data, out, labels=labels, model=model, options=cfg_options)
+        with use_device(device):
+            found = name(data, out, labels=labels, model=model, options=cfg_options)
     except Interrupted as stop:
         said = "Stopped. The same command continues."
         return Answer({"checkpoint": stop.checkpoint}, [said], 128 + stop.signal)

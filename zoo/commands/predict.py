@@ -15,7 +15,7 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from zoo.answer import LAUNCHER, REF, Answer, notice
+from zoo.answer import DEVICE, LAUNCHER, REF, Answer, notice
 from zoo.errors import OK, PARTIAL
 
 
@@ -48,21 +48,24 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--batch-size", type=int, default=16, metavar="N")
     parser.add_argument("--launcher", **LAUNCHER)
+    parser.add_argument("--device", **DEVICE)
 
 
-def run(**options: Any) -> Answer:
+def run(device: str | None = None, **options: Any) -> Answer:
     """Answer the command."""
     notice("importing torch ...", passing=True)
+    from registry.device import use_device
     from zoo.prediction import predict
 
     done = []
-    for one in predict(**options):
-        text = f"{one.table}: {one.frames} frames, {one.landmarks} landmarks"
-        if one.absent:
-            text += f"; {one.absent} frames are empty, since nobody was seen there"
-        if one.smoothed is not None:
-            text += f"; smoothing moved them by {one.smoothed:.2g} pixels"
-        notice(text)
-        done.append(one)
+    with use_device(device):
+        for one in predict(**options):
+            text = f"{one.table}: {one.frames} frames, {one.landmarks} landmarks"
+            if one.absent:
+                text += f"; {one.absent} frames are empty, since nobody was seen there"
+            if one.smoothed is not None:
+                text += f"; smoothing moved them by {one.smoothed:.2g} pixels"
+            notice(text)
+            done.append(one)
     partial = any(one.frames < one.stated for one in done)
     return Answer(done, (), PARTIAL if partial else OK)

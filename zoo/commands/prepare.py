@@ -20,7 +20,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from zoo.answer import LAUNCHER, Answer, UsageError, notice, table
+from zoo.answer import DEVICE, LAUNCHER, Answer, UsageError, notice, table
 
 AS_RELEASED = ("bbc_pose", "celeba", "deepfashion", "simple_h36m")  # read without conversion
 OF_SETS = ("raw", "size", "fit", "workers", "set", "launcher")
@@ -58,7 +58,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "weights",
     )
     flow.add_argument("--weights", help="for RAFT: torchvision (downloads once), or a file")
-    flow.add_argument("--device", help="for RAFT; default: cuda if available, else cpu")
+    flow.add_argument("--device", **DEVICE | {"help": f"for RAFT: {DEVICE['help']}"})
     flow.add_argument("--data", metavar="FILE", help="use the data of this config")
     flow.add_argument("--cfg-options", action="extend", nargs="+", metavar="KEY=VALUE")
 

@@ -8,19 +8,22 @@ from __future__ import annotations
 
 import argparse
 
-from zoo.answer import REF, Answer, notice
+from zoo.answer import DEVICE, REF, Answer, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Declare what follows the command."""
     parser.add_argument("ref", metavar="REF", help=REF)
     parser.add_argument("--out", metavar="FILE", help="the page (report.html in a run's folder)")
+    parser.add_argument("--device", **DEVICE)
 
 
-def run(ref: str, out: str | None) -> Answer:
+def run(ref: str, out: str | None, device: str | None = None) -> Answer:
     """Answer the command."""
     notice("importing torch ...", passing=True)
+    from registry.device import use_device
     from zoo.reporting import report
 
-    file, said = report(ref, out)
+    with use_device(device):
+        file, said = report(ref, out)
     return Answer({"out": file, "remarks": said}, [str(file), *(f"  {line}" for line in said)])

@@ -9,7 +9,7 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 
-from zoo.answer import REF, Answer, notice
+from zoo.answer import DEVICE, REF, Answer, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -17,12 +17,15 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("ref", metavar="REF", help=REF)
     parser.add_argument("pictures", nargs="+", metavar="PICTURE")
     parser.add_argument("--out", required=True, metavar="FILE", help="the table, .png")
+    parser.add_argument("--device", **DEVICE)
 
 
-def run(ref: str, pictures: Sequence[str], out: str) -> Answer:
+def run(ref: str, pictures: Sequence[str], out: str, device: str | None = None) -> Answer:
     """Answer the command."""
     notice("importing torch ...", passing=True)
+    from registry.device import use_device
     from zoo.editing import swap
 
-    count = swap(ref, pictures, out)
+    with use_device(device):
+        count = swap(ref, pictures, out)
     return Answer({"out": out, "pictures": count}, [f"{out}: {count} pictures in {count} poses"])

@@ -13,7 +13,7 @@ import argparse
 from collections.abc import Sequence
 from pathlib import Path
 
-from zoo.answer import LAUNCHER, Answer, notice
+from zoo.answer import DEVICE, LAUNCHER, Answer, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -35,6 +35,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--cfg-options", action="extend", nargs="+", default=[], metavar="KEY=VALUE"
     )
+    parser.add_argument("--device", **DEVICE)
 
 
 def run(
@@ -45,6 +46,7 @@ def run(
     amp: bool,
     launcher: str,
     cfg_options: Sequence[str],
+    device: str | None = None,
 ) -> Answer:
     """Answer the command."""
     from registry.config import load_config, parse_options
@@ -54,13 +56,18 @@ def run(
     notice("importing torch ...", passing=True)
     from registry.runner import Interrupted, default_work_dir, resume_command
     from registry.runner import run as train
+    from zoo.installed import install_hint
 
     folder = Path(work_dir or default_work_dir(config))
     try:
-        job = train(cfg, folder, resume=resume, launcher=launcher)
+        job = train(cfg, folder, resume=resume, launcher=launcher, device=device)
     except Interrupted as stop:
         flags = [*(["--data", data] if data else []), *(["--amp"] if amp else [])]
+        flags += ["--device", device] if device else []
         again = resume_command(config, folder, *flags, options=cfg_options)
         said = f"Stopped; {stop.checkpoint} is complete. Resume with:"
         return Answer({"checkpoint": stop.checkpoint}, ["", said, again], 128 + stop.signal)
-    return Answer({"work_dir": folder, "results": job.rows}, job.summary.splitlines())
+    lines = job.summary.splitlines()
+    if lines:  # only the first of several processes has a summary
+        lines += install_hint(cfg, config, folder)
+    return Answer({"work_dir": folder, "results": job.rows}, lines)
