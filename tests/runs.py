@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-import fcntl
 import os
-import pty
 import struct
 import subprocess
 import sys
-import termios
 from pathlib import Path
 
 ROOT = Path(__file__).parents[1]
@@ -103,6 +100,10 @@ def environment() -> dict[str, str]:
 
 def on_terminal(words: list[str], columns: int = 80) -> tuple[int, str]:
     """Run a command whose output is a terminal of that width; return status and what it showed."""
+    import fcntl  # not on Windows; callers are marked posix_only
+    import pty
+    import termios
+
     ours, theirs = pty.openpty()
     fcntl.ioctl(
         theirs, termios.TIOCSWINSZ, struct.pack("HHHH", 24 if columns else 0, columns, 0, 0)

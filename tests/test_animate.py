@@ -20,6 +20,7 @@ from components.steps.transfer import follow, pose_distance, repeated
 from registry import build, checkpoint, load_config
 from registry.contract import Encoding, Landmarks, Pose
 from registry.job import load_pipeline
+from tests.platforms import needs_symlinks
 from tests.runs import CONFIG as RECONSTRUCTION
 from tests.runs import write_config
 from zoo import cli, saving
@@ -364,6 +365,7 @@ def test_the_sound_is_taken_over(folder, command):
     assert loudest == pytest.approx(440, abs=2)
 
 
+@needs_symlinks
 @pytest.mark.parametrize(
     ("words", "text"),
     [

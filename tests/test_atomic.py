@@ -1,7 +1,6 @@
 """The one writer: full disks, dead writers and living ones."""
 
 import os
-import resource
 import signal
 import subprocess
 import sys
@@ -19,6 +18,7 @@ from components.data.video import write_gif
 from components.drawing import write_png
 from registry import atomic, checkpoint, claim
 from registry.atomic import leftovers, replacing
+from tests.platforms import posix_only
 
 ROOT = Path(__file__).parents[1]
 ENV = {**os.environ, "PYTHONPATH": str(ROOT), "OMP_NUM_THREADS": "1"}
@@ -62,11 +62,14 @@ WRITES = {  # and what each library raises, if anything, when not one byte more 
 }
 
 
+@posix_only
 def test_whatever_a_library_raises_a_full_disk_is_one_line(tmp_path):
     for name in WRITES:
         (tmp_path / name).write_text("the old one")
     child = os.fork()
     if child == 0:
+        import resource
+
         resource.setrlimit(resource.RLIMIT_FSIZE, (50_000, 50_000))
         said = []
         for name, write in WRITES.items():
@@ -94,7 +97,8 @@ def test_an_error_that_no_disk_caused_stays_what_it_is(tmp_path):
     with pytest.raises(KeyboardInterrupt), replacing(tmp_path / "a"):
         raise KeyboardInterrupt
     (tmp_path / "a").mkdir()
-    with pytest.raises(IsADirectoryError) as caught, replacing(tmp_path / "a") as temporary:
+    refusal = PermissionError if claim.WINDOWS else IsADirectoryError
+    with pytest.raises(refusal) as caught, replacing(tmp_path / "a") as temporary:
         temporary.write_text("x")
     assert ".part" not in str(caught.value).partition(" -> ")[0]
     assert [path.name for path in tmp_path.iterdir()] == ["a"]
@@ -107,7 +111,7 @@ def test_a_failed_sync_is_reported(tmp_path, monkeypatch):
     (tmp_path / "a").write_text("the old one")
     monkeypatch.setattr(os, "fsync", broken)
     with (
-        pytest.raises(OSError, match=r"cannot write '.*/a': Input/output error\. ") as caught,
+        pytest.raises(OSError, match=r"cannot write '.*[/\\]a': Input/output error\. ") as caught,
         replacing(tmp_path / "a", sync=True) as temporary,
     ):
         temporary.write_text("new")
@@ -172,7 +176,7 @@ with replacing(sys.argv[1]) as outer:
 """
 
 
-@pytest.mark.skipif(not claim.LOCKS, reason="this system has no locks")
+@posix_only
 @pytest.mark.parametrize("more", [[], ["nested"]])
 def test_a_dead_writers_file_is_a_leftover_and_a_living_ones_is_not(tmp_path, more):
     """Also while a process that the dead writer has forked still runs."""
@@ -196,14 +200,12 @@ def test_without_locks_age_decides(tmp_path, monkeypatch):
     old, new = tmp_path / ".a.0123abcd.part.pth", tmp_path / ".b.0123abcd.part.pth"
     for path in (old, new, tmp_path / ".notes.part.pth", tmp_path / "a.0123abcd.part.pth"):
         path.write_text("")
-    for unlocked in ({"LOCKS": False}, {"lock": lambda *_, **__: None}):
-        for name, value in unlocked.items():
-            monkeypatch.setattr(claim, name, value)
-        assert leftovers(tmp_path) == []
-        now = claim.time.time()
-        with monkeypatch.context() as later:
-            later.setattr(claim.time, "time", lambda now=now: now + 3601)
-            assert leftovers(tmp_path) == [old, new]
-        with replacing(tmp_path / "c") as temporary:
-            temporary.write_text("x")
-        monkeypatch.undo()
+    monkeypatch.setattr(claim, "lock", lambda *_, **__: None)
+    assert leftovers(tmp_path) == []
+    now = claim.time.time()
+    with monkeypatch.context() as later:
+        later.setattr(claim.time, "time", lambda: now + 3601)
+        assert leftovers(tmp_path) == [old, new]
+    with replacing(tmp_path / "c") as temporary:
+        temporary.write_text("x")
+    assert (tmp_path / "c").read_text() == "x"

@@ -3,7 +3,6 @@
 import json
 import os
 import re
-import resource
 import shutil
 import signal
 import sys
@@ -17,11 +16,11 @@ from torch import distributed as dist
 
 from registry import ConfigError, checkpoint, claim, load_config, runner
 from registry.runner import claimed, train
+from tests.platforms import posix_only
 from tests.runs import write_config
 
 pytestmark = [
     pytest.mark.filterwarnings("ignore:.*multi-threaded.*fork:DeprecationWarning"),
-    pytest.mark.skipif(not claim.LOCKS, reason="this system has no locks"),
 ]
 BUSY = "taken by {}."
 
@@ -69,6 +68,7 @@ def finished(tmp_path_factory):
     return folder / "work"
 
 
+@posix_only
 def test_one_holds_it_and_the_error_says_who(tmp_path):
     file = tmp_path / "new" / "deep" / ".claim"
     who = rf"taken by process {os.getpid()} on host \S+, since \d{{4}}-\d\d-\d\d \d\d:\d\d\."
@@ -84,6 +84,7 @@ def test_one_holds_it_and_the_error_says_who(tmp_path):
     assert [path.name for path in file.parent.iterdir()] == ["kept"]
 
 
+@posix_only
 def test_those_who_wait_come_one_after_the_other(tmp_path):
     """The file is removed at every release, under the eyes of those who wait for it."""
     file, number = tmp_path / "folder" / ".claim", tmp_path / "number"
@@ -106,6 +107,7 @@ def test_those_who_wait_come_one_after_the_other(tmp_path):
     assert not file.exists()
 
 
+@posix_only
 def test_a_killed_holder_lets_go_although_its_loader_processes_live(tmp_path):
     file, loader = tmp_path / ".claim", tmp_path / "loader"
 
@@ -143,6 +145,7 @@ def test_without_locks_it_is_said_once_and_work_goes_on(tmp_path, monkeypatch, c
     assert said.count("has no locks, so nothing keeps a second process from writing there.") == 1
 
 
+@posix_only
 def test_of_two_trainings_started_at_once_exactly_one_goes_on(tmp_path, capfd):
     cfg, work = tiny(tmp_path), tmp_path / "runs" / "work"
     children = [forked(lambda: train(cfg, work) and 0) for _ in range(2)]
@@ -202,8 +205,9 @@ def test_continuing_another_run_never_replaces_a_run(tmp_path, finished):
     before, cfg = content(a), tiny(tmp_path, iterations=3)
     with pytest.raises(
         ConfigError,
-        match=rf"{a} already holds a run, which --resume without a file continues\. To continue "
-        rf"{b / 'last.pth'}, give a --work-dir of its own\.",
+        match=rf"{re.escape(str(a))} already holds a run, which --resume without a file "
+        rf"continues\. To continue {re.escape(str(b / 'last.pth'))}, give a --work-dir of its "
+        r"own\.",
     ):
         train(cfg, a, resume=b / "last.pth")
     assert content(a) == before
@@ -221,12 +225,15 @@ def test_what_a_killed_run_left_is_gone_after_the_next_start(tmp_path, finished)
     assert not list(work.rglob(".*"))
 
 
+@posix_only
 def test_a_disk_that_fills_up_keeps_the_last_checkpoint(tmp_path, finished):
     work, cfg = shutil.copytree(finished, tmp_path / "work"), tiny(tmp_path, iterations=4)
     limit = (work / "last.pth").stat().st_size // 2
     before = (work / "last.pth").read_bytes()
 
     def full():
+        import resource
+
         resource.setrlimit(resource.RLIMIT_FSIZE, (limit, limit))
         try:
             train(cfg, work, resume="auto")
@@ -258,6 +265,7 @@ def test_mmengine_writes_nothing_in_the_run(tmp_path, monkeypatch):
     assert seen == [".claim"]
 
 
+@posix_only
 def test_a_refusal_reaches_every_process_of_a_distributed_run(tmp_path):
     def rank(number):
         dist.init_process_group(

@@ -9,6 +9,7 @@ import pytest
 from registry import ConfigError, load_config
 from registry.job import Job
 from registry.runner import train
+from tests.platforms import needs_symlinks
 from tests.runs import write_config
 from tests.test_property_config import POSE
 
@@ -188,6 +189,7 @@ def run_folder(tmp_path, monkeypatch):
         sys.modules.pop(name, None)
 
 
+@needs_symlinks
 @pytest.mark.parametrize("module", ["came_along", "inner.part", "inner", "linked"])
 def test_code_that_came_with_a_run_is_not_imported(module, run_folder, tmp_path):
     from zoo.model import open_run

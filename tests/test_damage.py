@@ -13,6 +13,7 @@ import safetensors.torch
 import torch
 
 import zoo
+from tests.platforms import posix_only
 from tests.zoo_packages import (
     RESULT,
     ROOT,
@@ -280,6 +281,7 @@ def test_not_strict_loads_what_fits_and_says_what_does_not(folder, made):
         assert key == BIAS or torch.equal(value, whole[key])
 
 
+@posix_only
 @pytest.mark.parametrize(
     ("umask", "file", "inside"),
     [(0o022, 0o644, 0o755), (0o027, 0o640, 0o750), (0o077, 0o600, 0o700)],

@@ -29,6 +29,7 @@ from components.data.annotations import (
 )
 from components.datasets.frames import Frames
 from registry import load_config
+from tests.platforms import posix_only
 from tests.test_animate import CONFIG, checkpoint_of, tiny
 from zoo import cli
 
@@ -332,6 +333,7 @@ for write in (
 """
 
 
+@posix_only
 def test_a_file_that_cannot_be_written_in_full_is_not_kept(tmp_path):
     names = ["a.avi", "a.gif", "a.mp4", "a.png"]
     for name in names:
@@ -346,6 +348,7 @@ def test_a_file_that_cannot_be_written_in_full_is_not_kept(tmp_path):
     assert {path.read_bytes() for path in tmp_path.iterdir()} == {b"an older one"}
 
 
+@posix_only
 @pytest.mark.parametrize(
     ("body", "said"),
     [("echo first >&2; echo no such codec >&2; exit 1", "no such codec"), ("kill $$", "stopped")],
@@ -404,6 +407,7 @@ def test_part_of_a_video_is_used_and_said_by_a_status_of_its_own(run, clips, cap
     assert "  7    done, but part of an input could not be read\n" in cli.EXIT_CODES
 
 
+@posix_only
 @pytest.mark.parametrize("name", ["loop", "folder", "half", "pipe"])
 def test_a_folder_with_what_is_not_a_picture_is_one_line(run, capsys, name):
     Path("in").mkdir()

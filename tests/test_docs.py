@@ -26,6 +26,7 @@ import registry.config
 from components.data.video import write_video
 from tests.hub_server import serve
 from tests.hub_state import ALICE
+from tests.platforms import posix_only
 from zoo.cli import _parsed, main
 from zoo.commands import where
 
@@ -231,6 +232,7 @@ def check_install(words: list[str]) -> None:
         assert {match[2], match[3]} - {None} <= EXTRAS
 
 
+@posix_only
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")  # of the Hub's client, in its threads
 @pytest.mark.filterwarnings("ignore:.*unlike those that the model was trained on:UserWarning")
 @pytest.mark.parametrize("page", PAGES, ids=ids)

@@ -8,7 +8,6 @@ import copy
 import errno
 import json
 import os
-import resource
 import zipfile
 from functools import cache
 from pathlib import Path
@@ -25,6 +24,7 @@ from components.datasets.puppets import Puppets
 from registry import load_config
 from registry.build import build_model
 from registry.contract import Batch, Encoding, Landmarks, Outputs
+from tests.platforms import posix_only
 from zoo import exporting as module
 from zoo.errors import INCOMPATIBLE, IntegrityError
 from zoo.exporting import ExportError, export, features
@@ -367,11 +367,14 @@ def test_layers_that_work_in_place_do_not_change_the_maps():
     assert torch.equal(maps["net.0"].relu(), maps["pose"])
 
 
+@posix_only
 @pytest.mark.filterwarnings("ignore:.*multi-threaded.*fork:DeprecationWarning")
 def test_a_full_disk_does_not_end_the_process(tmp_path):
     """As it does if torch writes to the file itself."""
     child = os.fork()
     if child == 0:
+        import resource
+
         resource.setrlimit(resource.RLIMIT_FSIZE, (10_000, 10_000))
         try:
             module._write_torch_export(

@@ -3,7 +3,6 @@
 import json
 import math
 import os
-import resource
 import sys
 from pathlib import Path
 from types import SimpleNamespace
@@ -34,6 +33,7 @@ from registry import ConfigError, load_config
 from registry.contract import Batch, Landmarks, MissingFieldError, Motion, Outputs
 from registry.job import Job
 from registry.loading import Draws, collate
+from tests.platforms import posix_only
 from tests.test_tools import assert_refused, inside
 
 PAIR = [(5, 6), (3, 9), (12, 8)]
@@ -612,6 +612,7 @@ def test_prepare_goes_on_where_it_was_stopped(prepare, monkeypatch):
         np.testing.assert_array_equal(one, two)
 
 
+@posix_only
 @pytest.mark.filterwarnings("ignore:.*multi-threaded.*fork:DeprecationWarning")
 def test_prepare_on_a_full_disk_ends_with_one_line_and_goes_on_later(prepare, tmp_path):
     """A clip of 20 frames needs 41 kB, those of 5 and 3 need less."""
@@ -619,6 +620,8 @@ def test_prepare_on_a_full_disk_ends_with_one_line_and_goes_on_later(prepare, tm
     Path("flow/.000001.0123abcd.part.npy").write_text("of a killed writer")
     child = os.fork()
     if child == 0:
+        import resource
+
         resource.setrlimit(resource.RLIMIT_FSIZE, (30_000, 30_000))
         done = prepare()
         Path("said").write_text(done.stderr)

@@ -25,6 +25,7 @@ from registry.evaluation import evaluate, table
 from registry.job import Job, load_pipeline
 from registry.loading import Cache, Draws, collate, frames_of, to_batch
 from registry.runner import prepare, train
+from tests.platforms import needs_symlinks
 from tests.runs import ROOT, train_command, write_config
 
 ORIGIN = '''"""Tiny factorized model."""
@@ -554,6 +555,7 @@ def test_animation_shows_truth_and_forecast_side_by_side(run):
     assert abs(ahead[3:-3, 3:163] - ahead[3:-3, 169:-3]).max() > 0
 
 
+@needs_symlinks
 def test_resumed_run_uses_the_same_states_and_ends_with_the_same_weights(run, tmp_path):
     folder, _ = run
     cfg = json.loads((folder / "runs/forecast/config.json").read_text())

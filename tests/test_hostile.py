@@ -19,6 +19,7 @@ import pytest
 import safetensors.torch
 import torch
 
+from tests.platforms import linux_only
 from tests.zoo_packages import (
     RESULT,
     ROOT,
@@ -685,6 +686,7 @@ def outcome(place) -> dict[str, Any]:
     return json.loads(child.stdout)
 
 
+@linux_only
 def test_the_watcher_sees_what_it_is_there_for(outcome):
     events = [line.split(" ")[0] for line in outcome["control"]]
     for event in ("import", "subprocess.Popen", "os.system", "socket.getaddrinfo", "compile"):
@@ -696,6 +698,7 @@ def test_the_watcher_sees_what_it_is_there_for(outcome):
         assert word in text
 
 
+@linux_only
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
 def test_hostile_packages_are_refused_and_do_nothing(case, outcome):
     row = outcome["cases"][case.name]

@@ -5,6 +5,7 @@ import os
 
 import pytest
 
+from tests.platforms import needs_symlinks
 from tests.venvs import ROOT
 from zoo.answer import UsageError
 from zoo.commands import new_plugin
@@ -86,6 +87,7 @@ def test_its_folder_is_named_after_it(tmp_path, monkeypatch):
         new_plugin.run("acme")
 
 
+@needs_symlinks
 @pytest.mark.parametrize("there", ["file", "folder", "empty folder", "link"])
 def test_it_never_writes_over_anything(tmp_path, there):
     out = tmp_path / "out"

@@ -16,6 +16,7 @@ from registry.errors import RunError, run_error
 from registry.job import Job
 from registry.loading import Datasets, Loader, train_loader
 from registry.runner import train
+from tests.platforms import posix_only
 from tests.test_damage_checkpoints import CONFIG
 from zoo import cli
 
@@ -45,6 +46,7 @@ def refused(tmp_path) -> str:
     return text
 
 
+@posix_only
 def test_a_loader_process_that_is_killed(tmp_path, monkeypatch):
     """As the kernel does when memory runs out; the processes are those of a real loader."""
     started = []

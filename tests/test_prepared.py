@@ -21,6 +21,7 @@ from components.datasets.frames import Frames
 from components.datasets.poses import Poses
 from registry.errors import ConfigError
 from registry.raw import About, RawClip
+from tests.platforms import posix_only
 
 ABOUT = About(title="test", origin="here", licence="none", layout="nothing")
 
@@ -214,6 +215,7 @@ preparing.prepare(reader, sys.argv[2], origin={}, workers=int(sys.argv[3]))
 """
 
 
+@posix_only
 def test_killed_at_any_time_it_ends_in_the_same_bytes(tmp_path):
     (tmp_path / "raw").mkdir()
 

@@ -8,6 +8,7 @@ import sys
 import pytest
 
 from registry import progress
+from tests.platforms import posix_only
 from tests.runs import on_terminal
 
 SLOW = """
@@ -22,6 +23,7 @@ with bar(2, "training", "it", slow=True) as shown:
 """
 
 
+@posix_only
 @pytest.mark.parametrize("columns", [80, 0])  # 0: a terminal that does not know its width
 def test_a_bar_moves_between_steps_on_a_terminal(columns):
     code, shown = on_terminal([sys.executable, "-c", SLOW], columns)

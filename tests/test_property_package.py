@@ -24,6 +24,7 @@ from torch.nn import functional
 import zoo
 from registry.config import load_config
 from registry.usual import Usual
+from tests.platforms import posix_only
 from tests.zoo_packages import (
     RESULT,
     ROOT,
@@ -149,6 +150,7 @@ def one_line(text: str) -> None:
     assert len(text) < 3000
 
 
+@posix_only
 @pytest.mark.parametrize("kind", ["imm", "crossbreed", "fomm"])
 def test_an_altered_package_works_or_is_refused_in_one_line(kind, tmp_path, monkeypatch):
     good = package_of(kind, tmp_path / "good")

@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from registry import checkpoint
+from tests.platforms import posix_only
 from tests.runs import ROOT, environment, train_command
 
 # what process 1 does at the beginning of iteration 3 (BEFORE) or in its forward pass (FORWARD)
@@ -104,6 +105,7 @@ def last_line(process: subprocess.Popen[str]) -> str:
     return said.splitlines()[-1]
 
 
+@posix_only
 @pytest.mark.parametrize("what", ["kill", "stop", "loop", "error"])
 def test_the_other_process_names_the_one_that_is_lost(what, folder):
     """Not the first one, whose validation takes longer than the timeout of 4 s."""

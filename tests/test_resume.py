@@ -14,6 +14,7 @@ import torch
 
 from registry import checkpoint, load_config
 from registry.runner import train
+from tests.platforms import posix_only
 from tests.runs import environment, train_command, write_config
 
 
@@ -65,6 +66,7 @@ def wait_for_iteration(process: subprocess.Popen, scalars: Path, iteration: int)
     raise AssertionError("the run never got there")
 
 
+@posix_only
 @pytest.mark.parametrize("workers", [0, 2])
 def test_resume_after_sigkill_is_exact(tmp_path, uninterrupted, workers):
     config, work = write_config(tmp_path), tmp_path / "work"
@@ -88,6 +90,7 @@ def test_resume_after_sigkill_is_exact(tmp_path, uninterrupted, workers):
     assert iterations == list(range(1, 17))
 
 
+@posix_only
 def test_interrupt_writes_a_checkpoint_that_resumes_exactly(tmp_path, uninterrupted):
     config, work = write_config(tmp_path), tmp_path / "work"
     process = subprocess.Popen(

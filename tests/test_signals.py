@@ -15,6 +15,7 @@ import cv2
 import numpy as np
 import pytest
 
+from tests.platforms import posix_only
 from tests.runs import ROOT, environment
 from tests.test_ranks import CONFIG
 from zoo import cli
@@ -200,7 +201,10 @@ TRAIN = {
 }
 
 
-@pytest.mark.parametrize("place", TRAIN)
+@pytest.mark.parametrize(
+    "place",
+    [pytest.param(name, marks=posix_only) if name == "preempted" else name for name in TRAIN],
+)
 def test_training_stopped(place, tmp_path):
     config = CONFIG.partition("    hooks=")[0] + ")\n"
     (tmp_path / "tiny.py").write_text(f'"""Tiny."""\n{config}')

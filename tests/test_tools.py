@@ -19,6 +19,7 @@ from PIL import Image
 from components.data.video import write_video
 from registry import checkpoint, load_config
 from registry.job import load_pipeline
+from tests.platforms import posix_only
 from tests.runs import CONFIG, ROOT, environment, on_terminal, train_command, write_config
 
 TOOLS = sorted((ROOT / "tools").glob("*.py"))
@@ -226,6 +227,7 @@ def test_resuming_a_finished_run_does_nothing(run):
     assert all(torch.equal(after[key], weights[key]) for key in weights)
 
 
+@posix_only
 def test_a_terminal_shows_one_bar_and_the_part_starts_from_its_origin(run):
     config, work, _ = run
     other, columns = work.with_name("still"), 80

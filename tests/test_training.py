@@ -25,6 +25,7 @@ from registry.contract import Outputs
 from registry.job import difference
 from registry.runner import Interrupted, Loop, resume_command, run, train
 from registry.trainee import Trainee
+from tests.platforms import posix_only
 from tests.runs import CONFIG, ROOT, write_config
 
 # what is reported
@@ -218,6 +219,7 @@ def test_an_interrupted_run_has_its_curve_and_says_how_to_go_on(tmp_path, monkey
     assert checkpoint.load(last)["iteration"] == 5
 
 
+@posix_only
 def test_the_resume_command_survives_a_shell():
     value = "data.train={'type': 'datasets/frames', 'root': 'my $mice'}"
     command = resume_command("my configs/a.py", "runs/a b", "--amp", options=[value])

@@ -18,6 +18,7 @@ from components.data.fit import check_crop, fit_affine, fit_image, to_contract, 
 from components.data.video import frames_of, image_size, read_image
 from registry.atomic import replacing
 from tests.browser import opened
+from tests.platforms import posix_only
 
 ROOT = Path(__file__).parents[1]
 
@@ -263,11 +264,12 @@ with replacing(sys.argv[1]) as outer:
 """
 
 
+@posix_only
 @pytest.mark.parametrize(
     ("name", "number", "code"),
     [
         ("a.mp4", signal.SIGTERM, 128 + signal.SIGTERM),
-        ("a.gif", signal.SIGHUP, 128 + signal.SIGHUP),
+        ("a.gif", 1, 129),  # SIGHUP, a name that Windows lacks
         ("a.gif", signal.SIGINT, -signal.SIGINT),
     ],
 )

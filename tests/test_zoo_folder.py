@@ -14,6 +14,7 @@ import pytest
 
 from registry.claim import claim
 from tests.packages import make_package, package_files
+from tests.platforms import posix_only
 from zoo import folder, package, saving
 from zoo.errors import IntegrityError, UnknownEntryError
 from zoo.folder import leftovers, tidy, write_folder
@@ -69,6 +70,7 @@ def mark(pipeline):
     return float(next(iter(pipeline.state_dict().values())).flatten()[0])
 
 
+@posix_only
 def test_kills_of_save_leave_the_old_or_the_new_model(models, tmp_path):
     """zoo.save, killed at a random moment, 15 times; each time the next process loads."""
     cfg, made = models
@@ -126,6 +128,7 @@ sys.stdout.write(str(count))
 """
 
 
+@posix_only
 def test_a_kill_at_every_single_step_leaves_old_or_new(tmp_path):
     dest, seen = tmp_path / "demo", []
     for step in range(1, 40):
@@ -145,6 +148,7 @@ def test_a_kill_at_every_single_step_leaves_old_or_new(tmp_path):
     assert seen == sorted(seen)
 
 
+@posix_only
 def test_writers_at_once_all_succeed_and_one_is_there(tmp_path):
     dest = tmp_path / "demo"
     write_folder(dest, content(9))
@@ -220,6 +224,7 @@ def test_what_is_deleted_is_never_taken_for_the_old_one(tmp_path, monkeypatch):
     assert version_of(dest) == 2
 
 
+@posix_only
 def test_a_full_disk_leaves_the_old_one(tmp_path):
     dest = tmp_path / "demo"
     write_folder(dest, content(1))

@@ -15,6 +15,7 @@ import zoo
 from registry import PIPELINES, load_config
 from registry.build import build_model
 from registry.contract import Batch
+from tests.platforms import posix_only
 from zoo import describe, model, preprocess, saving
 from zoo.errors import (
     IntegrityError,
@@ -272,6 +273,7 @@ def test_what_must_not_be_saved_is_refused_before_anything_is_written(saved, tmp
     assert not list(tmp_path.iterdir())
 
 
+@posix_only
 def test_files_follow_the_umask(saved):
     for file in saved.iterdir():
         mode = stat.S_IMODE(file.stat().st_mode)
