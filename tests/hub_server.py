@@ -1,7 +1,7 @@
 """A small Hub on the loopback: enough of the wire protocol for the real client, and faults.
 
 Big files are answered with a redirect to ``localhost``, which for the client is another origin
-than ``127.0.0.1``, as on the real Hub.
+than ``127.0.0.1``, as on the real Hub. Clients that use Xet get them from ``hub_xet`` instead.
 """
 
 from __future__ import annotations
@@ -22,9 +22,9 @@ from tests.hub_state import USERS, File, Hub, Repo, git_hash, is_big
 
 
 @contextlib.contextmanager
-def serve(folder: Path) -> Iterator[Hub]:
-    """Run a Hub that keeps its files in a new folder."""
-    hub = Hub(folder)
+def serve(folder: Path, xet: bool = True) -> Iterator[Hub]:
+    """Run a Hub that keeps its files in a new folder; without ``xet``, it has only Git LFS."""
+    hub = Hub(folder, xet)
     server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
     server.hub = hub
     hub.url, hub.other = (f"http://{at}:{server.server_port}" for at in ("127.0.0.1", "localhost"))
@@ -88,13 +88,14 @@ class Handler(BaseHTTPRequestHandler):
             return
         try:
             if "status" in fault:
-                raise Refused(fault["status"], "", "broken on purpose")
+                raise Refused(fault["status"], "", fault.get("message", "broken on purpose"))
             status, data, headers = self.answer(url.path)
             if "lost" in fault:
                 raise Refused(fault["lost"], "", "broken on purpose")
         except Refused as error:
             status, code, message = error.args
             headers = {"X-Error-Message": message} | ({"X-Error-Code": code} if code else {})
+            headers |= fault.get("headers", {})
             data = {"error": message}
         self.send(status, data, headers, fault)
 
@@ -200,6 +201,8 @@ class Handler(BaseHTTPRequestHandler):
             if file.lfs:
                 row["oid"] = git_hash(file.oid.encode())  # of the pointer, on the real one
                 row["lfs"] = {"oid": file.oid, "size": file.size, "pointerSize": 134}
+                if self.hub.xet:
+                    row["xetHash"] = self.hub.xet.hash(file.oid)
             rows.append(row)
         return 200, rows, {}
 
@@ -216,11 +219,28 @@ class Handler(BaseHTTPRequestHandler):
 
     def batch(self, repo_id):
         self.repo(repo_id, write=self.user is None)  # who may not write may open a pull request
-        rows = json.loads(self.body)["objects"]
+        request = json.loads(self.body)
+        rows = request["objects"]
+        if self.hub.xet and "xet" in request["transfers"]:
+            return 200, {"transfer": "xet", "objects": rows}, {}
         for row in rows:
             if not (self.hub.folder / row["oid"]).exists():
                 row["actions"] = {"upload": {"href": f"{self.hub.other}/_lfs/{row['oid']}"}}
         return 200, {"transfer": "basic", "objects": rows}, {}
+
+    def xet_token(self, repo_id, revision):
+        if self.hub.xet is None:
+            raise Refused(404, "", "Xet is not enabled")
+        if "/xet-write-token/" in self.path:
+            self.repo(repo_id, write=self.user is None or "create_pr" not in self.query)
+            url = self.hub.xet.for_upload()
+        else:
+            repo = self.repo(repo_id, content=True)
+            files = repo.commits[self.at(repo, revision)].values()
+            url = self.hub.xet.for_download([file.oid for file in files if file.lfs])
+        grant = {"casUrl": url, "accessToken": "xet-token", "exp": int(time.time()) + 3600}
+        names = "X-Xet-Cas-Url", "X-Xet-Access-Token", "X-Xet-Token-Expiration"
+        return 200, grant, dict(zip(names, grant.values()))
 
     def upload(self, oid):
         if hashlib.sha256(self.body).hexdigest() != oid:
@@ -241,6 +261,8 @@ class Handler(BaseHTTPRequestHandler):
                 data = base64.b64decode(value["content"])
                 files[value["path"]] = self.hub.store(value["path"], data)
             elif key == "lfsFile":
+                if self.hub.xet and not (self.hub.folder / value["oid"]).exists():
+                    self.hub.xet.collect(value["oid"])
                 if not (self.hub.folder / value["oid"]).exists():
                     raise Refused(400, "", f"{value['path']} was never uploaded")
                 files[value["path"]] = File(value["oid"], value["size"], True)
@@ -273,6 +295,9 @@ class Handler(BaseHTTPRequestHandler):
         file = repo.commits[oid][path]
         if file.lfs:
             headers |= {"X-Linked-Etag": f'"{file.oid}"', "X-Linked-Size": file.size}
+            if self.hub.xet:
+                route = f"{self.hub.url}/api/models/{repo_id}/xet-read-token/{oid}"
+                headers |= {"X-Xet-Hash": self.hub.xet.hash(file.oid), "X-Xet-Refresh-Route": route}
             return 302, {}, {**headers, "Location": f"{self.hub.other}/_lfs/{file.oid}"}
         return 200, (self.hub.folder / file.oid).read_bytes(), {**headers, "ETag": f'"{file.oid}"'}
 
@@ -289,6 +314,7 @@ ROUTES = {
     f"GET {MODEL}": Handler.info,
     f"GET {MODEL}/revision/{REV}": Handler.info,
     f"GET {MODEL}/tree/{REV}": Handler.tree,
+    f"GET {MODEL}/xet-(?:read|write)-token/{REV}": Handler.xet_token,
     f"POST {MODEL}/preupload/{REV}": Handler.preupload,
     f"POST {MODEL}/commit/{REV}": Handler.commit,
     f"POST {MODEL}/tag/{REV}": Handler.tag,

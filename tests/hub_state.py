@@ -13,6 +13,8 @@ import threading
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from tests.hub_xet import XetStore
+
 ALICE, BOB = (f"hf_{name}SecretOfTheTests0123456789" for name in ("alice", "bob"))
 USERS = {ALICE: "alice", BOB: "bob"}
 ATTRIBUTES = b"*.safetensors filter=lfs diff=lfs merge=lfs -text\n"
@@ -40,12 +42,14 @@ class Hub:
     Attributes:
         url: the endpoint.
         other: the same server as another origin.
+        xet: its Xet storage; None if it speaks only Git LFS.
         log: (method, path, status, host, token) of each request, in order of the answers.
     """
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, xet: bool = True) -> None:
         self.folder, self.lock = folder, threading.RLock()
         folder.mkdir(parents=True)
+        self.xet = XetStore(folder) if xet else None
         self.repos: dict[str, Repo] = {}
         self.log: list[tuple[str, str, int, str, str]] = []
         self.faults: list[dict] = []
@@ -60,7 +64,8 @@ class Hub:
             **what: ``status`` instead of the work, ``lost`` status after it, ``delay`` seconds,
                 ``cut`` the answer after that many bytes, ``flip`` a bit of that byte, ``before``:
                 call this first, such as a commit by another; ``raw`` bytes instead of an answer,
-                then ``endless`` ones again and again.
+                then ``endless`` ones again and again; ``message`` and ``headers`` go with
+                ``status``.
         """
         self.faults.append({"match": match, "times": times, **what})
 

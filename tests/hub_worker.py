@@ -18,6 +18,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[1]
 sleep = time.sleep
+waits: list[float] = []  # seconds of every wait before a retry
 
 
 class Failed(Exception):
@@ -35,16 +36,21 @@ class Worker:
         endpoint: URL of the Hub.
         home: folder of the client's cache and of its token.
         path: folders that come first when it imports.
+        xet: use Xet, as the client does by default. hf_xet does not survive a fork.
         **environment: more variables.
     """
 
-    def __init__(self, endpoint: str, home: Path, path: tuple = (), **environment: str) -> None:
+    def __init__(
+        self, endpoint: str, home: Path, path: tuple = (), *, xet: bool = True, **environment: str
+    ) -> None:
         home.mkdir(parents=True, exist_ok=True)
         self.home, self.errors = home, home / "stderr"
         clean = {k: v for k, v in os.environ.items() if not k.startswith(("HF_", "HUGGING"))}
         clean |= {"HF_ENDPOINT": endpoint, "HF_HOME": str(home), "HF_HUB_DISABLE_TELEMETRY": "1"}
-        clean |= {"HF_HUB_DISABLE_XET": "1", "NO_PROXY": "*", **environment}
-        clean["PYTHONPATH"] = os.pathsep.join(map(str, (*path, ROOT)))
+        clean |= {"NO_PROXY": "*", **({} if xet else {"HF_HUB_DISABLE_XET": "1"}), **environment}
+        inherited = filter(None, os.environ.get("PYTHONPATH", "").split(os.pathsep))
+        folders = (*path, ROOT, *map(os.path.abspath, inherited))
+        clean["PYTHONPATH"] = os.pathsep.join(map(str, folders))
         with open(self.errors, "wb") as errors:
             self.process = subprocess.Popen(
                 [sys.executable, __file__],
@@ -181,6 +187,19 @@ def set_timeout(seconds: float) -> None:
     hub.TIMEOUT = seconds
 
 
+def short_sleep(seconds: float) -> None:
+    """Note a wait, and skip most of it."""
+    waits.append(seconds)
+    sleep(min(seconds, 0.005))
+
+
+def pop_waits() -> list[float]:
+    """Return the waits of a second or more since the last call."""
+    found = [seconds for seconds in waits if seconds >= 1]
+    waits.clear()
+    return found
+
+
 def fork(call: dict) -> tuple[int, int]:
     """Perform a call in a fork; return its process and the pipe with the outcome."""
     read, write = os.pipe()
@@ -218,7 +237,7 @@ def kill(after: float | None, **call) -> bool:
 def main() -> None:
     from zoo import hub, sources  # noqa: F401
 
-    time.sleep = lambda seconds: sleep(min(seconds, 0.02))  # the client's, before it tries again
+    time.sleep = short_sleep
     out = os.fdopen(os.dup(1), "w")
     os.dup2(2, 1)  # whatever prints
     for line in sys.stdin:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import json
 import os
@@ -18,22 +19,43 @@ from tests.hub_state import ALICE, BOB, Hub
 from tests.hub_worker import Failed, Worker
 from tests.packages import make_package, package_files
 
-LOWEST = "0.26.0"  # of the client; pyproject.toml says the same
+LOWEST = "1.2.0"  # of the client; pyproject.toml says the same
 PULL, PUSH = "zoo.sources.pull", "zoo.hub.push"
 NEVER = "0" * 40
 
 
-@pytest.fixture(scope="module")
-def hub(tmp_path_factory):
-    with serve(tmp_path_factory.mktemp("server") / "hub") as hub:
-        yield hub
+# Tests use the client's defaults, hence Xet, unless they are marked with one of these.
+both_transfers = pytest.mark.parametrize("transfer", ["xet", "lfs"])
+without_xet = pytest.mark.parametrize("transfer", ["lfs"])
+
+
+@pytest.fixture
+def transfer():
+    return "xet"
 
 
 @pytest.fixture(scope="module")
-def client(hub, tmp_path_factory):
-    with Worker(hub.url, tmp_path_factory.mktemp("home")) as client:
-        yield client
-        assert not client("state")["torch"]
+def setups(tmp_path_factory):
+    """A Hub and its client for each way to transfer large files."""
+    with contextlib.ExitStack() as stack:
+        pairs = {}
+        for name in ("xet", "lfs"):
+            folder = tmp_path_factory.mktemp(name)
+            hub = stack.enter_context(serve(folder / "hub"))
+            client = stack.enter_context(Worker(hub.url, folder / "home", xet=name == "xet"))
+            pairs[name] = hub, client
+        yield pairs
+        assert not any(client("state")["torch"] for _, client in pairs.values())
+
+
+@pytest.fixture
+def hub(setups, transfer):
+    return setups[transfer][0]
+
+
+@pytest.fixture
+def client(setups, transfer):
+    return setups[transfer][1]
 
 
 @pytest.fixture(autouse=True)
@@ -82,7 +104,8 @@ def folder_content(folder: Path) -> dict[str, bytes]:
     return {path.relative_to(folder).as_posix(): path.read_bytes() for path in files}
 
 
-def test_round_trip(hub, client, tmp_path):
+@both_transfers
+def test_round_trip(hub, client, transfer, tmp_path):
     """Dry run, create, push, tag, list, info, pull by every kind of name; no secret in a text."""
     old = make_package(tmp_path / "old", value=1.0, pictures=("a.png",))
     new = make_package(tmp_path / "new", value=2.0)
@@ -137,6 +160,9 @@ def test_round_trip(hub, client, tmp_path):
     assert [line.split(":")[0] for line in differences[1:]] == [
         *("evaluation.json", "golden.safetensors", "manifest.json", "model.safetensors")
     ]
+    for direction in ("xet-write-token", "xet-read-token"):
+        assert bool(hub.requests(direction)) == (transfer == "xet")
+    assert bool(hub.requests("/_lfs/")) == (transfer == "lfs")
     assert client.errors.read_text() == ""  # no bars: this is no terminal
 
 
@@ -148,7 +174,7 @@ def test_pushing_again_changes_nothing_and_sets_the_missing_tag(hub, client, tmp
     assert error.kind == "HubUnreachableError"
     assert error.text == (
         f"alice/again is published as {commit[:8]}, but without the tag 'v1': {hub.url} "
-        f"answered with status 503. Push again to set the tag."
+        f"answered with status 503: broken on purpose. Push again to set the tag."
     )
     for changed in (False, False):
         again = client(PUSH, folder, "alice/again", tag="v1", token=ALICE)
@@ -203,6 +229,7 @@ def test_push_is_refused_where_it_would_surprise(hub, client, tmp_path):
     assert hub.repos["alice/careful"].refs["main"] == now
 
 
+@without_xet
 def test_a_head_that_moves_never_gives_two_halves(hub, client, tmp_path):
     """Before each request of a pull in turn, somebody publishes another package."""
     published(hub, "bob/moving", value=0.0)
@@ -215,7 +242,8 @@ def test_a_head_that_moves_never_gives_two_halves(hub, client, tmp_path):
         after = hub.repos["bob/moving"].refs["main"]
         assert pulled["commit"] == (after if step == 0 else before)
         assert weight(pulled["path"]) == float(max(step, 1))
-        assert len(list(tmp_path.glob(f"{step}/*/snapshots/*"))) == 1
+        offline = client(PULL, "hf:bob/moving", cache_dir=tmp_path / str(step), offline=True)
+        assert (offline["commit"], weight(offline["path"])) == (after, step + 1.0)
     resolved = hub.requests("GET /api/models/bob/moving(/revision/main)? ")
     assert len(resolved) == len(requests)  # once per pull
 
@@ -240,11 +268,12 @@ def test_a_hub_that_fails_never_gives_an_old_model_silently(hub, client, tmp_pat
     today = time.strftime("%Y-%m-%d")
     known = f" Commit {commit[:8]} from {today} is cached; to use it, give revision='{commit}' or "
     cannot = "Cannot look up 'main' of bob/old: "
+    reason = "answered with status 503: broken on purpose."
 
     hub.fault("GET", times=9, status=503)
     error = client.fail(PULL, "hf:bob/old", cache_dir=cache)
     hub.faults.clear()
-    assert error.text == f"{cannot}{hub.url} answered with status 503.{known}offline=True."
+    assert error.text == f"{cannot}{hub.url} {reason}{known}offline=True."
     assert (error.kind, error.cause) == ("HubUnreachableError", "HfHubHTTPError")
     for how in ({"revision": commit}, {"offline": True}):
         assert client(PULL, "hf:bob/old", cache_dir=cache, **how)["commit"] == commit
@@ -258,15 +287,15 @@ def test_a_hub_that_fails_never_gives_an_old_model_silently(hub, client, tmp_pat
 
     hub.fault("GET", times=9, status=503)
     error = client.fail(PULL, "hf:bob/old@v7", cache_dir=cache)
-    assert error.text.endswith("answered with status 503. It is not in the cache; try again later.")
+    assert error.text.endswith("503: broken on purpose. It is not in the cache; try again later.")
     hub.faults.clear()
     newer = published(hub, "bob/old", value=5.0)
-    hub.fault("HEAD|GET .*resolve", times=99, status=500)  # between resolving and fetching
+    hub.fault("HEAD|GET .*resolve", times=999, status=500)  # between resolving and fetching
     error = client.fail(PULL, "hf:bob/old", cache_dir=cache)
     assert error.kind == "HubUnreachableError"
     hub.faults.clear()
     assert error.text.startswith(
-        f"Cannot fetch bob/old at {newer[:8]}: {hub.url} answered with status 500."
+        f"Cannot fetch bob/old at {newer[:8]}: {hub.url} answered with status 500: broken on purpose."
     )
 
     with Worker("http://127.0.0.1:9", tmp_path / "home") as lonely:
@@ -277,21 +306,22 @@ def test_a_hub_that_fails_never_gives_an_old_model_silently(hub, client, tmp_pat
         assert error.kind == "HubUnreachableError"
 
 
-def test_offline_takes_what_is_whole_and_says_what_is_missing(hub, client, tmp_path):
+@both_transfers
+def test_offline_takes_what_is_whole_and_says_what_is_missing(hub, client, transfer, tmp_path):
     home = tmp_path / "home"
     commit = published(hub, "bob/offline")
     hub.repos["bob/offline"].refs["v1"] = commit
     client(PULL, "hf:bob/offline", cache_dir=home / "hub")
     client(PULL, "hf:bob/offline@v1", cache_dir=home / "hub")
     hub.log.clear()
-    with Worker(hub.url, home, HF_HUB_OFFLINE="1") as offline:
+    with Worker(hub.url, home, xet=transfer == "xet", HF_HUB_OFFLINE="1") as offline:
         for revision in (None, "main", "v1", commit, commit[:8]):
             pulled = offline(PULL, "hf:bob/offline", revision=revision)
             assert pulled["commit"] == commit
         error = offline.fail(PULL, "hf:bob/offline@v2")
         assert error.kind == "NotCachedError"
         assert error.text == (
-            f"'bob/offline' at v2 is not in the cache {home}/hub, and offline mode is on "
+            f"'bob/offline' at v2 is not in the cache {home / 'hub'}, and offline mode is on "
             "(HF_HUB_OFFLINE=1). On a connected machine run `keypoint-zoo pull "
             "hf:bob/offline@v2 --dest DIR`, copy DIR here, then load 'dir:DIR'. Its cached "
             f"commits: {commit}."
@@ -341,6 +371,7 @@ def test_only_the_description_is_fetched_where_that_is_enough(hub, client, tmp_p
     assert weight(client(PULL, "hf:bob/light", cache_dir=tmp_path)["path"]) == 0.0
 
 
+@without_xet
 def test_cut_and_altered_downloads(hub, client, tmp_path):
     commit = published(hub, "bob/faulty", value=3.0, size=600_000)
     model = hub.repos["bob/faulty"].commits[commit]["model.safetensors"].oid
@@ -362,17 +393,93 @@ def test_cut_and_altered_downloads(hub, client, tmp_path):
     assert error.kind == "IntegrityError"
     assert f"'bob/faulty@{commit[:8]}': model.safetensors is damaged or was mod" in error.text
 
-    # on the disk: mended online, refused offline
-    blob = (Path(pulled["path"]) / "evaluation.json").resolve()
-    blob.write_bytes(blob.read_bytes().replace(b"640", b"641"))
-    error = client.fail(PULL, "hf:bob/faulty", cache_dir=tmp_path / "once", offline=True)
+
+@both_transfers
+@pytest.mark.parametrize("name", ["evaluation.json", "model.safetensors"])
+def test_a_damaged_cache_is_repaired_online_and_refused_offline(hub, client, tmp_path, name):
+    published(hub, "bob/damaged", value=3.0)
+    file = Path(client(PULL, "hf:bob/damaged", cache_dir=tmp_path)["path"], name)
+    file.chmod(0o644)  # the client's shared store is read-only
+    file.write_bytes(file.read_bytes()[:-1] + b"?")
+    error = client.fail(PULL, "hf:bob/damaged", cache_dir=tmp_path, offline=True)
     assert error.kind == "IntegrityError"
-    assert "'bob/faulty@" in error.text
-    assert "evaluation.json is damaged or was modified" in error.text
-    pulled = client(PULL, "hf:bob/faulty", cache_dir=tmp_path / "once")
-    assert hub.content("bob/faulty") == folder_content(Path(pulled["path"]))
+    assert "'bob/damaged@" in error.text
+    assert f"{name} is damaged or was modified" in error.text
+    pulled = client(PULL, "hf:bob/damaged", cache_dir=tmp_path)
+    assert hub.content("bob/damaged") == folder_content(Path(pulled["path"]))
 
 
+@pytest.mark.skipif(os.name == "nt", reason="symbolic links need a privilege on Windows")
+def test_links_are_followed_in_the_cache_but_not_in_a_package_folder(hub, client, tmp_path):
+    published(hub, "bob/linked", value=4.0)
+    cache, folder = tmp_path / "cache", make_package(tmp_path / "folder", value=4.0)
+    snapshot = Path(client(PULL, "hf:bob/linked", cache_dir=cache)["path"])
+    target = (folder / "model.safetensors").rename(tmp_path / "weights")
+    for root in (snapshot, folder):
+        (root / "model.safetensors").unlink(missing_ok=True)
+        (root / "model.safetensors").symlink_to(target)
+    assert weight(client(PULL, "hf:bob/linked", cache_dir=cache, offline=True)["path"]) == 4.0
+    assert "is a link" in client.fail(PULL, f"dir:{folder}").text
+    target.write_bytes(bytes(target.stat().st_size))
+    error = client.fail(PULL, "hf:bob/linked", cache_dir=cache, offline=True)
+    assert "model.safetensors is damaged" in error.text
+
+
+@pytest.mark.parametrize(
+    ("route", "status", "headers", "waits"),
+    [
+        ("/api/models/bob/retry$", 429, {"RateLimit": '"api";r=0;t=7'}, [8, 8]),
+        ("/api/models/bob/retry$", 429, {"Retry-After": 3}, [4, 4]),
+        ("/api/models/bob/retry$", 503, {}, [1, 2]),
+        ("/tree/", 429, {"RateLimit": '"api";r=0;t=7'}, [8, 8]),
+    ],
+)
+def test_a_busy_hub_is_waited_for(hub, client, tmp_path, route, status, headers, waits):
+    commit = published(hub, "bob/retry")
+    client("pop_waits")
+    hub.fault(route, times=2, status=status, headers=headers)
+    assert client(PULL, "hf:bob/retry", cache_dir=tmp_path)["commit"] == commit
+    assert client("pop_waits") == waits
+
+
+@pytest.mark.parametrize("route", ["/api/models/bob/retry$", "/tree/"])
+def test_retries_end_and_report_the_reason(hub, client, tmp_path, route):
+    published(hub, "bob/retry")
+    hub.fault(route, times=6, status=429, message="Slow down.", headers={"Retry-After": 9})
+    error = client.fail(PULL, "hf:bob/retry", cache_dir=tmp_path)
+    assert "status 429: Slow down. It asks to wait 9 s." in error.text
+    assert len(hub.requests(" 429$")) == 6
+
+
+def test_a_push_waits_for_rate_limits_and_reports_a_refusal(hub, client, tmp_path):
+    old, new = (make_package(tmp_path / f"{v}", value=float(v)) for v in (51, 52))
+    for route in ("/api/models/alice/full$", "repos/create", "preupload", "/commit/", "/tag/"):
+        hub.fault(route, status=429)
+    client(PUSH, old, "alice/full", tag="v1", token=ALICE)
+    assert hub.content("alice/full", "v1") == folder_content(old)
+    hub.fault("/commit/", status=403, message=f"Storage limit reached for {ALICE}")
+    error = client.fail(PUSH, new, "alice/full", token=ALICE)
+    assert error.kind == "AccessError"
+    assert "(status 403): Storage limit reached for ***." in error.text
+    hub.fault("xet-write-token", times=99, status=403)
+    error = client.fail(PUSH, new, "alice/full", token=ALICE)
+    hub.faults.clear()
+    assert error.kind in ("AccessError", "HubUnreachableError")  # if hf_xet itself asks
+    assert re.search(r"status 403|403 Forbidden", error.text)
+    assert hub.content("alice/full") == folder_content(old)
+
+
+def test_a_revision_that_cannot_be_recorded_is_a_warning(hub, client, tmp_path):
+    published(hub, "bob/unrecorded", value=1.0)
+    client(PULL, "hf:bob/unrecorded", cache_dir=tmp_path)
+    commit = published(hub, "bob/unrecorded", value=2.0)
+    hub.fault("HEAD .*/resolve/main/", times=99, status=503)
+    assert weight(client(PULL, "hf:bob/unrecorded", cache_dir=tmp_path)["path"]) == 2.0
+    hub.faults.clear()
+    assert f"offline, give revision='{commit}'" in client.errors.read_text()
+
+
+@without_xet
 def test_a_commit_that_fails_and_one_whose_answer_is_lost(hub, client, tmp_path):
     folder = make_package(tmp_path / "p", value=41.0)  # as no other test has it on this Hub
     hub.fault("POST .*/commit/", status=500)
@@ -380,8 +487,8 @@ def test_a_commit_that_fails_and_one_whose_answer_is_lost(hub, client, tmp_path)
     head = hub.repos["alice/lost"].refs["main"]
     assert error.kind == "HubUnreachableError"
     assert error.text == (
-        f"{hub.url} answered with status 500. Nothing was published: main is still at "
-        f"{head[:8]}. Push again."
+        f"{hub.url} answered with status 500: broken on purpose. Nothing was published: main is "
+        f"still at {head[:8]}. Push again."
     )
     assert hub.content("alice/lost") == {}
     assert len(hub.requests("PUT")) == 2
@@ -398,9 +505,8 @@ def test_a_commit_that_fails_and_one_whose_answer_is_lost(hub, client, tmp_path)
     hub.fault("preupload", before=silence)
     error = client.fail(PUSH, other, "alice/lost", token=ALICE)
     assert error.text == (
-        f"{hub.url} answered with status 500. It is unknown whether the commit was made. Push "
-        f"again: if it "
-        "was, that changes nothing."
+        f"{hub.url} answered with status 500: broken on purpose. It is unknown whether the "
+        "commit was made. Push again: if it was, that changes nothing."
     )
     hub.faults.clear()
     again = client(PUSH, other, "alice/lost", token=ALICE)
@@ -479,9 +585,7 @@ def test_who_may_not_is_told_so_and_no_token_is_shown(hub, client, tmp_path):
         "bob/gated is gated, and {1} does not have access. Request it at {0}/bob/gated, then run "
         "`hf auth"
     )
-    refused = (
-        "{} refuses access to bob/{} ({}): {} may not do this. Use another token: `hf auth login`."
-    )
+    refused = "{0} refuses access to bob/{1} for {3} (status {2}): "
     wrong = "hf_wrongSecretOfTheTests0123456789"
     errors = []
     for call, token, kind, text in [
@@ -520,6 +624,8 @@ def test_who_may_not_is_told_so_and_no_token_is_shown(hub, client, tmp_path):
         assert client(PULL, f"hf:bob/{name}", token=BOB, cache_dir=tmp_path)["commit"]
 
 
+@without_xet
+@pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork")
 def test_three_processes_pull_and_two_push_at_once(hub, client, tmp_path):
     commit = published(hub, "bob/busy", size=300_000)
     call = {"name": PULL, "args": ["hf:bob/busy"], "kwargs": {"cache_dir": str(tmp_path / "c")}}
@@ -586,6 +692,8 @@ def test_the_lowest_client_that_is_allowed(hub, tmp_path):
         assert error.kind == "HubUnreachableError"
         assert second["commit"] in error.text
         hub.faults.clear()
+        assert hub.requests("xet-write-token")
+        assert hub.requests("xet-read-token")
         blob = (Path(pulled["path"]) / "README.md").resolve()
         blob.write_bytes(b"x" * blob.stat().st_size)
         mended = client(PULL, "hf:alice/low", revision=first["commit"], token=ALICE)

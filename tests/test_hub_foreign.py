@@ -111,7 +111,7 @@ def test_what_is_not_a_hub_is_said_to_be_none(name, hub, client, package, tmp_pa
 
 @pytest.mark.parametrize("raw", [http(b"{}"), http(b"[7]"), http(HTML), http(b"", "204 No")])
 def test_a_listing_that_no_hub_gives(raw, hub, client, tmp_path):
-    hub.fault("/tree/", times=9, raw=raw)
+    hub.fault("/tree/", times=99, raw=raw)
     error = client.fail("zoo.sources.pull", "hf:eve/x", cache_dir=tmp_path)
     hub.faults.clear()
     assert "does not answer like a Hub" in said(error)
@@ -129,7 +129,7 @@ def test_a_listing_that_no_hub_gives(raw, hub, client, tmp_path):
 )
 def test_a_row_of_a_listing_of_a_wrong_kind(row, hub, client, tmp_path):
     rows = [{"type": "file", "oid": NEVER, **row}]
-    hub.fault("/tree/", times=9, raw=http(json.dumps(rows).encode()))
+    hub.fault("/tree/", times=99, raw=http(json.dumps(rows).encode()))
     error = client.fail("zoo.sources.pull", "hf:eve/x", cache_dir=tmp_path)
     hub.faults.clear()
     assert "does not answer like a Hub" in said(error)
@@ -156,7 +156,7 @@ def test_an_answer_that_does_not_end(where, hub, client, tmp_path):
 
 def test_a_file_that_does_not_end(hub, client, tmp_path):
     head = ENDLESS.replace(b"[", b"").replace(b"application/json", b"text/plain")
-    hub.fault("GET .*/resolve/.*README.md", times=9, raw=head, endless=b"x" * 65536)
+    hub.fault("GET .*/resolve/.*README.md", times=99, raw=head, endless=b"x" * 65536)
     error = client.fail("zoo.sources.pull", "hf:eve/x", cache_dir=tmp_path)
     hub.faults.clear()
     assert "has more than" in said(error)
@@ -208,7 +208,7 @@ def test_a_ref_in_the_cache_of_a_wrong_kind(kind, hub, client, tmp_path):
     error = client.fail("zoo.sources.pull", "hf:eve/x", cache_dir=tmp_path, offline=True)
     assert error.kind == "NotCachedError"
     said(error)
-    hub.fault("GET", times=9, status=503)
+    hub.fault("GET", times=99, status=503)
     said(client.fail("zoo.sources.pull", "hf:eve/x", cache_dir=tmp_path))
     hub.faults.clear()
     assert client("zoo.sources.pull", "hf:eve/x", cache_dir=tmp_path)["digest"]

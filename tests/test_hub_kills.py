@@ -19,20 +19,22 @@ from tests.hub_worker import Worker
 from tests.packages import make_package
 from tests.test_hub import folder_content, weight
 
+pytestmark = pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork and SIGKILL")
+
 KILLS = 15
 SIZE = 50_000  # weights, of 4 bytes
 
 
 @pytest.fixture
 def hub(tmp_path):
-    with serve(tmp_path / "server") as hub:
+    with serve(tmp_path / "server", xet=False) as hub:
         yield hub
 
 
 @pytest.fixture
 def client(hub, tmp_path):
     """A process that has made every kind of call: its forks need not import, nor be slow."""
-    with Worker(hub.url, tmp_path / "home") as client:
+    with Worker(hub.url, tmp_path / "home", xet=False) as client:
         client("zoo.hub.push", make_package(tmp_path / "warm"), "alice/warm", token=ALICE)
         client("zoo.sources.pull", "hf:alice/warm", token=ALICE)
         yield client
@@ -147,7 +149,7 @@ def test_a_pull_killed_at_random(hub, client, tmp_path):
         (online,) = client.together(pull(cache))
         assert folder_content(Path(online["path"])) == hub.content("alice/kept")
         assert weight(online["path"]) == v
-    left = [path for path in cache.rglob("*") if re.search(r"\.incomplete$|^\.ref-", path.name)]
+    left = [path for path in cache.rglob("*") if path.suffix == ".incomplete"]
     for path in left:
         os.utime(path, (1, 1))
     found = {path for path, _ in client("zoo.cache.cached_problems", cache)}

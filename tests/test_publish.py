@@ -392,7 +392,7 @@ def test_the_command_plans_and_publishes(finished, tmp_path):
     calls = [words, [*words, "alice/puppets", "--dry-run"], [*words, "alice/puppets"]]
     clean = {k: v for k, v in os.environ.items() if not k.startswith(("HF_", "HUGGING"))}
     with serve(tmp_path / "hub") as hub:
-        env = {**clean, "HF_ENDPOINT": hub.url, "HF_TOKEN": ALICE, "HF_HUB_DISABLE_XET": "1"}
+        env = {**clean, "HF_ENDPOINT": hub.url, "HF_TOKEN": ALICE}
         env |= {"HF_HOME": str(tmp_path / "home"), "HF_HUB_DISABLE_TELEMETRY": "1"}
         env |= {"OMP_NUM_THREADS": "1", "CUDA_VISIBLE_DEVICES": "", "NO_PROXY": "*"}
         done = subprocess.run(

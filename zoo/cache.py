@@ -1,7 +1,7 @@
-"""The Hub client's cache on this machine: read without network, and hardly ever written.
+"""Packages in the Hub client's cache, found through the client's public functions.
 
-A repository is a folder ``models--owner--name``: ``snapshots/<commit>/``, whose files are links to
-``blobs/``, and ``refs/<name>``, which holds the commit of that name as of the last request.
+Nothing here writes to the cache or uses the network. A snapshot is the folder that the client
+returns for one commit, and is named after it. Where its links lead is up to the client.
 """
 
 from __future__ import annotations
@@ -9,22 +9,28 @@ from __future__ import annotations
 import contextlib
 import re
 import time
-import uuid
 from datetime import datetime
 from pathlib import Path
 
+import huggingface_hub as hf
 from huggingface_hub import constants
+from huggingface_hub.file_download import repo_folder_name
 
 from zoo.errors import IncompleteEntryError, NotCachedError, UnknownEntryError, ZooError
 from zoo.package import REQUIRED
-from zoo.schema import FORMAT, is_repo_id, read_json, read_small
+from zoo.schema import FORMAT, is_repo_id, read_json
 
 WEIGHTS = "model.safetensors"
 STALE = 3600.0  # seconds without a byte after which an unfinished download counts as left over
 
 
-def folder_of(repo_id: str, revision: str | None, cache_dir: str | Path | None) -> Path:
-    """Return the folder of a repository in the cache; rejects path traversal.
+def cache_root(cache_dir: str | Path | None = None) -> Path:
+    """Return the cache folder: ``cache_dir``, or by default that of the client."""
+    return Path(cache_dir or constants.HF_HUB_CACHE).expanduser().resolve()
+
+
+def check_names(repo_id: str, revision: str | None) -> None:
+    """Check the names of a repository and a revision, which become paths in the cache.
 
     Raises:
         UnknownEntryError: a repository or revision cannot have such a name.
@@ -41,8 +47,18 @@ def folder_of(repo_id: str, revision: str | None, cache_dir: str | Path | None) 
         raise UnknownEntryError(
             f"{repo_id}: {revision!r:.100} is not a valid revision. Give a branch, tag or commit."
         )
-    cache = Path(cache_dir or constants.HF_HUB_CACHE).expanduser()
-    return cache / f"models--{repo_id.replace('/', '--')}"
+
+
+def folder_of(repo_id: str, revision: str | None, cache_dir: str | Path | None) -> Path:
+    """Return the folder of a repository in the cache, after :func:`check_names`."""
+    check_names(repo_id, revision)
+    return cache_root(cache_dir) / str(repo_folder_name(repo_id=repo_id, repo_type="model"))
+
+
+def cached_commit(storage: Path, revision: str | None) -> str | None:
+    """Return the cached commit of a revision in a folder from :func:`folder_of`, if any."""
+    snapshot = find_snapshot("/".join(storage.name.split("--", 2)[1:]), revision, storage.parent)
+    return snapshot.name if snapshot else None
 
 
 def is_commit(revision: str) -> bool:
@@ -62,8 +78,22 @@ def missing_files(snapshot: Path, weights: bool = True) -> tuple[list[str], int]
     return [path for path in names if not (snapshot / path).is_file()], len(names)
 
 
+def find_snapshot(repo_id: str, revision: str | None, cache_dir: str | Path | None) -> Path | None:
+    """Return the cached snapshot of a revision, which may be incomplete; None if there is none."""
+    for filename in ("manifest.json", *REQUIRED):
+        with contextlib.suppress(OSError, ValueError):  # a damaged cache counts as empty
+            file = hf.try_to_load_from_cache(repo_id, filename, cache_root(cache_dir), revision)
+            if isinstance(file, str) and is_commit(Path(file).parent.name):
+                return Path(file).parent
+    if revision and re.fullmatch(r"[0-9a-f]{7,39}", revision):  # an abbreviated commit
+        snapshots = [path for repo, path in _snapshots(cache_dir) if repo.repo_id == repo_id]
+        matches = [path for path in snapshots if path.name.startswith(revision)]
+        return matches[0] if len(matches) == 1 else None
+    return None
+
+
 def from_cache(
-    repo_id: str, revision: str | None, storage: Path, weights: bool
+    repo_id: str, revision: str | None, cache_dir: str | Path | None, weights: bool
 ) -> tuple[Path, str]:
     """Return the complete snapshot of a revision, and its commit.
 
@@ -71,17 +101,17 @@ def from_cache(
         NotCachedError: it is not in the cache.
         IncompleteEntryError: only part of it is.
     """
-    commit = cached_commit(storage, revision)
+    snapshot = find_snapshot(repo_id, revision, cache_dir)
     at = f" at {revision[:8] if is_commit(revision) else revision}" if revision else ""
     pull = f"keypoint-zoo pull hf:{repo_id}{'@' if revision else ''}{revision or ''}"
-    if commit is None or not (storage / "snapshots" / commit).is_dir():
+    if snapshot is None:
         reason = "HF_HUB_OFFLINE=1" if constants.HF_HUB_OFFLINE else "offline=True"
         raise NotCachedError(
-            f"'{repo_id}'{at} is not in the cache {storage.parent}, and offline mode is on "
+            f"'{repo_id}'{at} is not in the cache {cache_root(cache_dir)}, and offline mode is on "
             f"({reason}). On a connected machine run `{pull} --dest DIR`, copy DIR here, then "
-            f"load 'dir:DIR'. {_cached_entries(storage)}"
+            f"load 'dir:DIR'. {_cached_entries(repo_id, cache_dir)}"
         )
-    snapshot = storage / "snapshots" / commit
+    commit = snapshot.name
     missing, count = missing_files(snapshot, weights)
     if missing:
         raise IncompleteEntryError(
@@ -92,55 +122,39 @@ def from_cache(
     return snapshot, commit
 
 
-def cached_commit(storage: Path, revision: str | None) -> str | None:
-    """Return the commit of a revision according to the cache, without asking the Hub."""
-    if revision and is_commit(revision):
-        return revision
-    with contextlib.suppress(OSError, ZooError):
-        found = read_small(storage / "refs" / (revision or "main"), "")
-        commit = found.decode("ascii", "replace").strip()
-        return commit if is_commit(commit) else None
-    if revision and re.fullmatch(r"[0-9a-f]{7,}", revision):
-        full = [path.name for path in storage.glob(f"snapshots/{revision}*")]
-        return full[0] if len(full) == 1 else None
-    return None
-
-
-def remember(storage: Path, revision: str, commit: str) -> None:
-    """Record, as the client does, the commit of a name: offline it is the only source."""
-    file = storage / "refs" / revision
-    part = storage / f".ref-{uuid.uuid4().hex}"
-    with contextlib.suppress(OSError):  # a read-only cache works too
-        if not file.is_file() or file.read_bytes() != commit.encode():
-            try:
-                part.write_bytes(commit.encode())
-                file.parent.mkdir(parents=True, exist_ok=True)
-                part.replace(file)
-            finally:
-                part.unlink(missing_ok=True)
-
-
-def known_commit(storage: Path, revision: str | None) -> str:
+def known_commit(repo_id: str, revision: str | None, cache_dir: str | Path | None) -> str:
     """Return a sentence on which commit is in the cache, and how to use it."""
-    commit = cached_commit(storage, revision)
-    if commit is None or missing_files(storage / "snapshots" / commit)[0]:
+    snapshot = find_snapshot(repo_id, revision, cache_dir)
+    if snapshot is None or missing_files(snapshot)[0]:
         return "It is not in the cache; try again later."
-    times = [(storage / "snapshots" / commit).stat().st_mtime]
-    with contextlib.suppress(OSError):
-        times.append((storage / "refs" / (revision or "main")).stat().st_mtime)
+    commit, downloaded = snapshot.name, datetime.fromtimestamp(snapshot.stat().st_mtime)
     return (
-        f"Commit {commit[:8]} from {datetime.fromtimestamp(max(times)):%Y-%m-%d} is cached; to use "
-        f"it, give revision='{commit}' or offline=True."
+        f"Commit {commit[:8]} from {downloaded:%Y-%m-%d} is cached; to use it, give "
+        f"revision='{commit}' or offline=True."
     )
 
 
-def _cached_entries(storage: Path) -> str:
+def _snapshots(cache_dir: str | Path | None) -> list[tuple[hf.CachedRepoInfo, Path]]:
+    """Return (repository, snapshot) for all cached packages that the client can list."""
+    try:
+        repos = hf.scan_cache_dir(cache_root(cache_dir)).repos
+    except (hf.errors.CacheNotFound, OSError, ValueError):
+        return []
+    snapshots = [
+        (repo, revision.snapshot_path)
+        for repo in repos
+        for revision in repo.revisions
+        if repo.repo_type == "model" and _is_ours(revision.snapshot_path)
+    ]
+    return sorted(snapshots, key=lambda pair: pair[1])
+
+
+def _cached_entries(repo_id: str, cache_dir: str | Path | None) -> str:
     """Return a sentence on what the cache holds instead."""
-    here = sorted({path.parent.name for path in storage.glob("snapshots/*/manifest.json")})
-    if here:
-        return f"Its cached commits: {', '.join(here[:5])}."
-    found = storage.parent.glob("models--*/snapshots/*/manifest.json")
-    names = sorted({path.parts[-4][len("models--") :].replace("--", "/", 1) for path in found})
+    snapshots = _snapshots(cache_dir)
+    if commits := [path.name for repo, path in snapshots if repo.repo_id == repo_id]:
+        return f"Its cached commits: {', '.join(commits[:5])}."
+    names = sorted({repo.repo_id for repo, _ in snapshots})
     return f"Cached entries: {', '.join(names[:10]) or 'none'}."
 
 
@@ -152,17 +166,17 @@ def cached_problems(cache_dir: str | Path | None = None) -> list[tuple[Path, str
         file that is not needed and has not been touched by a download for an hour.
     """
     found = []
-    cache = Path(cache_dir or constants.HF_HUB_CACHE).expanduser()
-    for storage in sorted(cache.glob("models--*")):
-        snapshots = [path for path in sorted(storage.glob("snapshots/*")) if _is_ours(path)]
-        if snapshots:
-            parts = [*storage.glob("blobs/*.incomplete"), *storage.glob(".ref-*")]
-            old = [path for path in parts if time.time() - path.stat().st_mtime > STALE]
-            found += [(path, "left over from an interrupted download") for path in sorted(old)]
-        for snapshot in snapshots:
-            missing, count = missing_files(snapshot)
-            if missing and missing != [WEIGHTS]:  # reading the description does not fetch weights
-                found.append((snapshot, f"{len(missing)} of {count} files missing"))
+    snapshots = _snapshots(cache_dir)
+    for folder in sorted({repo.repo_path for repo, _ in snapshots}):
+        # .ref-* are temporary files of earlier releases of keypoint-zoo
+        for path in sorted([*folder.rglob("*.incomplete"), *folder.glob(".ref-*")]):
+            with contextlib.suppress(FileNotFoundError):  # its download has just finished
+                if time.time() - path.stat().st_mtime > STALE:
+                    found.append((path, "left over from an interrupted download"))
+    for _, snapshot in snapshots:
+        missing, count = missing_files(snapshot)
+        if missing and missing != [WEIGHTS]:  # reading the description does not fetch weights
+            found.append((snapshot, f"{len(missing)} of {count} files missing"))
     return found
 
 

@@ -8,16 +8,18 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import itertools
+import logging
 import sys
 import time
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Callable, Container, Iterator
 from fnmatch import fnmatchcase
-from typing import Any
+from typing import Any, TypeVar
 
 import huggingface_hub as hf
 from huggingface_hub import constants
 from huggingface_hub import errors as client
-from huggingface_hub.utils import get_session  # type: ignore[attr-defined]
+from huggingface_hub.utils import get_session, parse_ratelimit_headers  # type: ignore[attr-defined]
 from huggingface_hub.utils.tqdm import are_progress_bars_disabled as hidden_already
 from huggingface_hub.utils.tqdm import disable_progress_bars, enable_progress_bars
 
@@ -32,8 +34,15 @@ from zoo.errors import (
 )
 from zoo.package import MAX_FILES, PATTERNS
 
+log = logging.getLogger("keypoint_zoo")
+T = TypeVar("T")
+
 MAX_ANSWER = 16 << 20  # bytes of an answer other than a file
 MAX_SECONDS = 60.0  # that reading such an answer may take
+# The statuses that the client retries in its own downloads, and its waits in seconds.
+TRANSIENT = (408, 429, 500, 502, 503, 504)
+BACKOFF = (1, 2, 4, 8, 8)
+MAX_WAIT = 600  # seconds; the Hub's rate limits have windows of five minutes
 
 
 def of_package(path: str) -> bool:
@@ -47,10 +56,14 @@ def list_tree(repo_id: str, commit: str, token: str | None) -> dict[str, Any]:
     Raises:
         IntegrityError: there are too many files, or paths that lead out of the folder.
     """
-    with asking(repo_id, commit, token, listing=True):
+
+    def list_rows() -> list[Any]:
         listed = hf.list_repo_tree(repo_id, recursive=True, revision=commit, token=token)
         # folders count too, so that an endless listing ends
-        rows = list(itertools.islice(listed, 4 * MAX_FILES + 1))
+        return list(itertools.islice(listed, 4 * MAX_FILES + 1))
+
+    with asking(repo_id, commit, token, listing=True):
+        rows = with_retries(list_rows)
         files: dict[str, Any] = {row.path: row for row in rows if hasattr(row, "blob_id")}
         for path, row in files.items():
             if not isinstance(path, str) or not isinstance(row.size, int):
@@ -76,6 +89,49 @@ def same(file: Any, data: bytes) -> bool:
     if file.lfs is not None:
         return bool(file.lfs.sha256 == hashlib.sha256(data).hexdigest())
     return bool(file.blob_id == hashlib.sha1(b"blob %d\0" % len(data) + data).hexdigest())
+
+
+def with_retries(call: Callable[[], T], statuses: Container[int] = TRANSIENT) -> T:
+    """Call the client, and repeat the call while the Hub is busy or limits the request rate.
+
+    Which requests the client retries depends on its version. Its attempts count as ours, so the
+    two never multiply. A wait that the server asks for replaces the exponential backoff.
+
+    Args:
+        call: a call of the client that is safe to repeat after one of ``statuses``.
+        statuses: HTTP statuses after which to repeat it.
+    """
+    failures: Counter[tuple[str, str]] = Counter()
+
+    def count(response: Any) -> None:
+        if response.status_code in statuses:
+            failures[response.request.method, str(response.request.url)] += 1
+
+    for backoff in BACKOFF:
+        try:
+            with _response_hook(count):
+                return call()
+        except Exception as error:
+            status, requested = status_of(error), _requested_wait(error)
+            exhausted = max(failures.values(), default=0) > len(BACKOFF)
+            if status not in statuses or exhausted or (requested or 0) > MAX_WAIT:
+                raise
+        wait = backoff if requested is None else requested + 1  # the server rounds down
+        log.warning(
+            "%s answered with status %s. Retrying in %s s.", constants.ENDPOINT, status, wait
+        )
+        time.sleep(wait)
+    return call()
+
+
+def _requested_wait(error: BaseException) -> int | None:
+    """Return the seconds that the server asks to wait, from RateLimit or Retry-After."""
+    headers = getattr(getattr(origin(error), "response", None), "headers", {})
+    limit = parse_ratelimit_headers(headers)
+    if limit is not None and limit.remaining == 0:
+        return int(limit.reset_in_seconds)
+    seconds = headers.get("Retry-After", "")
+    return int(seconds) if seconds.isdecimal() else None
 
 
 @contextlib.contextmanager
@@ -127,17 +183,21 @@ def _bounded(most: int, listing: bool) -> Iterator[None]:
 
         response.iter_bytes = pieces
 
-    hooks = getattr(get_session(), "event_hooks", None)  # clients before 1.0 do not have them
-    if hooks is None:
+    with _response_hook(bound):
         yield
-        return
+
+
+@contextlib.contextmanager
+def _response_hook(hook: Callable[[Any], None]) -> Iterator[None]:
+    """Call ``hook`` with every response of the client's session, before its body is read."""
     session = get_session()
-    session.event_hooks = {**hooks, "response": [*hooks["response"], bound]}
+    hooks = session.event_hooks
+    session.event_hooks = {**hooks, "response": [*hooks["response"], hook]}
     try:
         yield
     finally:
-        left = [hook for hook in session.event_hooks["response"] if hook is not bound]
-        session.event_hooks = {**session.event_hooks, "response": left}
+        others = [other for other in session.event_hooks["response"] if other is not hook]
+        session.event_hooks = {**session.event_hooks, "response": others}
 
 
 def foreign(reason: str) -> HubUnreachableError:
@@ -185,18 +245,22 @@ def _translated(
         )
     if isinstance(error, client.OfflineModeIsEnabled):
         return HubUnreachableError("HF_HUB_OFFLINE=1 forbids requests to the Hub.")
+    reason = _reason(getattr(error, "server_message", None), token)
     if status in (401, 403):
         return AccessError(
-            f"{hub} refuses access to {repo_id} ({status}): {_account(token)} may not do this. Use "
-            "another token: `hf auth login`."
+            f"{hub} refuses access to {repo_id} for {_account(token)} (status {status}){reason}. "
+            "To use another token, run `hf auth login`."
         )
     if status == 412:
         return PublishConflictError(f"{repo_id} has changed in the meantime.")
     if status in (400, 413, 422):
-        said = str(getattr(error, "server_message", None) or "no reason given").splitlines()[0]
-        return PublishRefusedError(f"{hub} refuses this for {repo_id}: {said:.200}")
+        return PublishRefusedError(
+            f"{hub} refuses this for {repo_id}{reason or ': no reason given'}"
+        )
     if status is not None:
-        return HubUnreachableError(f"{hub} answered with status {status}.")
+        wait = _requested_wait(error)
+        advice = "" if wait is None else f" It asks to wait {wait} s."
+        return HubUnreachableError(f"{hub} answered with status {status}{reason}.{advice}")
     if isinstance(error, (ValueError, LookupError, TypeError, AttributeError)) and not isinstance(
         error, client.HFValidationError
     ):
@@ -206,9 +270,21 @@ def _translated(
     lost = isinstance(error, (ConnectionError, TimeoutError, RuntimeError)) or (
         isinstance(error, OSError) and error.errno is None  # the client's, not the system's
     )
-    if lost or library.startswith(("http", "requests", "urllib3", "huggingface_hub")):
+    if library == "hf_xet" or type(error) in (ConnectionError, RuntimeError):
+        # hf_xet sends its own requests; only the text of its errors has the status
+        return HubUnreachableError(f"The transfer with {hub} failed{_reason(error, token)}.")
+    if lost or library.startswith(("http", "huggingface_hub")):
         return HubUnreachableError(f"{hub} does not answer ({type(error).__name__}).")
     return None
+
+
+def _reason(message: object, token: str | None) -> str:
+    """Return ``": "`` and a server's message as one short line without the token, or ``""``."""
+    text = str(message or "")
+    if secret := token or hf.get_token():
+        text = text.replace(secret, "***")
+    words = "".join(char if char.isprintable() else " " for char in text).split()
+    return f": {' '.join(words)[:200].rstrip('.')}" if words else ""
 
 
 def _account(token: str | None) -> str:

@@ -13,6 +13,7 @@ import logging
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -20,7 +21,17 @@ import huggingface_hub as hf
 from huggingface_hub import constants
 
 from zoo import cache, errors, schema
-from zoo.client import MAX_ANSWER, asking, bars, foreign, list_tree, of_package, same, status_of
+from zoo.client import (
+    MAX_ANSWER,
+    asking,
+    bars,
+    foreign,
+    list_tree,
+    of_package,
+    same,
+    status_of,
+    with_retries,
+)
 from zoo.errors import HubUnreachableError, IntegrityError, PublishConflictError, ZooError
 from zoo.index import Entry
 from zoo.package import PATTERNS, PICKLES, Package, check_publishable, open_package
@@ -30,6 +41,7 @@ log = logging.getLogger("keypoint_zoo")
 
 LIBRARY_TAG = "keypoint-zoo"
 TIMEOUT = 30.0  # seconds that the Hub may take to answer about a revision
+RATE_LIMITED = (429,)  # the only status after which a commit or a tag was certainly not made
 
 
 def is_offline(offline: bool | None = None) -> bool:
@@ -38,7 +50,7 @@ def is_offline(offline: bool | None = None) -> bool:
 
 
 def resolve(repo_id: str, access: Access) -> str:
-    """Ask the Hub, once, for the commit of a revision; a full commit needs no request.
+    """Ask the Hub for the commit of a revision; a full commit needs no request.
 
     Raises:
         UnknownEntryError: the repository or revision does not exist.
@@ -47,18 +59,24 @@ def resolve(repo_id: str, access: Access) -> str:
             if any.
     """
     revision, token = access.revision, access.token
-    storage = cache.folder_of(repo_id, revision, access.cache_dir)
+    cache.check_names(repo_id, revision)
     if revision and cache.is_commit(revision):
         return revision
     try:
         with asking(repo_id, revision, token):
-            info = hf.repo_info(repo_id, revision=revision, timeout=TIMEOUT, token=token)
+            info = _repo_info(repo_id, revision, token)
     except HubUnreachableError as error:
         raise HubUnreachableError(
             f"Cannot look up '{revision or 'main'}' of {repo_id}: {error} "
-            f"{cache.known_commit(storage, revision)}"
+            f"{cache.known_commit(repo_id, revision, access.cache_dir)}"
         ) from error.__cause__
     return _checked(repo_id, info.sha)
+
+
+def _repo_info(repo_id: str, revision: str | None, token: str | None) -> hf.ModelInfo:
+    return with_retries(
+        lambda: hf.model_info(repo_id, revision=revision, timeout=TIMEOUT, token=token)
+    )
 
 
 def _checked(repo_id: str, commit: Any) -> str:
@@ -78,38 +96,78 @@ def fetch(repo_id: str, access: Access, *, weights: bool = True) -> tuple[Path, 
     Raises:
         ZooError: it is unavailable; see the classes in ``zoo.errors``.
     """
-    revision, token = access.revision, access.token
-    storage = cache.folder_of(repo_id, revision, access.cache_dir)
+    cache.check_names(repo_id, access.revision)
     if is_offline(access.offline):
-        return cache.from_cache(repo_id, revision, storage, weights)
+        return cache.from_cache(repo_id, access.revision, access.cache_dir, weights)
     commit = resolve(repo_id, access)
-    snapshot = storage / "snapshots" / commit
-    if access.force or cache.missing_files(snapshot, weights)[0]:
-        patterns = [path for path in PATTERNS if weights or path != cache.WEIGHTS]
-        # raises for files that must not be written
-        most = max(2 * MAX_ANSWER, *remote_files(repo_id, commit, token).values())
-        for attempts in (2, 1, 0):
-            try:
-                with asking(repo_id, commit, token, most=most), bars(access.progress):
-                    hf.snapshot_download(
-                        repo_id,
-                        revision=commit,
-                        cache_dir=storage.parent,
-                        token=token,
-                        allow_patterns=patterns,
-                        force_download=access.force,
-                    )
-                break
-            except HubUnreachableError as error:
-                if not attempts or status_of(error.__cause__) is not None:
-                    raise HubUnreachableError(
-                        f"Cannot fetch {repo_id} at {commit[:8]}: {error} Try again later; "
-                        "complete files are kept."
-                    ) from error.__cause__
-                # a connection was lost; older clients do not recover on their own
-    if commit != revision:
-        cache.remember(storage, revision or "main", commit)
+    snapshot = _download(repo_id, commit, access, weights)
+    if commit != access.revision:
+        _record_revision(repo_id, commit, access, weights)
     return snapshot, commit
+
+
+def _download(repo_id: str, commit: str, access: Access, weights: bool) -> Path:
+    """Return the snapshot of a commit, after downloading the files that it lacks."""
+    snapshot = cache.find_snapshot(repo_id, commit, access.cache_dir)
+    if snapshot and not access.force and not cache.missing_files(snapshot, weights)[0]:
+        return snapshot
+    # raises for files that must not be written
+    max_bytes = max(2 * MAX_ANSWER, *remote_files(repo_id, commit, access.token).values())
+    download = partial(
+        hf.snapshot_download,
+        repo_id,
+        revision=commit,
+        cache_dir=cache.cache_root(access.cache_dir),
+        token=access.token,
+        allow_patterns=[path for path in PATTERNS if weights or path != cache.WEIGHTS],
+        force_download=access.force,
+    )
+    attempts = 3  # older clients do not recover from a lost connection on their own
+    while True:
+        try:
+            with asking(repo_id, commit, access.token, most=max_bytes), bars(access.progress):
+                return Path(str(with_retries(download)))
+        except HubUnreachableError as error:
+            attempts -= 1
+            if not attempts or status_of(error.__cause__) is not None:
+                raise HubUnreachableError(
+                    f"Cannot fetch {repo_id} at {commit[:8]}: {error} Try again later; "
+                    "complete files are kept."
+                ) from error.__cause__
+
+
+def _record_revision(repo_id: str, commit: str, access: Access, weights: bool) -> None:
+    """Have the client record the commit of a branch or tag, which offline mode needs.
+
+    The client does so when a file is requested by that name. This comes after the download, so
+    that an interrupted download leaves the previous commit usable offline.
+    """
+    revision = access.revision or "main"
+    previous = cache.find_snapshot(repo_id, revision, access.cache_dir)
+    if previous is not None and previous.name == commit:
+        return
+    # The package itself is complete, so a failure here (a read-only cache) is only a warning.
+    with contextlib.suppress(ZooError, OSError):
+        with asking(repo_id, revision, access.token), bars(False):
+            manifest = hf.hf_hub_download(
+                repo_id,
+                "manifest.json",
+                revision=revision,
+                cache_dir=cache.cache_root(access.cache_dir),
+                token=access.token,
+            )
+        snapshot = Path(manifest).parent
+        if snapshot != previous:  # else the request failed, and the client answered from its cache
+            if snapshot.name != commit:  # the branch has just moved; offline mode follows it
+                _download(repo_id, _checked(repo_id, snapshot.name), access, weights)
+            if cache.find_snapshot(repo_id, revision, access.cache_dir) == snapshot:
+                return
+    log.warning(
+        "Could not record '%s' of %s in the cache. To use it offline, give revision='%s'.",
+        revision,
+        repo_id,
+        commit,
+    )
 
 
 def download_package(repo_id: str, access: Access, *, weights: bool = True) -> tuple[Package, str]:
@@ -166,9 +224,9 @@ def remote_files(repo_id: str, commit: str, token: str | None = None) -> dict[st
 
 def is_cached(repo_id: str, commit: str, cache_dir: str | Path | None = None) -> bool:
     """Return whether all files of a package at a full commit are in the cache."""
-    return not cache.missing_files(
-        cache.folder_of(repo_id, commit, cache_dir) / "snapshots" / commit
-    )[0]
+    cache.check_names(repo_id, commit)
+    snapshot = cache.find_snapshot(repo_id, commit, cache_dir)
+    return snapshot is not None and not cache.missing_files(snapshot)[0]
 
 
 def verify_remote(
@@ -190,7 +248,8 @@ def list_hub(token: str | None = None) -> list[Entry]:
     """Ask the Hub for the repositories with our tag; ``token`` replaces the stored one."""
     entries = []
     with asking("the list of models", None, token, listing=True):
-        for info in hf.list_models(filter=LIBRARY_TAG, limit=1000, full=True, token=token):
+        models = partial(hf.list_models, filter=LIBRARY_TAG, limit=1000, full=True, token=token)
+        for info in with_retries(lambda: list(models())):
             tags = [tag.partition(":") for tag in info.tags or ()]
             said = {key: value for key, _, value in reversed(tags) if value}
             if not schema.is_repo_id(info.id) or not isinstance(info.pipeline_tag or "", str):
@@ -277,8 +336,8 @@ def push(
         PublishConflictError: the repository has changed in the meantime, or the tag exists.
         AccessError, HubUnreachableError: the Hub refuses the account, or does not respond.
     """
-    cache.folder_of(repo_id, branch, None)
-    cache.folder_of(repo_id, tag, None)
+    cache.check_names(repo_id, branch)
+    cache.check_names(repo_id, tag)
     if create_pr and tag:
         raise errors.PublishRefusedError("a pull request cannot have a tag. Leave out one of them.")
     package = open_package(source)
@@ -321,7 +380,9 @@ def push(
         return Pushed(repo_id, known, address, files, visibility, changed, deleted)
     if not head.commit:
         with asking(repo_id, None, token):
-            hf.create_repo(repo_id, private=hidden, exist_ok=True, token=token)
+            with_retries(
+                partial(hf.create_repo, repo_id, private=hidden, exist_ok=True, token=token)
+            )
         head = _head(repo_id, branch, token)
         if not head.commit:
             raise HubUnreachableError(f"{address} was created but is not visible yet. Push again.")
@@ -330,10 +391,9 @@ def push(
     commit, url = head.commit, f"{address}/commit/{head.commit}"
     if files or deleted:
         if head.new_branch and branch:
+            create = partial(hf.create_branch, repo_id, branch=branch, revision=head.commit)
             with asking(repo_id, branch, token):
-                hf.create_branch(
-                    repo_id, branch=branch, revision=head.commit, exist_ok=True, token=token
-                )
+                with_retries(partial(create, exist_ok=True, token=token))
         operations: list[Any] = [hf.CommitOperationAdd(path, content[path]) for path in files]
         operations += [hf.CommitOperationDelete(path, is_folder=False) for path in deleted]
         title = message or f"Publish {package.config['name']} ({package.digest[:8]})"
@@ -341,7 +401,10 @@ def push(
     if tag and not tagged:
         try:
             with asking(repo_id, commit, token):
-                hf.create_tag(repo_id, tag=tag, revision=commit, token=token)
+                with_retries(
+                    partial(hf.create_tag, repo_id, tag=tag, revision=commit, token=token),
+                    RATE_LIMITED,
+                )
         except ZooError as error:
             raise type(error)(
                 f"{repo_id} is published as {commit[:8]}, but without the tag '{tag}': {error} "
@@ -368,10 +431,10 @@ def _head(repo_id: str, branch: str | None, token: str | None) -> _Head:
     new_branch = False
     with asking(repo_id, branch, token):
         try:
-            info = hf.repo_info(repo_id, revision=branch, timeout=TIMEOUT, token=token)
+            info = _repo_info(repo_id, branch, token)
         except hf.errors.RevisionNotFoundError:
             new_branch = True
-            info = hf.repo_info(repo_id, timeout=TIMEOUT, token=token)
+            info = _repo_info(repo_id, None, token)
         except hf.errors.GatedRepoError:
             raise  # a subclass of the next one
         except hf.errors.RepositoryNotFoundError:
@@ -392,7 +455,7 @@ def _check_visibility(head: _Head, private: bool | None) -> None:
 
 def _tagged(repo_id: str, tag: str, token: str | None) -> str | None:
     with asking(repo_id, tag, token), contextlib.suppress(hf.errors.RevisionNotFoundError):
-        info = hf.repo_info(repo_id, revision=tag, timeout=TIMEOUT, token=token)
+        info = _repo_info(repo_id, tag, token)
         return _checked(repo_id, info.sha)
     return None
 
@@ -414,7 +477,8 @@ def _commit(
     repo_id, branch, token = head.repo_id, head.branch, head.token
     try:
         with asking(repo_id, branch, token), bars(None):
-            info = hf.create_commit(
+            create = partial(
+                hf.create_commit,
                 repo_id,
                 operations,
                 commit_message=title,
@@ -423,6 +487,7 @@ def _commit(
                 parent_commit=head.commit,
                 token=token,
             )
+            info: Any = with_retries(create, RATE_LIMITED)
         return str(info.oid), str(info.pr_url or info.commit_url)
     except (HubUnreachableError, PublishConflictError) as error:
         lost, cause = error, error.__cause__
