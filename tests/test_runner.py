@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 import torch
-from mmengine.model import convert_sync_batchnorm
+from timm.layers import convert_sync_batchnorm
 from torch import nn
 from torch.optim.swa_utils import AveragedModel, get_ema_multi_avg_fn
 
@@ -124,12 +124,12 @@ def test_synchronised_batch_norm_is_asked_for_on_gpus_alone(
 
 
 def test_conversion_to_synchronised_batch_norm_keeps_what_was_made_before():
-    """The order of a run: averaged weights, then optimizer, then mmengine's conversion."""
+    """The order of a run: averaged weights, then optimizer, then timm's conversion."""
     torch.manual_seed(0)
     net = AvgpoolHourglass(inputs=3, width=2, max_width=4, depth=2)
     average = AveragedModel(net, multi_avg_fn=get_ema_multi_avg_fn(0.75))
     parameters, names = list(net.parameters()), list(net.state_dict())
-    net = convert_sync_batchnorm(net, "torch")
+    net = convert_sync_batchnorm(net)
     norms = [type(m) for m in net.modules() if isinstance(m, nn.modules.batchnorm._BatchNorm)]
     assert norms == [nn.SyncBatchNorm] * 4
     assert list(net.state_dict()) == names
