@@ -8,11 +8,14 @@ import os
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal, get_args, get_origin
 
+from registry._compat.configs import component_name, translate_component
+from registry._compat.signatures import accepts_old_names
 from registry.errors import ConfigError, did_you_mean, one_line
 from registry.kinds import check_arguments, hints_of
 from registry.roles import ROLES, Role
 
 
+@accepts_old_names
 def build(cfg: Any, path: str = "model", slot: Any = None) -> Any:
     """Build what a config node describes.
 
@@ -30,6 +33,11 @@ def build(cfg: Any, path: str = "model", slot: Any = None) -> Any:
         ConfigError: unknown name, wrong role, unknown or missing argument, failing constructor.
     """
     if isinstance(cfg, Mapping) and "type" in cfg:
+        slot = _current_slot(cfg["type"], slot)
+        try:
+            cfg = translate_component(cfg)
+        except ConfigError as error:
+            raise ConfigError(f"{path}: {error}") from error
         cls = resolve(cfg["type"], path, slot)
         given = {key: value for key, value in cfg.items() if key != "type"}
         check_arguments(cls, given, path, cfg["type"])
@@ -100,6 +108,7 @@ def unfetched(node: Any, path: str = "model") -> Any:
         return [unfetched(value, f"{path}[{i}]") for i, value in enumerate(node)]
     if not isinstance(node, Mapping):
         return node
+    node = translate_component(node) if "type" in node else node
     copy = {key: unfetched(value, f"{path}.{key}") for key, value in node.items()}
     if "type" in copy and getattr(resolve(copy["type"], path), "fetches_weights", False):
         copy["weights"] = "random"
@@ -129,6 +138,7 @@ def _protocols(hint: Any) -> list[type]:
     return [found for part in get_args(hint) for found in _protocols(part)]
 
 
+@accepts_old_names
 def resolve(name: Any, path: str, slot: Any = None) -> Any:
     """Return the class registered as ``name``; only registered names are ever looked up.
 
@@ -145,7 +155,7 @@ def resolve(name: Any, path: str, slot: Any = None) -> Any:
             f"{path}: this argument does not take a component. To take one, annotate it with a "
             "protocol from registry.protocols, as in 'encoder: Encoder'."
         )
-    wanted = _wanted(slot)
+    wanted, name = _wanted(_current_slot(name, slot)), component_name(name)
     if not isinstance(name, str) or "/" not in name:
         raise ConfigError(
             f"{path}: type {name!r} is not a registered name. Names look like "
@@ -171,6 +181,13 @@ def resolve(name: Any, path: str, slot: Any = None) -> Any:
     return cls
 
 
+def _current_slot(name: Any, slot: Any) -> Any:
+    """Return the slot, or the component's current role if it has moved out of the role named."""
+    if isinstance(slot, str) and isinstance(name, str) and name.startswith(f"{slot}/"):
+        return component_name(name).partition("/")[0]
+    return slot
+
+
 def _wanted(slot: Any) -> list[tuple[str, Any]]:
     """Return the roles that a slot accepts, each with its protocol if it names one."""
     if slot is None:
@@ -187,11 +204,12 @@ def fault(cls: Any, protocol: Any) -> str:
     """Return how ``cls`` departs from ``protocol``; '' if it conforms.
 
     It must have the protocol's methods, with arguments of the same names in the same order; extra
-    arguments need a default.
+    arguments need a default. Networks are called by position, so those of ``forward`` may have
+    other names, unless these suggest another order or another protocol of the role.
     """
     from torch import nn
 
-    from registry.protocols import methods_of
+    from registry.protocols import PROTOCOLS, methods_of, role_of
 
     for name, method in methods_of(protocol).items():
         # calling a network calls its forward
@@ -206,7 +224,12 @@ def fault(cls: Any, protocol: Any) -> str:
         parameters = list(inspect.signature(own).parameters.values())[1:]
         given = [p.name for p in parameters if p.kind is not p.VAR_KEYWORD]
         extra = [p.name for p in parameters[len(wanted) :] if p.default is p.empty and p.kind < 2]
-        if given[: len(wanted)] != wanted or extra:
+        fits = given[: len(wanted)] == wanted
+        if own_name == "forward" and len(given) >= len(wanted):
+            calls = (methods_of(other)[name] for other in PROTOCOLS[str(role_of(protocol))])
+            reserved = {word for call in calls for word in inspect.signature(call).parameters}
+            fits = all(a == b or a not in reserved for a, b in zip(given, wanted))
+        if not fits or extra:
             return f"its {own_name}({', '.join(given)}) must be {shown}"
     return ""
 

@@ -18,11 +18,15 @@ from typing import Annotated, Any, Literal
 from mmengine.config import Config
 
 from registry import data_file, origins, plugins
+from registry._compat import configs as compat
+from registry._compat.signatures import accepts_old_names
+from registry._compat.tables import VARIABLES
 from registry.build import resolve
 from registry.errors import ConfigError, did_you_mean, one_line
 from registry.kinds import Part, arguments_of, check_arguments, check_tree
 
 
+@accepts_old_names
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Data:
     """The ``data`` section.
@@ -67,6 +71,7 @@ class Group:
     clip: float | None = None
 
 
+@accepts_old_names
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Train:
     """The ``train`` section.
@@ -147,6 +152,7 @@ class Train:
             )
 
 
+@accepts_old_names
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Evaluate:
     """The ``evaluate`` section.
@@ -195,6 +201,7 @@ _RESOLVED = (
 )
 
 
+@accepts_old_names
 def load_config(
     ref: str | Path | Mapping[str, Any],
     options: Mapping[str, Any] | None = None,
@@ -222,15 +229,15 @@ def load_config(
         ConfigError: the config does not exist, or a key is unknown or left over from another
             ``type``.
     """
-    other = None if data is None else find_config(data)
+    other = None if data is None else _locate(data)
     source: Any = ref
     if not isinstance(ref, Mapping):
-        source = find_config(ref)
+        source = _locate(ref)
     elif other is None and (plain := [key for key in options or {} if "." not in key]):
         raise ConfigError(_RESOLVED.format("this", plain[0]))
     files = [file for file in (source, other) if isinstance(file, Path)]
     saved = [file.absolute().parent for file in files if file.suffix == ".json"]
-    return _resolved(source, dict(options or {}), other, saved)
+    return compat.with_old_variables(_resolved(source, dict(options or {}), other, saved))
 
 
 def find_config(ref: str | Path) -> Path:
@@ -239,10 +246,17 @@ def find_config(ref: str | Path) -> Path:
     Raises:
         ConfigError: it does not exist; similar names and files are suggested.
     """
+    file = _locate(ref)
+    replaced = compat.replaced_config(file)
+    return replaced[0] if replaced else file
+
+
+def _locate(ref: str | Path) -> Path:
+    """Return a path that :func:`_read` takes: a file, or that of a formerly shipped config."""
     path = Path(ref)
     named = not path.suffix and str(ref) == path.name
     file = SHIPPED / f"{ref}.py" if named else path
-    if file.is_file():
+    if _is_readable(file):
         return file
     shipped = [config.stem for config in SHIPPED.glob("*.py")]
     near = [str(config) for config in path.parent.glob("*.py")] if path.parent.is_dir() else []
@@ -250,6 +264,10 @@ def find_config(ref: str | Path) -> Path:
     if "Did you mean" not in hint and path.stem in shipped:
         hint = f" Did you mean the shipped config '{path.stem}'?"
     raise ConfigError(f"there is no config '{ref}'.{hint}")
+
+
+def _is_readable(file: Path) -> bool:
+    return file.is_file() or compat.replaced_config(file) is not None
 
 
 def config_name(ref: str | Path) -> str:
@@ -277,15 +295,19 @@ def _resolved(
         saved: folders of saved configs, from which no plugin is imported.
         chain: the configs that start from this one, each from the next.
     """
+    options = _current_variables(options, source, data)
     cfg = _read_with(data, source, options, bool(chain))
     folder = source.parent if isinstance(source, Path) and source.suffix == ".py" else None
     held = cfg.pop("origins", {}) if folder is None else {}
     plugins.import_local(cfg.get("plugins", ()), saved)
     planned = deepcopy(cfg.get("train"))
-    options = {_reached(cfg, key): value for key, value in options.items()}
-    for key, value in options.items():
+    given, options = {_reached(cfg, key): value for key, value in options.items()}, {}
+    for key, value in given.items():
         if "." in key:
+            key = compat.translate_key(cfg, key)  # an earlier option may have changed a type
             _override(cfg, key, value)
+            cfg = compat.translate_config(cfg)
+        options[key] = value
     _require_named(cfg, options)
     validate(cfg, _name_of(source))
     if "train.iterations" in options and not any("train.lr_factors" in key for key in options):
@@ -311,6 +333,22 @@ def _resolved(
     return {**cfg, "origins": found} if found else cfg
 
 
+def _current_variables(
+    options: Mapping[str, Any], source: Path | Mapping[str, Any], data: Path | None
+) -> Mapping[str, Any]:
+    """Return the options with the current names of top-level variables."""
+    if VARIABLES.keys().isdisjoint(options):
+        return options
+    assigned = {key for file in (source, data) if file is not None for key in _read(file, {})}
+    renamed = {old: new for old, new in VARIABLES.items() if old not in assigned}
+    for old, new in renamed.items():
+        if old in options and new in options:
+            raise ConfigError(
+                f"--cfg-options: '{old}' is the former name of '{new}'. Give only '{new}'."
+            )
+    return {renamed.get(key, key): value for key, value in options.items()}
+
+
 def _name_of(source: Path | Mapping[str, Any]) -> str:
     return str(source) if isinstance(source, Path) else "the config"
 
@@ -318,7 +356,7 @@ def _name_of(source: Path | Mapping[str, Any]) -> str:
 def _origin_file(name: str, folder: Path) -> Path | None:
     """Return the config that ``train.init`` names: in the same folder, else a shipped one."""
     files = (folder / f"{name}.py", SHIPPED / f"{name}.py")
-    return next((file for file in files if file.is_file()), None)
+    return next((file for file in files if _is_readable(file)), None)
 
 
 def _require_named(cfg: dict[str, Any], options: Mapping[str, Any]) -> None:
@@ -344,7 +382,7 @@ def _read_with(
     if data is None:
         return _read(source, plain)
     method, file = _read(source, {}), _read(data, {})
-    unread = _unread(data) if data.suffix == ".py" else set()
+    unread = _unread(find_config(data)) if data.suffix == ".py" else set()
     data_file.check(file, KEYS, unread, str(data))
     cfg = _read(source, {k: v for k, v in plain.items() if k in method or k not in file})
     if data.suffix == ".py":  # in a saved config plain numbers have no effect
@@ -352,7 +390,8 @@ def _read_with(
         own = {key: value for key, value in plain.items() if key in file and key not in method}
         file = _read(data, own | same)
     found = data_file.with_data(cfg, file, origin=origin)
-    return found | {key: plain[key] for key in ("data", "evaluate") if key in plain}
+    sections = {key: plain[key] for key in ("data", "evaluate") if key in plain}
+    return found | compat.translate_config(sections)
 
 
 def _read(source: Path | Mapping[str, Any], plain: dict[str, Any]) -> dict[str, Any]:
@@ -362,6 +401,8 @@ def _read(source: Path | Mapping[str, Any], plain: dict[str, Any]) -> dict[str, 
         ConfigError: the file cannot be read or does not hold a config.
     """
     where = _name_of(source)
+    if isinstance(source, Path) and (replaced := compat.replaced_config(source)):
+        return _read_replacement(*replaced, plain)
     if isinstance(source, Path) and source.suffix == ".json" and plain:
         raise ConfigError(_RESOLVED.format(source, next(iter(plain))))
     try:
@@ -389,7 +430,18 @@ def _read(source: Path | Mapping[str, Any], plain: dict[str, Any]) -> dict[str, 
             what = f"the section '{key}'" if kind is dict else f"'{key}'"
             raise ConfigError(f"{where}: {what} must be a {word}, not {cfg[key]!r}.")
     found: dict[str, Any] = json.loads(json.dumps(cfg))  # tuples become lists, as in config.json
-    return found
+    return compat.translate_config(found)
+
+
+def _read_replacement(
+    file: Path, options: Mapping[str, Any], plain: dict[str, Any]
+) -> dict[str, Any]:
+    """Return the config that replaces a formerly shipped one: a file with fixed options."""
+    cfg = _read(file, {key: value for key, value in options.items() if "." not in key} | plain)
+    for key, value in options.items():
+        if "." in key and key.partition(".")[0] not in plain:
+            _override(cfg, key, value)
+    return cfg
 
 
 def _text(file: Path) -> str:
@@ -444,6 +496,7 @@ def _with_numbers(path: Path, plain: dict[str, Any]) -> str:
             f"{path}: a config must be self-contained. Remove its imports and _base_."
         )
     for key, value in plain.items():
+        key = next((name for name in (key, *compat.old_variables(key)) if name in names), key)
         if key not in names:
             raise ConfigError(
                 f"--cfg-options: there is no key '{key}' in {path}.{did_you_mean(key, names)}"
@@ -456,11 +509,13 @@ def _unread(path: Path) -> set[str]:
     """Return the names that a file assigns but does not use."""
     nodes = [node for node in ast.walk(ast.parse(_text(path))) if isinstance(node, ast.Name)]
     used = {node.id for node in nodes if isinstance(node.ctx, ast.Load)}
-    return {node.id for node in nodes} - used
+    unread = {node.id for node in nodes} - used
+    return unread | {VARIABLES[name] for name in unread if name in VARIABLES}
 
 
 def _reached(cfg: Mapping[str, Any], dotted: str) -> str:
     """Return the full key of an option that belongs to a data set inside another one."""
+    dotted = compat.translate_key(cfg, dotted)
     first, _, rest = dotted.partition(".")
     name, _, argument = rest.partition(".")
     node = cfg.get("data", {}).get(name)
@@ -469,6 +524,7 @@ def _reached(cfg: Mapping[str, Any], dotted: str) -> str:
     inner, known = node.get("frame_dataset"), _known_keys(node, f"data.{name}")
     if known is None or argument in known or not isinstance(inner, Mapping) or "type" not in inner:
         return dotted
+    argument = compat.translate_key(inner, argument)
     within = _known_keys(inner, f"data.{name}.frame_dataset")
     taken = within is None or argument in within
     return f"data.{name}.frame_dataset.{argument}" if taken else dotted
@@ -495,11 +551,12 @@ def _override(cfg: dict[str, Any], dotted: str, value: Any) -> None:
         node[int(last)] = value
         return
     known_keys = _known_keys(node, place)
-    if known_keys is not None and last not in known_keys:
+    adapted = compat.adapted_arguments(node.get("type"))
+    if known_keys is not None and last not in known_keys | adapted:
         raise ConfigError(
             f"--cfg-options: there is no key '{dotted}'.{did_you_mean(last, known_keys)}"
         )
-    if last == "type" and value != node["type"]:
+    if last == "type" and compat.component_name(value) != node["type"]:
         arguments = arguments_of(resolve(value, place))
         stale = [k for k in node if k != "type" and arguments is not None and k not in arguments]
         if stale:

@@ -20,6 +20,8 @@ import numpy as np
 import torch
 from torch import Tensor
 
+from registry._compat.signatures import accepts_old_names
+
 T = TypeVar("T")
 DATA = "the data set (data.train, data.test)"
 WARPED = "transforms/second_view"
@@ -270,6 +272,7 @@ class Landmarks:
         _check(self)
 
 
+@accepts_old_names
 @_documented
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Encoding:
@@ -392,6 +395,20 @@ class Judgement:
     features: tuple[Tensor, ...] = ()
 
     __repr__ = brief
+
+
+def as_encoding(output: Encoding | Appearance | Tensor) -> Encoding:
+    """Return an encoder's output as an Encoding; a plain tensor (B, C, h, w) is its ``maps``."""
+    if isinstance(output, Tensor):
+        return Encoding(maps=output)
+    if isinstance(output, Appearance):
+        return Encoding(maps=output.image, codes=output.codes, levels=output.levels)
+    return output
+
+
+def as_judgement(output: Judgement | tuple[Tensor, ...]) -> Judgement:
+    """Return a critic's output as a Judgement; a plain tuple is its ``scores``."""
+    return Judgement(scores=tuple(output)) if type(output) in (tuple, list) else output  # type: ignore[arg-type, return-value]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -16,6 +16,7 @@ from torch import distributed as dist
 from torch.optim.swa_utils import AveragedModel
 
 from registry import checkpoint, origins, progress
+from registry._compat.configs import matches_groups, translate_config
 from registry.atomic import replacing
 from registry.build import build, build_model
 from registry.config import Data, Train, section
@@ -66,7 +67,7 @@ def difference(old: Mapping[str, Any], new: Mapping[str, Any], *, whole_run: boo
                 parts[f"train.{each.name}"] = settings.get(each.name, default)
         return parts
 
-    a, b = (json.loads(json.dumps(essential(cfg))) for cfg in (old, new))
+    a, b = (json.loads(json.dumps(essential(translate_config(cfg)))) for cfg in (old, new))
     return next((key for key in a if a[key] != b[key]), None)
 
 
@@ -303,13 +304,13 @@ class Job:
                 f"{file} is at iteration {state['iteration']}, beyond train.iterations="
                 f"{self.settings.iterations}. Raise train.iterations."
             )
-        old = json.loads(state["config"])
         try:
+            old = translate_config(json.loads(state["config"]))
             changed = difference(old, self.cfg, whole_run=False)
             points = [dict(c.get("train") or {}).get("lr_factors", ()) for c in (old, self.cfg)]
             at = state["iteration"]
             before, now = (lr_factor(each, at) for each in points)
-        except (TypeError, ValueError, LookupError) as error:
+        except (TypeError, ValueError, LookupError, RecursionError) as error:
             raise ConfigError(f"{file} holds a config that cannot be read: {error}.") from error
         if changed:
             raise ConfigError(
@@ -359,7 +360,7 @@ class Job:
             (group.get("name"), len(group["params"]))
             for group in state["optimizer"]["param_groups"]
         ]
-        if found != [(name, len(params)) for name, params in groups.items()]:
+        if not matches_groups(found, [(name, len(params)) for name, params in groups.items()]):
             raise ConfigError(f"{file}: its optimizer has other parameter groups than the model.")
         parameters = dict(enumerate(p for params in groups.values() for p in params))
         for index, moments in state["optimizer"]["state"].items():

@@ -7,10 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import is_dataclass
-from inspect import Parameter, signature
+from inspect import Parameter
 from types import NoneType, UnionType
 from typing import Annotated, Any, Literal, TypeAlias, Union, get_args, get_origin, get_type_hints
 
+from registry._compat.signatures import current_signature
 from registry.errors import ConfigError, did_you_mean
 
 Part: TypeAlias = Annotated[Mapping[str, Any], "component"]  # in a config: a dict with a type
@@ -44,7 +45,7 @@ def hints_of(cls: Any) -> dict[str, Any]:
 
 def arguments_of(cls: Any) -> dict[str, Parameter] | None:
     """Return the keyword arguments of ``cls``; None if it accepts any (``**kwargs``)."""
-    parameters = signature(cls).parameters
+    parameters = current_signature(cls).parameters
     if any(p.kind is p.VAR_KEYWORD for p in parameters.values()):
         return None
     return dict(parameters)
@@ -71,7 +72,7 @@ def check_arguments(cls: Any, given: Mapping[str, Any], path: str, name: str = "
         if key not in given or (name and isinstance(given[key], Mapping) and "type" in given[key]):
             continue  # a component is checked when it is built
         low, high = LIMITS.get(key, (-LARGEST if name else 0, LARGEST))
-        if name and low == 1 and signature(cls).parameters[key].default == 0:
+        if name and low == 1 and current_signature(cls).parameters[key].default == 0:
             low = 0
         place = f"{path}.{key}" if path else key
         check(given[key], hint, place, f" of {name}" if name else "", (low, high))

@@ -3,7 +3,8 @@
 A constructor takes parts by annotating an argument with one of these classes: ``encoder: Encoder``.
 :func:`registry.build.build` follows the annotations, so a part in the wrong place is refused before
 anything is built. A component need not inherit from its protocol: it is enough to have the methods,
-with the same argument names in the same order (extra arguments need defaults).
+with the same argument names in the same order (extra arguments need defaults; those of a network's
+``forward`` may have other names).
 
 Attributes and methods with a value here are optional. Registering a class adds those that it lacks,
 so users of a component can rely on them. For shapes and fields see :mod:`registry.contract`.
@@ -81,8 +82,8 @@ class Encoder(Network, Protocol):
     out_channels: int | None = None
 
     @abstractmethod
-    def __call__(self, image: Tensor) -> Encoding:
-        """(B, in_channels, H, W) -> Encoding."""
+    def __call__(self, image: Tensor) -> Encoding | Tensor:
+        """(B, in_channels, H, W) -> Encoding, or only its ``maps`` (see ``as_encoding``)."""
 
 
 class AppearanceEncoder(Network, Protocol):

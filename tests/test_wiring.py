@@ -78,7 +78,8 @@ OF_ONE_ROLE = {
     "a regressor of pictures that reads photographs": (
         dict(bottleneck=dict(type="bottlenecks/skeleton_regressor", encoder=UNET)),
         "model.bottleneck: bottlenecks/skeleton_regressor: ValueError: the encoder must read a "
-        "one-channel pose image; pass takes='pose_image' to encoders/stem.",
+        "one-channel pose image: set its in_channels to 1, or "
+        "pass takes='pose_image' to encoders/stem.",
     ),
 }
 

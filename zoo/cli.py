@@ -21,6 +21,7 @@ from collections.abc import Iterator, Sequence
 from importlib import import_module
 from typing import Any
 
+from zoo._compat.command_line import add_retired_flags, translate_words
 from zoo.answer import BROKEN_PIPE, INTERRUPTED, Answer, UsageError, notice, plain
 from zoo.errors import FAILED, OK, USAGE, ZooError, printable
 from zoo.parser import Parser, Printed
@@ -66,7 +67,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     Args:
         argv: its words; None for those of the process.
     """
-    words = sys.argv[1:] if argv is None else list(argv)
+    words = translate_words(sys.argv[1:] if argv is None else argv)
     if argv is None and words[:1] and words[0] in TRAINING:
         from registry.heap import restart_without_holes
 
@@ -246,9 +247,10 @@ def _parsed(words: Sequence[str]) -> dict[str, Any]:
         parser = Parser(prog=f"keypoint-zoo {words[0]}", description=_help(module), **LOOK)
         parser.add_argument("--json", action="store_true", help="answer with one JSON document")
         module.arguments(parser)
+        run = add_retired_flags(words[0], parser, module.run)
         nested = parser._subparsers is not None  # argparse cannot mix options with these
         parse = parser.parse_args if nested else parser.parse_intermixed_args
-        return {**vars(parse(words[1:])), "run": module.run}
+        return {**vars(parse(words[1:])), "run": run}
     from zoo.schema import LIBRARY
 
     lines = ["Unsupervised keypoints: train, use and share models."]

@@ -16,6 +16,12 @@ import torch
 from torch import Tensor, nn
 
 from registry import checkpoint, plugins
+from registry._compat.configs import (
+    component_name,
+    translate_architecture,
+    translate_key,
+    translate_tree,
+)
 from registry.build import build_model, resolve
 from registry.config import load_config
 from registry.device import select_device
@@ -354,7 +360,7 @@ def _times(shape: Sequence[int]) -> str:
 
 def architecture_of(cfg: Mapping[str, Any]) -> dict[str, Any]:
     """Return the ``architecture`` that a package of this config's model has."""
-    args = describe.inference(json.loads(json.dumps(cfg["model"])))
+    args = describe.inference(translate_tree(json.loads(json.dumps(cfg["model"]))))
     type_ = args.pop("type")
     return {"type": type_, "version": resolve(type_, "model").version, "args": args}
 
@@ -372,6 +378,7 @@ def construct(
     Raises:
         ZooError: a component is unknown, or the model cannot be built with these arguments.
     """
+    architecture = translate_architecture(architecture)
     args = architecture["args"]
     if "type" in args:
         raise IntegrityError(f"'{name}': the arguments of its architecture must not have a 'type'.")
@@ -438,15 +445,17 @@ def overridden(
     Raises:
         UnknownEntryError: the argument does not exist.
     """
+    architecture = translate_architecture(architecture)
     args = json.loads(json.dumps(architecture["args"]))
     for dotted, value in (overrides or {}).items():
-        *parents, last = dotted.split(".")
+        key_path = translate_key({**args, "type": architecture["type"]}, dotted)
+        *parents, last = key_path.split(".")
         node = args
         for key in parents:
             node = node.get(key) if isinstance(node, dict) else None
         if not isinstance(node, dict) or last not in node:
             raise UnknownEntryError(f"overrides: the architecture has no argument '{dotted}'.")
-        node[last] = value
+        node[last] = component_name(value) if last == "type" else translate_tree(value)
     return {**architecture, "args": args}
 
 

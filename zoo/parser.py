@@ -50,7 +50,8 @@ class Parser(argparse.ArgumentParser):
             is_option = name.startswith("--") or (name[:1] == "-" and name[1:3].isalpha())
             short = name[:2] in known and not name.startswith("--")  # -j4
             if is_option and not short and name not in known and " " not in name:
-                self.error(f"there is no option {name}.{suggestion(name, known)}")
+                shown = [flag for flag, one in known.items() if one.help != argparse.SUPPRESS]
+                self.error(f"there is no option {name}.{suggestion(name, shown)}")
         return super().parse_known_args(words, namespace)
 
     def _check_value(self, action: argparse.Action, value: Any) -> None:

@@ -12,6 +12,7 @@ import torch
 from numpy.typing import NDArray
 from PIL import Image, ImageOps
 from torch import Tensor
+from torch.nn.functional import interpolate
 
 from components.data.fit import check_crop, fit_image, to_pixels
 from components.data.video import read_image
@@ -97,9 +98,9 @@ class Predict:
     """``model.predict`` of a loaded model: finds the landmarks of images of any kind.
 
     It takes a photograph or a list of photographs (paths, PIL images, (H, W, 3) uint8 RGB), the
-    result of ``model.preprocess``, or a float batch (B, 3, S, S) RGB in [0, 1] of the model's size
-    S. Landmarks are (x, y) in [-1, 1] of the network's input. For pixels of the photographs, keep
-    the result of ``model.preprocess``: its ``to_original`` maps landmarks back.
+    result of ``model.preprocess``, or a float batch (B, 3, H, W) RGB in [0, 1], which is stretched
+    to the model's size. Landmarks are (x, y) in [-1, 1] of the network's input. For pixels of the
+    photographs, keep the result of ``model.preprocess``: its ``to_original`` maps landmarks back.
 
     Of photographs and results of ``model.preprocess``, at most 16 are compared with the training
     images; if they look unlike those, there is a warning (``model.usual = None`` turns it off, and
@@ -128,35 +129,38 @@ def images_of(model: Any, images: Any) -> Tensor:
     """Return images of any kind as input of a model, see :class:`Predict`.
 
     Shapes:
-        N photographs, or (N, 3, S, S) in [0, 1] -> (N, 3, S, S) of the model's device and dtype
+        N photographs, or (N, 3, H, W) in [0, 1] -> (N, 3, S, S) of the model's device and dtype
 
     Raises:
         ValueError, OSError: they are of another kind.
     """
     at: Tensor = next(model.parameters())
+    size = model.preprocess.image_size
     if isinstance(images, Tensor):
         if not torch.compiler.is_compiling():  # while compiling, its values are unknown
-            _check_batch(images, model.preprocess.image_size)
+            _check_batch(images, size, any_size=True)
+        if tuple(images.shape[2:]) != (size, size):
+            images = interpolate(images.float(), (size, size), mode="bilinear", antialias=True)
         return images.to(at.device, at.dtype)
     ready: Prepared = images if isinstance(images, Prepared) else model.preprocess(images)
-    _check_batch(ready.images, model.preprocess.image_size)
+    _check_batch(ready.images, size)
     return ready.images.to(at.device, at.dtype)
 
 
-def _check_batch(images: Tensor, size: int) -> None:
-    """Check that a batch has the model's size and values in [0, 1], with slack for renders."""
+def _check_batch(images: Tensor, size: int, any_size: bool = False) -> None:
+    """Check that a batch has the model's size, or any, and values in [0, 1] with some slack."""
     wanted = f"(B, 3, {size}, {size}) floats in [0, 1]"
     given = f"{tuple(images.shape)} {str(images.dtype).removeprefix('torch.')}"
     if not images.is_floating_point():
         advice = "Divide by 255, or give NumPy arrays (H, W, 3) uint8 of any size."
-    elif tuple(images.shape) == (3, size, size):
+    elif images.ndim == 3 and len(images) == 3:
         advice = "Add the batch axis: images[None]."
     elif images.ndim != 4 or images.shape[1] != 3:
         last = images.ndim == 4 and images.shape[3] == 3
         advice = "Move the channels: images.permute(0, 3, 1, 2)." if last else f"Give {KINDS}."
-    elif tuple(images.shape[2:]) != (size, size):
+    elif not any_size and tuple(images.shape[2:]) != (size, size):
         advice = "Use model.preprocess for photographs of any size."
-    elif not len(images):
+    elif not images.numel():
         advice = "The batch is empty."
     else:
         low, high = (value.item() for value in images.detach().aminmax())

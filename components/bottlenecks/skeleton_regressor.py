@@ -8,7 +8,7 @@ from torch import Tensor, nn
 
 from components.ops.grid import Grid
 from components.ops.soft_argmax import separable_soft_argmax, soft_argmax
-from registry.contract import Landmarks, need
+from registry.contract import Landmarks, as_encoding, need
 from registry.protocols import Encoder
 from registry.roles import BOTTLENECKS
 
@@ -47,15 +47,15 @@ class SkeletonRegressor(nn.Module):
         super().__init__()
         if encoder.in_channels != 1:
             raise ValueError(
-                "the encoder must read a one-channel pose image; pass takes='pose_image' to "
-                "encoders/stem."
+                "the encoder must read a one-channel pose image: set its in_channels to 1, or "
+                "pass takes='pose_image' to encoders/stem."
             )
         self.encoder = encoder
         self.grid = grid
         self.read = soft_argmax if softmax == "spatial" else separable_soft_argmax
 
     def forward(self, maps: Tensor) -> Landmarks:
-        logits = need(self.encoder(maps), "maps")
+        logits = need(as_encoding(self.encoder(maps)), "maps")
         return Landmarks(xy=self.read(logits, self.grid))
 
     def example(self, make: Example) -> tuple[Tensor, ...]:

@@ -9,7 +9,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.annotation_files import read_annotations
-from components.data.annotations import MISSING, keypoint_indices
+from components.data.annotations import MISSING, Annotations, keypoint_indices
 from components.data.prepared import how_to_get, is_prepared, read_prepared
 from components.ops.pixels import from_pixel
 from registry.roles import DATASETS
@@ -73,14 +73,7 @@ class Poses:
     ) -> None:
         if fit not in ("image", "box"):
             raise ValueError(f"datasets/poses: fit={fit!r} must be 'image' or 'box'.")
-        if how := "" if Path(source).exists() else how_to_get(source):
-            raise FileNotFoundError(f"datasets/poses: no '{source}'. {how}")
-        if is_prepared(source):
-            found = read_prepared(source, split)
-        elif split:
-            raise ValueError(f"datasets/poses: split={split!r} needs a prepared set.")
-        else:
-            found = read_annotations(source)
+        found = self._read(source, split)
 
         names, xy, there = found.names, found.xy, found.visible > MISSING
         for name, *ends in midpoints:
@@ -114,6 +107,15 @@ class Poses:
                 "Set size=(width, height), or use fit='box'."
             )
         self._poses = from_pixel(xy, sizes[:, None]).astype(np.float32)
+
+    def _read(self, source: str, split: str | tuple[str, ...] | None) -> Annotations:
+        if how := "" if Path(source).exists() else how_to_get(source):
+            raise FileNotFoundError(f"datasets/poses: no '{source}'. {how}")
+        if is_prepared(source):
+            return read_prepared(source, split)
+        if split:
+            raise ValueError(f"datasets/poses: split={split!r} needs a prepared set.")
+        return read_annotations(source)
 
     def __len__(self) -> int:
         return len(self._poses)

@@ -10,7 +10,7 @@ from torch import Tensor, nn
 
 from components.layers.warmup import Warmup
 from components.ops.grid import plane
-from registry.contract import Encoding, need
+from registry.contract import Encoding, as_encoding, need
 from registry.protocols import Encoder
 from registry.roles import ENCODERS
 
@@ -56,7 +56,7 @@ class Anchored(nn.Module):
         self.out_channels = encoder.out_channels
 
     def forward(self, image: Tensor) -> Encoding:
-        found = self.encoder(image)
+        found = as_encoding(self.encoder(image))
         if not self.training:
             return found
         pull = self.pull * (1 - self.warmup())

@@ -32,11 +32,12 @@ class Progress(Hook):  # type: ignore[misc]
 
     Args:
         every: iterations between records, which are means over these iterations; 0 for none.
-        folder: folder of the run, where the files are written.
+        folder: where the files are written; None for the folder of the run.
     """
 
-    def __init__(self, *, every: int, folder: str) -> None:
-        self.every, self.folder = every, Path(folder)
+    def __init__(self, *, every: int, folder: str | None = None) -> None:
+        self.every, self.folder = every, Path(folder or ".")
+        self._in_run_folder = folder is None
         self.sums: dict[str, torch.Tensor] = {}
         self.count = 0
         self.records: list[dict[str, Any]] = []
@@ -45,6 +46,8 @@ class Progress(Hook):  # type: ignore[misc]
 
     def before_train(self, runner: Any) -> None:
         """Open the files; a resumed run drops the records after its checkpoint and appends."""
+        if self._in_run_folder:
+            self.folder = runner.job.work_dir
         if runner.rank != 0:
             return
         self.scalars = self.folder / "scalars.jsonl"

@@ -8,7 +8,7 @@ import torch
 from torch import Tensor, nn
 
 from components.ops.grid import at_least_float32
-from registry.contract import need
+from registry.contract import as_encoding, need
 from registry.protocols import Encoder
 from registry.roles import MOTIONS
 
@@ -45,7 +45,7 @@ class Background(nn.Module):
             cast(Tensor, self.head.bias).copy_(torch.eye(2, 3).flatten())
 
     def forward(self, source: Tensor, driving: Tensor) -> Tensor:
-        maps = need(self.encoder(torch.cat((source, driving), dim=1)), "maps")
+        maps = need(as_encoding(self.encoder(torch.cat((source, driving), dim=1))), "maps")
         return at_least_float32(self.head(maps.mean(dim=(-2, -1)))).unflatten(1, (2, 3))
 
     def example(self, make: Example) -> tuple[Tensor, ...]:

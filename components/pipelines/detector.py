@@ -8,7 +8,7 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
-from registry.contract import Batch, Outputs, need
+from registry.contract import Batch, Outputs, as_encoding, need
 from registry.loading import spread
 from registry.protocols import Bottleneck, Encoder
 from registry.roles import PIPELINES
@@ -42,7 +42,8 @@ class Detector(nn.Module):
 
     def forward(self, batch: Batch) -> Outputs:
         """Find the landmarks of both views."""
-        encoding = self.encoder(need(batch, "driving", "the training dataset (data.train)"))
+        driving = need(batch, "driving", "the training dataset (data.train)")
+        encoding = as_encoding(self.encoder(driving))
         landmarks = self.bottleneck(need(encoding, "maps"))
         earlier = tuple(self.bottleneck(maps) for maps in encoding.earlier or ())
         warped = None if batch.warped is None else self.bottleneck(self._maps(batch.warped))
@@ -51,7 +52,7 @@ class Detector(nn.Module):
         )
 
     def _maps(self, images: Tensor) -> Tensor:
-        return cast(Tensor, need(self.encoder(images), "maps"))
+        return cast(Tensor, need(as_encoding(self.encoder(images)), "maps"))
 
     def prepare(self, dataset: Any, cache: Any) -> Any:
         """Show the annotated poses of ``data.train`` to a bottleneck that learns from them."""

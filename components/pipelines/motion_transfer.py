@@ -11,7 +11,7 @@ from torch import Tensor, nn
 
 from components.steps.adversarial import critic_scores
 from components.steps.transfer import feature_pairs, follow, repeated
-from registry.contract import Batch, Landmarks, Outputs, need
+from registry.contract import Batch, Landmarks, Outputs, as_encoding, need
 from registry.protocols import (
     BackgroundMotion,
     Bottleneck,
@@ -134,7 +134,7 @@ class MotionTransfer(nn.Module):
         )
 
     def _landmarks(self, image: Tensor) -> Landmarks:
-        return self.bottleneck(need(self.encoder(image), "maps"))
+        return self.bottleneck(need(as_encoding(self.encoder(image)), "maps"))
 
     def _behind(self, source: Tensor, driving: Tensor) -> tuple[Tensor, ...]:
         """Return the background's motion; nothing if it is still."""

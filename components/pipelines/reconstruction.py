@@ -19,7 +19,7 @@ from components.ops.score import agreement
 from components.steps.adversarial import critic_scores, frozen_call
 from components.steps.limbs import limbs_of
 from components.steps.transfer import exchanged, follow, repeated
-from registry.contract import Appearance, Batch, Landmarks, Layers, Outputs, Pose, need
+from registry.contract import Appearance, Batch, Landmarks, Layers, Outputs, Pose, as_encoding, need
 from registry.protocols import (
     AppearanceEncoder,
     Bottleneck,
@@ -138,9 +138,13 @@ class Reconstruction(nn.Module):
         )
         # the source's pose is computed only if a part needs it
         self.needs_pose = appearance_encoder is not None and appearance_encoder.needs_pose
+        channels = encoder.out_channels
+        if channels is None and hasattr(bottleneck, "encoder"):  # what the bottleneck takes
+            channels = getattr(bottleneck.encoder, "in_channels", None)
+        self.has_pose_image = channels == 1
         self.fills = frozenset(self._filled())
         self.infers = self.fills & INFERRED
-        if encoder.out_channels == 1:
+        if self.has_pose_image:
             self.infers |= {"landmarks.score"}
 
     def _filled(self) -> Iterator[str]:
@@ -149,7 +153,7 @@ class Reconstruction(nn.Module):
         yield from ("landmarks", *read, "warped_landmarks", "drawn", "render")
         if self.rasterizer.edges() is not None:
             yield "edges"
-        if self.encoder.out_channels == 1:
+        if self.has_pose_image:
             yield "pose_image"
         if self.needs_pose or self.compositor is not None:
             yield "source_landmarks"
@@ -225,7 +229,7 @@ class Reconstruction(nn.Module):
         if self.prior_image_critic is not None or self.prior_cycle:
             prior_render = self.decoder(prior_drawn, appearance)  # Psi(y_bar, x')
             if self.prior_cycle:
-                terms["prior_cycle"] = self.encoder(prior_render).maps
+                terms["prior_cycle"] = as_encoding(self.encoder(prior_render)).maps
             if self.prior_image_critic is not None:
                 terms["image_critic"] = critic_scores(
                     self.prior_image_critic,
@@ -237,7 +241,7 @@ class Reconstruction(nn.Module):
         return terms
 
     def _pose(self, image: Tensor) -> Pose:
-        encoding = self.encoder(image)
+        encoding = as_encoding(self.encoder(image))
         maps = need(encoding, "maps")
         read = partial(frozen_call, self.bottleneck) if self.bottleneck_apart else self.bottleneck
         landmarks = read(maps)
@@ -250,7 +254,8 @@ class Reconstruction(nn.Module):
     def _appearance(self, source: Tensor, pose: Pose | None) -> Appearance | None:
         if self.appearance_encoder is None:
             return None
-        found = self.appearance_encoder(*((source, pose) if self.needs_pose else (source,)))
+        inputs = (source, pose) if self.needs_pose else (source,)
+        found = as_encoding(self.appearance_encoder(*inputs))
         drawn = pose.drawn if pose is not None and self.needs_pose else None
         return Appearance(codes=found.codes, image=found.maps, levels=found.levels, drawn=drawn)
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor, nn
 
-from registry.contract import Appearance, need
+from registry.contract import Appearance, as_encoding, need
 from registry.protocols import Decoder, Encoder, Predictor
 from registry.roles import PREDICTORS
 
@@ -63,7 +63,7 @@ class Svg(nn.Module):
 
     def _read(self, frames: Tensor) -> tuple[Tensor, list[Tensor]]:
         """Return the vectors of frames as points (B, T, D / 2, 2), and their larger maps."""
-        found, shape = self.encoder(frames.flatten(0, 1)), frames.shape[:2]
+        found, shape = as_encoding(self.encoder(frames.flatten(0, 1))), frames.shape[:2]
         levels = need(found, "levels", "encoders/embedding")
         return need(found, "maps").view(*shape, -1, 2), [x.unflatten(0, shape) for x in levels]
 

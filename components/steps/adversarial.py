@@ -9,7 +9,7 @@ import torch
 from torch import Tensor, nn
 from torch.func import functional_call
 
-from registry.contract import CriticScores, Judgement
+from registry.contract import CriticScores, as_judgement
 from registry.protocols import Critic
 
 
@@ -53,7 +53,7 @@ def critic_scores(
     old = [fake.detach(), *fixed]
     if replay is not None:
         old = list(replay(torch.cat(old, dim=1)).split([value.shape[1] for value in old], dim=1))
-    generator: Judgement = frozen_call(critic, fake, *condition)
+    generator = as_judgement(frozen_call(critic, fake, *condition))
     wanted: tuple[Tensor, ...] = ()
     if generator.features:
         # in this order: spectral normalisation makes one step per call
@@ -62,6 +62,6 @@ def critic_scores(
         generator=generator.scores,
         generator_features=generator.features,
         real_features=wanted,
-        fake=critic(*old).scores,
-        real=critic(real.detach(), *fixed).scores,
+        fake=as_judgement(critic(*old)).scores,
+        real=as_judgement(critic(real.detach(), *fixed)).scores,
     )

@@ -11,7 +11,6 @@ is checked.
 
 from __future__ import annotations
 
-import inspect
 import io
 import json
 import math
@@ -27,6 +26,9 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
+from registry._compat.configs import translate_component
+from registry._compat.signatures import current_signature
+from registry._compat.tables import RETIRED_COMPONENTS
 from registry.build import build, fault, resolve
 from registry.contract import (
     Batch,
@@ -38,6 +40,8 @@ from registry.contract import (
     MissingFieldError,
     Motion,
     Outputs,
+    as_encoding,
+    as_judgement,
 )
 from registry.device import fast_bfloat16
 from registry.docs import docstring
@@ -84,6 +88,8 @@ def check(name: str, /, **arguments: Any) -> Report:
         AssertionError: a test failed; the text says which.
         ConfigError: the name is unknown, or it cannot be built from ``arguments``.
     """
+    arguments = translate_component({**arguments, "type": name})
+    name = arguments.pop("type")
     role = name.split("/")[0]
     cls = resolve(name, "check")
     check_form(name, cls)
@@ -107,7 +113,7 @@ def check_form(name: str, cls: Any) -> None:
         AssertionError: one of them is wrong.
     """
     role, *_, last = name.split("/")
-    built_in = name.count("/") == 1
+    built_in = name.count("/") == 1 and name not in RETIRED_COMPONENTS
     _require(
         cls.__name__.lower() == last.replace("_", "").lower(),
         f"{name}: the class {cls.__name__} must be named '{last}' in CapWords",
@@ -118,7 +124,7 @@ def check_form(name: str, cls: Any) -> None:
     faults = [fault(cls, protocol) for protocol in PROTOCOLS[role]]
     _require(not all(faults), f"{name}: {faults[0]}; see registry/protocols.py")
     own = cls.__init__ is not nn.Module.__init__
-    for parameter in inspect.signature(cls).parameters.values() if own else ():
+    for parameter in current_signature(cls).parameters.values() if own else ():
         _require(
             parameter.kind is parameter.KEYWORD_ONLY,
             f"{name}: argument '{parameter}' must be named and keyword-only; put a * before it",
@@ -263,6 +269,10 @@ def _check_network(node: Mapping[str, Any], role: str) -> None:
     def run(module: nn.Module, given: Any) -> Any:
         torch.manual_seed(1)
         output = module(*given)
+        if role == "encoders" and not (isinstance(output, Tensor) and output.ndim != 4):
+            output = as_encoding(output)
+        elif role == "critics":
+            output = as_judgement(output)
         batched = replace(output, edges=None) if isinstance(output, Outputs) else output
         sizes = [tuple(tensor.shape) for tensor in _tensors(batched)]
         right = role == "losses" or all(size and size[0] == BATCH for size in sizes)

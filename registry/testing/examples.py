@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
@@ -10,6 +9,7 @@ from typing import Any
 import torch
 from torch import Tensor
 
+from registry._compat.signatures import current_signature
 from registry.contract import (
     Appearance,
     Batch,
@@ -63,7 +63,7 @@ class Example:
     """Sizes that fit one component, and random inputs of these sizes."""
 
     def __init__(self, node: Mapping[str, Any], part: Any) -> None:
-        parameters = inspect.signature(type(part)).parameters.values()
+        parameters = current_signature(type(part)).parameters.values()
         self.node = {p.name: p.default for p in parameters if p.default is not p.empty} | {**node}
         side = find(self.node, "image_size")
         self.height: int = side or 64
@@ -213,12 +213,15 @@ class Example:
         return self.image(), pose
 
     def bottlenecks(self) -> tuple[Any, ...]:
-        return (self.maps(),)
+        per_landmark = 5 if getattr(self.part, "takes", None) == "affine_maps" else 1
+        return (self.maps(per_landmark * self.landmarks),)
 
     def rasterizers(self) -> tuple[Any, ...]:
         return (self.points(),)
 
     def drawn(self) -> Tensor:
+        if getattr(self.part, "takes", None) == "maps":
+            return self.maps()
         if not self.node.get("num_landmarks"):
             return self.pose_image()
         return self.uniform(self.landmarks, self.height, self.width)

@@ -12,8 +12,13 @@ from zoo.answer import REF, Answer
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Declare what follows the command."""
     parser.add_argument("ref", metavar="REF", help=REF)
-    parser.add_argument("--format", required=True, choices=("onnx", "torch_export"))
-    parser.add_argument("--out", required=True, metavar="FILE", help=".onnx or .pt2")
+    parser.add_argument(
+        "--format",
+        required=True,
+        choices=("onnx", "torch_export", "torchscript"),
+        help="torchscript needs torch before 2.16",
+    )
+    parser.add_argument("--out", required=True, metavar="FILE", help=".onnx, .pt2 or .pt")
     parser.add_argument("--part", choices=("detector", "renderer"), default="detector")
     parser.add_argument("--images", nargs="+", metavar="FILE", help="compare on these images too")
 

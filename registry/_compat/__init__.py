@@ -1,0 +1,1 @@
+"""Names of earlier releases, translated silently; ``tables.py`` lists them. Imports no torch."""

@@ -1,0 +1,171 @@
+"""Translate configs and option keys of earlier releases, in memory; current ones are unchanged."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from registry._compat import tables
+from registry.errors import ConfigError
+
+Groups = Sequence[tuple[str, int]]
+
+SECTIONS = ("data", "train", "evaluate")
+
+
+class AliasedDict(dict[str, Any]):
+    """A dict whose items can also be read under other keys, which are not listed.
+
+    Args:
+        items: its content.
+        aliases: other key -> key in ``items``.
+    """
+
+    def __init__(self, items: Any = (), aliases: Mapping[str, str] | None = None) -> None:
+        super().__init__(items)
+        self._aliases = dict(aliases or {})
+
+    def __missing__(self, key: str) -> Any:
+        if key not in self._aliases:
+            raise KeyError(key)
+        return self[self._aliases[key]]
+
+    def __contains__(self, key: Any) -> bool:
+        return key in self.keys() or self._aliases.get(key) in self.keys()
+
+    def get(self, key: str, default: Any = None) -> Any:
+        return self[key] if key in self else default  # noqa: SIM401
+
+
+def component_name(name: Any) -> Any:
+    """Return the current form of a registered name; anything else is returned unchanged."""
+    return tables.COMPONENTS.get(name, name) if isinstance(name, str) else name
+
+
+def adapted_arguments(name: Any) -> set[str]:
+    """Return the arguments of a registered name that an adapter takes care of."""
+    return tables.ADAPTERS[name][0] if isinstance(name, str) and name in tables.ADAPTERS else set()
+
+
+def translate_component(node: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a node with its current ``type`` and arguments; nodes inside it are left alone.
+
+    Raises:
+        ConfigError: an argument is given under both its names.
+    """
+    name = component_name(node["type"])
+    if not isinstance(name, str):
+        return dict(node)
+    current = _rename_keys({**node, "type": name}, name)
+    if not adapted_arguments(name).isdisjoint(current):
+        return tables.ADAPTERS[name][1](current)
+    return current
+
+
+def translate_tree(node: Any) -> Any:
+    """Return a copy of nested dicts and lists in which every component is translated."""
+    if isinstance(node, Mapping):
+        current = translate_component(node) if "type" in node else node
+        return {key: translate_tree(value) for key, value in current.items()}
+    if type(node) in (list, tuple):
+        return type(node)(translate_tree(value) for value in node)
+    return node
+
+
+def translate_config(cfg: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a copy of a config with current components, section keys and variables.
+
+    Raises:
+        ConfigError: a key is given under both its names.
+    """
+    current = {}
+    for key, value in _with_motion_group(cfg).items():
+        new_key = tables.VARIABLES.get(key, key)
+        if key in SECTIONS and isinstance(value, Mapping):
+            value = _rename_keys(value, key)
+        # a config that has both variables uses them for different things
+        current[key if new_key in cfg else new_key] = translate_tree(value)
+    return current
+
+
+def translate_architecture(architecture: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the ``architecture`` of a package, with ``type`` and ``args`` translated."""
+    if "type" in architecture["args"]:
+        return dict(architecture)  # invalid, which the caller reports
+    args = translate_tree({**architecture["args"], "type": architecture["type"]})
+    return {**architecture, "type": args.pop("type"), "args": args}
+
+
+def translate_key(root: Any, dotted: str) -> str:
+    """Return the current form of a dotted key into a translated config or component."""
+    words: list[str] = []
+    node = root
+    for word in dotted.split("."):
+        if isinstance(node, Mapping):
+            is_section = len(words) == 1 and words[0] in SECTIONS and "type" not in root
+            owner = words[0] if is_section else str(node.get("type"))
+            word = tables.ARGUMENTS.get(owner, {}).get(word, word)
+            node = node.get(word)
+        elif isinstance(node, list) and word.isdecimal() and int(word) < len(node):
+            node = node[int(word)]
+        else:
+            node = None
+        words.append(word)
+    return ".".join(words)
+
+
+def old_variables(name: str) -> list[str]:
+    """Return the names that a top-level variable had before."""
+    return [old for old, new in tables.VARIABLES.items() if new == name]
+
+
+def with_old_variables(cfg: dict[str, Any]) -> dict[str, Any]:
+    """Return a resolved config whose variables can also be read under their old names."""
+    aliases = {old: new for old, new in tables.VARIABLES.items() if new in cfg}
+    return AliasedDict(cfg, aliases) if aliases else cfg
+
+
+def replaced_config(file: Path) -> tuple[Path, dict[str, Any]] | None:
+    """Return the file and options that replace a formerly shipped config; None for other files."""
+    if file.suffix != ".py" or file.stem not in tables.CONFIGS or file.exists():
+        return None
+    name, options = tables.CONFIGS[file.stem]
+    # beside its replacement only: any other missing file is the user's mistake
+    successor = file.with_name(f"{name}.py")
+    return (successor, options) if successor.is_file() else None
+
+
+def matches_groups(stored: Groups, current: Groups) -> bool:
+    """Return whether a checkpoint's parameter groups are the model's, perhaps before a split.
+
+    Args:
+        stored, current: name and number of parameters of each group, in order.
+    """
+    merged: Counter[str] = Counter()
+    for name, count in current:
+        merged[tables.SPLIT_GROUPS.get(name, name)] += count
+    return list(stored) in (list(current), list(merged.items()))
+
+
+def _with_motion_group(cfg: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Give the motion network the settings of the group ``generator`` in a config of 0.1.0.
+
+    It belonged to that group then; the old role of the network tells the release.
+    """
+    try:
+        groups = cfg["train"]["groups"]
+        if cfg["model"]["motion"]["type"].startswith("compositors/"):
+            groups = {"motion": groups["generator"], **groups}
+    except (LookupError, TypeError, AttributeError):
+        return cfg
+    return {**cfg, "train": {**cfg["train"], "groups": groups}}
+
+
+def _rename_keys(node: Mapping[str, Any], owner: str) -> dict[str, Any]:
+    renamed = tables.ARGUMENTS.get(owner, {})
+    for old, new in renamed.items():
+        if old in node and new in node:
+            raise ConfigError(f"{owner}: '{old}' is the former name of '{new}'. Give only '{new}'.")
+    return {renamed.get(key, key): value for key, value in node.items()}

@@ -1,0 +1,140 @@
+"""Let functions and classes accept the argument and attribute names of earlier releases."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+from collections.abc import Callable, Mapping
+from dataclasses import is_dataclass
+from typing import Any, TypeVar
+
+from registry._compat import tables
+from registry._compat.configs import adapted_arguments, translate_component
+
+Target = TypeVar("Target", bound=Callable[..., Any])
+
+
+class _Marker:
+    """A default value that only appears in signatures."""
+
+    def __init__(self, text: str) -> None:
+        self.text = text
+
+    def __repr__(self) -> str:
+        return f"<{self.text}>"
+
+
+_OLD_NAME, _REQUIRED = _Marker("former name"), _Marker("required")
+
+
+def accepts_old_names(target: Target) -> Target:
+    """Make a function, method or class accept what ``tables.KEYWORDS`` and ``ATTRIBUTES`` list.
+
+    Without an entry there, ``target`` is returned as it is. Put this above ``@dataclass``.
+    """
+    key = _table_key(target)
+    renamed = tables.KEYWORDS.get(key, {})
+    if not isinstance(target, type):
+        return _with_old_keywords(target, renamed) if renamed else target  # type: ignore[return-value]
+    cls: Any = target
+    if renamed:
+        cls.__init__ = _with_old_keywords(cls.__init__, renamed)
+    _alias_attributes(cls, renamed if is_dataclass(cls) else {})
+    _alias_attributes(cls, tables.ATTRIBUTES.get(key, {}))
+    return target
+
+
+def current_signature(target: Callable[..., Any]) -> inspect.Signature:
+    """Return the signature of a function or class without the old names that it also accepts."""
+    signature = inspect.signature(target)
+    parameters = [
+        parameter.replace(default=parameter.empty) if parameter.default is _REQUIRED else parameter
+        for parameter in signature.parameters.values()
+        if parameter.default is not _OLD_NAME
+    ]
+    return signature.replace(parameters=parameters)
+
+
+def adapt_component(name: str, cls: Any, lookup: Callable[[str], Any]) -> None:
+    """Adapt a class that is being registered to programs written for earlier releases.
+
+    Args:
+        name: its registered name.
+        cls: the class; changed in place.
+        lookup: returns the class of a registered name of the same role.
+    """
+    if name.startswith("encoders/") and not hasattr(cls, "in_channels"):
+        cls.in_channels = _ChannelsFromTakes()
+    _alias_attributes(cls, tables.ATTRIBUTES.get(_table_key(cls), {}))
+    if renamed := tables.ARGUMENTS.get(name):
+        # pipelines are what zoo.load returns, so programs may inspect their signatures
+        cls.__init__ = _with_old_keywords(cls.__init__, renamed, name.startswith("pipelines/"))
+    if name not in tables.ADAPTERS:
+        return
+    init = cls.__init__
+
+    @functools.wraps(init)
+    def adapted_init(self: Any, **kwargs: Any) -> None:
+        if adapted_arguments(name).isdisjoint(kwargs):
+            return init(self, **kwargs)  # type: ignore[no-any-return]
+        node = translate_component({**kwargs, "type": name})
+        new_name = node.pop("type")
+        (init if new_name == name else lookup(new_name).__init__)(self, **node)
+
+    cls.__init__ = adapted_init
+
+
+class _ChannelsFromTakes:
+    """The default ``in_channels`` of an encoder: 1 if its ``takes`` is ``pose_image``, else 3."""
+
+    def __get__(self, encoder: Any, owner: Any = None) -> int:
+        return 1 if getattr(encoder, "takes", None) == "pose_image" else 3
+
+
+def _table_key(target: Any) -> str:
+    return f"{target.__module__.partition('.')[0]}.{target.__qualname__}"
+
+
+def _with_old_keywords(
+    function: Callable[..., Any], renamed: Mapping[str, str], in_signature: bool = True
+) -> Callable[..., Any]:
+    @functools.wraps(function)
+    def wrapper(*args: Any, **kwargs: Any) -> Any:
+        for old, new in renamed.items():
+            if old in kwargs:
+                if new in kwargs:
+                    raise TypeError(f"'{old}' is the former name of '{new}'. Give only '{new}'.")
+                kwargs[new] = kwargs.pop(old)
+        return function(*args, **kwargs)
+
+    if in_signature:
+        wrapper.__signature__ = _extended_signature(function, renamed)  # type: ignore[attr-defined]
+    return wrapper
+
+
+def _extended_signature(
+    function: Callable[..., Any], renamed: Mapping[str, str]
+) -> inspect.Signature:
+    """Return a signature to which calls with old names bind, too."""
+    signature = inspect.signature(function)
+    keyword_only = inspect.Parameter.KEYWORD_ONLY
+    parameters = []
+    for parameter in signature.parameters.values():
+        required = parameter.kind is keyword_only and parameter.default is parameter.empty
+        if required and parameter.name in renamed.values():
+            parameter = parameter.replace(default=_REQUIRED)
+        parameters.append(parameter)
+    parameters += [inspect.Parameter(old, keyword_only, default=_OLD_NAME) for old in renamed]
+    return signature.replace(parameters=sorted(parameters, key=lambda parameter: parameter.kind))
+
+
+def _alias_attributes(cls: Any, renamed: Mapping[str, str]) -> None:
+    for old, new in renamed.items():
+        method = getattr(cls, new, None)
+        setattr(cls, old, method if inspect.isfunction(method) else _forwarding_property(new))
+
+
+def _forwarding_property(name: str) -> property:
+    return property(
+        lambda self: getattr(self, name), lambda self, value: setattr(self, name, value)
+    )

@@ -1,0 +1,92 @@
+"""What earlier releases called things. A rename is one line here.
+
+Every table maps an old name to the current one, and is keyed by current names. After a second
+rename, point the first line to the newest name, too. Never give an old name a new meaning.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+# Registered names.
+COMPONENTS: dict[str, str] = {
+    "compositors/dense_motion": "motions/dense_motion",
+    "compositors/monkeynet_motion": "motions/monkeynet",
+    "transforms/tps_gaussian": "warps/tps_gaussian",
+    "transforms/tps_l1": "warps/tps_l1",
+    "transforms/tps_solved": "warps/tps_solved",
+    "transforms/tps_uniform": "warps/tps_uniform",
+    "transforms/zoom": "warps/zoom",
+}
+
+# Registered names without a successor -> the module that registers them. They are not listed.
+RETIRED_COMPONENTS: dict[str, str] = {
+    "datasets/penn_action_poses": "components._compat.penn_action_poses",
+    "datasets/video_folder": "components._compat.video_folder",
+    "losses/mask_entropy": "components._compat.mask_entropy",
+}
+
+# Arguments of a registered name, or keys of the section "data", "train" or "evaluate".
+ARGUMENTS: dict[str, dict[str, str]] = {
+    "transforms/second_view": {"driving_transform": "driving_warp"},
+    "transforms/tps_and_temporal": {"source_transform": "source_warp"},
+    "transforms/tps_pair": {"source_transform": "source_warp", "driving_transform": "driving_warp"},
+}
+
+# Top-level variables of configs.
+VARIABLES: dict[str, str] = {}
+
+# Shipped configs -> the config that replaces one, and its options.
+CONFIGS: dict[str, tuple[str, dict[str, Any]]] = {
+    "factorized_bbc_10": ("factorized_bbc", {"num_landmarks": 10, "data.test.split": "val"}),
+    "factorized_bbc_20": ("factorized_bbc", {"num_landmarks": 20, "data.test.split": "val"}),
+    "factorized_bbc_40": ("factorized_bbc", {"num_landmarks": 40, "data.test.split": "val"}),
+    "factorized_h36m_8": ("factorized_h36m", {"num_landmarks": 8}),
+    "factorized_h36m_12": ("factorized_h36m", {"num_landmarks": 12}),
+    "factorized_h36m_baseline_temp_8": ("factorized_h36m_baseline_temp", {"num_landmarks": 8}),
+    "factorized_h36m_baseline_temp_12": ("factorized_h36m_baseline_temp", {"num_landmarks": 12}),
+    "factorized_puppets_binary": ("factorized_puppets", {}),
+    "imm_celeba_30": ("imm_celeba", {"num_landmarks": 30}),
+    "imm_celeba_50": ("imm_celeba", {"num_landmarks": 50}),
+}
+
+# Keyword arguments of functions, methods and classes that are decorated with `accepts_old_names`.
+# The key is the top-level package and the qualified name, so it survives moving the module. The
+# fields of a dataclass can also be read by their old names.
+KEYWORDS: dict[str, dict[str, str]] = {
+    "registry.build": {"role": "slot"},
+    "registry.Encoding": {"pose": "maps"},
+    "registry.load_config": {"path": "ref"},
+    "registry.resolve": {"role": "slot"},
+    "registry.Data": ARGUMENTS.get("data", {}),
+    "registry.Evaluate": ARGUMENTS.get("evaluate", {}),
+    "registry.Train": ARGUMENTS.get("train", {}),
+}
+
+# Attributes and methods of registered or decorated classes, keyed like KEYWORDS.
+ATTRIBUTES: dict[str, dict[str, str]] = {}
+
+
+def _poses(node: dict[str, Any]) -> dict[str, Any]:
+    """Drop ``format``, which the file's suffix implies; raw Penn Action labels have their class."""
+    if node.pop("format", None) == "penn_action":
+        return {**node, "type": "datasets/penn_action_poses"}
+    no_filter: dict[str, Any] = {"actions": ([], ()), "views": ([], ()), "stride": (1,)}
+    return {key: value for key, value in node.items() if value not in no_filter.get(key, ())}
+
+
+def _motion_transfer(node: dict[str, Any]) -> dict[str, Any]:
+    """Read ``through_critic: null``, which packages of 0.1.0 hold, as false."""
+    return {**node, "through_critic": False} if node["through_critic"] is None else node
+
+
+# Changes that are not plain renames: registered name -> the arguments that call for the
+# adapter, and the adapter. It takes a copy of the config node and returns the current node.
+ADAPTERS: dict[str, tuple[set[str], Callable[[dict[str, Any]], dict[str, Any]]]] = {
+    "datasets/poses": ({"format", "actions", "views", "stride"}, _poses),
+    "pipelines/motion_transfer": ({"through_critic"}, _motion_transfer),
+}
+
+# Parameter groups that were once the first part of the group after them -> that group.
+SPLIT_GROUPS: dict[str, str] = {"motion": "generator"}

@@ -1,0 +1,44 @@
+"""Accept the command lines of earlier releases; their words appear in no help text."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from zoo._compat import tables
+from zoo._compat.checkpoints import as_run
+
+
+def translate_words(words: Sequence[str]) -> list[str]:
+    """Return a command line with the current names of its command and flags."""
+    if not words:
+        return []
+    command, rest = tables.COMMANDS.get(words[0], words[0]), list(words[1:])
+    with_subcommand = " ".join([command, *rest[:1]])
+    renamed = {**tables.FLAGS.get(command, {}), **tables.FLAGS.get(with_subcommand, {})}
+    end = rest.index("--") if "--" in rest else len(rest)  # no flags follow it
+    current = []
+    for word in rest[:end]:
+        flag, equals, value = word.partition("=")
+        current.append(renamed.get(flag, flag) + equals + value)
+    if command == "animate" and "--best-frame" in current:  # which implies --relative
+        current = [word for word in current if word != "--relative"]
+    return [command, *current, *rest[end:]]
+
+
+def add_retired_flags(
+    command: str, parser: argparse.ArgumentParser, run: Callable[..., Any]
+) -> Callable[..., Any]:
+    """Declare a command's flags that have no successor; return a ``run`` that handles them."""
+    if command not in tables.CHECKPOINT_COMMANDS:
+        return run
+    parser.add_argument("--checkpoint", help=argparse.SUPPRESS)
+
+    def run_with_checkpoint(ref: str, checkpoint: str | None, **options: Any) -> Any:
+        if checkpoint is None:
+            return run(ref=ref, **options)
+        with as_run(ref, checkpoint) as folder:
+            return run(ref=folder, **options)
+
+    return run_with_checkpoint

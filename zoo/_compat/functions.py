@@ -1,0 +1,58 @@
+"""Functions of release 0.1.0 that have no successor in ``zoo``."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+from registry.errors import ConfigError
+from zoo import index, sources
+from zoo._compat.checkpoints import as_run
+from zoo.errors import UnknownEntryError
+from zoo.fingerprint import landmarks_of
+from zoo.model import best_device, load
+
+
+def open_model(ref: str | Path, checkpoint: str | Path | None = None) -> Any:
+    """Return a model on the best device, like ``zoo.load``.
+
+    Args:
+        ref: anything that ``zoo.load`` takes, or a config.
+        checkpoint: the weights for a config, or those to use instead of a run's own.
+
+    Raises:
+        ZooError, ConfigError: the model or its weights do not exist.
+    """
+    if checkpoint:
+        with as_run(ref, checkpoint) as folder:
+            return load(folder, device=best_device())
+    if Path(ref).suffix in (".py", ".json") and Path(ref).is_file():
+        raise ConfigError(f"'{ref}' is a config. Give its weights as checkpoint.")
+    return load(ref, device=best_device())
+
+
+def count_landmarks(model: Any, image_size: int | None) -> int:
+    """Return how many landmarks a model finds."""
+    return int(landmarks_of(model, image_size).xy.shape[1])
+
+
+def frames_needed(model: Any) -> int:
+    """Return how many frames a prediction takes."""
+    return int(model.frames)
+
+
+def entry_of(ref: str | Path, revision: str | None = None) -> index.Entry | None:
+    """Return the index row of a name; None for folders and repositories."""
+    return sources.find(ref, revision)[1]
+
+
+def config_file(name: str) -> Path:
+    """Return the training config of an entry.
+
+    Raises:
+        UnknownEntryError: the entry does not exist, or has no config.
+    """
+    entry = index.find(name)
+    if entry.config is None:
+        raise UnknownEntryError(f"'{entry.name}' of {entry.provider} has no config.")
+    return entry.config
