@@ -16,6 +16,8 @@ both runs share must reach both. These options apply to both:
 
 All other options (iterations, batch size, losses, training and test data, parts that only one of
 them has) apply to this run only. An option that leaves a shared place different is refused.
+``origins.NAME.KEY`` sets ``KEY`` in the origin NAME only, such as the weights of its perceptual
+loss.
 """
 
 from __future__ import annotations
@@ -42,6 +44,11 @@ def names(cfg: Mapping[str, Any]) -> list[str]:
     return found
 
 
+def is_origin_option(key: str, cfg: Mapping[str, Any]) -> bool:
+    """Return whether an option has the form ``origins.NAME.KEY`` for an origin of this config."""
+    return any(key.startswith(f"origins.{name}.") for name in names(cfg))
+
+
 def shared_options(
     options: Mapping[str, Any], cfg: Mapping[str, Any], name: str, origin: Mapping[str, Any]
 ) -> dict[str, Any]:
@@ -54,8 +61,11 @@ def shared_options(
         origin: its config, without the options.
     """
     found: dict[str, Any] = {}
+    prefix = f"origins.{name}."
     for key, value in options.items():
-        if "." not in key:
+        if key.startswith(prefix):
+            places = [key.removeprefix(prefix)]
+        elif "." not in key:
             places = [key] if key in origin and not isinstance(origin[key], Mapping) else []
         else:
             places = [key] if key == "train.seed" else _places(key, cfg, name, origin)

@@ -5,7 +5,7 @@ A config with ``train.init`` is built only after its origins have been trained, 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -19,6 +19,7 @@ from registry.kinds import arguments_of
 from registry.loading import Datasets
 
 WEIGHT_ARGUMENTS = ("weights", "trunk")  # a string there names a download or a file
+SECTIONS = ("model", "losses", "evaluate", "data")
 SPLITS = ("train", "prior", "val", "fit", "test")
 
 
@@ -32,16 +33,19 @@ def check_inputs(cfg: Mapping[str, Any], work_dir: Path, *, resuming: bool) -> N
     Args:
         cfg: resolved config.
         work_dir: folder of its run; the folders of its origins are beside it.
-        resuming: the run continues from a checkpoint, which holds the weights of the model.
+        resuming: the run continues from a checkpoint, so its origins are not needed.
 
     Raises:
         ConfigError: an input is missing or unusable. For pretrained weights, the message names the
             ``--cfg-options`` key that takes a local file.
     """
     runs = {"": cfg} if resuming else dict(_pending_runs(cfg, work_dir))
+    # a checkpoint holds the model's weights, but the final scores include an untrained baseline
+    scored = bool(cfg.get("evaluate")) and not Datasets(section(cfg, "data")).absence("test")
+    sections = SECTIONS if scored or not resuming else SECTIONS[1:]
     state = checkpoint.random_state()
     try:
-        _check_weights(runs, resuming)
+        _check_weights(runs, sections)
         if len(runs) > 1:
             _check_data(runs)
     finally:
@@ -60,11 +64,8 @@ def _pending_runs(
         yield from _pending_runs(origin, folder, f"{prefix}origins.{name}.")
 
 
-def _check_weights(runs: Mapping[str, Mapping[str, Any]], resuming: bool) -> None:
+def _check_weights(runs: Mapping[str, Mapping[str, Any]], sections: Sequence[str]) -> None:
     """Build each distinct component that reads pretrained weights, and discard it."""
-    sections = (
-        ("losses", "evaluate", "data") if resuming else ("model", "losses", "evaluate", "data")
-    )
     found = [
         component
         for prefix, cfg in runs.items()

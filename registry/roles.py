@@ -10,12 +10,34 @@ from __future__ import annotations
 import importlib
 import importlib.util
 import pkgutil
+from pathlib import Path
 from typing import Any
 
 from mmengine.registry import Registry
 
 from registry import plugins
 from registry.errors import ConfigError, did_you_mean
+
+
+def _check_components_package() -> None:
+    """Check that ``import components`` finds the package installed beside this one.
+
+    Raises:
+        ImportError: another file of that name is first on ``sys.path``, or the package is missing.
+    """
+    expected = Path(__file__).resolve().parents[1] / "components" / "__init__.py"
+    spec = importlib.util.find_spec("components")
+    if spec is None or not expected.is_file():
+        raise ImportError(f"keypoint-zoo is incomplete: {expected} is missing. Reinstall it.")
+    found = Path(spec.origin or next(iter(spec.submodule_search_locations or ()))).resolve()
+    if found != expected:
+        raise ImportError(
+            f"{found} shadows {expected} of keypoint-zoo: 'import components' finds it first. "
+            "Rename it, or run Python from another folder."
+        )
+
+
+_check_components_package()
 
 
 class Role(Registry):  # type: ignore[misc]

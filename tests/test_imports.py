@@ -3,6 +3,7 @@
 import ast
 import json
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -81,6 +82,27 @@ def test_a_file_that_shadows_ours_is_named(name, kind, tmp_path):
         f"ImportError: {file} shadows {ROOT / name / '__init__.py'} of keypoint-zoo: 'import "
         f"{name}' finds it first. Rename it, or run Python from another folder."
     )
+
+
+@pytest.mark.parametrize("name", ["components.py", "components/__init__.py"])
+def test_importing_the_registry_alone_names_a_file_that_shadows_components(name, tmp_path):
+    file = tmp_path / name
+    file.parent.mkdir(exist_ok=True)
+    file.write_text("")
+    error = python("import registry", tmp_path, ROOT).stderr.splitlines()[-1]
+    assert error.startswith(f"ImportError: {file} shadows {ROOT / 'components' / '__init__.py'}")
+
+
+def test_nothing_advises_installing_the_project_by_name():
+    """The project is not on PyPI, so pip would fail, or install somebody else's package."""
+    by_name = re.compile(r"keypoint-zoo\[|pip install\s+(-\S+\s+)*['\"]?keypoint[-_]zoo(?![-_\w])")
+    assert by_name.search("Run pip install -U keypoint-zoo, or")
+    assert by_name.search("pip install 'keypoint-zoo[onnx]'")
+    files = [ROOT / "README.md", *(ROOT / "docs").rglob("*.md")]
+    for folder in ("registry", "components", "zoo", "tools", "configs", "examples"):
+        files += [*(ROOT / folder).rglob("*.py"), *(ROOT / folder).rglob("*.md")]
+    assert len(files) > 300
+    assert [str(file) for file in files if by_name.search(file.read_text("utf-8"))] == []
 
 
 def test_a_missing_package_is_named(tmp_path):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 
 import pytest
@@ -10,10 +11,12 @@ import torch
 from safetensors.torch import save_file
 from torch.nn import functional as F
 
+import zoo
 from registry import ConfigError, build, checkpoint, load_config
 from registry.build import build_model
 from registry.contract import Batch
 from registry.job import load_pipeline
+from zoo.describe import pretrained_backbones
 
 SMALL = "mobilenetv3_small_050"
 VIT = "vit_tiny_patch16_224"
@@ -204,6 +207,7 @@ def test_without_a_network_nothing_starts_from_random_weights(monkeypatch):
     def offline(*args, **kwargs):
         raise OSError("no route to host")
 
+    monkeypatch.setattr("huggingface_hub.get_hf_file_metadata", lambda url: None)
     monkeypatch.setattr("timm.models._builder.load_state_dict_from_hf", offline)
     assert fault(weights="timm") == (
         f"{PLACE}cannot download the weights of timm's '{SMALL}': OSError: no route to host. "
@@ -228,3 +232,37 @@ def test_a_trained_model_needs_no_pretrained_weights(tmp_path):
     loaded = load_pipeline(cfg, tmp_path / "last.pth").cpu()
     for key, value in pipeline.state_dict().items():
         assert torch.equal(loaded.state_dict()[key], value), key
+
+
+def test_a_package_and_its_card_name_the_pretrained_backbone(tmp_path):
+    options = {"model.encoder.name": "resnet10t", "model.encoder.weights": "timm"}
+    cfg = load_config("factorized_puppets_timm", options)
+    model = build_model(cfg, to_fill=True)
+    first = zoo.save(model, tmp_path / "first", name="first", license="mit", cfg=cfg)
+    second = zoo.save(zoo.load(f"dir:{first}"), tmp_path / "second", name="second", license="mit")
+    name = "timm/resnet10t.c3_in1k"  # timm's model card states Apache 2.0
+    for folder in (first, second):
+        training = json.loads((folder / "config.json").read_text())["training"]
+        assert training["pretrained"] == [
+            {"part": "encoder", "name": name, "license": "apache-2.0", "hub_id": name}
+        ]
+        card = (folder / "README.md").read_text("utf-8")
+        assert f"- `encoder`: `{name}`, licence: apache-2.0" in card
+        assert f'base_model:\n- "{name}"' in card
+
+
+def test_a_backbone_is_followed_through_train_init():
+    def config(weights):
+        options = {"model.encoder.name": "resnet10t", "model.encoder.weights": weights}
+        return load_config("factorized_puppets_timm", options)
+
+    def starting_from(origin, model):
+        train = {"init": {"image_pipeline": "first:pipeline"}}
+        return {"model": {"image_pipeline": model}, "train": train, "origins": {"first": origin}}
+
+    scratch, pretrained = config("random"), config("/home/me/net.pth")
+    assert pretrained_backbones(scratch) == []
+    assert pretrained_backbones(starting_from(scratch, pretrained["model"])) == []
+    (found,) = pretrained_backbones(starting_from(pretrained, scratch["model"]))
+    assert (found["part"], found["file"]) == ("image_pipeline.encoder", "net.pth")
+    assert "hub_id" not in found

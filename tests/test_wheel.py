@@ -26,6 +26,7 @@ SHIPPED = (
     "pyproject.toml",
     "README.md",
     "LICENSE",
+    ".gitignore",  # the build leaves out what it names
 )
 
 LOOK = """
@@ -69,17 +70,48 @@ def wheel(tmp_path_factory):
     return built
 
 
-@pytest.fixture(scope="module")
-def python(wheel, tmp_path_factory):
-    """The interpreter of an environment with the wheel, and with all but the checkout."""
-    home = tmp_path_factory.mktemp("installed")
+def isolated_venv(home):
+    """Return the interpreter of an environment with all dependencies, but not the checkout."""
     python = make_venv(home)
     (borrowed,) = home.rglob("borrowed.pth")
     kept = [path for path in borrowed.read_text().splitlines() if not (Path(path) / "zoo").is_dir()]
     borrowed.write_text("\n".join(kept))
+    return python
+
+
+@pytest.fixture(scope="module")
+def python(wheel, tmp_path_factory):
+    """The interpreter of an environment with the wheel."""
+    python = isolated_venv(tmp_path_factory.mktemp("installed"))
     # the checkout may be installed among the borrowed packages
     pip(python, "install", *OFFLINE, "--ignore-installed", wheel)
     return python
+
+
+@pytest.fixture(scope="module")
+def editable(wheel, tmp_path_factory):
+    """The interpreter of an environment with an editable install of the copied source."""
+    python = isolated_venv(tmp_path_factory.mktemp("editable"))
+    pip(python, "install", *OFFLINE, "--ignore-installed", "--editable", wheel.parent / "source")
+    return python
+
+
+def test_folders_named_like_the_packages_do_not_hide_an_editable_install(editable, wheel, tmp_path):
+    for name in ("zoo", "components", "registry"):
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "clip.mp4").touch()
+    code = (
+        "import zoo, registry, components\n"
+        "assert 'encoders/stem' in registry.ENCODERS.names()\n"
+        "assert 'factorized-bbc' in zoo.names()\n"
+        "print(zoo.__file__, registry.__file__, components.__file__, sep='\\n')\n"
+        "print(registry.config.find_config('factorized_bbc'))"
+    )
+    files = run(editable, "-E", "-c", code, cwd=tmp_path).splitlines()
+    source = wheel.parent / "source"
+    assert [Path(file).parent for file in files] == [
+        source / name for name in ("zoo", "registry", "components", "configs")
+    ]
 
 
 def test_the_wheel_holds_the_packages_and_nothing_else(wheel):

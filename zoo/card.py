@@ -131,7 +131,7 @@ def render(
         "## Landmarks\n\n" + _landmarks(config["keypoints"]),
         "## Images and coordinates\n\n" + _coordinates(config),
         "## Limits\n\n" + _limits(config, results),
-        f"## Licence\n\nThe weights: {weights}{data}",
+        f"## Licence\n\nThe weights: {weights}{data}{_backbone_licences(config)}",
         "## Integrity\n\n" + INTEGRITY.format(reference=json.dumps(_line(reference))),
     ]
     if about["paper"]:
@@ -171,6 +171,8 @@ def _front_matter(
     ours = [row for row in results if row["origin"] == "ours"]
     short = config["architecture"]["type"].split("/")[-1]
     rows = [{"name": config["name"], "results": [_index_row(row) for row in ours]}]
+    stated = [training.get("base"), *(f"hf:{row.get('hub_id')}" for row in _backbones(config))]
+    bases = [repo_id for base in stated for repo_id in _hub_ids(base)]
     front = {
         **licence,
         "library_name": "keypoint-zoo",
@@ -178,7 +180,7 @@ def _front_matter(
         "tags": list(dict.fromkeys(["keypoint-zoo", short, "unsupervised", "landmarks"])),
         # our own names mean nothing on the Hub, so only names that are there
         "datasets": _hub_ids(training.get("dataset")),
-        "base_model": _hub_ids(training.get("base")),
+        "base_model": list(dict.fromkeys(bases)),
         "metrics": list(dict.fromkeys(row["metric"] for row in ours)),
         "model-index": rows if ours else None,
     }
@@ -345,6 +347,25 @@ def _training(config: Mapping[str, Any]) -> str:
         "note": _text(of("note")),
     }
     return _bullets(shown) or "Not recorded."
+
+
+def _backbones(config: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    """Return the pretrained backbones of a package; the schema allows any value in ``training``."""
+    rows = config["training"].get("pretrained")
+    return [row for row in rows if isinstance(row, Mapping)] if isinstance(rows, list) else []
+
+
+def _backbone_licences(config: Mapping[str, Any]) -> str:
+    """Return a paragraph on pretrained backbones and their licences; '' if there are none."""
+    lines = []
+    for row in _backbones(config):
+        name, licence = _code(row.get("name")), _text(row.get("license")) or "not stated"
+        source = f"{name}, licence: {licence}"
+        if row.get("file"):
+            source = f"the local file {_code(row['file'])}; if that is a copy of {source}"
+        lines.append(f"- {_code(row.get('part'))}: {source}")
+    intro = "These parts started from pretrained weights, whose terms also apply:"
+    return f"\n\n{intro}\n\n" + "\n".join(lines) if lines else ""
 
 
 def _landmarks(keypoints: Mapping[str, Any]) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
@@ -38,6 +38,60 @@ def inference(model: Any) -> Any:
         kept["weights"] = "random"
     kept |= dict.fromkeys(training_only(cls))
     return {key: inference(value) for key, value in kept.items()}
+
+
+def pretrained_backbones(cfg: Mapping[str, Any]) -> list[dict[str, str]]:
+    """Return the parts of a config's model that start from somebody else's pretrained weights.
+
+    A part that ``train.init`` fills has the backbones of its origin, at any depth.
+
+    Returns:
+        For each: ``part``, its dotted path in the model, and ``name``; where known also
+        ``license``, ``hub_id``, and the name of a local ``file``. A component with
+        ``fetches_weights`` provides these by a static method ``describe_weights(arguments)``;
+        without one, its registered name is recorded.
+    """
+    backbones = _backbones(cfg).items()
+    return [{"part": ".".join(path) or "pipeline", **facts} for path, facts in backbones]
+
+
+def _backbones(cfg: Mapping[str, Any]) -> dict[tuple[str, ...], dict[str, str]]:
+    found = dict(_own_backbones(cfg["model"], ()))
+    for part, value in cfg.get("train", {}).get("init", {}).items():
+        name, _, source = value.partition(":")
+        if (origin := cfg.get("origins", {}).get(name)) is None:
+            continue
+        target, start = (
+            () if key == "pipeline" else tuple(key.split(".")) for key in (part, source or part)
+        )
+        found = {path: facts for path, facts in found.items() if path[: len(target)] != target}
+        for path, facts in _backbones(origin).items():
+            if path[: len(start)] == start:
+                found[target + path[len(start) :]] = facts
+            elif start[: len(path)] == path:  # only some of its layers are copied
+                found[target] = facts
+    return found
+
+
+def _own_backbones(
+    node: Any, path: tuple[str, ...]
+) -> Iterator[tuple[tuple[str, ...], dict[str, str]]]:
+    if isinstance(node, (list, tuple)):
+        node = dict(enumerate(node))
+    if not isinstance(node, Mapping):
+        return
+    unused: list[str] = []
+    if "type" in node:
+        cls = resolve(node["type"], "model")
+        unused = training_only(cls)
+        defaults = {key: p.default for key, p in (arguments_of(cls) or {}).items()}
+        arguments = {**defaults, **node}
+        if cls.fetches_weights and arguments.get("weights") != "random":
+            facts = cls.describe_weights(arguments) if hasattr(cls, "describe_weights") else {}
+            yield path, {"name": node["type"], **{k: v for k, v in facts.items() if v}}
+    for key, value in node.items():
+        if key not in unused:
+            yield from _own_backbones(value, (*path, str(key)))
 
 
 def training_only(cls: Any) -> list[str]:

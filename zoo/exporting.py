@@ -321,7 +321,7 @@ def _tools(format: str, out: Path) -> tuple[Callable[..., None], Callable[..., A
     lacking = [m for m in ("onnx", "onnxscript", "onnxruntime") if find_spec(m) is None]
     if format == "onnx" and lacking:
         raise ExportError(
-            f"the format onnx needs {', '.join(lacking)}. Run pip install 'keypoint-zoo[onnx]'."
+            f"the format onnx needs {', '.join(lacking)}. Run pip install {' '.join(lacking)}."
         )
     return write, read
 

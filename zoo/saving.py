@@ -49,7 +49,8 @@ def save(
         license_text: its text; required for ``other``.
         cfg: the resolved training config that the model was built from.
         evaluation: results, rows of evaluation.json.
-        training: facts about the run: dataset, steps, seed, hardware ...
+        training: facts about the run: dataset, steps, seed, hardware ... Pretrained backbones and
+            their licences are added as ``pretrained``.
         usual: what the training images look like to the model, from ``registry.usual``; default:
             that of a model from :func:`load`.
         dtype: stored numbers are rounded to it (``torch.float16`` halves the file); None keeps
@@ -106,7 +107,7 @@ def save(
         "keypoints": keypoints,
         "coordinates": describe.coordinates_of(landmarks),
         "weights": {"model.safetensors": stored},
-        "training": {**(training or {}), "library": schema.LIBRARY},
+        "training": {**_pretrained(model, cfg), **(training or {}), "library": schema.LIBRARY},
     }
     table = {"format_version": schema.FORMAT_VERSION, "results": [dict(row) for row in evaluation]}
     schema.check_evaluation(json.loads(json.dumps(table)), f"'{name}'")
@@ -174,6 +175,15 @@ def _described(
             "from."
         )
     return known.config["architecture"], known.config["preprocess"], known.config["keypoints"]
+
+
+def _pretrained(model: Any, cfg: Mapping[str, Any] | None) -> dict[str, Any]:
+    """Return the ``pretrained`` entry of ``training``; nothing for a model trained from scratch."""
+    backbones = describe.pretrained_backbones(cfg) if cfg is not None else []
+    # the architecture of a loaded package says weights="random", whatever it started from
+    if not backbones and (known := getattr(model, "package", None)) is not None:
+        backbones = known.config["training"].get("pretrained")
+    return {"pretrained": backbones} if backbones else {}
 
 
 def _stored(

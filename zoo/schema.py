@@ -76,6 +76,7 @@ EVALUATION = {"format_version": int, "results": [RESULT]}
 MANIFEST = {"format_version": int, "name": TEXT, "files": {"*": {"size": int, "sha256": TEXT}}}
 FITS, SEMANTICS = ("stretch", "pad", "crop"), ("discovered", "annotated")
 ORIGINS = ("ours", "reported-by-paper", "third-party")
+UPGRADE = "Run pip install . in a newer checkout of keypoint-zoo, or pin an older revision."
 
 
 def check_version(stated: Any, where: str) -> None:
@@ -87,7 +88,7 @@ def check_version(stated: Any, where: str) -> None:
         needs = f", and it needs >= {needed}" if known else ""
         raise FormatTooNewError(
             f"{where} has format {version}; this version ({LIBRARY}) reads up to {FORMAT_VERSION}"
-            f"{needs}. Run pip install -U keypoint-zoo, or pin an older revision."
+            f"{needs}. {UPGRADE}"
         )
     if version != FORMAT_VERSION:
         raise IntegrityError(f"{where}: format_version must be {FORMAT_VERSION}, not {version!r}.")
@@ -218,7 +219,7 @@ def check_config(config: Mapping[str, Any], where: str) -> None:
     if (_numbers(config["min_library"]) or (0,)) > (_numbers(LIBRARY) or (0,)):
         raise FormatTooNewError(
             f"{where}: it needs keypoint-zoo >= {config['min_library']}, but this is {LIBRARY}. "
-            "Run pip install -U keypoint-zoo, or pin an older revision."
+            f"{UPGRADE}"
         )
     check_name(config["name"], where)
     if config["task"] not in TASKS:

@@ -253,9 +253,8 @@ def check_formats(formats: Sequence[str]) -> None:
         if name not in FORMATS:
             raise ConfigError(f"there is no format '{name}'. There are {', '.join(FORMATS)}.")
         if name in NEED and find_spec(NEED[name]) is None:
-            raise ConfigError(
-                f"format '{name}' needs a further package: pip install 'keypoint-zoo[formats]'"
-            )
+            packages = "pandas tables" if name == "dlc-h5" else NEED[name].replace("_", "-")
+            raise ConfigError(f"format '{name}' needs a further package: pip install {packages}")
 
 
 def write_tracks(tracks: Tracks, name: str, target: Path) -> None:

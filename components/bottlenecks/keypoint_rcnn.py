@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from pathlib import Path
 from typing import Any
 
 from torch import Tensor, nn
@@ -11,7 +13,7 @@ from torchvision.models.detection import (
 )
 
 from registry.contract import Landmarks
-from registry.downloads import torchvision_state_dict
+from registry.downloads import MissingWeightsError, torchvision_state_dict
 from registry.roles import BOTTLENECKS
 from registry.weights import read_weights
 
@@ -47,8 +49,22 @@ class KeypointRCNN(nn.Module):
             rpn_post_nms_top_n_test=100, box_detections_per_img=1,  # one person is enough
         )  # fmt: skip
         if weights not in ("torchvision", "random"):
+            if not Path(weights).is_file():
+                raise MissingWeightsError(
+                    f"no Keypoint R-CNN weights at '{weights}'. Set weights= to 'torchvision' or "
+                    "the path of a downloaded .pth file."
+                )
             self.detector.load_state_dict(read_weights(weights))
         self.detector.requires_grad_(False)
+
+    @staticmethod
+    def describe_weights(arguments: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the name of the pretrained weights; torchvision states no licence for them."""
+        weights = arguments["weights"]
+        return {
+            "name": f"torchvision/{KeypointRCNN_ResNet50_FPN_Weights.DEFAULT}",
+            "file": None if weights == "torchvision" else Path(weights).name,
+        }
 
     def example(self, example: Any) -> tuple[Tensor]:
         """Return an image for `registry.check`."""

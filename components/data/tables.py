@@ -21,9 +21,7 @@ def library(name: str, what: str) -> Any:
     try:
         return import_module(name)
     except ImportError as error:
-        raise ValueError(
-            f"reading {what} needs {name}. Install it: pip install 'keypoint-zoo[data]'."
-        ) from error
+        raise ValueError(f"reading {what} needs {name}. Install it: pip install {name}.") from error
 
 
 def read_mat(path: str | Path) -> dict[str, Any]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
@@ -12,6 +14,7 @@ from torch.nn import functional as F
 from components.layers.blocks import conv_norm_relu
 from components.layers.conv import Conv2d
 from registry.contract import Encoding
+from registry.downloads import MissingWeightsError, call_with_timeout
 from registry.errors import ConfigError, did_you_mean
 from registry.roles import ENCODERS
 
@@ -71,6 +74,11 @@ class TimmFeatures(nn.Module):
         self.head = nn.Sequential(*head, Conv2d(width, num_landmarks, 1))
         self.train()
 
+    @staticmethod
+    def describe_weights(arguments: Mapping[str, Any]) -> dict[str, Any]:
+        """Return name and licence of the pretrained backbone; see :func:`describe_backbone`."""
+        return describe_backbone(arguments["name"], arguments["weights"])
+
     def train(self, mode: bool = True) -> TimmFeatures:
         """Set the mode; a frozen backbone stays in evaluation mode."""
         super().train(mode)
@@ -108,18 +116,19 @@ def load_backbone(name: str, weights: str, image_size: int | None = None) -> nn.
         return _create(name, options)
     if weights == "timm":
         try:
+            _check_hub_reachable(name)
             return _create(name, {**options, "pretrained": True})
         except ConfigError:
             raise
         except Exception as error:  # whatever the download's HTTP library raises
-            raise ConfigError(
+            raise MissingWeightsError(
                 f"cannot download the weights of timm's '{name}': {type(error).__name__}: {error}. "
                 "Download them elsewhere and pass the file as weights=, or train from scratch "
                 "with weights='random'."
             ) from error
     path = Path(weights)
     if not path.is_file():
-        raise ConfigError(
+        raise MissingWeightsError(
             f"no weights of timm's '{name}' at '{path}'. Set weights= to 'timm' to download them, "
             "the path of a .safetensors or .pth file, or 'random' to train from scratch."
         )
@@ -135,6 +144,47 @@ def load_backbone(name: str, weights: str, image_size: int | None = None) -> nn.
     if missing:
         raise ConfigError(f"{path}: not the weights of timm's '{name}': no '{missing[0]}'.")
     return loaded
+
+
+def describe_backbone(name: str, weights: str) -> dict[str, Any]:
+    """Return ``name``, ``license`` and ``hub_id`` of timm's weights, as far as timm states them.
+
+    A local file can hold any weights of the architecture; it is recorded as ``file``.
+    """
+    import timm
+
+    cfg: Any = timm.models.get_pretrained_cfg(name)
+    tag = getattr(cfg, "tag", None)
+    return {
+        "name": f"timm/{name.partition('.')[0]}.{tag}" if tag else f"timm/{name}",
+        "license": getattr(cfg, "license", None),
+        "hub_id": getattr(cfg, "hf_hub_id", None) if weights == "timm" else None,
+        "file": None if weights == "timm" else Path(weights).name,
+    }
+
+
+def _check_hub_reachable(name: str) -> None:
+    """Raise the connection error if uncached weights would come from an unreachable Hub.
+
+    timm's own download retries each of several file names, which takes minutes.
+    """
+    import timm
+    from huggingface_hub import get_hf_file_metadata, hf_hub_url, try_to_load_from_cache
+
+    cfg: Any = timm.models.get_pretrained_cfg(name)
+    if cfg is None or not cfg.hf_hub_id or os.environ.get("TIMM_USE_OLD_CACHE", "0") != "0":
+        return
+    repo_id, _, revision = cfg.hf_hub_id.partition("@")
+    files = [cfg.hf_hub_filename or "pytorch_model.bin"]
+    files += ["model.safetensors", "open_clip_model.safetensors"]  # timm prefers these
+    cached = (try_to_load_from_cache(repo_id, file, revision=revision or None) for file in files)
+    if any(isinstance(path, str) for path in cached):
+        return
+    try:
+        call_with_timeout(lambda: get_hf_file_metadata(hf_hub_url(repo_id, "config.json")))
+    except Exception as error:
+        if getattr(error, "response", None) is None:  # an HTTP status is timm's to handle
+            raise
 
 
 def _create(name: str, options: dict[str, Any]) -> nn.Module:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from itertools import pairwise
 from typing import Any
 
@@ -9,7 +10,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.encoders.timm_features import load_backbone
+from components.encoders.timm_features import describe_backbone, load_backbone
 from components.layers.conv import Conv2d
 from registry.contract import Encoding
 from registry.roles import ENCODERS
@@ -64,6 +65,11 @@ class TimmPyramid(nn.Module):
             Conv2d(width, num_landmarks, 3, padding=1, bias=False),
             nn.BatchNorm2d(num_landmarks),
         )
+
+    @staticmethod
+    def describe_weights(arguments: Mapping[str, Any]) -> dict[str, Any]:
+        """Return name and licence of the pretrained backbone; see :func:`describe_backbone`."""
+        return describe_backbone(arguments["name"], arguments["weights"])
 
     def forward(self, image: Tensor) -> Encoding:
         features = self.backbone((image - self.mean) / self.std)[::-1]
