@@ -93,7 +93,7 @@ def _columns() -> int:
     """Return the width of the terminal on stderr, or 0 if it is unknown."""
     try:
         return os.get_terminal_size(sys.stderr.fileno()).columns
-    except OSError:  # on Windows, NUL passes for a terminal
+    except (OSError, ValueError):  # on Windows, NUL passes for a terminal
         return 0
 
 
