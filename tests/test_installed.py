@@ -19,7 +19,7 @@ from tests.golden_file import Golden
 from tests.hub_server import serve
 from tests.test_convert import write_config, write_fomm
 from tests.zoo_packages import tiny_model
-from zoo import cli, folder, index, installed
+from zoo import cli, convert, folder, index, installed
 from zoo.errors import (
     AmbiguousReferenceError,
     InstallRefusedError,
@@ -256,6 +256,12 @@ def test_convert_installs_the_authors_checkpoint(command, monkeypatch, tmp_path)
     code, _, err = command("convert", "fomm", file, "--config", "fomm-vox", "--install")
     assert (code, err.count("\n")) == (2, 1)
     assert contents(installed.home()) == before
+
+
+def test_a_keypointgan_folder_is_the_model_and_a_file_its_regressor(tmp_path):
+    (tmp_path / "580000_net_regressor.pth").touch()
+    for path, name in (("", "h36m"), ("580000_net_regressor.pth", "h36m-regressor")):
+        assert convert._config("keypointgan", None, tmp_path / path)[0] == f"keypointgan-{name}"
 
 
 NAMESPACE_SCRIPT = f"""
