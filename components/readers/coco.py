@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from pathlib import Path
 
-from components.data.annotations import read_coco
+from components.data.formats.coco import read_coco
 from components.data.objects import clips_of_objects
 from registry.raw import About, RawClip
 from registry.roles import READERS

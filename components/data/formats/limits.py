@@ -13,6 +13,7 @@ from xml.parsers import expat
 import numpy as np
 
 MAX_FILE_BYTES = 1 << 30  # of a text file, which is read into memory as a whole
+MAX_YAML_BYTES = 1 << 20
 MAX_ROWS = 5_000_000  # rows of a table, or instances
 MAX_KEYPOINTS = 2_000  # per instance
 MAX_COLUMNS = 16_384  # of a table; also the limit of Excel

@@ -5,6 +5,7 @@ from __future__ import annotations
 import codecs
 import os
 import re
+import warnings
 from pathlib import Path
 
 from components.data.formats.limits import check_file_size
@@ -21,6 +22,10 @@ _MOJIBAKE = re.compile(
     r"[^\x00-\x7fÀ-ÿŒœŠšŽž°µ²€–—‘’“”\xa0]|[À-ÿ]{3}|(?<![A-Za-z])[À-ÿ]{2}(?![A-Za-z])"  # noqa: RUF001
     r"|(?<=[a-z])[À-ÖØ-ÞŒŠŽ]|(?<=[A-Z])[À-ÖØ-ÞŒŠŽ](?=[a-z])|(?<=[a-z])[‘“”–—](?=[a-z])"  # noqa: RUF001
 )
+
+
+class EncodingError(ValueError):
+    """A file is in a code page that cannot be identified."""
 
 
 def read_text(path: str | os.PathLike[str]) -> str:
@@ -71,10 +76,14 @@ def _decode_windows_1252(data: bytes, path: str | os.PathLike[str]) -> str:
     if match := _MOJIBAKE.search(text):
         line = text.count("\n", 0, match.start()) + 1
         column = match.start() - text.rfind("\n", 0, match.start())
-        raise ValueError(
+        raise EncodingError(
             f"'{path}', line {line}, character {column}: the text is neither UTF-8 nor Western "
             "Windows-1252, and its encoding is not stated. Save it as UTF-8 ('CSV UTF-8' in Excel)."
         )
+    warnings.warn(
+        f"'{path}' is not UTF-8; read as Windows-1252. If names look wrong, save it as UTF-8.",
+        stacklevel=2,
+    )
     return text
 
 

@@ -1,0 +1,58 @@
+"""YOLO pose datasets of Ultralytics and Roboflow: each instance is cropped."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from components.data.formats.annotations import make_annotations
+from components.data.formats.yolo import read_yolo_dataset
+from components.data.objects import clips_of_objects
+from registry.raw import About, RawClip
+from registry.roles import READERS
+
+
+@READERS.register_module("readers/yolo")
+class YOLO:
+    """One frame per instance, in squares around its keypoints; splits as in the YAML file.
+
+    Args:
+        raw: the data.yaml of a YOLO pose dataset, or its folder.
+        scale: side of the squares, in longer sides of the keypoints' box.
+
+    Attributes:
+        notes: how many images have no labels; these are left out.
+
+    Raises:
+        FileNotFoundError: the YAML file or the training images do not exist.
+        ValueError: the YAML file or a label is invalid.
+    """
+
+    about = About(
+        title="YOLO pose",
+        origin="docs.ultralytics.com/datasets/pose, or an export of Roboflow",
+        licence="that of the images",
+        layout="data.yaml with kpt_shape, and the folders images and labels",
+    )
+    edges = ()
+
+    def __init__(self, *, raw: str, scale: float = 1.5) -> None:
+        self.dataset, self.scale = read_yolo_dataset(raw), scale
+        self.keypoint_names = self.dataset.annotations.names
+        self.flip_pairs = self.dataset.flip_pairs
+        self.notes: list[str] = []
+        if unlabelled := self.dataset.unlabelled:
+            self.notes.append(
+                f"images without labels are left out: {len(unlabelled)}, such as '{unlabelled[0]}'."
+            )
+
+    def clips(self) -> Iterator[RawClip]:
+        """Yield ``train/0``, ``val/0``, ``test/0`` ..., at most 500 instances each."""
+        labels = self.dataset.annotations
+        for split in dict.fromkeys(self.dataset.splits):
+            rows = [row for row, name in enumerate(self.dataset.splits) if name == split]
+            subset = make_annotations(
+                labels.names, (labels.files[k] for k in rows), labels.xy[rows], labels.visible[rows]
+            )
+            for number, clip in enumerate(clips_of_objects(subset, self.dataset.root, self.scale)):
+                yield replace(clip, name=f"{split}/{number}", split=split)
