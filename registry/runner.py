@@ -29,6 +29,7 @@ from torch import distributed as dist
 from torch.optim.swa_utils import AveragedModel, get_ema_multi_avg_fn
 
 from registry import atomic, checkpoint, origins, usual
+from registry._compat.configs import with_first_names
 from registry.build import build
 from registry.claim import claim
 from registry.config import config_name, load_config, section
@@ -450,7 +451,7 @@ def prepare(job: Job, rank: int, ranks: int) -> None:
     if job.state is not None:  # the loop restores everything later; the weights are needed now
         checkpoint.load_part(pipeline, job.state, "pipeline", str(job.resume))
     # the model too: how maps become landmarks is not in its weights
-    source = json.dumps([job.data.train, job.cfg["model"]], sort_keys=True)
+    source = json.dumps(with_first_names([job.data.train, job.cfg["model"]]), sort_keys=True)
     cache = Cache(job.work_dir, source, job.data.workers, lambda text, _: job.progress.say(text))
     for turn in range(min(ranks, 2)):  # the first process writes the file, the others read it
         if turn == min(rank, 1):

@@ -23,6 +23,7 @@ import numpy as np
 from components.data.annotations import MISSING, VISIBLE
 from components.data.fit import FITS, fit_image, window_of
 from components.data.prepared import FILE, FORMAT, SCENES, TABLES
+from registry._compat.configs import translate_component
 from registry.atomic import explaining
 from registry.claim import claim
 from registry.errors import ConfigError, RunError
@@ -196,6 +197,11 @@ def _opened(out: Path, about: dict[str, Any]) -> sqlite3.Connection:
         return database
     known = {key: json.loads(v) for key, v in database.execute("SELECT key, value FROM about")}
     given = json.loads(json.dumps(about))
+    for origin in (known, given):  # either may use former names of the reader's arguments
+        if "reader" in origin and "options" in origin:
+            node = {**origin["options"], "type": f"readers/{origin['reader']}"}
+            origin["options"] = translate_component(node)
+            origin["reader"] = origin["options"].pop("type").removeprefix("readers/")
     if other := [key for key in about if known.get(key) != given[key]]:
         database.close()
         key = other[0]

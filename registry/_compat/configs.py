@@ -116,6 +116,20 @@ def translate_key(root: Any, dotted: str) -> str:
     return ".".join(words)
 
 
+def with_first_names(node: Any) -> Any:
+    """Return a tree of components with the oldest name of each argument.
+
+    A digest of this form, such as the key of a cache, does not change when an argument is renamed.
+    """
+    if isinstance(node, Mapping):
+        renamed = tables.ARGUMENTS.get(str(node.get("type")), {})
+        first = {new: old for old, new in reversed(renamed.items())}
+        return {first.get(key, key): with_first_names(value) for key, value in node.items()}
+    if isinstance(node, (list, tuple)):
+        return [with_first_names(value) for value in node]
+    return node
+
+
 def old_variables(name: str) -> list[str]:
     """Return the names that a top-level variable had before."""
     return [old for old, new in tables.VARIABLES.items() if new == name]
