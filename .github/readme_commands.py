@@ -28,10 +28,9 @@ COMMANDS = {  # arguments -> a file that the command must write
     "predict work_dirs/factorized_video clip.mp4 --crop --out cropped": (
         "cropped/clip_landmarks.mp4"
     ),
+    # without the regressor that it starts from, which would be trained at full length
     f"train keypointgan_puppets --cfg-options {SHORT} evaluate.max_items=8 evaluate.fit_items=40 "
-    "origins.keypointgan_puppets_regressor.train.iterations=4": (
-        "work_dirs/keypointgan_puppets/last.pth"
-    ),
+    "train.init={}": ("work_dirs/keypointgan_puppets/last.pth"),
     "animate fomm-puppets photo.jpg clip.mp4 --out moved.mp4 --best-frame --side-by-side": (
         "moved.mp4"
     ),
