@@ -11,6 +11,8 @@ import contextlib
 import hashlib
 import json
 import re
+import socket
+import sys
 import threading
 import time
 from collections.abc import Iterator
@@ -36,6 +38,17 @@ def serve(folder: Path, xet: bool = True) -> Iterator[Hub]:
         server.shutdown()
         thread.join()
         server.server_close()
+
+
+@contextlib.contextmanager
+def unreachable() -> Iterator[str]:
+    """Reserve a port on the loopback that refuses connections, and yield its URL."""
+    with socket.socket() as reserved:
+        reserved.bind(("127.0.0.1", 0))
+        url = f"http://127.0.0.1:{reserved.getsockname()[1]}"
+        if sys.platform == "darwin":  # a bound port would time out instead of refusing
+            reserved.close()
+        yield url
 
 
 class Refused(Exception):

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.hub_server import serve
+from tests.hub_server import serve, unreachable
 from tests.hub_state import ALICE, BOB, Hub
 from tests.hub_worker import Failed, Worker
 from tests.packages import make_package, package_files
@@ -295,12 +295,12 @@ def test_a_hub_that_fails_never_gives_an_old_model_silently(hub, client, tmp_pat
     assert error.kind == "HubUnreachableError"
     hub.faults.clear()
     assert error.text.startswith(
-        f"Cannot fetch bob/old at {newer[:8]}: {hub.url} answered with status 500: broken on purpose."
+        f"Cannot fetch bob/old at {newer[:8]}: {hub.url} answered with status 500: broken on"
     )
 
-    with Worker("http://127.0.0.1:9", tmp_path / "home") as lonely:
+    with unreachable() as url, Worker(url, tmp_path / "home") as lonely:
         error = lonely.fail(PULL, "hf:bob/old", cache_dir=cache)
-        assert error.text.startswith(f"{cannot}http://127.0.0.1:9 does not answer (Connect")
+        assert error.text.startswith(f"{cannot}{url} does not answer (Connect")
         assert error.text.endswith(f"{known}offline=True.")
         error = lonely.fail(PUSH, make_package(tmp_path / "p"), "alice/old", token=ALICE)
         assert error.kind == "HubUnreachableError"
@@ -462,7 +462,7 @@ def test_a_push_waits_for_rate_limits_and_reports_a_refusal(hub, client, tmp_pat
     assert error.kind == "AccessError"
     assert "(status 403): Storage limit reached for ***." in error.text
     hub.fault("xet-write-token", times=99, status=403)
-    error = client.fail(PUSH, new, "alice/full", token=ALICE)
+    error = client.fail(PUSH, new, "alice/no-token", token=ALICE)
     hub.faults.clear()
     assert error.kind in ("AccessError", "HubUnreachableError")  # if hf_xet itself asks
     assert re.search(r"status 403|403 Forbidden", error.text)

@@ -9,7 +9,7 @@ import threading
 
 import pytest
 
-from tests.hub_server import serve
+from tests.hub_server import serve, unreachable
 from tests.hub_state import ALICE
 from tests.hub_worker import Worker
 from tests.packages import make_package
@@ -54,8 +54,8 @@ ANSWERS = {
     "list as sha": info(sha=[NEVER]),
     "short sha": info(sha="0" * 39),
     "redirect with JSON": http(b'{"sha": 7}', "302 Found"),
-    "redirect to nothing": http(b"{}", "302 Found", Location="http://127.0.0.1:9/x"),
-    "redirect elsewhere": http(b"{}", "302 Found", Location="gopher://127.0.0.1/x"),
+    "redirect to nothing": http(b"{}", "302 Found", Location="http://UNREACHABLE/x"),
+    "redirect elsewhere": http(b"{}", "302 Found", Location="gopher://UNREACHABLE/x"),
     "status 999": http(b"{}", "999 What"),
     "status 500 in HTML": http(HTML, "500 Oops", "text/html"),
 }
@@ -102,8 +102,10 @@ def test_what_is_not_a_hub_is_said_to_be_none(name, hub, client, package, tmp_pa
     if name != "empty list":  # of models: a Hub without any
         calls.append(("zoo.hub.list_hub", {}))
     for *call, options in calls:
-        hub.fault("", times=99, raw=ANSWERS[name])
-        error = client.fail(*call, **options)
+        with unreachable() as url:
+            address = url.removeprefix("http://").encode()
+            hub.fault("", times=99, raw=ANSWERS[name].replace(b"UNREACHABLE", address))
+            error = client.fail(*call, **options)
         hub.faults.clear()
         assert f"{hub.url} " in said(error)
     assert not list(tmp_path.glob("cache/*/snapshots/*"))

@@ -21,7 +21,7 @@ from components.data.video import write_gif
 from registry import ConfigError, checkpoint, load_config
 from registry.build import build_model
 from registry.evaluation import evaluate, write_metrics
-from tests.hub_server import serve
+from tests.hub_server import serve, unreachable
 from tests.hub_state import ALICE
 from zoo import index, publication, schema
 from zoo.answer import size_of
@@ -440,27 +440,26 @@ def test_a_plan_needs_no_network(finished, tmp_path):
     words = [str(ROOT / "tools/publish.py"), str(finished), "--license", "apache-2.0"]
     words += ["--out", str(out), "alice/puppets"]
     env = {k: v for k, v in os.environ.items() if not k.startswith(("HF_", "HUGGING"))}
-    env |= {
-        "HF_ENDPOINT": "http://127.0.0.1:9",
-        "HF_HOME": str(tmp_path / "home"),
-    }  # no one listens
+    env["HF_HOME"] = str(tmp_path / "home")
     env |= {"OMP_NUM_THREADS": "1", "CUDA_VISIBLE_DEVICES": "", "NO_PROXY": "*"}
     calls = json.dumps([[*words, "--dry-run"], words])
-    done = subprocess.run(
-        [sys.executable, "-c", ASKED, calls], env=env, capture_output=True, text=True
-    )
+    with unreachable() as url:
+        env["HF_ENDPOINT"] = url
+        done = subprocess.run(
+            [sys.executable, "-c", ASKED, calls], env=env, capture_output=True, text=True
+        )
     planned, sent = done.stdout.strip().split("\n\n")
     said = done.stderr.splitlines()
-    address = "http://127.0.0.1:9/alice/puppets"
+    address = f"{url}/alice/puppets"
     files = [file for file in out.rglob("*") if file.is_file()]
     size = sum(file.stat().st_size for file in files) / 1e6
     asked, plan = (line for line in said if "repository" in line or "it is unknown" in line)
-    assert asked.startswith("http://127.0.0.1:9 does not answer (")
+    assert asked.startswith(f"{url} does not answer (")
     assert asked.endswith(f"). So it is unknown whether {address} exists, and what it contains.")
     assert plan == (f"private repository {address}, branch main: {len(files)} files, {size:.1f} MB")
     assert planned.splitlines()[-2:] == [f"{address}: nothing was sent", "exit 0"]
     assert sent.splitlines()[-1] == "exit 4"
-    assert said[-1].startswith("error: http://127.0.0.1:9 does not answer")
+    assert said[-1].startswith(f"error: {url} does not answer")
 
 
 def test_the_command_refuses_in_one_line(tmp_path, monkeypatch, capsys):

@@ -129,7 +129,8 @@ def _download(repo_id: str, commit: str, access: Access, weights: bool) -> Path:
                 return Path(str(with_retries(download)))
         except HubUnreachableError as error:
             attempts -= 1
-            if not attempts or status_of(error.__cause__) is not None:
+            connection_lost = error.__cause__ is not None and status_of(error.__cause__) is None
+            if not attempts or not connection_lost:
                 raise HubUnreachableError(
                     f"Cannot fetch {repo_id} at {commit[:8]}: {error} Try again later; "
                     "complete files are kept."
