@@ -56,6 +56,8 @@ def test_a_paper_config_stops_before_its_origin_is_trained(unreachable, release,
     cfg = load_config(
         "keypointgan_h36m", {f"data.{split}.root": root for split in ("train", "prior", "test")}
     )
+    for config in (cfg, *cfg["origins"].values()):  # a failing test must not train for days
+        config["train"]["iterations"] = 1
     with pytest.raises(ConfigError) as raised:
         train(cfg, tmp_path / "runs" / "run")
     assert f"cannot download VGG19 weights from {unreachable}/" in str(raised.value)
@@ -88,9 +90,11 @@ def test_each_network_names_the_option_for_its_file(section, node, key, unreacha
 
 
 def test_a_resumed_run_needs_its_backbone_only_for_the_untrained_baseline(unreachable, tmp_path):
-    cfg = load_config("factorized_puppets_timm", {"model.encoder.weights": "timm"})
+    cfg = load_config("factorized_puppets_timm", {"model.encoder.encoder.weights": "timm"})
     for resuming in (False, True):
-        assert refusal(cfg, tmp_path, resuming).endswith("--cfg-options model.encoder.weights=FILE")
+        assert refusal(cfg, tmp_path, resuming).endswith(
+            "--cfg-options model.encoder.encoder.weights=FILE"
+        )
     check_inputs({**cfg, "evaluate": {}}, tmp_path / "run", resuming=True)
 
 

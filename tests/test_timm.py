@@ -235,7 +235,7 @@ def test_a_trained_model_needs_no_pretrained_weights(tmp_path):
 
 
 def test_a_package_and_its_card_name_the_pretrained_backbone(tmp_path):
-    options = {"model.encoder.name": "resnet10t", "model.encoder.weights": "timm"}
+    options = {"model.encoder.encoder.name": "resnet10t", "model.encoder.encoder.weights": "timm"}
     cfg = load_config("factorized_puppets_timm", options)
     model = build_model(cfg, to_fill=True)
     first = zoo.save(model, tmp_path / "first", name="first", license="mit", cfg=cfg)
@@ -244,16 +244,19 @@ def test_a_package_and_its_card_name_the_pretrained_backbone(tmp_path):
     for folder in (first, second):
         training = json.loads((folder / "config.json").read_text())["training"]
         assert training["pretrained"] == [
-            {"part": "encoder", "name": name, "license": "apache-2.0", "hub_id": name}
+            {"part": "encoder.encoder", "name": name, "license": "apache-2.0", "hub_id": name}
         ]
         card = (folder / "README.md").read_text("utf-8")
-        assert f"- `encoder`: `{name}`, licence: apache-2.0" in card
+        assert f"- `encoder.encoder`: `{name}`, licence: apache-2.0" in card
         assert f'base_model:\n- "{name}"' in card
 
 
 def test_a_backbone_is_followed_through_train_init():
     def config(weights):
-        options = {"model.encoder.name": "resnet10t", "model.encoder.weights": weights}
+        options = {
+            "model.encoder.encoder.name": "resnet10t",
+            "model.encoder.encoder.weights": weights,
+        }
         return load_config("factorized_puppets_timm", options)
 
     def starting_from(origin, model):
@@ -264,5 +267,5 @@ def test_a_backbone_is_followed_through_train_init():
     assert pretrained_backbones(scratch) == []
     assert pretrained_backbones(starting_from(scratch, pretrained["model"])) == []
     (found,) = pretrained_backbones(starting_from(pretrained, scratch["model"]))
-    assert (found["part"], found["file"]) == ("image_pipeline.encoder", "net.pth")
+    assert (found["part"], found["file"]) == ("image_pipeline.encoder.encoder", "net.pth")
     assert "hub_id" not in found
