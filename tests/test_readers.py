@@ -7,7 +7,7 @@ import cv2
 import numpy as np
 import pytest
 
-from components.data.annotation_files import read_annotations
+from components.data.formats.pose_files import read_annotations
 from components.data.prepared import Prepared
 from components.data.preparing import prepare
 from components.readers.bair import BAIR
@@ -223,7 +223,7 @@ def test_deeplabcut_project(release):
 
 
 def test_sleap_tracks_follow_their_points(release):
-    clips = clips_of(SLEAP(raw=str(release("sleap") / "flies.slp")))
+    clips = clips_of(SLEAP(raw=str(release("sleap") / "flies.slp"), predictions=True))
     assert {name: clip.frames for name, clip in clips.items()} == {
         "flies/female": ["000000", "000001", "000003"],
         "flies/male": ["000000", "000003"],

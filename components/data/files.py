@@ -7,16 +7,23 @@ import warnings
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from fnmatch import fnmatchcase
+from os.path import splitext
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.annotation_files import read_annotations
-from components.data.annotations import MISSING, Annotations, keypoint_indices
 from components.data.clips import Clip, clips_of_table, find_clips
 from components.data.fit import Crop, check_crop, fit_affine, fit_image, fit_size, to_contract
+from components.data.formats.annotations import MISSING, Annotations, keypoint_indices
+from components.data.formats.instances import (
+    InstanceAnnotations,
+    concatenate_individuals,
+    match_paths,
+    path_parts,
+)
+from components.data.formats.pose_files import read_annotations
 from components.data.video import IMAGE_SUFFIXES, VIDEO_SUFFIXES, VideoReader
 from registry.progress import counted
 
@@ -62,20 +69,20 @@ class Files:
             if annotations and clip_columns
             else find_clips(root, strip)
         )
-        chosen = [
+        selected = [
             clip
             for clip in clips
             if (not include or _matches(clip.name, include)) and not _matches(clip.name, exclude)
         ]
-        if not chosen:
+        if not selected:
             raise ValueError(
                 f"datasets/frames: include={include}, exclude={exclude} match none of "
                 f"the clips {', '.join(clip.name for clip in clips[:5])} of '{root}'."
             )
-        self._read(chosen, shortest, limit=cache_mb * 2**20 // (3 * image_size**2))
+        self._read(selected, shortest, limit=cache_mb * 2**20 // (3 * image_size**2))
         if not self._clips:
             raise ValueError(
-                f"datasets/frames: '{chosen[0].paths[0]}' has 1 frame; a pair needs "
+                f"datasets/frames: '{selected[0].paths[0]}' has 1 frame; a pair needs "
                 "two. Use pair='same', videos, or folders of frames."
             )
         if crop is not None:
@@ -85,7 +92,12 @@ class Files:
         self._rows: dict[int, int] = {}  # row of the annotations, by frame
         if annotations:
             self._labels = read_annotations(annotations)
-            left_out = include or exclude or self.skipped_clips
+            if isinstance(self._labels, InstanceAnnotations):
+                for note in self._labels.notes:
+                    warnings.warn(f"datasets/frames: {note}", stacklevel=3)
+                # a whole frame is one sample, with one set of keypoints
+                self._labels = concatenate_individuals(self._labels)
+            filtered = include or exclude or self.skipped_clips
             paths = [
                 clip.path(t)
                 for clip, length in zip(self._clips, self.lengths.tolist())
@@ -97,7 +109,7 @@ class Files:
                 paths,
                 [root],
                 "datasets/frames",
-                everything=not left_out,
+                everything=not filtered,
             )
             self.keypoint_names, self.edges = self._labels.names, self._labels.edges
         if edges:
@@ -116,8 +128,8 @@ class Files:
             fitted: list[Array | None] = []
             frames: Iterable[Array | None] = [None] * len(clip.paths)
             if clip.one_file:
-                stated = None if clip.reader is None else clip.reader.stated_length
-                frames = counted(clip.frames(), stated, f"reading {clip.paths[0].name}")
+                expected = None if clip.reader is None else clip.reader.stated_length
+                frames = counted(clip.frames(), expected, f"reading {clip.paths[0].name}")
             for frame in frames:
                 length += 1
                 if self._cache is None or len(self._cache) + length > limit:
@@ -153,8 +165,8 @@ class Files:
     def image(self, clip: int, t: int) -> Array:
         """Return a frame (image_size, image_size, 3), uint8 RGB."""
         frame = int(self._starts[clip]) + t
-        if self._cache and (kept := self._cache[frame]) is not None:
-            return kept.copy()
+        if self._cache and (cached := self._cache[frame]) is not None:
+            return cached.copy()
         if (reader := self._clips[clip].reader) is not None:
             self._recent = [r for r in self._recent if r is not reader] + [reader]
             if len(self._recent) > OPEN_VIDEOS:
@@ -179,10 +191,10 @@ class Files:
         if row is None:
             j = len(self.keypoint_names)
             return np.full((j, 2), np.nan, np.float32), np.zeros(j, bool)
-        there = self._labels.visible[row] > MISSING
+        annotated = self._labels.visible[row] > MISSING
         affine = fit_affine(self._original(clip, t), self._fit, self._crop)
         xy = to_contract(self._labels.xy[row], affine)
-        return np.where(there[:, None], xy, np.float32(np.nan)), there
+        return np.where(annotated[:, None], xy, np.float32(np.nan)), annotated
 
 
 def _matches(name: str, patterns: Sequence[str]) -> bool:
@@ -203,57 +215,135 @@ def rows_of(
     *,
     everything: bool,
 ) -> dict[int, int]:
-    """Return the annotation row of each frame that has one: one of their paths ends in the other.
-
-    Args:
-        labels: what was read from the file ``annotations``.
-        annotations: its name, for messages.
-        paths: one per frame, as of `Clip.path`.
-        roots: folders or files that the paths lie in.
-        place: begins the messages.
-        everything: warn about rows without a frame.
+    """Return the one annotation row of each annotated frame; arguments as in `match_frames`.
 
     Raises:
-        ValueError: no row has a frame, or one has several.
+        ValueError: no row has a frame, a match is ambiguous, or a frame has several instances.
+    """
+    matches = match_frames(labels, annotations, paths, roots, place, warn_unmatched=everything)
+    for frame, rows in matches.items():
+        if len(rows) > 1:
+            raise ValueError(
+                f"{place}: '{annotations}' has {len(rows)} individuals in '{paths[frame]}', and a "
+                "sample has one. Crop each animal with `keypoint-zoo prepare video VIDEO --set "
+                f"annotations={annotations}`."
+            )
+    return {frame: rows[0] for frame, rows in matches.items()}
+
+
+def match_frames(
+    labels: Annotations,
+    annotations: str,
+    paths: Sequence[Path],
+    roots: Sequence[Path],
+    context: str,
+    *,
+    warn_unmatched: bool,
+) -> dict[int, list[int]]:
+    """Return the annotation rows of each annotated frame, by index into `paths`.
+
+    Labels that record their videos are matched video by video. Otherwise the path of the frame must
+    end in the name of the row, or the reverse.
+
+    Args:
+        labels: the content of the file ``annotations``.
+        annotations: its name, for messages.
+        paths: one per frame, as returned by `Clip.path`.
+        roots: folders or files that contain the paths.
+        context: prefix of the messages.
+        warn_unmatched: warn about rows without a frame.
+
+    Raises:
+        ValueError: no row has a frame, or a match is ambiguous.
     """
     folders = [root if root.is_dir() else root.parent for root in roots]
     where = ", ".join(f"'{folder}'" for folder in dict.fromkeys(folders))
-    full = ["/" + _bare(path.absolute().as_posix()) for path in paths]
-    short = [
+    relative = [
         "/" + _bare(path.relative_to(next(f for f in folders if f in path.parents)).as_posix())
         for path in paths
     ]
     files = ["/" + _bare(file) for file in labels.files]
-    frames_of = defaultdict(list)
-    for frame, path in enumerate(paths):
-        frames_of[_bare(path.name)].append(frame)
-    near = [
-        (frame, row)
-        for row, file in enumerate(files)
-        for frame in frames_of[file.rpartition("/")[2]]
-    ]
-    matches = [(frame, row) for frame, row in near if full[frame].endswith(files[row])] or [
-        (frame, row) for frame, row in near if files[row].endswith(short[frame])
-    ]
+    instances = labels.instances if isinstance(labels, InstanceAnnotations) else ()
+    matches = None
+    if isinstance(labels, InstanceAnnotations):
+        try:
+            matches = _match_sources(labels, paths)
+        except ValueError as error:
+            raise ValueError(
+                f"{context}: in '{annotations}', {error}. Keep the folders that distinguish them."
+            ) from error
+    if matches is None:
+        matches = _match_names(files, paths, relative)
+        if matches and isinstance(labels, InstanceAnnotations):
+            frame, row = matches[0]
+            stored = labels.sources[instances[row].source].path
+            parts = path_parts(_bare(paths[frame].absolute().as_posix()))
+            if stored and not set(path_parts(_bare(stored))[-1:]) <= set(parts):
+                warnings.warn(
+                    f"{context}: '{annotations}' was made for '{stored}', and is applied to "
+                    f"'{paths[frame].parent}'. Check that these are the same frames.",
+                    stacklevel=6,
+                )
     if not matches:
         raise ValueError(
-            f"{place}: '{annotations}' names no frame of {where}: it has "
-            f"'{files[0][1:]}', the data set '{short[0][1:]}'."
+            f"{context}: '{annotations}' names no frame of {where}: it has "
+            f"'{files[0][1:]}', the data set '{relative[0][1:]}'."
         )
-    found = {row for _, row in matches}
-    if len(found) < len(files) and everything:
-        lost = next(row for row in range(len(files)) if row not in found)
+    unmatched = sorted(set(range(len(files))) - {row for _, row in matches})
+    if unmatched and warn_unmatched:
         warnings.warn(
-            f"{place}: {len(files) - len(found)} of the {len(files)} rows of "
-            f"'{annotations}' name no frame of {where}, such as '{files[lost][1:]}'.",
-            stacklevel=5,
+            f"{context}: {len(unmatched)} of the {len(files)} rows of "
+            f"'{annotations}' name no frame of {where}, such as '{files[unmatched[0]][1:]}'.",
+            stacklevel=6,
         )
-    for names, side in ((short, 0), (files, 1)):
-        most, times = Counter(match[side] for match in matches).most_common(1)[0]
-        if times > 1:
+    # instances of one labelled frame share a frame; rows that name different ones must not
+    keys = {(frame, instances[row][:2] if instances else row) for frame, row in matches}
+    for names, indices in ((relative, [f for f, _ in keys]), (files, [r for _, r in matches])):
+        index, count = Counter(indices).most_common(1)[0]
+        if count > 1:
             raise ValueError(
-                f"{place}: '{names[most][1:]}' matches {times} times between "
+                f"{context}: '{names[index][1:]}' matches {count} times between "
                 f"'{annotations}' and {where}. Keep one row per frame, with "
                 "its folder if names repeat."
             )
-    return dict(matches)
+    rows = defaultdict(list)
+    for frame, row in matches:
+        rows[frame].append(row)
+    return dict(rows)
+
+
+def _match_sources(
+    labels: InstanceAnnotations, paths: Sequence[Path]
+) -> list[tuple[int, int]] | None:
+    """Return (frame, row) pairs; None if no recording has the name of a source."""
+    recordings: dict[Path, dict[str, int]] = defaultdict(dict)
+    for frame, path in enumerate(paths):
+        recordings[path.parent][_bare(path.name)] = frame
+    stored = [s.path if s.is_folder else splitext(s.path)[0] for s in labels.sources]
+    distinct = list(dict.fromkeys(stored))
+    local = [folder.absolute().as_posix() for folder in recordings]
+    pairs = match_paths(distinct, local, ignore_suffix=False)
+    if not pairs:
+        return None
+    frames = list(recordings.values())
+    by_path = {distinct[source]: frames[recording] for source, recording in pairs.items()}
+    return [
+        (match, row)
+        for row, instance in enumerate(labels.instances)
+        if (match := by_path.get(stored[instance.source], {}).get(_bare(instance.frame)))
+        is not None
+    ]
+
+
+def _match_names(
+    files: Sequence[str], paths: Sequence[Path], relative: Sequence[str]
+) -> list[tuple[int, int]]:
+    """Return (frame, row) pairs in which one path ends in the other."""
+    absolute = ["/" + _bare(path.absolute().as_posix()) for path in paths]
+    by_name = defaultdict(list)
+    for frame, path in enumerate(paths):
+        by_name[_bare(path.name)].append(frame)
+    pairs = [(f, row) for row, file in enumerate(files) for f in by_name[file.rpartition("/")[2]]]
+    return [(f, row) for f, row in pairs if absolute[f].endswith(files[row])] or [
+        (f, row) for f, row in pairs if files[row].endswith(relative[f])
+    ]

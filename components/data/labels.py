@@ -72,7 +72,7 @@ SIDES = (("left", "right"), ("Left", "Right"), ("L", "R"), ("l_", "r_"), ("_l", 
 
 
 def sides(names: Sequence[str]) -> tuple[tuple[int, int], ...]:
-    """Return the (left, right) pairs of keypoints that their names tell, such as earL and earR.
+    """Return the (left, right) pairs of keypoints that their names indicate, such as earL and earR.
 
     68 keypoints are taken for those of a face, whatever their names.
     """
@@ -122,7 +122,7 @@ def penn_action_clip(label: Path) -> PennActionClip:
         mat = loadmat(label)
         # some files store small unsigned integers, which would overflow below
         points = np.stack([mat["x"], mat["y"]], -1).astype(np.float64)
-        seen = mat["visibility"].astype(bool)
+        is_visible = mat["visibility"].astype(bool)
         action, view = str(mat["action"][0]), str(mat["pose"][0])
         height, width = mat["dimensions"].astype(int).ravel()[:2].tolist()
         corners = mat["bbox"].astype(np.float64).reshape(-1, 4) - 1
@@ -130,7 +130,7 @@ def penn_action_clip(label: Path) -> PennActionClip:
     except (KeyError, ValueError, IndexError, NotImplementedError, MatReadError) as error:
         raise ValueError(f"'{label}' is not a Penn Action label file ({error}).") from error
     placed = (points > 1).any(-1)
-    visible = np.where(seen, VISIBLE, np.where(placed, OCCLUDED, MISSING))
+    visible = np.where(is_visible, VISIBLE, np.where(placed, OCCLUDED, MISSING))
     # some videos have fewer boxes than frames: the last one stays
     corners = corners[np.minimum(np.arange(len(points)), len(corners) - 1)]
     boxes = np.hstack((corners[:, :2], corners[:, 2:] - corners[:, :2]))

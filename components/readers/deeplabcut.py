@@ -8,7 +8,14 @@ from pathlib import Path
 from typing import Any
 
 from components.data.fit import ROOM
-from components.data.video import is_video, natural
+from components.data.formats.deeplabcut import (
+    ProjectConfig,
+    find_tables,
+    read_config,
+    read_deeplabcut,
+)
+from components.data.formats.instances import locate_files, select_keypoints
+from components.data.video import VIDEO_SUFFIXES, is_video, natural
 from components.readers.video import Video
 from registry.errors import ConfigError
 from registry.raw import About, RawClip
@@ -20,16 +27,19 @@ class DeepLabCut:
     """Cropped to what moves, as by `prepare video`; splits "train" (videos) and "labelled".
 
     Args:
-        raw: folder of the project, with labeled-data/<video>/CollectedData_<name>.csv or .h5.
+        raw: folder of the project, or its config.yaml, which gives the videos, body parts, skeleton
+            and scorer. Without that file, the tables and the folder ``videos`` are used.
         follow: crop to what moves, with a square that follows it.
         room: side of the square, in lengths of what moves.
+        videos: a folder to search for videos that are not where config.yaml says.
 
     Attributes:
         notes: what was noticed about each recording, once `clips` has reached it.
 
     Raises:
         FileNotFoundError: there is no such table.
-        ConfigError: the tables have different points.
+        ConfigError: a table has none of the project's body parts.
+        ValueError: a file is damaged, or no frame is labelled.
     """
 
     about = About(
@@ -39,35 +49,88 @@ class DeepLabCut:
         layout="labeled-data/<video>/CollectedData_<name>.csv or .h5 with the frames beside it, "
         "and videos",
     )
-    flip_pairs = edges = ()
+    flip_pairs = ()
     own_recordings = True
 
-    def __init__(self, *, raw: str, follow: bool = True, room: float = ROOM) -> None:
-        tables: dict[Path, Path] = {}
-        for path in sorted(Path(raw, "labeled-data").glob("*/CollectedData*"), key=natural):
-            if path.suffix in (".csv", ".h5"):
-                tables.setdefault(path.parent, path)  # a .csv comes before its .h5
-        if not tables:
+    def __init__(
+        self, *, raw: str, follow: bool = True, room: float = ROOM, videos: str | None = None
+    ) -> None:
+        project, config_file = Path(raw), Path(raw, "config.yaml")
+        if project.is_file():
+            project, config_file = project.parent, project
+        config = read_config(config_file) if config_file.is_file() else ProjectConfig()
+        files, self._notes = find_tables(project, config.scorer)
+        if not files:
             raise FileNotFoundError(
                 f"readers/deeplabcut: no labeled-data/<video>/CollectedData_<name>.csv in '{raw}'."
             )
+        tables = {}
+        for file in files:
+            if (labels := read_deeplabcut(file)).visible.any():
+                tables[file] = labels
+            else:
+                self._notes.append(f"'{file.parent}' has no labels yet, and is left out.")
+        if not tables:
+            raise ValueError(
+                f"readers/deeplabcut: no frame of '{raw}' is labelled. Label some, or use "
+                "`keypoint-zoo prepare video`."
+            )
+        names = config.bodyparts or tuple(
+            dict.fromkeys(n for t in tables.values() for n in t.names)
+        )
+        edges = [(a, b) for a, b in config.skeleton if a in names and b in names]
+        if len(edges) < len(config.skeleton):
+            self._notes.append(f"'{config_file}': edges to unknown body parts are left out.")
+        self.keypoint_names = names
+        self.edges = tuple((names.index(a), names.index(b)) for a, b in edges)
         options: dict[str, Any] = {"follow": follow, "room": room}
-        self.labelled = [
-            Video(raw=str(folder), annotations=str(table), split="labelled", **options)
-            for folder, table in tables.items()
+        stems = {Path(video).stem for video in config.videos}
+        self.labelled = []
+        for file, labels in tables.items():
+            unknown = [name for name in labels.names if name not in names]
+            if len(unknown) == len(labels.names):
+                raise ConfigError(
+                    f"'{file}' has none of the body parts of '{config_file}'. Correct either."
+                )
+            if unknown:
+                self._notes.append(f"'{file}': not in config.yaml, left out: {', '.join(unknown)}.")
+            if stems and file.parent.name not in stems:
+                self._notes.append(
+                    f"'{file.parent}' is used, although config.yaml does not list it."
+                )
+            self.labelled.append(Video(raw=str(file.parent), split="labelled", **options))
+            self.labelled[-1].annotate(select_keypoints(labels, names), str(file))
+        paths = self._find_videos(project, config, Path(videos) if videos else None)
+        self.videos = [Video(raw=tuple(map(str, paths)), **options)] if paths else []
+
+    def _find_videos(self, project: Path, config: ProjectConfig, search: Path | None) -> list[Path]:
+        """Return the videos of config.yaml or, if it lists none, those of the folder."""
+        if search is not None and not search.is_dir():
+            raise FileNotFoundError(f"readers/deeplabcut: no folder '{search}'. Check videos=.")
+        folder = search or project / "videos"
+        nearby = sorted(filter(is_video, folder.glob("*")), key=natural)
+        stored = config.videos or tuple(path.absolute().as_posix() for path in nearby)
+        try:
+            found = locate_files(stored, project, search, VIDEO_SUFFIXES)
+        except ValueError as error:
+            raise ValueError(
+                f"readers/deeplabcut: {error}. Point to the right folder with --set videos=PATH."
+            ) from error
+        self._notes += [
+            f"no video '{path}', so it is left out. Say where it is with --set videos=FOLDER."
+            for index, path in enumerate(stored)
+            if index not in found
         ]
-        self.keypoint_names = self.labelled[0].keypoint_names
-        for folder, video in zip(tables, self.labelled):
-            if video.keypoint_names != self.keypoint_names:
-                raise ConfigError(f"'{folder}' has other points than the first folder.")
-        videos = Path(raw, "videos")
-        found = sorted(filter(is_video, videos.iterdir()), key=natural) if videos.is_dir() else []
-        self.videos = [Video(raw=str(path), **options) for path in found]
+        used = {path.resolve(): path for _, path in sorted(found.items())}
+        if unlisted := [p.name for p in nearby if p.is_file() and p.resolve() not in used]:
+            self._notes.append(f"'{folder}': not in config.yaml, left out: {', '.join(unlisted)}.")
+        return sorted(used.values(), key=natural)
 
     @property
     def notes(self) -> list[str]:
-        """What was noticed about each recording."""
-        return [note for video in (*self.labelled, *self.videos) for note in video.notes]
+        """What was noticed about the project and each recording."""
+        recordings = (*self.labelled, *self.videos)
+        return list(dict.fromkeys([*self._notes, *(n for v in recordings for n in v.notes)]))
 
     def clips(self) -> Iterator[RawClip]:
         """Yield ``labelled/<video>`` ..., then ``<video>`` ..."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from pathlib import Path
 
-from components.data.annotation_files import read_imglab
+from components.data.formats.imglab import read_imglab
 from components.data.objects import clips_of_objects
 from registry.raw import About, RawClip
 from registry.roles import READERS

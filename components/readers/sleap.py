@@ -6,16 +6,27 @@ from collections import defaultdict
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 import numpy as np
 
-from components.data.annotation_files import read_annotations
-from components.data.annotations import MISSING
-from components.data.boxes import around, steady
-from components.data.reading import frames_of_video
-from components.data.video import is_video
+from components.data.formats.annotations import MISSING, Annotations
+from components.data.formats.instances import (
+    Instance,
+    InstanceAnnotations,
+    Source,
+    locate_files,
+    with_instances,
+)
+from components.data.formats.pose_files import read_annotations
+from components.data.formats.sleap import read_frames
+from components.data.objects import instance_boxes
+from components.data.reading import frames_of_video, images_of
+from components.data.video import VIDEO_SUFFIXES, is_video, natural
 from registry.raw import About, RawClip
 from registry.roles import READERS
+
+STACK_SUFFIXES = (".slp", ".h5", ".hdf5", ".tif", ".tiff", ".seq")  # decoded by sleap-io
 
 
 @READERS.register_module("readers/sleap")
@@ -23,13 +34,18 @@ class SLEAP:
     """One clip per video and track, in squares that follow the points.
 
     Args:
-        raw: the project (.slp) or analysis file (.h5).
-        videos: the video, or the folder with the videos; that of the file if None.
+        raw: the project (.slp), package (.pkg.slp) or analysis file (.h5).
+        videos: the video, or a folder to search for the videos. If None, they are where the file
+            says, or near it.
         scale: side of the squares, in longer sides of the points' box.
+        predictions: also use predicted instances; if None, only when the file has no labels.
+
+    Attributes:
+        notes: what was left out, and which videos were found in another place.
 
     Raises:
         FileNotFoundError: the file or a video does not exist.
-        ValueError: the file is not one of SLEAP.
+        ValueError: the file is not one of SLEAP, or a video is ambiguous or has another size.
     """
 
     about = About(
@@ -40,35 +56,115 @@ class SLEAP:
     )
     flip_pairs = ()
 
-    def __init__(self, *, raw: str, videos: str | None = None, scale: float = 1.5) -> None:
-        self.labels, self.scale = read_annotations(raw), scale
-        self.keypoint_names, self.edges = self.labels.names, self.labels.edges
-        folder = Path(videos) if videos else Path(raw).parent
-        near = [folder] if folder.is_file() else sorted(filter(is_video, folder.iterdir()))
-        if not near:
-            raise FileNotFoundError(
-                f"readers/sleap: no video in '{folder}'. Say where it is with --set videos=PATH."
-            )
-        self.videos = {path.stem: path for path in near}
-        self.first = near[0]
+    def __init__(
+        self,
+        *,
+        raw: str,
+        videos: str | None = None,
+        scale: float = 1.5,
+        predictions: bool | None = None,
+    ) -> None:
+        labels, self.scale = read_annotations(raw, predictions), scale
+        if videos and not Path(videos).exists():
+            raise FileNotFoundError(f"readers/sleap: there is no '{videos}'. Check videos=.")
+        search = Path(videos) if videos else None
+        if not isinstance(labels, InstanceAnnotations):
+            labels = _from_table(labels, search or Path(raw).parent)
+        self.labels = labels
+        self.keypoint_names, self.edges = labels.names, labels.edges
+        self.notes = list(labels.notes)
+        self._files = self._locate(Path(raw), search)
+
+    def _locate(self, raw: Path, search: Path | None) -> dict[int, Path]:
+        """Return the file or image folder of each labelled source."""
+        sources = self.labels.sources
+        first = {i.source: i.frame for i in reversed(self.labels.instances)}
+        stored = {
+            index: f"{s.path}/{first[index]}" if s.is_folder else s.container or s.path
+            for index, s in enumerate(sources)
+            if index in first or not s.is_folder
+        }
+        distinct = list(dict.fromkeys(stored.values()))
+        try:
+            found = locate_files(distinct, raw.parent, search, VIDEO_SUFFIXES)
+        except ValueError as error:
+            raise ValueError(
+                f"readers/sleap: {error}. Point to the right folder with --set videos=PATH."
+            ) from error
+        files = {}
+        for index in sorted(first):
+            source, name = sources[index], stored[index]
+            file = found.get(distinct.index(name))
+            if len(first) == 1 and not source.container and not source.is_folder:
+                if search is not None and search.is_file():
+                    file = search.absolute()
+                elif not name and len(nearby := _videos_in(search or raw.parent)) == 1:
+                    file = nearby[0].absolute()
+            if file is None:
+                wanted = f"'{name}', which '{raw}' labels, is not" if name else "no video is named"
+                raise FileNotFoundError(
+                    f"readers/sleap: {wanted} in '{search or raw.parent}'. Say where it is with "
+                    "--set videos=PATH (the video, or a folder)."
+                )
+            if file not in ((raw.parent / name).absolute(), Path(name).absolute()):
+                self.notes.append(f"'{file}' is used for '{name or raw}'.")
+            if source.size and file.suffix.lower() not in STACK_SUFFIXES:
+                _check_size(file, source)
+            files[index] = file.parent if source.is_folder else file
+        return files
 
     def clips(self) -> Iterator[RawClip]:
         """Yield ``<video>/<track>`` ..."""
-        rows = defaultdict(list)
-        for row, file in enumerate(self.labels.files):
-            rows[file.rpartition("/")[0]].append(row)
-        for name, own in rows.items():
-            frames = [int(self.labels.files[row].rpartition("/")[2]) for row in own]
-            order = np.argsort(frames)
-            own, frames = [own[k] for k in order], [frames[k] for k in order]
-            xy = np.where(self.labels.visible[own, :, None] > MISSING, self.labels.xy[own], np.nan)
-            video = self.videos.get(name.partition("/")[0], self.first)
+        labels, groups = self.labels, defaultdict(list)
+        for row, (file, instance) in enumerate(zip(labels.files, labels.instances)):
+            if labels.visible[row].any():
+                groups[instance.source, file.rpartition("/")[0]].append(row)
+        for (index, name), rows in groups.items():
+            source, file = labels.sources[index], self._files[index]
+            rows.sort(key=lambda row: natural(labels.instances[row].frame))
+            frames = [labels.instances[row].frame for row in rows]
+            xy = np.where(labels.visible[rows, :, None] > MISSING, labels.xy[rows], np.nan)
+            images: Any
+            if source.is_folder:
+                images = partial(images_of, [file / frame for frame in frames])
+            elif file.suffix.lower() in STACK_SUFFIXES:
+                images = partial(read_frames, file, source, list(map(int, frames)))
+            else:
+                images = partial(frames_of_video, file, list(map(int, frames)))
             yield RawClip(
-                name=name or video.stem,
-                images=partial(frames_of_video, video, frames),
+                name=name or file.stem,
+                images=images,
                 identity=name,
-                file=str(video.absolute()),
-                frames=[f"{t:06d}" for t in frames],
-                boxes=steady(around(xy, self.scale)),
+                file=str(file),
+                frames=frames,
+                boxes=instance_boxes(xy, self.scale),
                 xy=xy,
             )
+
+
+def _videos_in(path: Path) -> list[Path]:
+    return [path] if path.is_file() else sorted(filter(is_video, path.iterdir()))
+
+
+def _from_table(labels: Annotations, videos: Path) -> InstanceAnnotations:
+    """Add sources to an exported table, whose rows begin with a video's name or with a track."""
+    by_stem = {video.stem: video.name for video in _videos_in(videos)}
+    sources: dict[Source, int] = {}
+    instances = []
+    for file in labels.files:
+        frame = file.rpartition("/")[2]
+        if not frame.isdecimal():
+            raise ValueError(f"readers/sleap: '{file}' is no frame of a video. Pass a SLEAP file.")
+        source = Source(by_stem.get(file.partition("/")[0], ""))
+        instances.append(Instance(sources.setdefault(source, len(sources)), frame))
+    return with_instances(labels, sources, instances)
+
+
+def _check_size(file: Path, source: Source) -> None:
+    frame = next(frames_of_video(file, [0]))
+    # a frame that cannot be decoded is reported with its clip
+    if not isinstance(frame, Exception) and (size := frame.shape[1::-1]) != source.size:
+        raise ValueError(
+            f"readers/sleap: '{file}' has frames of {size} pixels, but '{source.path}' was "
+            f"labelled at {source.size}. Point to the original with --set videos=PATH."
+        )

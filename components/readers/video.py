@@ -3,21 +3,23 @@
 from __future__ import annotations
 
 import re
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from functools import partial
-from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 
-from components.data.annotation_files import read_annotations
-from components.data.annotations import Annotations
 from components.data.clips import Clip, find_clips, tell_apart
-from components.data.files import rows_of
+from components.data.files import match_frames
 from components.data.fit import ROOM
 from components.data.following import Crop, follow
+from components.data.formats.annotations import MISSING, Annotations
+from components.data.formats.instances import InstanceAnnotations
+from components.data.formats.pose_files import read_annotations
 from components.data.moving import alone
+from components.data.objects import instance_boxes
 from components.data.reading import frames_of_video, images_of
 from registry.raw import About, RawClip
 from registry.roles import READERS
@@ -33,7 +35,10 @@ class Video:
         raw: a video, a folder of frames, a folder of either, or a list of these.
         follow: crop to what moves, with a square that follows it.
         room: side of the square, in lengths of what moves.
-        annotations: keypoints of some frames: CSV, COCO, DeepLabCut, SLEAP or imglab.
+        annotations: keypoints of some frames: CSV, COCO, DeepLabCut, SLEAP or imglab. Of several
+            animals, each instance goes to the crop that shows it, or else to a clip of its own.
+        predictions: also use the predicted instances of a SLEAP project; if None, only when it has
+            no labels.
         split: name of the part of the set that these recordings are.
 
     Attributes:
@@ -61,16 +66,15 @@ class Video:
         follow: bool = True,
         room: float = ROOM,
         annotations: str | None = None,
+        predictions: bool | None = None,
         split: str = "train",
     ) -> None:
         self.follow, self.room, self.split = follow, room, split
         self.notes: list[str] = []
         self.recordings: list[Clip] = []
-        self.rows: list[dict[int, int]] = []  # of the annotations, by recording and frame
+        self.rows: list[dict[int, list[int]]] = []  # of the annotations, by recording and frame
         self.labels: Annotations | None = None
-        if annotations:
-            self.labels = read_annotations(annotations)
-            self.keypoint_names, self.edges = self.labels.names, self.labels.edges
+        labels = read_annotations(annotations, predictions) if annotations else None
         paths = [Path(path) for path in ([raw] if isinstance(raw, str) else raw)]
         for path in paths:
             if not path.exists():
@@ -80,8 +84,20 @@ class Video:
         for clip in self.recordings:
             if clip.reader is not None:
                 clip.reader.warn = False  # what is missing is among the notes
-        if annotations and self.labels:
-            self.rows = _rows(self.recordings, self.labels, annotations, paths)
+        self._roots = paths
+        if annotations and labels is not None:
+            self.annotate(labels, annotations)
+
+    def annotate(self, labels: Annotations, file: str) -> None:
+        """Attach the `labels` that were read from `file` to the frames of the recordings.
+
+        Raises:
+            ValueError: they name no frame, or a match is ambiguous.
+        """
+        self.labels, self.keypoint_names, self.edges = labels, labels.names, labels.edges
+        self.rows = _rows(self.recordings, labels, file, self._roots)
+        if isinstance(labels, InstanceAnnotations):
+            self.notes += labels.notes
 
     def clips(self) -> Iterator[RawClip]:
         """Yield ``<recording>`` or, if there are several things or gaps, ``<recording>/1`` ..."""
@@ -96,6 +112,13 @@ class Video:
             else:
                 total = sum(1 for _ in self._readable(clip))
             rows = self.rows[number] if self.rows else {}
+            if beyond := [frame for frame in rows if frame >= total]:
+                self.notes.append(
+                    f"{clip.name}: it has {total} frames, so the labels of {len(beyond)} later "
+                    f"frames, such as {min(beyond)}, are left out."
+                )
+            rows = {frame: found for frame, found in rows.items() if frame < total}
+            assigned, remaining = self._assign(rows, crops)
             for part, crop in enumerate(crops or [Crop(0, np.empty((0, 4)))], 1):
                 frames = range(crop.start, crop.start + len(crop.boxes)) if crops else range(total)
                 images = _images(clip, frames)
@@ -105,16 +128,77 @@ class Video:
                     name=clip.name if len(crops or "1") == 1 else f"{clip.name}/{part}",
                     images=images,
                     split=self.split,
-                    file=str(
-                        clip.paths[0].absolute()
-                        if clip.one_file
-                        else clip.paths[0].parent.absolute()
-                    ),
-                    frames=[f"{t:06d}" if clip.one_file else clip.paths[t].name for t in frames],
+                    **_origin(clip, frames),
                     boxes=crop.boxes if crops else None,
                     scene=scene,
-                    **self._points(rows, frames),
+                    **self._points(assigned[part - 1], frames),
                 )
+            yield from self._instance_clips(clip, remaining)
+
+    def _xy(self, rows: Sequence[int]) -> Any:
+        """Return the keypoints (T, J, 2) of annotation rows, NaN where missing."""
+        assert self.labels is not None
+        visible = self.labels.visible[list(rows), :, None] > MISSING
+        return np.where(visible, self.labels.xy[list(rows)], np.nan)
+
+    def _assign(
+        self, rows: dict[int, list[int]], crops: list[Crop] | None
+    ) -> tuple[list[dict[int, int]], list[tuple[int, int]]]:
+        """Return the row of each frame for each crop, and the (frame, row) that no crop shows."""
+        assigned: list[dict[int, int]] = [{} for _ in crops or [None]]
+        remaining = []
+        several_instances = any(len(candidates) > 1 for candidates in rows.values())
+        for frame, candidates in sorted(rows.items()):
+            points = {
+                r: xy for r, xy in zip(candidates, self._xy(candidates)) if np.isfinite(xy).any()
+            }
+            boxes = {
+                part: crop.boxes[frame - crop.start]
+                for part, crop in enumerate(crops or ())
+                if 0 <= frame - crop.start < len(crop.boxes)
+            }
+            pairs = [] if crops else [(0.0, 0, row) for row in points]
+            for part, box in boxes.items():
+                for row, xy in points.items():
+                    offsets = np.abs(xy - box[:2] - box[2:] / 2) / (box[2:] / 2)
+                    is_only_animal = len(boxes) == 1 and not several_instances
+                    if is_only_animal or np.nanmax(offsets) <= 1:
+                        pairs.append((float(np.nanmean(offsets)), part, row))
+            for _, part, row in sorted(pairs):
+                if row in points and frame not in assigned[part]:
+                    assigned[part][frame] = row
+                    del points[row]
+            remaining += [(frame, row) for row in points]
+        return assigned, remaining
+
+    def _instance_clips(self, clip: Clip, instances: list[tuple[int, int]]) -> Iterator[RawClip]:
+        """Yield ``<recording>/instances/<individual>``, cropped around their own keypoints."""
+        groups: dict[str, dict[int, int]] = defaultdict(dict)
+        seen: Counter[tuple[int, str]] = Counter()
+        for frame, row in instances:
+            individual = ""
+            if isinstance(self.labels, InstanceAnnotations):
+                individual = self.labels.instances[row].individual
+            seen[frame, individual] += 1
+            count = seen[frame, individual]
+            name = individual if individual and count == 1 else f"{individual}/{count}".lstrip("/")
+            groups[name][frame] = row
+        if groups:
+            self.notes.append(
+                f"{clip.name}: {len(instances)} labelled instances have no crop to themselves, and "
+                f"are in the clips {clip.name}/instances/*."
+            )
+        for name, rows in groups.items():
+            frames = list(rows)
+            xy = self._xy(list(rows.values()))
+            yield RawClip(
+                name=f"{clip.name}/instances/{name}",
+                images=_images(clip, frames),
+                split=self.split,
+                boxes=instance_boxes(xy, self.room) if self.follow else None,
+                **_origin(clip, frames),
+                **self._points(rows, frames),
+            )
 
     def _readable(self, clip: Clip) -> Iterator[Any]:
         """Yield the frames; instead of one that cannot be read, the next one of its folder."""
@@ -136,15 +220,15 @@ class Video:
         if frame is not None:
             yield from [frame] * missing
 
-    def _points(self, rows: dict[int, int], frames: range) -> dict[str, Any]:
+    def _points(self, rows: dict[int, int], frames: Sequence[int]) -> dict[str, Any]:
         """Return the keypoints of some frames of a recording, as `RawClip` takes them."""
         if self.labels is None:
             return {}
         xy = np.full((len(frames), len(self.keypoint_names), 2), np.nan)
         visible = np.zeros(xy.shape[:2], int)
-        for place, frame in enumerate(frames):
+        for index, frame in enumerate(frames):
             if frame in rows:
-                xy[place], visible[place] = (
+                xy[index], visible[index] = (
                     self.labels.xy[rows[frame]],
                     self.labels.visible[rows[frame]],
                 )
@@ -159,7 +243,14 @@ def _fps(clip: Clip) -> float:
         return 25.0
 
 
-def _images(clip: Clip, frames: range) -> Any:
+def _origin(clip: Clip, frames: Sequence[int]) -> dict[str, Any]:
+    """Return the file and the frame names of a `RawClip`."""
+    file = clip.paths[0] if clip.one_file else clip.paths[0].parent
+    names = [f"{t:06d}" if clip.one_file else clip.paths[t].name for t in frames]
+    return {"file": str(file.absolute()), "frames": names}
+
+
+def _images(clip: Clip, frames: Sequence[int]) -> Any:
     if clip.reader is not None:
         return partial(frames_of_video, clip.reader, frames)
     return partial(images_of, [clip.paths[t] for t in frames])
@@ -171,18 +262,21 @@ def _alone(images: Any, *others: Any) -> Iterator[Any]:
 
 def _rows(
     clips: Sequence[Clip], labels: Annotations, annotations: str, roots: Sequence[Path]
-) -> list[dict[int, int]]:
-    """Return the annotation row of each annotated frame, for each recording."""
-    lengths = [
-        1 + max(_numbers(labels), default=0) if clip.one_file else len(clip.paths) for clip in clips
+) -> list[dict[int, list[int]]]:
+    """Return the annotation rows of each annotated frame, for each recording."""
+    numbers = sorted({0, *_numbers(labels)})  # the length of a video is not known yet
+    frames = [
+        (index, t)
+        for index, clip in enumerate(clips)
+        for t in (numbers if clip.one_file else range(len(clip.paths)))
     ]
-    paths = [clip.path(t) for clip, length in zip(clips, lengths) for t in range(length)]
-    found = rows_of(labels, annotations, paths, roots, "readers/video", everything=True)
-    starts = np.cumsum([0, *lengths])
-    return [
-        {frame - int(a): row for frame, row in found.items() if a <= frame < b}
-        for a, b in pairwise(starts)
-    ]
+    paths = [clips[index].path(t) for index, t in frames]
+    matches = match_frames(labels, annotations, paths, roots, "readers/video", warn_unmatched=True)
+    rows: list[dict[int, list[int]]] = [{} for _ in clips]
+    for position, matched in matches.items():
+        index, t = frames[position]
+        rows[index][t] = matched
+    return rows
 
 
 def _numbers(labels: Annotations) -> list[int]:

@@ -1,0 +1,44 @@
+"""Read the XML files of dlib's imglab."""
+
+from __future__ import annotations
+
+import os
+from xml.etree import ElementTree
+
+import numpy as np
+
+from components.data.formats.annotations import VISIBLE, Annotations, make_annotations
+from components.data.formats.limits import check_shape, check_xml_depth
+from components.data.formats.text import native_name, read_text
+
+
+def read_imglab(path: str | os.PathLike[str]) -> Annotations:
+    """Read one instance per box that has parts; pixels count from 0.
+
+    Raises:
+        FileNotFoundError: the file does not exist.
+        ValueError: it is not an imglab file, has no box with parts, or exceeds a size limit.
+    """
+    text = read_text(path)
+    check_xml_depth(path, text)
+    files, instances = [], []
+    try:
+        for image in ElementTree.fromstring(text).iter("image"):
+            for box in image.iter("box"):
+                if parts := box.findall("part"):
+                    files.append(native_name(image.attrib["file"].replace("\\", "/")))
+                    points = {p.attrib["name"]: [float(p.attrib[a]) for a in "xy"] for p in parts}
+                    if len(points) < len(parts):
+                        raise ValueError(f"a box of '{files[-1]}' has two parts of one name")
+                    instances.append(points)
+    except (ElementTree.ParseError, KeyError, ValueError) as error:
+        raise ValueError(f"'{path}' is not a file of imglab ({error}).") from error
+    if not instances:
+        raise ValueError(f"'{path}' has no box with parts.")
+    names = sorted({name for points in instances for name in points})
+    check_shape(path, len(instances), len(names))
+    columns = {name: column for column, name in enumerate(names)}
+    xy = np.full((len(instances), len(names), 2), np.nan, np.float32)
+    for row, points in enumerate(instances):
+        xy[row, [columns[name] for name in points]] = list(points.values())
+    return make_annotations(names, files, xy, np.full(xy.shape[:2], VISIBLE))
