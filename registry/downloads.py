@@ -16,7 +16,7 @@ from registry.errors import ConfigError, one_line
 
 T = TypeVar("T")
 
-STALL_SECONDS = 30.0  # without a received byte; then a host counts as unreachable
+STALL_SECONDS = 20.0  # without a received byte; then a host counts as unreachable
 
 
 class MissingWeightsError(ConfigError):
