@@ -390,7 +390,7 @@ def _read_with(
         own = {key: value for key, value in plain.items() if key in file and key not in method}
         file = _read(data, own | same)
     found = data_file.with_data(cfg, file, origin=origin)
-    sections = {key: plain[key] for key in ("data", "evaluate") if key in plain}
+    sections: dict[str, Any] = {key: plain[key] for key in ("data", "evaluate") if key in plain}
     return found | compat.translate_config(sections)
 
 

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Set
+from dataclasses import fields
 from typing import Any
 
-from registry.contract import Batch, Outputs, producer
+from registry.contract import Batch, Landmarks, Layers, Motion, Outputs, producer
 from registry.errors import ConfigError
 
 # what a pipeline fills only if the batch has poses of the prior
@@ -24,7 +25,7 @@ def check_losses(pipeline: Any, losses: Mapping[str, Any], batch: Set[str]) -> N
         ConfigError: one is not; the text names the loss, the field and what produces it.
     """
     filled = pipeline.fills if "poses" in batch else pipeline.fills - NEEDS_PRIOR
-    _check("losses", losses, filled, batch)
+    _check("losses", losses, filled | _undeclared_fields(pipeline, filled), batch)
 
 
 def check_metrics(pipeline: Any, metrics: Mapping[str, Any]) -> None:
@@ -33,13 +34,14 @@ def check_metrics(pipeline: Any, metrics: Mapping[str, Any]) -> None:
     Raises:
         ConfigError: a metric reads what the pipeline does not infer.
     """
-    _check("evaluate.metrics", metrics, pipeline.infers, None)
+    inferred = pipeline.infers | _undeclared_fields(pipeline, pipeline.infers)
+    _check("evaluate.metrics", metrics, inferred, None)
 
 
 def unfilled(metric: Any, pipeline: Any) -> str:
     """Return a field that a metric reads and a pipeline does not infer; empty if there is none."""
-    fields = (field for field in metric.reads if not field.startswith("batch."))
-    return next((f for f in fields if pipeline.infers.isdisjoint(f.split("|"))), "")
+    needed = (field for field in metric.reads if not field.startswith("batch."))
+    return next((f for f in needed if pipeline.infers.isdisjoint(f.split("|"))), "")
 
 
 def training_fields(dataset: Any, transforms: Iterable[Any], prior: Any) -> set[str]:
@@ -52,6 +54,26 @@ def training_fields(dataset: Any, transforms: Iterable[Any], prior: Any) -> set[
         if "target" in found:
             found |= {"driving"}
     return found.union(*(transform.fills for transform in transforms))
+
+
+def _undeclared_fields(pipeline: Any, filled: Set[str]) -> set[str]:
+    """Return the fields that parts of plugins may fill without having declared ``fills``.
+
+    If such a field stays empty, the component that reads it raises MissingFieldError.
+    """
+    outputs = (
+        ("bottleneck", "landmarks", Landmarks),
+        ("compositor", "layers", Layers),
+        ("motion", "motion", Motion),
+    )
+    undeclared = set()
+    for attribute, output, cls in outputs:
+        part = getattr(pipeline, attribute, None)
+        if part is None or output not in filled or type(part).__module__.startswith("components."):
+            continue
+        if not getattr(part, "fills", ()):
+            undeclared |= {f"{output}.{field.name}" for field in fields(cls)}
+    return undeclared
 
 
 def _check(
@@ -77,13 +99,7 @@ def _check(
 
 def _producer_of(owner: str, own: str) -> str:
     """Return what produces a field of Outputs, or a part of one."""
-    from registry import contract
-
-    inner = {
-        "landmarks": contract.Landmarks,
-        "layers": contract.Layers,
-        "motion": contract.Motion,
-    }.get(owner)
+    inner = {"landmarks": Landmarks, "layers": Layers, "motion": Motion}.get(owner)
     if own == "features":
         return "a critic that exposes its features, such as critics/feature_patch"
     by = producer(inner, own) if inner is not None and own else producer(Outputs, owner)

@@ -41,6 +41,7 @@ from pathlib import Path, PurePosixPath
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 from zoo import schema
+from zoo._compat.tables import ENTRIES
 from zoo.errors import IntegrityError, PluginError, UnknownEntryError, ZooError, printable
 from zoo.schema import NOTHING, NUMBER, TEXT
 
@@ -126,6 +127,9 @@ def find(name: str) -> Entry:
     known = entries()
     if name in known:
         return known[name]
+    if name in ENTRIES:
+        successor, options = ENTRIES[name]
+        return known[successor]._replace(options={**known[successor].options, **options})
     for index in _indices():
         if name in index.aliases:
             new, until = index.aliases[name]
@@ -146,7 +150,9 @@ def find(name: str) -> Entry:
 
 def is_known(name: str) -> bool:
     """Return whether ``name`` is the name, or a former name, of an entry."""
-    return name in entries() or any(name in index.aliases for index in _indices())
+    return (
+        name in entries() or name in ENTRIES or any(name in index.aliases for index in _indices())
+    )
 
 
 def convert_command(entry: Entry) -> str:

@@ -140,7 +140,10 @@ def images_of(model: Any, images: Any) -> Tensor:
         if not torch.compiler.is_compiling():  # while compiling, its values are unknown
             _check_batch(images, size, any_size=True)
         if tuple(images.shape[2:]) != (size, size):
-            images = interpolate(images.float(), (size, size), mode="bilinear", antialias=True)
+            resized: Tensor = interpolate(
+                images.float(), (size, size), mode="bilinear", antialias=True
+            )
+            return resized.to(at.device, at.dtype)
         return images.to(at.device, at.dtype)
     ready: Prepared = images if isinstance(images, Prepared) else model.preprocess(images)
     _check_batch(ready.images, size)
