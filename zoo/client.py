@@ -190,7 +190,7 @@ def _bounded(most: int, listing: bool) -> Iterator[None]:
 @contextlib.contextmanager
 def _response_hook(hook: Callable[[Any], None]) -> Iterator[None]:
     """Call ``hook`` with every response of the client's session, before its body is read."""
-    session = get_session()
+    session: Any = get_session()
     hooks = session.event_hooks
     session.event_hooks = {**hooks, "response": [*hooks["response"], hook]}
     try:
