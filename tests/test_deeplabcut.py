@@ -133,6 +133,27 @@ def test_each_crop_gets_the_animal_that_it_shows(tmp_path):
         assert np.abs(clip.boxes[:, :2] + clip.boxes[:, 2:] / 2 - clip.xy[:, 0]).max() < 15
 
 
+def test_predictions_of_two_animals_annotate_their_video(tmp_path):
+    write_video(tmp_path / "m.mp4", [np.zeros((32, 48, 3), np.uint8)] * 2, 25)
+    table = make_table({("a", "nose"): [[1, 2]] * 2, ("b", "nose"): [[3, 4]] * 2})
+    table.reset_index(drop=True).to_csv(tmp_path / "a.csv")
+    reader = Video(raw=str(tmp_path / "m.mp4"), annotations=str(tmp_path / "a.csv"), follow=False)
+    assert [clip.xy[1].tolist() for clip in reader.clips()] == [[[1, 2]], [[3, 4]]]
+
+
+def test_joined_tables_and_repeated_rows(tmp_path):
+    file = write_folder(tmp_path, {("nose",): [[1, 2], [3, 4]]}, suffix=".csv")
+    text = file.read_text()
+    file.write_text("My labels\n" + text + text.replace("v1", "v2"))
+    assert read_annotations(file).xy[:, 0, 0].tolist() == [1, 3, 1, 3]
+    file.write_text(text + text)
+    with pytest.raises(ValueError, match="matches 2 times"):
+        Video(raw=str(file.parent), annotations=str(file))
+    file.write_text("".join(text.splitlines(keepends=True)[:3]))
+    with pytest.raises(ValueError, match=r"no frame of .* is labelled"):
+        DeepLabCut(raw=str(tmp_path))
+
+
 @pytest.mark.parametrize("suffix", [".h5", ".csv"])
 def test_half_a_point_is_an_error(suffix, tmp_path):
     file = write_folder(tmp_path, {("nose",): [[1, 2], [3, np.nan]]}, suffix=suffix)

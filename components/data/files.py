@@ -274,6 +274,9 @@ def match_frames(
             ) from error
     if matches is None:
         matches = _match_names(files, paths, relative)
+        if isinstance(labels, InstanceAnnotations) and not any(s.path for s in labels.sources):
+            frames = ["/" + _bare(instance.frame) for instance in instances]  # without the tracks
+            matches = matches or _match_names(frames, paths, relative)
         if matches and isinstance(labels, InstanceAnnotations):
             frame, row = matches[0]
             stored = labels.sources[instances[row].source].path
@@ -296,8 +299,12 @@ def match_frames(
             f"'{annotations}' name no frame of {where}, such as '{files[unmatched[0]][1:]}'.",
             stacklevel=6,
         )
-    # instances of one labelled frame share a frame; rows that name different ones must not
-    keys = {(frame, instances[row][:2] if instances else row) for frame, row in matches}
+    # Instances of one labelled frame share it; repeated rows, and rows of two frames, must not.
+    copies = Counter(zip(files, instances))
+    keys = {
+        (frame, instances[row][:2] if copies and copies[files[row], instances[row]] == 1 else row)
+        for frame, row in matches
+    }
     for names, indices in ((relative, [f for f, _ in keys]), (files, [r for _, r in matches])):
         index, count = Counter(indices).most_common(1)[0]
         if count > 1:

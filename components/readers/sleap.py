@@ -116,9 +116,9 @@ class SLEAP:
     def clips(self) -> Iterator[RawClip]:
         """Yield ``<video>/<track>`` ..."""
         labels, groups = self.labels, defaultdict(list)
-        for row, (file, instance) in enumerate(zip(labels.files, labels.instances)):
+        for row, (row_name, instance) in enumerate(zip(labels.files, labels.instances)):
             if labels.visible[row].any():
-                groups[instance.source, file.rpartition("/")[0]].append(row)
+                groups[instance.source, row_name.rpartition("/")[0]].append(row)
         for (index, name), rows in groups.items():
             source, file = labels.sources[index], self._files[index]
             rows.sort(key=lambda row: natural(labels.instances[row].frame))

@@ -145,7 +145,7 @@ class Video:
         self, rows: dict[int, list[int]], crops: list[Crop] | None
     ) -> tuple[list[dict[int, int]], list[tuple[int, int]]]:
         """Return the row of each frame for each crop, and the (frame, row) that no crop shows."""
-        assigned: list[dict[int, int]] = [{} for _ in crops or [None]]
+        assigned: list[dict[int, int]] = [{} for _ in range(len(crops) if crops else 1)]
         remaining = []
         several_instances = any(len(candidates) > 1 for candidates in rows.values())
         for frame, candidates in sorted(rows.items()):

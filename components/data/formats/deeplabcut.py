@@ -6,7 +6,6 @@ import contextlib
 import os
 import re
 import warnings
-from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -26,7 +25,7 @@ from components.data.formats.instances import (
     import_extra,
     with_instances,
 )
-from components.data.formats.limits import MAX_ROWS, check_limit
+from components.data.formats.limits import MAX_DEPTH, MAX_ROWS, MAX_YAML_BYTES, check_limit
 from components.data.formats.text import native_name, read_text
 from components.data.video import natural
 
@@ -60,8 +59,13 @@ def read_config(path: PathLike) -> ProjectConfig:
         FileNotFoundError: the file does not exist.
         ValueError: it is not such a file.
     """
-    text = read_text(path)
+    check_limit(path, Path(path).stat().st_size, MAX_YAML_BYTES, "bytes")
+    text, depth = read_text(path), 0
     try:
+        for event in yaml.parse(text, yaml.BaseLoader):
+            depth += isinstance(event, yaml.CollectionStartEvent)
+            depth -= isinstance(event, yaml.CollectionEndEvent)
+            check_limit(path, depth, MAX_DEPTH, "levels of nesting")
         # every scalar stays text: body parts may be called "no" or "01"
         config = yaml.load(text, Loader=yaml.BaseLoader)
         is_multi = str(config.get("multianimalproject")).lower() == "true"
@@ -71,7 +75,7 @@ def read_config(path: PathLike) -> ProjectConfig:
         scorer, edges = config.get("scorer", ""), tuple((a, b) for a, b in skeleton)
         if not all(isinstance(n, str) for n in (scorer, *parts, *(n for e in edges for n in e))):
             raise ValueError("the scorer and the body parts must be names")
-    except (yaml.YAMLError, AttributeError, ValueError, RecursionError) as error:
+    except (yaml.YAMLError, AttributeError, ValueError) as error:
         reason = " ".join(str(error).split())
         raise ValueError(
             f"'{path}' is not a config of DeepLabCut ({reason}). Correct it."
@@ -168,6 +172,11 @@ def _load_csv(path: PathLike) -> tuple[list[Column], list[str], NDArray[Any]]:
     rows = read_rows(path)
     titles = [row[0].lower() for row in rows[:4]]
     end = titles.index("coords") + 1 if "coords" in titles else 0
+    rows[end:] = [  # without comments, and the repeated headers of tables that were joined
+        row
+        for row in rows[end:]
+        if row not in rows[:end] and not (row[0].startswith("#") and not any(row[1:]))
+    ]
     # newer versions spread the image path over several columns, which have no coordinate
     used = [column for column, cell in enumerate(rows[end - 1]) if column and cell]
     if not end or not used or any(row[column] for row in rows[end:] for column in used):
@@ -223,6 +232,4 @@ def _convert(
         source = Source(folder, is_folder=not is_video)
         instances.append(Instance(sources.setdefault(source, len(sources)), frame, individual))
         files.append(f"{individual}/{frame}" if is_video and individual else file)
-    if twice := [i.frame for i, count in Counter(instances).items() if count > 1]:
-        raise ValueError(f"'{path}' has two rows for '{twice[0]}'. Keep one of them.")
     return with_instances(replace(labels, files=tuple(files)), sources, instances, notes)

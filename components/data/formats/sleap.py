@@ -250,13 +250,17 @@ def read_frames(file: Path, source: Source, indices: Sequence[int]) -> Iterator[
     import_extra(_PURPOSE, "sleap_io")
     from sleap_io.io.video_reading import VideoBackend
 
+    options: dict[str, Any] = {
+        "dataset": source.dataset,
+        "input_format": source.input_format or "channels_last",
+    }
     backend = None
     for index in indices:
         try:
-            backend = backend if backend is not None else VideoBackend.from_filename(
-                str(file), dataset=source.dataset, input_format=source.input_format or "channels_last",
-                grayscale=False, keep_open=False,
-            )  # fmt: skip
+            if backend is None:
+                backend = VideoBackend.from_filename(
+                    str(file), grayscale=False, keep_open=False, **options
+                )
             frame = np.asarray(backend.get_frame(index))
             if frame.dtype != np.uint8:
                 raise ValueError(f"its pixels are {frame.dtype}; convert it to 8 bits")
