@@ -137,6 +137,7 @@ def test_csv_as_spreadsheets_save_it(tmp_path, name, separator):
         ('file,a_x,a_y\nx.png,1,2\n"y.png,3,4\nz.png,5,6\n', "row 3, .* quote is never closed"),
         ("file,a_x,a_y\n,1,2\n", "row 2, column 1: the image has no name"),
         ("frame,a_x,a_y\n1.5,1,2\n", "row 2, column 1: '1.5' is not a frame number"),
+        ("file,keypoint,x,y\na,ear,1,2\nb,Ear,1,2\n", "row 3, column 2: 'Ear' is also spelled"),
         ("file,keypoint,x,y\na,,1,2\n", "row 2, column 2: the keypoint has no name"),
         ("PK\3\4\0", "not a text file"),
         ("file,a_x,a_y" + "," * 20_000, "limit of 16,384 columns"),
@@ -234,7 +235,8 @@ def test_thousands_separators(tmp_path, row):
 
 
 def test_merged_header_cells_and_named_index(tmp_path):
-    text = "Scorer,me\nBodyparts,nose,,tail\nCoords,X,Y,X,Y\nimage\n0,1.5,2.25\n1,3,4,5.125,6\n"
+    text = "Scorer,me\nBodyparts,nose,,tail\nCoords,X,Y,X,Y,Notes\nimage\n0,1.5,2.25\n"
+    text += "1,3,4,5.125,6,checked\n"
     (tmp_path / "a.csv").write_text(text)
     check(read_csv(tmp_path / "a.csv"), FILES["frames"])
 
@@ -287,3 +289,9 @@ def test_read_rows(tmp_path):
         ["a.png", "7", "1.5", "2"],
         ["b.png", "8", "", ""],
     ]
+
+
+def test_totals_and_notes_are_not_images(tmp_path):
+    (tmp_path / "a.csv").write_text(CSV["wide"][0] + "Total,4.5,6.25,5.125,6\n\nChecked by Ann\n")
+    with pytest.warns(match="row 4 is a summary"):
+        check(read_csv(tmp_path / "a.csv"), FILES["ab"])

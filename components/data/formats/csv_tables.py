@@ -5,6 +5,7 @@ from __future__ import annotations
 import csv
 import os
 import re
+import unicodedata
 import warnings
 from array import array
 from collections.abc import Callable, Iterator, Sequence
@@ -57,6 +58,7 @@ _NUMBERED = re.compile(rf"(?P<axis>[xy])[ _]?(?P<name>\d+){_UNIT}", re.I)
 _DECIMAL_COMMA = re.compile(r"[-+]?\d+,\d+(e[-+]?\d+)?", re.I)
 _ALIASES = {"frameidx": "frame", "node": "keypoint", "bodypart": "keypoint"}
 _FILE_ALIASES = ("filename", "image", "imagename", "imagefile", "imagepath", "filepath", "path")
+_SUMMARIES = ("total", "totals", "grand total", "sum", "mean", "average")
 _LAYOUTS = (
     "Wide tables need NAME_x, NAME_y; long tables keypoint, x, y; both need file, video + frame, "
     "frame or id."
@@ -83,11 +85,9 @@ class _Table:
         headers = [_pad(cells, width)[:width] for _, cells in self.header]
         columns: list[list[str]] = [[] for _ in texts]
         values = array("d")
-        for number, cells in self.body:
+        for number, cells in self._data_rows():
             cells = _pad(cells, width)
             if cells[:width] in headers:  # tables that were joined
-                continue
-            if cells[0].startswith("#") and not any(cells[1:]) and not _is_image(cells[0]):
                 continue
             for j in range(width, len(cells)):
                 if re.fullmatch(r"[-+]?[\d.,]+", cells[j]):
@@ -104,6 +104,28 @@ class _Table:
         if not self.row_numbers:
             raise ValueError(f"'{self.path}' has no rows below the header.")
         return columns, np.frombuffer(values).reshape(len(self.row_numbers), len(numbers))
+
+    def _data_rows(self) -> Iterator[Row]:
+        """Yield the body without notes, and without a last row of totals."""
+        previous: Row | None = None
+        has_images = label_seen = is_summary = False
+        for number, cells in self.body:
+            label = next(filter(None, cells))
+            if previous is None:
+                has_images = any(map(_is_image, cells))
+            is_alone = cells.count("") == len(cells) - 1 and not _is_image(label)
+            if is_alone and (label.startswith("#") or (has_images and not label[0].isdecimal())):
+                continue
+            if previous:
+                yield previous
+            label_seen |= is_summary  # if it recurs, it is the name of a video or keypoint
+            previous, is_summary = (number, cells), label.lower().rstrip(":") in _SUMMARIES
+        if previous and is_summary and not label_seen and self.row_numbers:
+            warnings.warn(
+                f"'{self.path}', row {previous[0]} is a summary and is left out.", stacklevel=2
+            )
+        elif previous:
+            yield previous
 
     def locator(self, columns: Sequence[int]) -> Locate:
         return lambda row, j: f"row {self.row_numbers[row]}, column {columns[j] + 1}"
@@ -164,7 +186,8 @@ def _open_table(path: PathLike) -> _Table:
                 seen.append(row)
                 if header := _header_ending(seen):
                     # Short rows are padded, so the size of the file does not bound the points.
-                    points = (line_count - 4) * (len(row[1]) // 3)
+                    count = sum(axis == "x" for _, axis, _ in _point_columns(row[1]))
+                    points = (line_count - 4) * (count or sum(c in ("x", "X") for c in row[1]))
                     check_limit(path, points, MAX_POINTS, "points (instances x keypoints)")
                     return _Table(path, separator, header, rows)
         except LimitError:
@@ -310,13 +333,13 @@ def _group_axes(
     for j, (key, name, axis) in enumerate(columns):
         if points.setdefault(key, {}).setdefault(axis, j) != j:
             raise ValueError(
-                f"'{path}', {where(j)}: column '{name}_{axis}' occurs twice. Remove or rename one."
+                f"'{path}', {where(j)}: column {name + '_' + axis!r} occurs twice. Remove one."
             )
     for axes in points.values():
         if ("x" in axes) != ("y" in axes):
             given, absent = "xy" if "x" in axes else "yx"
             raise ValueError(
-                f"'{path}', {where(axes[given])}: keypoint '{columns[axes[given]][1]}' has a "
+                f"'{path}', {where(axes[given])}: keypoint {columns[axes[given]][1]!r} has a "
                 f"column for {given} but not for {absent}. Add it, or correct its title."
             )
     return {key: axes for key, axes in points.items() if "x" in axes}
@@ -380,7 +403,7 @@ def deeplabcut_annotations(
     check_limit(path, len(index) * len(individuals) * len(names), MAX_POINTS, "points")
     xy = np.full((len(index), len(individuals), len(names), 2), np.nan, np.float32)
     labelled = [
-        (f"'{part}' of '{individual}'" if individual else f"'{part}'", axes)
+        (f"{part!r} of {individual!r}" if individual else repr(part), axes)
         for (individual, part), axes in points.items()
     ]
     xy[:, [individuals.index(i) for i, _ in points], [names.index(p) for _, p in points]] = (
@@ -401,7 +424,8 @@ def _file_name(cell: str) -> str:
 
 def _read_deeplabcut(table: _Table) -> Annotations:
     coords_row, coords = table.header[-1]
-    start, *numbers = (j for j, cell in enumerate(coords) if cell)
+    start = next(j for j, cell in enumerate(coords) if cell)
+    numbers = [j for j, cell in enumerate(coords) if _key(cell) in ("x", "y", *_SCORES)]
     if not numbers:
         raise cell_error(table.path, coords_row, start + 1, "the row 'coords' has no x and y.")
     levels = []
@@ -415,8 +439,8 @@ def _read_deeplabcut(table: _Table) -> Annotations:
                 raise cell_error(table.path, number, j, "the column has no name. Fill it in.")
         levels.append(level[1:])
     for j, part in enumerate(table.header[-2][1]):
-        if part and j > start and j not in numbers:
-            raise cell_error(table.path, coords_row, j, f"'{part}' needs x, y or likelihood here.")
+        if part and j > start and not any(coords[j : j + 1]):
+            raise cell_error(table.path, coords_row, j, f"{part!r} needs x, y or likelihood here.")
     check_shape(table.path, 0, len(set(levels[-2])))
     # Since DeepLabCut 2.3, the image path is spread over several columns.
     parts, values = table.read(range(start, numbers[0]), numbers)
@@ -452,7 +476,7 @@ def _read_columns(
     used_keys = {_key(titles[j]): j for j in used}
     for j, title in enumerate(titles):
         if j not in used and _key(title) in used_keys:
-            problem = f"column '{title}' occurs twice. Remove or rename one."
+            problem = f"column {title!r} occurs twice. Remove or rename one."
             raise cell_error(table.path, header_row, j, problem)
     text_roles += ["frame"] * ("frame" in roles)
     columns, values = table.read(
@@ -471,11 +495,9 @@ def _image_names(table: _Table, roles: dict[str, int], texts: dict[str, list[str
             problem = "the image has no name. Fill it in."
             raise table.error(texts[role].index(""), roles[role], problem)
         return [_file_name(name) for name in texts[role]]
-    frames = []
+    frames, parser = [], NumberParser(table.path, table.separator)
     for row, cell in enumerate(texts["frame"]):
-        number = NumberParser(table.path, table.separator).parse(
-            cell, table.row_numbers[row], roles["frame"]
-        )
+        number = parser.parse(cell, table.row_numbers[row], roles["frame"])
         if not (number >= 0 and number.is_integer()) or re.fullmatch(r"[1-9]\d*[.,]000", cell):
             problem = f"{cell[:40]!r} is not a frame number. Write whole numbers from 0."
             raise table.error(row, roles["frame"], problem)
@@ -510,14 +532,25 @@ def _read_wide(table: _Table) -> Annotations:
     names = sorted(points, key=lambda name: points[name]["x"])
     files, sizes, _, values = _read_columns(table, numbers)
     check_shape(table.path, len(files), len(names))
-    labelled = [(f"'{name}'", points[name]) for name in names]
+    labelled = [(repr(name), points[name]) for name in names]
     xy = _gather_points(table.path, values, labelled, table.locator(numbers))
     return make_annotations(names, files, xy, np.full(xy.shape[:2], VISIBLE), sizes)
+
+
+def _limit_keypoints(path: PathLike, rows: Iterator[Row], column: int) -> Iterator[Row]:
+    """Pass the rows of a long table on, and stop as soon as they name too many keypoints."""
+    names: set[str] = set()
+    for row in rows:
+        if (cell := row[1][column : column + 1]) and cell[0] not in names:
+            names.add(cell[0])
+            check_shape(path, 0, len(names) - 2)  # less an empty cell and a repeated header
+        yield row
 
 
 def _read_long(table: _Table) -> Annotations:
     roles = _roles(table.header[0][1])
     numbers = [roles["x"], roles["y"], *[roles[key] for key in _SCORES if key in roles][:1]]
+    table.body = _limit_keypoints(table.path, table.body, roles["keypoint"])
     files, sizes, texts, values = _read_columns(table, numbers)
     axes = dict(zip(("x", "y", "score"), range(len(numbers))))
     points = _gather_points(table.path, values, [("the point", axes)], table.locator(numbers))
@@ -530,6 +563,15 @@ def _read_long(table: _Table) -> Annotations:
         problem = "the keypoint has no name. Fill it in."
         raise table.error(texts["keypoint"].index(""), roles["keypoint"], problem)
     check_shape(table.path, len(instances), len(names))
+    spellings: dict[str, str] = {}
+    for name, j in names.items():
+        first = spellings.setdefault(
+            unicodedata.normalize("NFKC", name).casefold().strip("."), name
+        )
+        # Two spellings in one instance are two keypoints; otherwise one is likely a typo.
+        if first != name and not np.isin(rows[columns == j], rows[columns == names[first]]).any():
+            problem = f"{name!r} is also spelled {first!r}. Use one spelling."
+            raise table.error(texts["keypoint"].index(name), roles["keypoint"], problem)
     repeated = np.ones(len(rows), bool)
     repeated[np.unique(rows * len(names) + columns, return_index=True)[1]] = False
     if repeated.any():

@@ -73,7 +73,9 @@ def decode_text(data: bytes, path: str | os.PathLike[str]) -> str:
 
 def _decode_windows_1252(data: bytes, path: str | os.PathLike[str]) -> str:
     text = data.decode("cp1252", "replace")
-    if match := _MOJIBAKE.search(text):
+    runs = re.finditer(r"[^\x00-\x7f]+", text)  # much faster than searching all of the text
+    suspects = (_MOJIBAKE.search(text, run.start(), run.end() + 1) for run in runs)
+    if match := next(filter(None, suspects), None):
         line = text.count("\n", 0, match.start()) + 1
         column = match.start() - text.rfind("\n", 0, match.start())
         raise EncodingError(

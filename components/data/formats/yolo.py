@@ -288,7 +288,9 @@ def _label_path(image: Path) -> Path:
     if "images" not in parts:
         return beside
     parts[len(parts) - 1 - parts[::-1].index("images")] = "labels"
-    return beside if not Path(*parts).parent.is_dir() and beside.is_file() else Path(*parts)
+    label = Path(*parts)
+    candidates = (label, label.with_suffix(".TXT"), *[beside] * (not label.parent.is_dir()))
+    return next(filter(Path.is_file, candidates), label)
 
 
 def _warn_of_orphans(path: Path, expected: set[Path], config: dict[str, Any]) -> None:
