@@ -7,7 +7,6 @@ Data: data/bair, as in fomm_bair.py.
 drawn landmarks are normalised by their sum, and the moved source is compared with the target, too.
 Conventions of the published code: corner-aligned coordinates and sampling (torch 0.4.1), both
 images through the detector at once, and landmarks that also learn through the critic.
-Official checkpoint: keypoint-zoo convert monkeynet FILE --config monkeynet-bair ...
 Hardware: one GPU; the authors' README says four hours.
 Text differs: as said in monkeynet_taichi.py.
 """

@@ -7,7 +7,6 @@ Data: data/nemo, as in fomm_nemo.py. 750 epochs of 1 110 clips (that number is f
 our sources).
 Conventions of the published code: corner-aligned coordinates and sampling (torch 0.4.1), both
 images through the detector at once, and landmarks that also learn through the critic.
-Official checkpoint: keypoint-zoo convert monkeynet FILE --config monkeynet-nemo ...
 Hardware: one GPU; the authors' README says six hours.
 Text differs: as said in monkeynet_taichi.py.
 """

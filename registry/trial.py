@@ -17,6 +17,7 @@ from torch import Tensor
 from registry.build import build, build_model, unfetched
 from registry.config import Data, Train, section
 from registry.contract import MissingFieldError
+from registry.device import select_device
 from registry.errors import ConfigError, did_you_mean, one_line
 from registry.evaluation import applicable, build_metrics, fresh, predictor, show
 from registry.loading import Datasets, Draws, collate, frames_of, to_batch
@@ -62,7 +63,7 @@ def trial(
     if metrics is None and cfg.get("evaluate"):
         metrics, _ = applicable(build_metrics(cfg), datasets)
     parts = {f"data.{name}": dataset for name, dataset in datasets.built.items()}
-    cuda, arrays = torch.cuda.is_available(), None
+    cuda, arrays = select_device().type == "cuda", None
     devices = [torch.cuda.current_device()] if cuda else []
     with torch.random.fork_rng(devices), warnings.catch_warnings():
         warnings.simplefilter("ignore")  # what they say of a mistake is in its line
@@ -135,7 +136,7 @@ def _built(cfg: Mapping[str, Any]) -> Trainee:
         list(cfg.get("data", {}).get("transforms", ())), "data.transforms", "transforms"
     )
     trainee = Trainee(pipeline, losses, transforms)
-    device = "cuda" if torch.cuda.is_available() else "cpu"
+    device = select_device()
     trainee.to(device).to(memory_format=torch.channels_last)
     return trainee
 

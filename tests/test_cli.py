@@ -18,7 +18,7 @@ import zoo
 from components.data.annotations import read_coco, read_csv
 from registry import load_config
 from registry.build import build_model
-from tests.hub_server import serve
+from tests.hub_server import serve, unreachable
 from tests.hub_state import ALICE
 from tests.packages import make_package, package_files
 from tests.runs import ROOT, write_config
@@ -419,7 +419,7 @@ for words in json.loads(sys.argv[1]):
 def online(endpoint, home, *calls, **more):
     """Run commands in a process whose Hub is another, and which never sees this one's token."""
     env = {k: v for k, v in os.environ.items() if not k.startswith(("HF_", "HUGGING"))}
-    env |= {"HF_ENDPOINT": endpoint, "HF_HOME": str(home), "HF_HUB_DISABLE_XET": "1"}
+    env |= {"HF_ENDPOINT": endpoint, "HF_HOME": str(home)}
     env |= {"HF_HUB_DISABLE_TELEMETRY": "1", "NO_PROXY": "*", "PYTHONPATH": str(ROOT), **more}
     words = json.dumps([[str(word) for word in call] for call in calls])
     done = subprocess.run(
@@ -451,10 +451,9 @@ def test_the_hub(demo, tmp_path):
         fault = {"status": 403, "code": "GatedRepo"}
         hub.fault(r"GET /api/models/alice/demo", times=9, **fault)
         (gated,) = online(hub.url, home, ("info", f"hf:{repo}", "--json"), HF_TOKEN=ALICE)
-    (gone,) = online("http://127.0.0.1:9", home, ("info", f"hf:{repo}", "--json"))
-    (offline,) = online(
-        "http://127.0.0.1:9", home, ("pull", "hf:alice/other", "--offline", "--json")
-    )
+    with unreachable() as url:
+        (gone,) = online(url, home, ("info", f"hf:{repo}", "--json"))
+        (offline,) = online(url, home, ("pull", "hf:alice/other", "--offline", "--json"))
     plan = f"New private repository {hub.url}/{repo}, branch main: 7 files, 0.0 MB; tag v1\n"
     assert (planned[0], planned[2]) == (0, plan)
     assert planned[1].endswith(f"{hub.url}/{repo} (private): would be published\n")

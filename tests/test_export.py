@@ -286,7 +286,7 @@ def test_a_missing_runtime_is_named_before_anything_is_done(tmp_path, monkeypatc
     monkeypatch.setattr(module, "find_spec", lambda name: None if name == "onnxruntime" else name)
     with pytest.raises(ExportError) as raised:
         export(Toy(mean), tmp_path / "model.onnx", "onnx", images=puppets(1))
-    wanted = "the format onnx needs onnxruntime. Run pip install 'keypoint-zoo[onnx]'."
+    wanted = "the format onnx needs onnxruntime. Run pip install onnxruntime."
     assert str(raised.value) == wanted
 
 

@@ -70,7 +70,7 @@ def test_commands_of_packages_work_in_any_locale(encoding, place, tmp_path):
     (tmp_path / "words.json").write_text(json.dumps(words), "utf-8")
     env = {k: v for k, v in os.environ.items() if not k.startswith(("HF_", "LC_", "PYTHONIO"))}
     env |= {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0", "PYTHONPATH": str(ROOT)}
-    env |= {"PYTHONIOENCODING": encoding, "HF_ENDPOINT": "http://127.0.0.1:9"}
+    env |= {"PYTHONIOENCODING": encoding, "HF_HUB_OFFLINE": "1"}
     env |= {"PYTHONWARNDEFAULTENCODING": "1", "HF_HOME": str(tmp_path / "cache")}
     command = [sys.executable, "-W", "error::EncodingWarning:zoo", "-c", CHILD]
     done = subprocess.run(

@@ -176,7 +176,7 @@ def test_what_cannot_be_written_is_said_before_anything_is_read(model, clip, tmp
     with pytest.raises(ConfigError, match=r"there is no format 'exel'\. There are csv, tidy"):
         next(predict(model, [clip], tmp_path / "out", formats=["exel"]))
     monkeypatch.setattr("importlib.util.find_spec", lambda name: None)
-    with pytest.raises(ConfigError, match=r"'nwb' needs .*pip install 'keypoint-zoo\[formats\]'"):
+    with pytest.raises(ConfigError, match=r"'nwb' needs .*pip install .*ndx-pose"):
         next(predict(model, [clip], tmp_path / "out", formats=["nwb"]))
     assert not (tmp_path / "out").exists()
 

@@ -205,7 +205,7 @@ print(job.rows[0]["protocol"], xy.shape, model.preprocess.image_size)
 def test_a_run_from_start_to_end_in_an_empty_folder(python, tmp_path, monkeypatch):
     for name in [name for name in os.environ if name.startswith(("PYTHON", "HF_"))]:
         monkeypatch.delenv(name)
-    monkeypatch.setenv("HF_ENDPOINT", "http://127.0.0.1:9")  # no Hub answers there
+    monkeypatch.setenv("HF_HUB_OFFLINE", "1")
     monkeypatch.setenv("OMP_NUM_THREADS", "1")
     options = repr(dict(option.split("=") for option in SMALL))
     options = re.sub(r"'(\d+)'", r"\1", options)

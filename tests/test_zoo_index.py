@@ -297,9 +297,8 @@ def test_a_row_says_what_its_config_says(path):
     if any(result.get("recalled") for result in entry.paper_results):
         assert "recalled" in doc
     official = re.search(r"Official checkpoint: keypoint-zoo convert (\w+)", doc)
-    assert (entry.converter if entry.converter in ("fomm", "monkeynet", "tpsm") else None) == (
-        official and official[1]
-    )
+    released = entry.download and entry.converter in ("fomm", "monkeynet", "tpsm")
+    assert (entry.converter if released else None) == (official and official[1])
 
 
 def test_numbers_of_papers_by_hand():

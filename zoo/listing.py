@@ -103,9 +103,8 @@ def _from_namespace(entry: Entry, namespace: str) -> Entry:
 
     repo_id = f"{namespace}/{entry.name}"
     with suppress(OSError, ZooError):  # loading reports what is damaged
-        storage = cache.folder_of(repo_id, None, None)
-        if commit := cache.cached_commit(storage, None):
-            entry = installed.described(entry, storage / "snapshots" / commit)
+        if snapshot := cache.find_snapshot(repo_id, None, None):
+            entry, commit = installed.described(entry, snapshot), snapshot.name
             origin = f"hf:{repo_id}@{commit[:8]}"
             return entry._replace(weights="hub", repo_id=repo_id, commit=commit, origin=origin)
     return entry

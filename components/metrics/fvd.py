@@ -53,7 +53,7 @@ class Fvd:
         network = self.network.to(images.device)
         pairs = zip(images.clamp(0, 1), truth)  # one by one: a clip of 224 pixels is large
         rows = [network(_prepared(torch.stack(pair))) for pair in pairs]
-        self.found.append(torch.stack(rows, dim=1).double().cpu())
+        self.found.append(torch.stack(rows, dim=1).cpu().double())
 
     def guess(self, batch: Batch) -> None:
         """The baselines are those of the pipeline."""

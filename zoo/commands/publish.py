@@ -16,7 +16,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from zoo.answer import Answer, UsageError, notice, size_of, table
+from zoo.answer import DEVICE, Answer, UsageError, notice, size_of, table
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -41,6 +41,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     seen.add_argument("--public", action="store_false", dest="private", default=None)
     parser.add_argument("--tag", help="tag the commit")
     parser.add_argument("--dry-run", action="store_true", help="only show what would be sent")
+    parser.add_argument("--device", **DEVICE)
 
 
 def run(
@@ -54,6 +55,7 @@ def run(
     tag: str | None,
     dry_run: bool,
     install: str | bool | None = None,
+    device: str | None = None,
     **about: Any,
 ) -> Answer:
     """Answer the command."""
@@ -74,6 +76,7 @@ def run(
     import torch
 
     from registry.config import load_config
+    from registry.device import use_device
     from zoo.hub import push
     from zoo.package import open_package
     from zoo.publication import package_run
@@ -88,7 +91,7 @@ def run(
         installed.check_config(cfg, entry, origin)  # before scoring, which may take long
         name = entry.name
         about["name"] = about["name"] or name
-    with tempfile.TemporaryDirectory() as temporary:
+    with use_device(device), tempfile.TemporaryDirectory() as temporary:
         folder = package_run(
             work_dir,
             Path(temporary, "package") if install_only else out or work_dir / "package",
