@@ -79,7 +79,7 @@ def run_all(folder: Path) -> list[str]:
         failures.append("zoo.load and predict from Python")
     if not failures:
         with (folder / "cropped/clip_landmarks.csv").open(encoding="utf-8", newline="") as file:
-            frames = {row["frame"] for row in csv.DictReader(file)}
+            frames = {row["file"] for row in csv.DictReader(file)}
         if len(frames) != FRAMES:
             failures.append(f"the CSV has {len(frames)} frames instead of {FRAMES}")
     return failures

@@ -8,7 +8,7 @@ import pytest
 ROOT = Path(__file__).parents[1]
 LAYERS = ("registry", "components", "zoo", "tools")
 FILES = {
-    path.relative_to(ROOT).as_posix(): ast.parse(path.read_text())
+    path.relative_to(ROOT).as_posix(): ast.parse(path.read_text(encoding="utf-8"))
     for layer in LAYERS
     for path in sorted((ROOT / layer).rglob("*.py"))
 }
