@@ -16,6 +16,8 @@ from typing import Any
 from mmengine.registry import Registry
 
 from registry import plugins
+from registry._compat.signatures import adapt_component
+from registry._compat.tables import COMPONENTS, RETIRED_COMPONENTS
 from registry.errors import ConfigError, did_you_mean
 
 
@@ -55,7 +57,7 @@ class Role(Registry):  # type: ignore[misc]
     def names(self) -> list[str]:
         """Return all known names, sorted, without importing any component."""
         plugged = plugins.component_names(self.name)
-        return sorted({*self.built_in(), *plugged, *self.module_dict})
+        return sorted({*self.built_in(), *plugged, *self.module_dict} - set(RETIRED_COMPONENTS))
 
     def built_in(self) -> list[str]:
         """Return the names of this library."""
@@ -69,6 +71,10 @@ class Role(Registry):  # type: ignore[misc]
         Raises:
             ConfigError: the name is unknown, its file registers another, or its plugin is broken.
         """
+        if key in COMPONENTS:
+            return ROLES[COMPONENTS[key].partition("/")[0]].get(COMPONENTS[key])
+        if key in RETIRED_COMPONENTS and key.startswith(f"{self.name}/"):
+            importlib.import_module(RETIRED_COMPONENTS[key])
         if key not in self.module_dict:
             if key not in self.names():
                 other = [role.name for role in ROLES.values() if key in role.names()]
@@ -109,13 +115,16 @@ class Role(Registry):  # type: ignore[misc]
         if not isinstance(module, type):
             what = getattr(module, "__qualname__", repr(module))
             raise ConfigError(f"'{what}' cannot be registered: it is not a class.")
-        for name in [module_name] if isinstance(module_name, str) else module_name or ():
+        names = [module_name] if isinstance(module_name, str) else module_name or ()
+        for name in names:
             own = f"components.{name.replace('/', '.')}"
             if module.__module__ != own and name in self.built_in():
                 raise ConfigError(
                     f"'{name}' cannot be registered by {module.__module__}: it is {own}."
                 )
         super()._register_module(module, module_name, force)
+        for name in names:
+            adapt_component(name, module, self.get)
         for name, value in defaults_of(self.name).items():
             if not hasattr(module, name):
                 setattr(module, name, value)

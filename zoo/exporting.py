@@ -19,12 +19,15 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
+from registry._compat.configs import AliasedDict
 from registry.atomic import replacing
+from registry.contract import as_encoding, need
 from registry.errors import did_you_mean
+from zoo._compat.torchscript import read_torchscript, write_torchscript
 from zoo.errors import INCOMPATIBLE, IntegrityError, ZooError
 from zoo.folder import staging
 
-Format = Literal["onnx", "torch_export"]
+Format = Literal["onnx", "torch_export", "torchscript"]
 Part = Literal["detector", "renderer"]
 Batch = tuple[Tensor, ...]  # the inputs of a part, or its outputs
 
@@ -100,9 +103,9 @@ def export(
 
     Args:
         model: a pipeline, as ``zoo.load`` returns it; it is not changed.
-        out: the file, ``.onnx`` or ``.pt2``; replaced only if the new file passes.
-        format: ``onnx`` (tried with torch 2.13 to 2.16; 2.6 is too old for today's onnxscript) or
-            ``torch_export``.
+        out: the file, ``.onnx``, ``.pt2`` or ``.pt``; replaced only if the new file passes.
+        format: ``onnx`` (tried with torch 2.13 to 2.16; 2.6 is too old for today's onnxscript),
+            ``torch_export``, or ``torchscript`` (torch before 2.16).
         part: ``detector``: images -> xy, and cov, affine and score if the landmarks have them;
             ``renderer``: source, driving -> render.
         images: (N, 3, S, S) in [0, 1] to compare on, besides random ones; None for generated
@@ -175,6 +178,8 @@ def features(model: Any, images: Tensor, names: Sequence[str] | None = None) -> 
     if encoder is None:
         raise ExportError(f"{type(model).__name__} has no encoder, and so no features.")
     known = {name: module for name, module in encoder.named_modules() if name}
+    # the modules of an encoder inside another one, such as encoders/anchored, need no prefix
+    known = {name.removeprefix("encoder."): module for name, module in known.items()} | known
     for name in names or ():
         if name not in known:
             raise ExportError(f"the encoder has no module '{name}'.{did_you_mean(name, known)}")
@@ -203,8 +208,8 @@ def features(model: Any, images: Tensor, names: Sequence[str] | None = None) -> 
     finally:
         for handle in hooks:
             handle.remove()
-    maps["pose"] = found.maps
-    return maps
+    maps["pose"] = need(as_encoding(found), "maps")
+    return AliasedDict(maps, {key.removeprefix("encoder."): key for key in maps})
 
 
 def _net(model: Any, part: str, pictures: Tensor) -> Any:
@@ -312,6 +317,7 @@ def _tools(format: str, out: Path) -> tuple[Callable[..., None], Callable[..., A
     known: dict[str, Any] = {
         "onnx": (".onnx", _write_onnx, _read_onnx),
         "torch_export": (".pt2", _write_torch_export, lambda f: torch.export.load(f).module()),
+        "torchscript": (".pt", _write_torchscript, read_torchscript),
     }
     if format not in known:
         raise ValueError(f"there is no format '{format}'.{did_you_mean(format, known)}")
@@ -337,6 +343,10 @@ def _write_torch_export(net: Any, example: Batch, file: Path, note: str) -> None
     whole = BytesIO()  # not the file: torch ends the process if the disk is full
     torch.export.save(_program(net, example)[0], whole, extra_files={NOTE: note})
     file.write_bytes(whole.getvalue())
+
+
+def _write_torchscript(net: Any, example: Batch, file: Path, note: str) -> None:
+    write_torchscript(net, example, file, {NOTE: note})
 
 
 def _write_onnx(net: Any, example: Batch, file: Path, note: str) -> None:
