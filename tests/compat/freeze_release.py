@@ -1,0 +1,168 @@
+"""Store what a release writes and offers: ``python freeze_release.py CHECKOUT VERSION``.
+
+CHECKOUT is a folder with that release's source. Its code, not that of this repository, writes
+``releases/VERSION``: short runs, a package, a flow cache, the landmarks that it computes from them,
+its resolved configs, its example plugin, and its public names, arguments and flags. Run this once
+for each release, and add the files with ``git add -f``.
+"""
+
+import contextlib
+import gzip
+import inspect
+import io
+import json
+import os
+import re
+import runpy
+import shutil
+import sys
+import tempfile
+from pathlib import Path
+from unittest import mock
+
+SHORT = [
+    *("image_size=32", "num_landmarks=3", "evaluate={}", "data.val=none", "train.amp=false"),
+    *("train.iterations=2", "train.batch_size=2", "train.lr_factors=[]", "train.panels_every=0"),
+]
+NARROW = ["model.encoder.width=4", "model.encoder.max_width=8", "model.encoder.depth=2"]
+NARROW_MOTION = ["model.motion.width=4", "model.motion.max_width=8", "model.motion.depth=2"]
+NARROW_DECODER = ["model.decoder.width=4", "model.decoder.max_width=8", "model.decoder.blocks=1"]
+FLOW = ["data.train.frame_dataset.clips=2", "data.train.frame_dataset.frames_per_clip=4"]
+FOMM = [*NARROW, *NARROW_MOTION, *NARROW_DECODER, "losses.perceptual.width=2"]
+LORENZ = ["lorenz_puppets", "width=4", "image_size=64", "num_landmarks=4"]
+# version -> run -> config and options. The run "fomm" is also published.
+RUNS = {
+    "0.1.0": {
+        "fomm": ["fomm_puppets_flow", *FOMM, *FLOW, "data.train.gaps=1,2", "data.train.flow=flow"],
+        "monkeynet": [
+            *("monkeynet_puppets", *NARROW, *NARROW_MOTION, *NARROW_DECODER),
+            *("model.decoder.depth=2", "model.image_critic.widths=2,2,2,2", "image_size=64"),
+        ],
+        "lorenz": LORENZ,
+    },
+    "0.2.0": {
+        "fomm": ["fomm_puppets_flow", *FOMM, *FLOW, "data.train.gaps=1,2", "data.train.flow=flow"],
+        "lorenz": LORENZ,
+    },
+}
+
+
+def images(size):
+    """Return two smooth images (2, 3, size, size) in [0, 1] that need no random generator."""
+    import torch
+
+    ramp = torch.arange(size) / size
+    waves = [torch.sin(k * ramp[:, None] * 3 + (7 - k) * ramp**2 * 4) for k in range(1, 7)]
+    return (torch.stack(waves).view(2, 3, size, size) + 1) / 2
+
+
+def landmarks(model):
+    return model.predict(images(model.preprocess.image_size)).landmarks.xy.tolist()
+
+
+def run_command(checkout, name, *words):
+    """Run a command in this process and return what it prints."""
+    from zoo.cli import main
+
+    tool, printed = checkout / "tools" / f"{name}.py", io.StringIO()
+    with contextlib.redirect_stdout(printed), mock.patch("sys.argv", [name, *map(str, words)]):
+        try:
+            if not tool.is_file() or "zoo.cli" in tool.read_text():
+                status = main([name, *map(str, words)])
+            else:
+                status = runpy.run_path(str(tool))["main"]()
+        except SystemExit as stop:
+            status = stop.code
+    assert not status, (name, words)
+    return printed.getvalue()
+
+
+def store_runs(checkout, version, out):
+    import zoo
+
+    load = getattr(zoo, "open_model", zoo.load) if version == "0.1.0" else zoo.load
+    expected = {}
+    for name, (config, *options) in RUNS[version].items():
+        given = [checkout / "configs" / f"{config}.py", "--cfg-options", *SHORT, *options]
+        if name == "fomm":
+            run_command(checkout, "prepare", "flow", *given)
+            shutil.copytree("flow", out / "flow")
+        run_command(checkout, "train", *given, "--work-dir", name)
+        (out / name).mkdir()
+        for file in ("config.json", "last.pth"):
+            shutil.copy(Path(name, file), out / name)
+        expected[name] = {"stored": landmarks(load(name))}
+        if name == "fomm":
+            publish = ["--name", "frozen", "--license", "apache-2.0", "--hardware", "a CPU"]
+            run_command(checkout, "publish", name, *publish, "--out", "package")
+            shutil.copytree("package", out / "package")
+        resume = ["--work-dir", name, "--resume", "--cfg-options", "train.iterations=4"]
+        run_command(checkout, "train", f"{name}/config.json", *resume)
+        expected[name]["resumed"] = landmarks(load(name))
+    return expected
+
+
+def parameters(function):
+    """Return the names of a function's parameters; ``*`` ends the positional ones."""
+    found = inspect.signature(function).parameters.values()
+    positional = [p.name for p in found if p.kind is p.POSITIONAL_OR_KEYWORD]
+    return [*positional, "*", *(p.name for p in found if p.kind is p.KEYWORD_ONLY)]
+
+
+def surface(checkout):
+    import registry
+    import zoo
+    import zoo.cli
+
+    names = {}
+    for module in (registry, zoo):
+        for name in module.__all__:
+            value = getattr(module, name)
+            names[f"{module.__name__}.{name}"] = (
+                parameters(value) if inspect.isfunction(value) else None
+            )
+    registered = {}
+    for role in registry.ROLES.values():
+        for name in role.names():
+            if name.count("/") == 1:
+                registered[name] = parameters(role.get(name))[1:]
+    commands = getattr(zoo.cli, "NAMES", None)
+    if commands is None:
+        listed = re.findall(r"^    ([a-z]+) ", run_command(checkout, "--help"), re.M)
+        commands = {*listed, *(tool.stem for tool in (checkout / "tools").glob("*.py"))}
+    flags = {}
+    for command in sorted(commands):
+        command = "prepare flow" if command == "prepare" else command
+        usage = run_command(checkout, *command.split(), "--help").partition("\n\n")[0]
+        flags[command] = sorted(set(re.findall(r"--[a-z][a-z-]*", usage)))
+    return {"names": names, "registered": registered, "flags": flags, "entries": zoo.names()}
+
+
+def main(checkout, version):
+    sys.path.insert(0, str(checkout))
+    import registry
+
+    assert Path(registry.__file__).parents[1] == checkout
+    out = Path(__file__).resolve().parent / "releases" / version
+    out.mkdir(parents=True)
+    files = sorted((checkout / "configs").glob("[a-z]*.py"))
+    configs = {file.stem: registry.load_config(file) for file in files}
+    (out / "configs.json.gz").write_bytes(gzip.compress(json.dumps(configs).encode(), mtime=0))
+    # an archive, so that neither pytest nor a formatter touches its files
+    shutil.make_archive(str(out / "plugin"), "zip", checkout / "examples" / "plugin")
+    with tempfile.TemporaryDirectory() as temporary:
+        os.chdir(temporary)
+        frozen = {**surface(checkout), "landmarks": store_runs(checkout, version, out)}
+        os.chdir(out)
+    sections = []
+    for title, content in frozen.items():
+        if isinstance(content, dict):  # one line for each item
+            rows = (f"  {json.dumps(key)}: {json.dumps(value)}" for key, value in content.items())
+            sections.append(f' "{title}": {{\n' + ",\n".join(rows) + "\n }")
+        else:
+            sections.append(f' "{title}": {json.dumps(content)}')
+    (out / "frozen.json").write_text("{\n" + ",\n".join(sections) + "\n}\n")
+
+
+if __name__ == "__main__":
+    main(Path(sys.argv[1]).resolve(), sys.argv[2])
