@@ -72,7 +72,7 @@ def test_random_tables_read_back(seed, form, tmp_path):
         table.to_hdf(path, key="keypoints", format=form)
     labels = read_annotations(path)
     assert (sorted(labels.names), len(labels.files)) == (names, 5 * len(individuals))
-    for row, (_, image, individual) in enumerate(labels.instances):
+    for row, (_, image, individual, _) in enumerate(labels.instances):
         assert labels.files[row] == f"labeled-data/v1/{image}"
         who = (individual,) if individual else ()
         expected = [points[(*who, name)][int(image[3])] for name in labels.names]

@@ -9,6 +9,7 @@ import h5py
 import numpy as np
 import pytest
 import sleap_io as sio
+import tifffile
 
 from components.data.formats.limits import MAX_ROWS
 from components.data.formats.pose_files import read_annotations
@@ -82,7 +83,7 @@ def test_random_projects_read_back(seed, tmp_path):
     labels = read_annotations(tmp_path / "a.slp")
     assert len(set(labels.files)) == len(labels.files) == len(expected)
     assert [[labels.names[k] for k in edge] for edge in labels.edges] == [names[:2]]
-    for row, (source, frame, track) in enumerate(labels.instances):
+    for row, (source, frame, track, _) in enumerate(labels.instances):
         points = expected[labels.sources[source].path, int(frame), track]
         xy = np.where(labels.visible[row, :, None], labels.xy[row], np.nan)
         np.testing.assert_array_equal(xy, [points[name] for name in labels.names])
@@ -137,16 +138,41 @@ def test_a_package_uses_its_embedded_frames(tmp_path):
     assert levels(SLEAP(raw=file)) == {"a": 60, "b": 160}
 
 
-def test_image_lists_keep_their_own_order(tmp_path):
+@pytest.mark.parametrize("embed", [False, "user"])
+def test_image_lists_keep_their_own_order(embed, tmp_path):
     (tmp_path / "old/frames").mkdir(parents=True)
     for k in range(3):
         cv2.imwrite(str(tmp_path / f"old/frames/{k}.png"), np.full((32, 48), 50 * k, np.uint8))
     images = sio.Video([str(tmp_path / f"old/frames/{k}.png") for k in (2, 0, 1)])
-    file = save(tmp_path / "a.slp", [images])
+    file = save(tmp_path / "a.slp", [images], embed=embed)
     shutil.move(tmp_path / "old/frames", tmp_path)
     assert levels(SLEAP(raw=file)) == {"frames": 50}
     reader = Video(raw=str(tmp_path / "frames"), annotations=file, follow=False)
     assert labelled(reader) == {("frames", "1.png"): POSE.tolist()}
+
+
+def test_hdf5_and_tiff_videos(tmp_path):
+    frames = np.stack([np.full((32, 48), 50 * t, np.uint8) for t in range(5)])
+    with h5py.File(tmp_path / "a.h5", "w") as file:
+        file["box"] = frames[..., None]
+    tifffile.imwrite(tmp_path / "b.tif", frames + 20)
+    videos = [sio.Video.from_filename(str(tmp_path / name)) for name in ("a.h5", "b.tif")]
+    assert levels(SLEAP(raw=save(tmp_path / "a.slp", videos))) == {"a": 100, "b": 120}
+
+
+def test_a_virtual_crop_is_undone(tmp_path):
+    video = sio.Video(str(film(tmp_path / "m.mp4", 40))).crop((8, 4, 40, 30))
+    [clip] = SLEAP(raw=save(tmp_path / "a.slp", [video])).clips()
+    np.testing.assert_array_equal(clip.xy[0], POSE + np.array([8, 4]))
+
+
+def test_a_project_may_refer_to_a_package(tmp_path):
+    paths = [film(tmp_path / "a.mp4", 40), film(tmp_path / "b.mp4", 140)]
+    package = save(tmp_path / "a.pkg.slp", [sio.Video(str(path)) for path in paths], embed="user")
+    file = save(tmp_path / "b.slp", sio.load_slp(package).videos, restore_original_videos=False)
+    for path in paths:
+        path.unlink()
+    assert levels(SLEAP(raw=file)) == {"a": 60, "b": 160}
 
 
 def test_predictions_are_read_when_asked_for_or_alone(tmp_path):

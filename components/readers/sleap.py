@@ -80,7 +80,7 @@ class SLEAP:
         sources = self.labels.sources
         first = {i.source: i.frame for i in reversed(self.labels.instances)}
         stored = {
-            index: f"{s.path}/{first[index]}" if s.is_folder else s.container or s.path
+            index: s.container or (f"{s.path}/{first[index]}" if s.is_folder else s.path)
             for index, s in enumerate(sources)
             if index in first or not s.is_folder
         }
@@ -110,7 +110,7 @@ class SLEAP:
                 self.notes.append(f"'{file}' is used for '{name or raw}'.")
             if source.size and file.suffix.lower() not in STACK_SUFFIXES:
                 _check_size(file, source)
-            files[index] = file.parent if source.is_folder else file
+            files[index] = file.parent if source.is_folder and not source.container else file
         return files
 
     def clips(self) -> Iterator[RawClip]:
@@ -125,7 +125,10 @@ class SLEAP:
             frames = [labels.instances[row].frame for row in rows]
             xy = np.where(labels.visible[rows, :, None] > MISSING, labels.xy[rows], np.nan)
             images: Any
-            if source.is_folder:
+            if source.container:
+                positions = [labels.instances[row].position for row in rows]
+                images = partial(read_frames, file, source, positions)
+            elif source.is_folder:
                 images = partial(images_of, [file / frame for frame in frames])
             elif file.suffix.lower() in STACK_SUFFIXES:
                 images = partial(read_frames, file, source, list(map(int, frames)))

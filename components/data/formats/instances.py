@@ -46,11 +46,13 @@ class Instance(NamedTuple):
         source: index into `InstanceAnnotations.sources`.
         frame: the zero-padded frame index of a video, or the file name of an image.
         individual: name of the track or individual; empty if it has none.
+        position: of the frame in the source's container, if it has one.
     """
 
     source: int
     frame: str
     individual: str = ""
+    position: int = 0
 
 
 @dataclass(frozen=True, eq=False, kw_only=True)

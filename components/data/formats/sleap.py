@@ -149,7 +149,8 @@ def _locate_frame(video: Any, index: int) -> tuple[Source, str]:
         names = [link.filename for link in _lineage(video)]
         original = next((n for n in names if not str(n).endswith(".slp")), None)
         if isinstance(original, list):
-            original = PurePosixPath(_posix(original[0])).parent
+            image = PurePosixPath(_posix(original[index]))
+            return Source(str(image.parent), True, _posix(filename), dataset), image.name
         name = original or f"{_posix(filename)}/{(dataset or 'video').partition('/')[0]}"
         return Source(_posix(name), False, _posix(filename), dataset), f"{index:06d}"
     elif Path(filename).suffix.lower() not in set(IMAGE_SUFFIXES) - {".tif", ".tiff"}:
@@ -217,7 +218,8 @@ def _convert(
         track = "" if instance.track is None else str(instance.track.name)
         if is_analysis and len(labels.tracks) == 1:
             track = ""
-        instances.append(Instance(sources.setdefault(source, len(sources)), name, track))
+        position = int(frame.frame_idx) if source.container else 0
+        instances.append(Instance(sources.setdefault(source, len(sources)), name, track, position))
 
     prefixes = [""] if is_analysis else source_names(list(sources))
     seen: Counter[Instance] = Counter()
