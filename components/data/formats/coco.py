@@ -87,7 +87,8 @@ def _by_id(entries: list[Json], kind: str) -> dict[str, Json]:
 
 def _convert(path: PathLike, data: Json) -> Annotations:
     images, categories = _by_id(data["images"], "images"), _by_id(data["categories"], "categories")
-    files, sizes = [], []
+    files: list[str] = []
+    sizes = []
     groups: dict[str, list[tuple[int, Array]]] = defaultdict(list)  # rows and points, by category
     for number, instance in enumerate(data["annotations"], 1):
         if (points := _instance_points(instance, number)) is None:
@@ -100,7 +101,8 @@ def _convert(path: PathLike, data: Json) -> Annotations:
         raise ValueError("no object in the file has keypoints. Is it a detection file?")
 
     columns: dict[str, int] = {}
-    columns_by_category, edges = {}, {}
+    columns_by_category = {}
+    edges: dict[frozenset[int], tuple[int, int]] = {}
     # in the order of the categories, so that the order of the instances does not matter
     for key in [*(k for k in categories if k in groups), *sorted(groups.keys() - categories)]:
         counts = {len(points) for _, points in groups[key]}

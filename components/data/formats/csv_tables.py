@@ -468,7 +468,7 @@ def _read_columns(
         raise ValueError(
             f"'{table.path}', row {header_row}: no column identifies the image. {_LAYOUTS}"
         )
-    text_roles = [
+    text_roles: list[str] = [
         r for r in ("file", "id", "video", "track", "individual", "keypoint") if r in roles
     ]
     size_roles = ["width", "height"] if {"width", "height"} <= roles.keys() else []

@@ -94,7 +94,8 @@ def read_yolo_dataset(path: PathLike) -> YoloDataset:
     if not images:
         raise ValueError(f"'{config_path}' leads to no images. Set 'train' to their folder.")
 
-    files, splits, sizes, rows, unlabelled = [], [], [], [], []
+    files: list[str] = []
+    splits, sizes, rows, unlabelled = [], [], [], []
     for image, split in images.items():
         name = Path(os.path.relpath(image, root)).as_posix()
         label_path = _label_path(image)
@@ -209,7 +210,8 @@ def _keypoint_names(
             raise ValueError(
                 f"'kpt_names' of '{path}' must list {count} distinct names for each class number."
             )
-        columns[key and int(key)] = [names.setdefault(name, len(names)) for name in listed]
+        class_id = None if key is None else int(key)
+        columns[class_id] = [names.setdefault(name, len(names)) for name in listed]
         check_shape(path, 0, len(names))
     return list(names), columns
 
