@@ -518,7 +518,7 @@ def test_names_survive_in_tables(tmp_path):
         ("file,a_x,a_y\n1.png,1,inf\n", "a number is infinite"),
         ("file,a_x,a_y\n1.png,1e60,0\n", "a number is infinite"),
         ("frame,a_x,a_y\ninf,1,0\n", "a number is infinite"),
-        ("frame,a_x,a_y\nnan,1,0\n", "cannot convert float NaN"),
+        ("frame,a_x,a_y\nnan,1,0\n", "is not a frame number"),
         (",,,\n,,\n", "has only empty cells"),
         ("file,a_x,a_y\n" + "1" * 200_000 + ",1,2\n", "not a CSV file: field larger than"),
     ],
