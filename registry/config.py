@@ -303,7 +303,7 @@ def _resolved(
     planned = deepcopy(cfg.get("train"))
     given, options = {_reached(cfg, key): value for key, value in options.items()}, {}
     for key, value in given.items():
-        if "." in key:
+        if "." in key and not origins.is_origin_option(key, cfg):
             key = compat.translate_key(cfg, key)  # an earlier option may have changed a type
             _override(cfg, key, value)
             cfg = compat.translate_config(cfg)

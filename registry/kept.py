@@ -13,6 +13,7 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
+from registry._compat.configs import with_first_names
 from registry.atomic import replacing
 from registry.contract import Batch, Landmarks, Outputs
 from registry.errors import ConfigError
@@ -41,7 +42,8 @@ class Kept:
     def __init__(
         self, player: Player, pipeline: nn.Module, architecture: Any, folder: Path
     ) -> None:
-        digest = hashlib.sha256(json.dumps(architecture, sort_keys=True).encode())
+        text = json.dumps(with_first_names(architecture), sort_keys=True)
+        digest = hashlib.sha256(text.encode())
         for name, value in pipeline.state_dict().items():
             digest.update(name.encode())
             digest.update(_bytes(value))

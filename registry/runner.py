@@ -11,7 +11,6 @@ import contextlib
 import itertools
 import json
 import os
-import shlex
 import signal
 import tempfile
 import threading
@@ -28,7 +27,7 @@ from mmengine.model import MMDistributedDataParallel
 from torch import distributed as dist
 from torch.optim.swa_utils import AveragedModel, get_ema_multi_avg_fn
 
-from registry import atomic, checkpoint, origins, usual
+from registry import atomic, checkpoint, origins, shell, usual
 from registry._compat.configs import with_first_names
 from registry.build import build
 from registry.claim import claim
@@ -75,11 +74,11 @@ def resume_command(
         options: its ``--cfg-options``.
 
     Example:
-        >>> resume_command("mice.py", "my runs/1", options=["image_size=32"])
-        "keypoint-zoo train mice.py --work-dir 'my runs/1' --resume --cfg-options image_size=32"
+        >>> resume_command("mice.py", "runs/1", options=["image_size=32"])
+        'keypoint-zoo train mice.py --work-dir runs/1 --resume --cfg-options image_size=32'
     """
     words = ["keypoint-zoo", "train", str(config), "--work-dir", str(work_dir), *flags, "--resume"]
-    return shlex.join([*words, "--cfg-options", *options] if options else words)
+    return shell.join([*words, "--cfg-options", *options] if options else words)
 
 
 SIGNALS = (signal.SIGINT, signal.SIGTERM)

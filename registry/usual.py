@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import json
 import math
-import shlex
 import warnings
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
@@ -18,6 +17,7 @@ from typing import Any
 import torch
 from torch import Tensor
 
+from registry import shell
 from registry.atomic import replacing
 from registry.build import build
 from registry.config import section
@@ -179,7 +179,7 @@ def predict_command(ref: str | Path, stated: Mapping[str, Any] | Path | None) ->
     """Return the command that uses a model on a video; ``stated`` is as for :func:`read`."""
     usual = read(stated)
     crop = " --crop" if usual is not None and usual.room else ""
-    return f"keypoint-zoo predict {shlex.quote(str(ref))} YOUR_VIDEO{crop} --out results/"
+    return f"keypoint-zoo predict {shell.quote(str(ref))} YOUR_VIDEO{crop} --out results/"
 
 
 def warn_of(remarks: Sequence[str], where: str = "", cure: str = "") -> None:

@@ -21,6 +21,7 @@ from registry.build import build_model
 from tests.hub_server import serve, unreachable
 from tests.hub_state import ALICE
 from tests.packages import make_package, package_files
+from tests.platforms import linux_only, posix_only
 from tests.runs import ROOT, write_config
 from zoo import cli, index, listing, saving
 from zoo.answer import Answer, notice
@@ -632,6 +633,7 @@ def test_a_reader_that_has_gone(words):
         ("$zoo list > /dev/full", 2, "", "error: the answer cannot be written: [Errno 28] No "),
     ],
 )
+@linux_only
 def test_closed_and_full_streams(line, code, out, err):
     done = shell(line)
     assert (done.returncode, done.stdout) == (code, out)
@@ -640,12 +642,14 @@ def test_closed_and_full_streams(line, code, out, err):
     assert done.stderr.count("\n") <= 1 or err is None
 
 
+@posix_only
 def test_an_error_goes_to_a_closed_stderr_and_the_document_to_stdout():
     done = shell("$zoo info nothing-like-it --json 2>&-")
     assert done.returncode == 3
     assert json.loads(done.stdout)["error"]["class"] == "UnknownEntryError"
 
 
+@posix_only
 def test_names_that_the_terminal_cannot_show():
     done = shell("PYTHONIOENCODING=ascii PYTHONUTF8=0 $zoo info fomm-vox")
     assert done.returncode == 0

@@ -433,7 +433,7 @@ class OneImage(Fault):
 
 class NoMap(Fault):
     def forward(self, image):
-        return self.conv(image)
+        return self.conv(image).flatten(1)
 
 
 class Square(Fault):
@@ -479,7 +479,7 @@ FAULTS = {
     InfiniteGradient: "backward: a gradient of the inputs is not finite.",
     NotFinite: "forward: the output is not finite.",
     OneImage: f"forward: it must return {PROMISE} of 3, not Encoding of [(1, 4, 32, 48)].",
-    NoMap: f"forward: it must return {PROMISE} of 3, not Tensor of [(3, 4, 32, 48)].",
+    NoMap: f"forward: it must return {PROMISE} of 3, not Tensor of [(3, 6144)].",
     Square: "forward: RuntimeError: The size of tensor a (48) must match the size of tensor b (32)",
     Forgets: "saving and loading: a saved and loaded copy returns a different output.",
     OnlySingle: "float64: RuntimeError: ",

@@ -95,12 +95,11 @@ def test_a_prior_stays_unless_the_file_has_one(mine):
     mine.write_text(
         MINE.replace(
             "    test=",
-            '    prior=dict(type="datasets/poses", source="p.csv"'
-            ', format="csv"),\n    prior_size=7,\n    test=',
+            '    prior=dict(type="datasets/poses", source="p.csv"),\n    prior_size=7,\n    test=',
         )
     )
     cfg = load_config("keypointgan_puppets", {"data.prior.size": [128, 128]}, data=mine)
-    poses = {"type": "datasets/poses", "source": "p.csv", "format": "csv", "size": [128, 128]}
+    poses = {"type": "datasets/poses", "source": "p.csv", "size": [128, 128]}
     for data in (cfg["data"], cfg["origins"][name]["data"]):
         assert (data["prior"], data["prior_size"]) == (poses, 7)
 

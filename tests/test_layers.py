@@ -139,7 +139,7 @@ def test_no_code_is_read_from_data():
     modules = {"pickle", "cloudpickle", "dill", "marshal", "shelve"}
     for file, tree in FILES.items():
         # their unpicklers refuse classes
-        if file in ("components/data/annotation_files.py", "registry/weights.py"):
+        if file in ("components/data/formats/hdf5.py", "registry/weights.py"):
             continue
         assert not banned & {name for name, _ in calls(tree)}, file
         assert not modules & {module.split(".")[0] for module in imports(tree)}, file

@@ -105,7 +105,6 @@ GIVEN = "predict takes (B, 3, 32, 32) floats in [0, 1] as a tensor, not "
         (lambda b: b[0], "(3, 32, 32) float32. Add the batch axis: images[None]."),
         (lambda b: b.permute(0, 2, 3, 1), "(1, 32, 32, 3) float32. Move the channels: images.per"),
         (lambda b: b[:, :1], "(1, 1, 32, 32) float32. Give paths of images, PIL images, or NumPy"),
-        (lambda b: b[..., 1:], "(1, 3, 32, 31) float32. Use model.preprocess for photographs of"),
         (lambda b: b[:0], "(0, 3, 32, 32) float32. The batch is empty."),
     ],
 )

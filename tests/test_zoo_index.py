@@ -17,6 +17,7 @@ import pytest
 
 import zoo
 from registry import load_config
+from tests.platforms import posix_only
 from tests.test_bundled import EXPECTED
 from zoo import cli, hub, index
 from zoo.errors import AmbiguousReferenceError, NoWeightsError, PluginError, UnknownEntryError
@@ -800,6 +801,7 @@ OVERRIDE, ESCAPE = "\u202e", "\x1b[2J"  # shows the rest backwards; clears a ter
 
 @pytest.mark.parametrize("kind", ["pipe", "socket", "endless", "folder", "loop", "link", "huge"])
 @pytest.mark.parametrize("which", ["index.json", "evaluation.json"])
+@posix_only
 def test_a_file_of_an_index_that_is_not_plain(which, kind, tmp_path, recwarn, monkeypatch):
     home = tmp_path / "home"
     index_file = write(home, {"acme-a": {**ROW, "package": "a"}, "acme-b": ROW})
@@ -857,6 +859,7 @@ def test_what_a_terminal_would_obey_is_refused(place, bad, tmp_path):
 
 
 @pytest.mark.filterwarnings("default")
+@posix_only
 def test_a_hostile_index_of_a_plugin_is_named_and_others_work(tmp_path, monkeypatch, capsys):
     install(tmp_path, "kp-acme", "acme:index", {"acme-net": {**ROW, "summary": f"a{ESCAPE}"}})
     install(tmp_path, "kp-bolt", "bolt:index", {"bolt-net": ROW})

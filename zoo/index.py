@@ -30,7 +30,6 @@ from __future__ import annotations
 
 import os
 import re
-import shlex
 import sys
 import warnings
 from collections.abc import Iterable, Mapping
@@ -170,6 +169,8 @@ def no_weights_text(entry: Entry, searched: str = "") -> str:
         entry: the row of the index.
         searched: why the user's Hub namespace gave none; empty if there is no namespace.
     """
+    from registry import shell  # here, as importing registry loads mmengine
+
     name, ways = entry.name, []
     if entry.config is not None:
         changed = [f"{key}={value}" for key, value in entry.options.items()]
@@ -177,7 +178,7 @@ def no_weights_text(entry: Entry, searched: str = "") -> str:
         config = entry.config.stem if entry.provider == OURS else str(entry.config)
         words = [config, *(["--cfg-options", *changed] if changed else [])]
         ways.append(
-            f"Train it: keypoint-zoo train {shlex.join(words)}, then keypoint-zoo publish "
+            f"Train it: keypoint-zoo train {shell.join(words)}, then keypoint-zoo publish "
             f"work_dirs/{entry.config.stem} --install {name}"
         )
     elif entry.how:

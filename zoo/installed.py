@@ -12,8 +12,6 @@ from __future__ import annotations
 import hashlib
 import json
 import os
-import shlex
-import subprocess
 import sys
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
@@ -360,11 +358,13 @@ def install_hint(cfg: Mapping[str, Any], config: str, work_dir: Path) -> list[st
         config: as typed: the name of a shipped config, a ``.py`` file or a run's config.json.
         work_dir: the folder of the run.
     """
+    from registry import shell
+
     found = _closest(cfg, _variants(Path(config).stem) or _variants(work_dir.resolve().name))
     if not found or found[0].weights != "none":
         return []
     name = found[0].name
     words = ["keypoint-zoo", "publish", str(work_dir), "--install", name]
-    command = subprocess.list2cmdline(words) if os.name == "nt" else shlex.join(words)
+    command = shell.join(words)
     replaces = ", in place of the installed ones" if name in names() else ""
     return [f'To load these weights with zoo.load("{name}") on this machine{replaces}:', command]

@@ -13,7 +13,7 @@ from typing import Any
 
 from zoo.errors import FormatTooNewError, IntegrityError, PublishRefusedError
 
-LIBRARY = "0.1.0"  # of pyproject.toml
+LIBRARY = "0.3.0"  # of pyproject.toml
 FORMAT, FORMAT_VERSION = "keypoint-zoo", 1
 
 MAX_JSON = 1 << 20  # bytes
