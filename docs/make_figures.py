@@ -17,8 +17,8 @@ from torch.nn import functional as F
 
 import registry
 import zoo
-from components.drawing import colours, overlay, to_uint8
 from components.ops.grid import to_pixels
+from components.visualization.draw import colours, overlay, to_uint8
 
 FIGURES = Path(__file__).parent / "figures"
 CLIPS = ((4, 11), (8, 9))  # test clips: the video, and the one whose first frame is moved

@@ -26,19 +26,19 @@ from typing import Any
 import cv2
 import numpy as np
 
-from components.data.annotation_files import read_annotations
-from components.data.labels import FACE_FLIPS, FACE_NAMES
-from components.data.prepared import Prepared
-from components.data.preparing import prepare
-from components.data.reading import frames_of_video, images_of
-from components.ops.regression import by_annotation, ridge
+from components.data.formats.penn_300w import FACE_FLIPS, FACE_NAMES
+from components.data.formats.pose_files import read_annotations
+from components.data.media.frame_iterators import iter_images, iter_video_frames
+from components.data.store.reader import FrameStore
+from components.data.store.writer import prepare
+from components.ops.stats.ridge import fit_by_visibility, ridge
 from components.readers.video import Video
-from registry.config import load_config
+from registry.config.loader import load_config
 from registry.raw import RawClip
-from registry.runner import run
-from zoo import naming
-from zoo.annotating import places, table_of, write_table
-from zoo.timed_steps import Steps
+from registry.training.runner import train_and_evaluate
+from zoo.benchmark.step_server import StepServer
+from zoo.fewshot import fit as fit_module
+from zoo.fewshot.annotate import format_label_table, locate_frames, write_label_table
 
 HALVES = ("known", "scored")
 SIDE = 128  # of the prepared pictures
@@ -56,7 +56,7 @@ def stretches(paths: list[Path], xy: Any, boxes: Any = None) -> Halves:
     for half in range(2):
         own = np.flatnonzero(np.arange(len(paths)) // STRETCH % 2 == half)
         files = [paths[i] for i in own]
-        clip = RawClip(HALVES[half], partial(images_of, files), frames=[f.name for f in files])
+        clip = RawClip(HALVES[half], partial(iter_images, files), frames=[f.name for f in files])
         yield half, replace(clip, xy=xy[own], boxes=None if boxes is None else boxes[own])
 
 
@@ -91,7 +91,7 @@ def flies(recordings: Path) -> tuple[Any, Halves]:
         for start, fly in product(range(0, len(xy), FLY_STRETCH), range(2)):
             own = range(start, start + FLY_STRETCH)
             if np.isfinite(xy[own, fly]).any():
-                images = partial(frames_of_video, root / "clip.mp4", own)
+                images = partial(iter_video_frames, root / "clip.mp4", own)
                 clip = RawClip(f"{start:04d}_{fly}", images, boxes=boxes[own, fly], xy=xy[own, fly])
                 yield start // FLY_STRETCH % 2, clip
 
@@ -106,7 +106,7 @@ def faces(recordings: Path) -> tuple[Any, Halves]:
 
     def clips() -> Halves:
         for number, (person, row) in enumerate(sorted(persons.items())):
-            images = partial(images_of, [root / "images" / Path(row[0]).name])
+            images = partial(iter_images, [root / "images" / Path(row[0]).name])
             yield number % 2, RawClip(person, images, xy=np.array(row[4:], float).reshape(1, -1, 2))
 
     return FACE_NAMES, clips()
@@ -135,20 +135,20 @@ def prepare_halves(name: str, recordings: Path, out: Path) -> None:
 def draw(folder: Path, count: int, seed: int, unet: bool, expected: bool) -> dict[str, Any]:
     """Return the errors from one draw of labels."""
     known, out = folder / "known", folder / f"{count}_labels_{seed}"
-    data, labels = Prepared(known), out / "labels.csv"
-    chosen = places(data, np.random.default_rng(seed).permutation(data.labelled)[:count])
+    data, labels = FrameStore(known), out / "labels.csv"
+    chosen = locate_frames(data, np.random.default_rng(seed).permutation(data.labelled)[:count])
     points = {at: data.points(*at)[0] for at in chosen}
-    write_table(labels, table_of(data, data.keypoint_names, points))
+    write_label_table(labels, format_label_table(data, data.keypoint_names, points))
     # as a user would say it: five labels cannot tell, nor ten that happen to be alike
     told = [f"rotation={180 if folder.name in ('mouse', 'flies') else 15}", f"train.seed={seed}"]
-    options = naming.options_for(known, labels, told)
+    options = fit_module.default_options(known, labels, told)
     options |= {"data.test.root": str(folder / "scored"), "data.test.annotations": None}
-    cfg = load_config(naming.CONFIG, options)
+    cfg = load_config(fit_module.CONFIG, options)
     kept = out / "result.json"
     found = json.loads(kept.read_text("utf-8")) if kept.is_file() else {}
     if not found:
         start = time.process_time()
-        naming.learn([(cfg, out / "named")])
+        fit_module.train_jobs([(cfg, out / "named")])
         (row,) = json.loads((out / "named" / "metrics.json").read_text("utf-8"))
         found = {"named": row["value"], "seconds": time.process_time() - start, **row["baselines"]}
     if "threshold" not in found:
@@ -156,9 +156,9 @@ def draw(folder: Path, count: int, seed: int, unet: bool, expected: bool) -> dic
     if unet and "unet" not in found:
         found["unet"] = plain_unet(options, found["seconds"], out / "unet")
     if expected and "expected" not in found:
-        stated = naming.name(known, out / "named", labels=labels, options=told)
+        stated = fit_module.fit(known, out / "named", labels=labels, options=told)
         found |= {"expected": stated.share, "interval": stated.interval}
-    write_table(kept, json.dumps(found))
+    write_label_table(kept, json.dumps(found))
     return found
 
 
@@ -177,12 +177,12 @@ def blob(image: Any, percentile: float) -> Any:
 
 def ridge_on_blobs(folder: Path, chosen: Any, percentile: float) -> float:
     """Return the error of ridge on a thresholded blob; ``ridge_blob`` needs a still background."""
-    known, scored = (Prepared(folder / half, SIDE) for half in HALVES)
-    both = (known, chosen), (scored, places(scored, scored.labelled))
+    known, scored = (FrameStore(folder / half, SIDE) for half in HALVES)
+    both = (known, chosen), (scored, locate_frames(scored, scored.labelled))
     x, other = (np.stack([blob(data.image(*at), percentile) for at in own]) for data, own in both)
     labels, truth = (np.stack([data.points(*at)[0] for at in own]) for data, own in both)
     scale, each = x.std(axis=0) + 1e-9, np.arange(len(x))
-    found = by_annotation(
+    found = fit_by_visibility(
         labels, len(other), lambda rows, y: ridge(x[rows] / scale, y, other / scale, each[rows])
     )
     return 50 * float(np.nanmean(np.linalg.norm(found - truth, axis=-1)))
@@ -190,13 +190,13 @@ def ridge_on_blobs(folder: Path, chosen: Any, percentile: float) -> float:
 
 def plain_unet(options: dict[str, Any], seconds: float, out: Path) -> float:
     """Return the error of a U-Net at 64 pixels that Adam trains on turned pictures for so long."""
-    cfg = load_config(naming.CONFIG, {**options, "image_size": 64})
+    cfg = load_config(fit_module.CONFIG, {**options, "image_size": 64})
     cfg["model"] |= {"turns": 1, "bottleneck": {"type": "bottlenecks/peak"}}
     cfg["data"]["transforms"] = cfg["data"]["transforms"][2:]  # neither mirrored nor bent
     cfg["train"] |= {"muon": None, "lr": 3e-3, "batch_size": 16}
-    pace = np.median(Steps(cfg).time("20")["processor_seconds"])
+    pace = np.median(StepServer(cfg).time("20")["processor_seconds"])
     cfg = load_config(cfg, {"train.iterations": round(seconds / pace)})
-    return run(cfg, out, resume="auto").rows[0]["value"]
+    return train_and_evaluate(cfg, out, resume="auto").rows[0]["value"]
 
 
 def main() -> None:

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from registry.build import build
-from registry.config import load_config
+from registry.config.loader import load_config
 from registry.errors import ConfigError
 from registry.roles import (
     BOTTLENECKS,
@@ -31,7 +31,7 @@ from registry.roles import (
 )
 
 if TYPE_CHECKING:
-    from registry.job import Job
+    from registry.training.job import Job
 
 __all__ = [
     "BOTTLENECKS",
@@ -68,7 +68,7 @@ def train(
     launcher: str = "none",
     device: str | None = None,
 ) -> Job:
-    """Train, evaluate, draw and print the summary; see :func:`registry.runner.run`.
+    """Train, evaluate, draw and print the summary; see :func:`registry.training.runner.train_and_evaluate`.
 
     Example:
         >>> job = train("keypointgan_puppets")  # doctest: +SKIP
@@ -76,9 +76,9 @@ def train(
     """
     import sys
 
-    from registry.runner import run
+    from registry.training.runner import train_and_evaluate
 
-    job = run(cfg, work_dir, resume=resume, launcher=launcher, device=device)
+    job = train_and_evaluate(cfg, work_dir, resume=resume, launcher=launcher, device=device)
     sys.stdout.write(f"{job.summary}\n" if job.summary else "")
     return job
 

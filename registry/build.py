@@ -9,10 +9,11 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Literal, get_args, get_origin
 
 from registry._compat.configs import component_name, translate_component
+from registry._compat.import_paths import keep_old_names
 from registry._compat.signatures import accepts_old_names
-from registry.errors import ConfigError, did_you_mean, one_line
-from registry.kinds import check_arguments, hints_of
+from registry.errors import ConfigError, did_you_mean, format_error
 from registry.roles import ROLES, Role
+from registry.typecheck import check_arguments, get_constructor_hints
 
 
 @accepts_old_names
@@ -41,16 +42,17 @@ def build(cfg: Any, path: str = "model", slot: Any = None) -> Any:
         cls = resolve(cfg["type"], path, slot)
         given = {key: value for key, value in cfg.items() if key != "type"}
         check_arguments(cls, given, path, cfg["type"])
-        slots = slots_of(cls)
+        slots = get_slots(cls)
         built = {
-            key: build(value, f"{path}.{key}", slots.get(key, Free)) for key, value in given.items()
+            key: build(value, f"{path}.{key}", slots.get(key, PlainSlot))
+            for key, value in given.items()
         }
         try:
             return cls(**built)
         except KeyboardInterrupt:
             raise
         except BaseException as error:  # a plugin's constructor may even call exit()
-            said = one_line(error)
+            said = format_error(error)
             kind, named, text = said.partition(f"{cfg['type']}: ")
             # the message may already name the part
             text = text if named and kind in ("", f"{type(error).__name__}: ") else said
@@ -91,7 +93,9 @@ def build_model(cfg: Mapping[str, Any], *, to_fill: bool = False) -> Any:
             return func(*args, **(kwargs or {}))
 
     with Bounded():
-        return build(unfetched(cfg["model"]) if to_fill else cfg["model"], "model", "pipelines")
+        return build(
+            without_pretrained(cfg["model"]) if to_fill else cfg["model"], "model", "pipelines"
+        )
 
 
 def _memory() -> int:
@@ -102,36 +106,36 @@ def _memory() -> int:
         return 2**36
 
 
-def unfetched(node: Any, path: str = "model") -> Any:
+def without_pretrained(node: Any, path: str = "model") -> Any:
     """Return a config node whose parts start from random weights, not from fetched ones."""
     if isinstance(node, Sequence) and not isinstance(node, str):
-        return [unfetched(value, f"{path}[{i}]") for i, value in enumerate(node)]
+        return [without_pretrained(value, f"{path}[{i}]") for i, value in enumerate(node)]
     if not isinstance(node, Mapping):
         return node
     node = translate_component(node) if "type" in node else node
-    copy = {key: unfetched(value, f"{path}.{key}") for key, value in node.items()}
+    copy = {key: without_pretrained(value, f"{path}.{key}") for key, value in node.items()}
     if "type" in copy and getattr(resolve(copy["type"], path), "fetches_weights", False):
         copy["weights"] = "random"
     return copy
 
 
-class Free:
+class PlainSlot:
     """The slot of an argument that does not take a component."""
 
 
-def slots_of(cls: Any) -> dict[str, tuple[type, ...]]:
+def get_slots(cls: Any) -> dict[str, tuple[type, ...]]:
     """Return the protocols that each argument of ``cls`` accepts, read from its annotation.
 
     ``Encoder | None``, ``Sequence[Transform]`` and ``Mapping[str, Loss]`` are understood.
     """
-    found = {key: tuple(_protocols(hint)) for key, hint in hints_of(cls).items()}
+    found = {key: tuple(_protocols(hint)) for key, hint in get_constructor_hints(cls).items()}
     return {key: protocols for key, protocols in found.items() if protocols}
 
 
 def _protocols(hint: Any) -> list[type]:
-    from registry.protocols import role_of
+    from registry.protocols import get_role
 
-    if role_of(hint):
+    if get_role(hint):
         return [hint]
     if get_origin(hint) is Literal:
         return []
@@ -150,7 +154,7 @@ def resolve(name: Any, path: str, slot: Any = None) -> Any:
     Raises:
         ConfigError: not a ``role/name`` string, an unknown name, or not what ``slot`` accepts.
     """
-    if slot is Free:
+    if slot is PlainSlot:
         raise ConfigError(
             f"{path}: this argument does not take a component. To take one, annotate it with a "
             "protocol from registry.protocols, as in 'encoder: Encoder'."
@@ -174,7 +178,7 @@ def resolve(name: Any, path: str, slot: Any = None) -> Any:
     except ConfigError as error:
         raise ConfigError(f"{path}: {error}") from error
     protocols = [protocol for _, protocol in wanted if protocol is not None]
-    faults = [fault(cls, protocol) for protocol in protocols]
+    faults = [protocol_mismatch(cls, protocol) for protocol in protocols]
     if protocols and all(faults):
         names = " or ".join(protocol.__name__ for protocol in protocols)
         raise ConfigError(f"{path}: '{name}' does not fit {names}: {faults[0]}.")
@@ -192,15 +196,15 @@ def _wanted(slot: Any) -> list[tuple[str, Any]]:
     """Return the roles that a slot accepts, each with its protocol if it names one."""
     if slot is None:
         return []
-    from registry.protocols import PROTOCOLS, role_of
+    from registry.protocols import PROTOCOLS, get_role
 
     if isinstance(slot, str):
         return [(slot, protocol) for protocol in PROTOCOLS[slot]]
     protocols = slot if isinstance(slot, tuple) else (slot,)
-    return [(str(role_of(protocol)), protocol) for protocol in protocols]
+    return [(str(get_role(protocol)), protocol) for protocol in protocols]
 
 
-def fault(cls: Any, protocol: Any) -> str:
+def protocol_mismatch(cls: Any, protocol: Any) -> str:
     """Return how ``cls`` departs from ``protocol``; '' if it conforms.
 
     It must have the protocol's methods, with arguments of the same names in the same order; extra
@@ -209,9 +213,9 @@ def fault(cls: Any, protocol: Any) -> str:
     """
     from torch import nn
 
-    from registry.protocols import PROTOCOLS, methods_of, role_of
+    from registry.protocols import PROTOCOLS, get_role, required_methods
 
-    for name, method in methods_of(protocol).items():
+    for name, method in required_methods(protocol).items():
         # calling a network calls its forward
         own_name = "forward" if name == "__call__" and issubclass(cls, nn.Module) else name
         own = getattr(cls, own_name, None)
@@ -226,7 +230,7 @@ def fault(cls: Any, protocol: Any) -> str:
         extra = [p.name for p in parameters[len(wanted) :] if p.default is p.empty and p.kind < 2]
         fits = given[: len(wanted)] == wanted
         if own_name == "forward" and len(given) >= len(wanted):
-            calls = (methods_of(other)[name] for other in PROTOCOLS[str(role_of(protocol))])
+            calls = (required_methods(other)[name] for other in PROTOCOLS[str(get_role(protocol))])
             reserved = {word for call in calls for word in inspect.signature(call).parameters}
             fits = all(a == b or a not in reserved for a, b in zip(given, wanted))
         if not fits or extra:
@@ -240,3 +244,5 @@ def _build_registered(cfg: dict[str, Any], *, registry: Role, path: str | None =
 
 for _role in ROLES.values():
     _role.build_func = _build_registered
+
+keep_old_names(__name__)

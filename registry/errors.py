@@ -7,6 +7,8 @@ import os
 import re
 from collections.abc import Iterable
 
+from registry._compat.import_paths import keep_old_names
+
 
 class ConfigError(ValueError):
     """A config, a name or an argument is wrong; the text says what, where and what to do."""
@@ -26,7 +28,7 @@ OUT_OF_MEMORY = (
 )
 
 
-def run_error(error: BaseException) -> RunError | None:
+def as_run_error(error: BaseException) -> RunError | None:
     """Return what to say instead of an error that the machine caused; None for any other.
 
     Args:
@@ -68,11 +70,11 @@ def did_you_mean(word: str, options: Iterable[str]) -> str:
     return f" Known: {', '.join(known[:12])}{', ...' if len(known) > 12 else ''}." if known else ""
 
 
-def one_line(error: BaseException) -> str:
+def format_error(error: BaseException) -> str:
     r"""Return an error's class and text in one line; of a ConfigError, the text alone.
 
     Example:
-        >>> one_line(KeyError("a\nb"))
+        >>> format_error(KeyError("a\nb"))
         "KeyError: 'a\\nb'"
     """
     kind = type(error).__name__
@@ -82,3 +84,6 @@ def one_line(error: BaseException) -> str:
         text = ""
     text = " ".join("".join(c if c.isprintable() else " " for c in text).split())[:2000]
     return text if isinstance(error, ConfigError) and text else f"{kind}: {text}".removesuffix(": ")
+
+
+keep_old_names(__name__)

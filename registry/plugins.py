@@ -22,7 +22,8 @@ from importlib.metadata import EntryPoint, entry_points
 from importlib.util import find_spec
 from pathlib import Path
 
-from registry.errors import ConfigError, one_line
+from registry._compat.import_paths import keep_old_names
+from registry.errors import ConfigError, format_error
 
 GROUP = "keypoint_zoo.components"
 
@@ -33,17 +34,17 @@ def _components() -> dict[str, list[EntryPoint]]:
     try:
         entries = list(entry_points(group=GROUP))
     except Exception as error:  # broken metadata of a distribution; our own names still work
-        warnings.warn(f"plugins cannot be listed: {one_line(error)}", stacklevel=2)
+        warnings.warn(f"plugins cannot be listed: {format_error(error)}", stacklevel=2)
         return found
     for entry in entries:
         same = found.setdefault(entry.name, [])
         # one distribution seen twice on sys.path is one plugin
-        if all(distribution(entry) != distribution(other) for other in same):
+        if all(distribution_name(entry) != distribution_name(other) for other in same):
             same.append(entry)
     return found
 
 
-def distribution(entry: EntryPoint) -> str:
+def distribution_name(entry: EntryPoint) -> str:
     """Return ``name version`` of the distribution an entry point belongs to."""
     return " ".join(_origin(entry) or ("an unknown distribution",))
 
@@ -57,7 +58,7 @@ def _origin(entry: EntryPoint) -> tuple[str, str] | None:
         return None
 
 
-def target(entry: EntryPoint) -> tuple[str, str]:
+def entry_point_target(entry: EntryPoint) -> tuple[str, str]:
     """Return the module and the attribute that an entry point names.
 
     Raises:
@@ -69,21 +70,21 @@ def target(entry: EntryPoint) -> tuple[str, str]:
     return found["module"], found["attr"] or ""
 
 
-def plugin_of(name: str) -> tuple[str, str] | None:
+def find_plugin(name: str) -> tuple[str, str] | None:
     """Return distribution and version of the plugin that provides ``name``, if any."""
     found = _components().get(name, [])
     return _origin(found[0]) if found else None
 
 
-def provided(name: str) -> list[EntryPoint]:
+def find_entry_points(name: str) -> list[EntryPoint]:
     """Return the entry points that provide ``name``, without importing; several are an error."""
     return _components().get(name, [])
 
 
-def ignored(roles: Iterable[str]) -> list[str]:
+def ignored_entry_points(roles: Iterable[str]) -> list[str]:
     """Return a line for every plugin name that does not belong to a role."""
     return [
-        f"'{name}' of the plugin {distribution(found[0])} is ignored: plugin names must be "
+        f"'{name}' of the plugin {distribution_name(found[0])} is ignored: plugin names must be "
         "<role>/<prefix>/<name>, such as 'encoders/acme/convnext'."
         for name, found in _components().items()
         if name.count("/") < 2 or name.split("/")[0] not in roles
@@ -107,18 +108,18 @@ def load_component(name: str) -> None:
     """
     entries = _components()[name]
     if len(entries) > 1:
-        owners = " and ".join(sorted(distribution(entry) for entry in entries))
+        owners = " and ".join(sorted(distribution_name(entry) for entry in entries))
         raise ConfigError(f"'{name}' is provided by {owners}. Uninstall one of them.")
     entry = entries[0]
-    source = f"'{name}' comes from the plugin {distribution(entry)}, which cannot be imported"
-    with foreign(
+    source = f"'{name}' comes from the plugin {distribution_name(entry)}, which cannot be imported"
+    with plugin_context(
         f"{source} ({entry.value})", "Fix or uninstall that plugin; all other names work."
     ):
-        target(entry)
+        entry_point_target(entry)
         entry.load()
 
 
-def file_of(module: str) -> Path | None:
+def find_module_file(module: str) -> Path | None:
     """Return the file of a module, without importing it or its parents; None if not found."""
     first, *further = module.split(".")
     spec = find_spec(first)
@@ -149,8 +150,8 @@ def import_local(modules: Sequence[str], saved: Iterable[Path] = ()) -> None:
         what = f"plugins: cannot import '{module}'"
         advice = "Run from the folder that contains it, or add that folder to PYTHONPATH."
         words = module.split(".")
-        with foreign(what, advice):
-            found = [file_of(".".join(words[:end])) for end in range(1, len(words) + 1)]
+        with plugin_context(what, advice):
+            found = [find_module_file(".".join(words[:end])) for end in range(1, len(words) + 1)]
         for file in filter(None, found):
             if any(
                 folder.resolve() in (*file.parents, *file.resolve().parents) for folder in saved
@@ -159,12 +160,12 @@ def import_local(modules: Sequence[str], saved: Iterable[Path] = ()) -> None:
                     f"{what}: {file} lies in the folder of a saved config, from which no code is "
                     "imported. If you trust it, move it out of that folder."
                 )
-        with foreign(what, advice):
+        with plugin_context(what, advice):
             importlib.import_module(module)
 
 
 @contextmanager
-def foreign(what: str, advice: str = "") -> Iterator[None]:
+def plugin_context(what: str, advice: str = "") -> Iterator[None]:
     """Run code of others; what it prints goes to stderr, and warning filters stay as they were.
 
     Args:
@@ -181,4 +182,7 @@ def foreign(what: str, advice: str = "") -> Iterator[None]:
         raise
     except BaseException as error:
         end = f". {advice}" if advice else ""
-        raise ConfigError(f"{what}: {one_line(error)}{end}") from error
+        raise ConfigError(f"{what}: {format_error(error)}{end}") from error
+
+
+keep_old_names(__name__)

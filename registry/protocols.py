@@ -16,6 +16,8 @@ from abc import abstractmethod
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, ClassVar, Literal, Protocol
 
+from registry._compat.import_paths import keep_old_names
+
 if TYPE_CHECKING:  # a data set is registered without torch
     import numpy as np
     import torch
@@ -44,7 +46,7 @@ class Network(Protocol):
 
     Attributes:
         example: makes the inputs with which :func:`registry.check` calls the part, if those of its
-            role do not fit: a method that takes the :class:`registry.testing.examples.Example` and
+            role do not fit: a method that takes the :class:`registry.testing.example_inputs.Example` and
             returns the positional arguments.
         fetches_weights: it has an argument ``weights`` and starts from pretrained weights that are
             not in this package; ``"random"`` builds it without them.
@@ -242,7 +244,7 @@ class Predictor(Network, Protocol):
     """Past landmark states -> future states.
 
     Attributes:
-        state: the form of a state; see ``components/ops/states.py``.
+        state: the form of a state; see ``components/ops/landmark_states.py``.
         latent: how many random numbers decide each step; a predictor that has some takes them,
             (B, T - 1 + steps, latent), as third argument ``noise``: 0 for the likeliest future.
             By default they are drawn in training and 0 in evaluation.
@@ -339,7 +341,7 @@ class Pipeline(Network, Protocol):
 
         Args:
             dataset: ``data.train``.
-            cache: :class:`registry.loading.Cache`, for what takes long to compute.
+            cache: :class:`registry.data.loader.RunCache`, for what takes long to compute.
         """
         return dataset
 
@@ -535,7 +537,7 @@ class Metric(Protocol):
 
 
 class Hook(Protocol):
-    """Called by the training loop; see ``registry.runner.Hook`` for all of its methods."""
+    """Called by the training loop; see ``registry.training.runner.Hook`` for all of its methods."""
 
 
 PROTOCOLS: dict[str, tuple[type, ...]] = {
@@ -559,7 +561,7 @@ PROTOCOLS: dict[str, tuple[type, ...]] = {
 }
 
 
-def defaults_of(role: str) -> dict[str, Any]:
+def role_defaults(role: str) -> dict[str, Any]:
     """Return the optional attributes and methods of a role, with their defaults."""
     found: dict[str, Any] = {}
     for protocol in reversed(PROTOCOLS[role]):  # the first one has priority
@@ -576,12 +578,15 @@ def _is_required(value: Any) -> bool:
     return bool(getattr(value, "__isabstractmethod__", False))
 
 
-def methods_of(protocol: type) -> dict[str, Any]:
+def required_methods(protocol: type) -> dict[str, Any]:
     """Return the methods that a component of a protocol must have, by name."""
     found = {name: value for base in protocol.__mro__ for name, value in vars(base).items()}
     return {name: value for name, value in found.items() if _is_required(value)}
 
 
-def role_of(protocol: Any) -> str | None:
+def get_role(protocol: Any) -> str | None:
     """Return the role of a protocol; None for anything else."""
     return next((role for role, own in PROTOCOLS.items() if protocol in own), None)
+
+
+keep_old_names(__name__)

@@ -16,6 +16,7 @@ from typing import Any
 from mmengine.registry import Registry
 
 from registry import plugins
+from registry._compat.import_paths import keep_old_names
 from registry._compat.signatures import adapt_component
 from registry._compat.tables import COMPONENTS, RETIRED_COMPONENTS
 from registry.errors import ConfigError, did_you_mean
@@ -92,7 +93,7 @@ class Role(Registry):  # type: ignore[misc]
                     self.module_dict.pop(key, None)  # it came so far before it failed
                     raise
         if key not in self.module_dict:
-            owners = [plugins.distribution(entry) for entry in plugins.provided(key)]
+            owners = [plugins.distribution_name(entry) for entry in plugins.find_entry_points(key)]
             whose = f" of the plugin {owners[0]}" if owners else ""
             raise ConfigError(
                 f"the file of '{key}'{whose} does not register that name. Put it into the "
@@ -110,7 +111,7 @@ class Role(Registry):  # type: ignore[misc]
         Raises:
             ConfigError: it is not a class, or takes the name of one of our components.
         """
-        from registry.protocols import defaults_of
+        from registry.protocols import role_defaults
 
         if not isinstance(module, type):
             what = getattr(module, "__qualname__", repr(module))
@@ -125,7 +126,7 @@ class Role(Registry):  # type: ignore[misc]
         super()._register_module(module, module_name, force)
         for name in names:
             adapt_component(name, module, self.get)
-        for name, value in defaults_of(self.name).items():
+        for name, value in role_defaults(self.name).items():
             if not hasattr(module, name):
                 setattr(module, name, value)
 
@@ -164,3 +165,5 @@ ROLES: dict[str, Role] = {
         *(CRITICS, PREDICTORS, PIPELINES, DATASETS, READERS, TRANSFORMS, WARPS, METRICS, HOOKS),
     )
 }
+
+keep_old_names(__name__)

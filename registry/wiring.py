@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping, Set
 from dataclasses import fields
 from typing import Any
 
+from registry._compat.import_paths import keep_old_names
 from registry.contract import Batch, Landmarks, Layers, Motion, Outputs, producer
 from registry.errors import ConfigError
 
@@ -38,7 +39,7 @@ def check_metrics(pipeline: Any, metrics: Mapping[str, Any]) -> None:
     _check("evaluate.metrics", metrics, inferred, None)
 
 
-def unfilled(metric: Any, pipeline: Any) -> str:
+def find_missing_field(metric: Any, pipeline: Any) -> str:
     """Return a field that a metric reads and a pipeline does not infer; empty if there is none."""
     needed = (field for field in metric.reads if not field.startswith("batch."))
     return next((f for f in needed if pipeline.infers.isdisjoint(f.split("|"))), "")
@@ -104,3 +105,6 @@ def _producer_of(owner: str, own: str) -> str:
         return "a critic that exposes its features, such as critics/feature_patch"
     by = producer(inner, own) if inner is not None and own else producer(Outputs, owner)
     return by or "another pipeline"
+
+
+keep_old_names(__name__)

@@ -34,12 +34,12 @@ def pytest_unconfigure():
 
 @pytest.fixture(scope="session")
 def release(tmp_path_factory):
-    """Write a data set of tests/releases by name; return its folder, which must not be changed."""
+    """Write a data set of tests/support/readers by name; return its folder, which must not be changed."""
 
     @cache
     def one(name):
         root = tmp_path_factory.mktemp("release") / name
-        import_module(f"tests.releases.{name}").write(root)
+        import_module(f"tests.support.readers.{name}").write(root)
         return root
 
     return one
@@ -47,8 +47,8 @@ def release(tmp_path_factory):
 
 @pytest.fixture(scope="session")
 def prepared(release, tmp_path_factory):
-    """Prepare a data set of tests/releases by name; return the set's folder."""
-    from components.data.preparing import prepare
+    """Prepare a data set of tests/support/readers by name; return the set's folder."""
+    from components.data.store.writer import prepare
     from registry.build import build
 
     @cache

@@ -39,36 +39,37 @@ def _check_origin() -> None:
 
 _check_origin()
 
-from zoo.index import Entry as Entry  # noqa: E402
-from zoo.index import register_index as register_index  # noqa: E402
-from zoo.listing import list_entries as list  # noqa: E402
-from zoo.listing import names as names  # noqa: E402
+from zoo._compat import import_paths as _import_paths  # noqa: E402
+from zoo.catalog.index import Entry as Entry  # noqa: E402
+from zoo.catalog.index import register_index as register_index  # noqa: E402
+from zoo.models.listing import list_entries as list  # noqa: E402
+from zoo.models.listing import names as names  # noqa: E402
 
 if TYPE_CHECKING:
-    from zoo.exporting import export as export
-    from zoo.exporting import features as features
-    from zoo.hub import push as push
-    from zoo.model import architectures as architectures
-    from zoo.model import build as build
-    from zoo.model import load as load
-    from zoo.saving import save as save
-    from zoo.sources import doctor as doctor
-    from zoo.sources import info as info
-    from zoo.sources import pull as pull
-    from zoo.verifying import verify as verify
+    from zoo.hub.repository import push as push
+    from zoo.models.export import export as export
+    from zoo.models.export import features as features
+    from zoo.models.load import architectures as architectures
+    from zoo.models.load import build as build
+    from zoo.models.load import load as load
+    from zoo.models.locate import doctor as doctor
+    from zoo.models.locate import info as info
+    from zoo.models.locate import pull as pull
+    from zoo.models.save import save as save
+    from zoo.models.verify import verify as verify
 
 LAZY = {
-    **dict.fromkeys(("architectures", "build", "load"), "model"),
-    **dict.fromkeys(("doctor", "info", "pull"), "sources"),
-    **dict.fromkeys(("export", "features"), "exporting"),
-    **{"push": "hub", "save": "saving", "verify": "verifying"},
+    **dict.fromkeys(("architectures", "build", "load"), "models.load"),
+    **dict.fromkeys(("doctor", "info", "pull"), "models.locate"),
+    **dict.fromkeys(("export", "features"), "models.export"),
+    **{"push": "hub.repository", "save": "models.save", "verify": "models.verify"},
 }
 __all__ = ["Entry", "list", "names", "register_index", *LAZY]
 
 
 def __getattr__(name: str) -> Any:
     if name not in LAZY:
-        raise AttributeError(f"module 'zoo' has no attribute '{name}'")
+        return _import_paths.lookup(__name__, name)
     return getattr(import_module(f"zoo.{LAZY[name]}"), name)
 
 

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 from typing import Any
 
+from zoo._compat.import_paths import keep_old_names
+
 MAX_TEXT = 2000  # characters of a message
 OK, FAILED, USAGE, NOT_FOUND, NETWORK, ACCESS, INCOMPATIBLE, PARTIAL = range(8)
 
 
-def printable(text: str) -> str:
+def escape_control_characters(text: str) -> str:
     r"""Return a text in which characters that could change what a terminal shows are escaped.
 
     Example:
-        >>> printable("\x1b[2J")
+        >>> escape_control_characters("\x1b[2J")
         '\\x1b[2J'
     """
     return "".join(c if c.isprintable() else ascii(c)[1:-1] for c in text)
@@ -34,7 +36,7 @@ class ZooError(Exception):
     def __str__(self) -> str:
         # KeyError would add quotes; an entry's text could be endless or contain terminal codes
         text = str(self.args[0]) if self.args else ""
-        plain = printable(text[: MAX_TEXT + 1])
+        plain = escape_control_characters(text[: MAX_TEXT + 1])
         return plain if len(text) <= MAX_TEXT else f"{plain} ... ({len(text)} characters)"
 
 
@@ -55,7 +57,7 @@ class NoWeightsError(ZooError, FileNotFoundError, code=NOT_FOUND):
 
     def __str__(self) -> str:
         lines = str(self.args[0] if self.args else "")[:MAX_TEXT].split("\n")
-        return "\n".join(map(printable, lines))
+        return "\n".join(map(escape_control_characters, lines))
 
 
 class NotCachedError(ZooError, FileNotFoundError, code=NETWORK):
@@ -108,3 +110,6 @@ class PublishConflictError(ZooError):
 
 class PublishRefusedError(ZooError, ValueError, code=USAGE):
     """The package cannot be published: licence, names, numbers or leftovers."""
+
+
+keep_old_names(__name__)

@@ -9,9 +9,15 @@ from typing import Any
 
 import numpy as np
 
-from components.data.annotations import MISSING, OCCLUDED, VISIBLE, Annotations, make_annotations
-from components.data.labels import PENN_ACTION
-from components.data.video import natural
+from components.data.formats.annotations import (
+    MISSING,
+    OCCLUDED,
+    VISIBLE,
+    Annotations,
+    make_annotations,
+)
+from components.data.formats.penn_300w import PENN_ACTION
+from components.data.media.video import natural_sort_key
 from registry.roles import DATASETS
 
 _Poses: Any = DATASETS.get("datasets/poses")
@@ -92,7 +98,7 @@ def read_penn_action(
 
 
 def _label_files(path: Path) -> list[Path]:
-    files = sorted(path.rglob("*.mat"), key=natural) if path.is_dir() else [path]
+    files = sorted(path.rglob("*.mat"), key=natural_sort_key) if path.is_dir() else [path]
     if not files or not files[0].is_file():
         raise FileNotFoundError(f"no .mat file at '{path}'. Give one, or a folder of them.")
     return files

@@ -13,10 +13,10 @@ from typing import Any, Literal
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.clips import Clip
-from components.data.fit import fit_image
-from components.data.video import VideoReader, is_image, is_video, natural
-from components.data.video import image_size as size_of
+from components.data.media.resize import fit_image
+from components.data.media.video import VideoReader, is_image, is_video, natural_sort_key
+from components.data.media.video import image_size as size_of
+from components.data.sources.find_clips import Clip
 from registry.roles import DATASETS
 
 Array = NDArray[Any]
@@ -134,7 +134,7 @@ class VideoFolder:
         path = self.videos[video]
         if path.is_dir():  # listed anew: the paths of thousands of videos would fill the memory
             # bare names: sorting whole paths takes longer than decoding a frame
-            names = sorted((n for n in os.listdir(path) if is_image(Path(n))), key=natural)
+            names = sorted((n for n in os.listdir(path) if is_image(Path(n))), key=natural_sort_key)
             if not names:
                 raise FileNotFoundError(
                     f"datasets/video_folder: no image in folder '{path}'. Put the frames of one "
@@ -239,7 +239,7 @@ def _videos(root: Path, split: str) -> list[Path]:
         )
     found = [
         path
-        for path in sorted(folder.iterdir(), key=natural)
+        for path in sorted(folder.iterdir(), key=natural_sort_key)
         if not path.name.startswith(".") and (path.is_dir() or is_video(path) or is_image(path))
     ]
     if not found:

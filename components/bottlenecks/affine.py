@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING
 
 from torch import Tensor, nn
 
+from components.ops.confidence import concentration
 from components.ops.gaussians import moments, spatial_softmax
 from components.ops.grid import Grid, at_least_float32
-from components.ops.score import concentration
 from registry.contract import Landmarks
 from registry.roles import BOTTLENECKS
 
 if TYPE_CHECKING:
-    from registry.testing.examples import Example
+    from registry.testing.example_inputs import Example
 
 
 @BOTTLENECKS.register_module("bottlenecks/affine")

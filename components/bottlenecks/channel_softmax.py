@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING
 import torch
 from torch import Tensor, nn
 
+from components.ops.confidence import concentration
 from components.ops.gaussians import moments, positive_definite
-from components.ops.parts import regions
-from components.ops.score import concentration
+from components.ops.part_pooling import regions
 from registry.contract import Landmarks
 from registry.roles import BOTTLENECKS
 
 if TYPE_CHECKING:
-    from registry.testing.examples import Example
+    from registry.testing.example_inputs import Example
 
 
 @BOTTLENECKS.register_module("bottlenecks/channel_softmax")

@@ -12,7 +12,7 @@ from registry.contract import Landmarks
 from registry.roles import BOTTLENECKS
 
 if TYPE_CHECKING:
-    from registry.testing.examples import Example
+    from registry.testing.example_inputs import Example
 
 
 @BOTTLENECKS.register_module("bottlenecks/direction")

@@ -7,9 +7,9 @@ from typing import Literal
 import torch
 from torch import Tensor, nn
 
+from components.ops.confidence import concentration
 from components.ops.gaussians import moments, positive_definite, spatial_softmax
 from components.ops.grid import Grid
-from components.ops.score import concentration
 from registry.contract import Landmarks
 from registry.roles import BOTTLENECKS
 

@@ -13,9 +13,9 @@ from torchvision.models.detection import (
 )
 
 from registry.contract import Landmarks
-from registry.downloads import MissingWeightsError, torchvision_state_dict
+from registry.io.downloads import MissingWeightsError, torchvision_state_dict
+from registry.io.external_weights import read_weights
 from registry.roles import BOTTLENECKS
-from registry.weights import read_weights
 
 
 @BOTTLENECKS.register_module("bottlenecks/keypoint_rcnn")

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from torch import Tensor, nn
 
+from components.ops.confidence import concentration
 from components.ops.gaussians import moments, smaller_eigenvalue, spatial_softmax
 from components.ops.grid import Grid
-from components.ops.score import concentration
 from registry.contract import Landmarks
 from registry.roles import BOTTLENECKS
 

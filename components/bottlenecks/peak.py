@@ -7,10 +7,10 @@ import math
 import torch
 from torch import Tensor, nn
 
+from components.ops.confidence import LEAST
 from components.ops.gaussians import spatial_softmax
 from components.ops.grid import around
-from components.ops.pixels import from_pixel
-from components.ops.score import LEAST
+from components.ops.pixel_coordinates import from_pixel
 from registry.contract import Landmarks
 from registry.roles import BOTTLENECKS
 

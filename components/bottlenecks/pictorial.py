@@ -6,9 +6,9 @@ import torch
 from torch import Tensor, nn
 
 from components.bottlenecks.peak import mean_near
+from components.ops.confidence import LEAST
 from components.ops.gaussians import spatial_softmax
 from components.ops.grid import axis
-from components.ops.score import LEAST
 from registry.contract import Landmarks
 from registry.roles import BOTTLENECKS
 

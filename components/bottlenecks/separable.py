@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from torch import Tensor, nn
 
+from components.ops.confidence import concentration
 from components.ops.grid import Grid
-from components.ops.score import concentration
 from components.ops.soft_argmax import separable_moments
 from registry.contract import Landmarks
 from registry.roles import BOTTLENECKS

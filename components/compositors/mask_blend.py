@@ -10,8 +10,8 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.blocks import init_xavier
-from components.layers.plain_unet import PlainUNet
-from components.layers.unet import AdditiveUNet
+from components.layers.networks.additive_unet import AdditiveUNet
+from components.layers.networks.plain_unet import PlainUNet
 from components.ops.grid import at_least_float32
 from registry.contract import Layers
 from registry.roles import COMPOSITORS

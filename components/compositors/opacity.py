@@ -8,12 +8,12 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.layers.light_unet import LightUNet
+from components.layers.networks.light_unet import LightUNet
 from registry.contract import Layers
 from registry.roles import COMPOSITORS
 
 if TYPE_CHECKING:
-    from registry.testing.examples import Example
+    from registry.testing.example_inputs import Example
 
 
 @COMPOSITORS.register_module("compositors/opacity")

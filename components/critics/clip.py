@@ -9,12 +9,12 @@ from torch.nn import functional as F
 from torch.nn.utils import parametrize
 
 from components.layers.conv import Conv2d
-from components.layers.spectral import Spectral
+from components.layers.spectral_norm import Spectral
 from registry.contract import Judgement
 from registry.roles import CRITICS
 
 if TYPE_CHECKING:
-    from registry.testing.examples import Example
+    from registry.testing.example_inputs import Example
 
 
 @CRITICS.register_module("critics/clip")

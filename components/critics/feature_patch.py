@@ -11,8 +11,8 @@ from torch.nn import functional as F
 
 from components.layers.conv import Conv2d
 from components.layers.instance_norm import InstanceNorm
-from components.layers.spectral import spectral_norm
-from components.ops.antialias import reduce
+from components.layers.spectral_norm import spectral_norm
+from components.ops.image.antialias import antialias_downsample
 from registry.contract import Judgement
 from registry.roles import CRITICS
 
@@ -75,7 +75,10 @@ class FeaturePatch(nn.Module):
             )
         x = image if condition is None else torch.cat((image, condition), dim=1)
         smaller = [
-            critic(reduce(image, 2**i), None if condition is None else reduce(condition, 2**i))
+            critic(
+                antialias_downsample(image, 2**i),
+                None if condition is None else antialias_downsample(condition, 2**i),
+            )
             for i, critic in enumerate(self.further, start=1)
         ]
         features = []

@@ -11,7 +11,7 @@ from registry.contract import Judgement
 from registry.roles import CRITICS
 
 if TYPE_CHECKING:
-    from registry.testing.examples import Example
+    from registry.testing.example_inputs import Example
 
 
 @CRITICS.register_module("critics/pair")

@@ -8,9 +8,9 @@ from typing import Any, Literal
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.fit import Crop, fit_affine, fit_image, fit_size, to_contract
-from components.data.video import image_size as size_of
-from components.data.video import read_image
+from components.data.media.resize import Crop, fit_affine, fit_image, fit_size, to_normalized
+from components.data.media.video import image_size as size_of
+from components.data.media.video import read_image
 from registry.roles import DATASETS
 
 Array = NDArray[Any]
@@ -144,7 +144,7 @@ class BBCPose:
     def keypoints(self, index: int) -> Array:
         """Return the seven joints of a frame, (7, 2) float32 in its crop, without decoding it."""
         affine = fit_affine((0, 0), crop=self.box(index))
-        return to_contract(self._joints[index].T - 1, affine)
+        return to_normalized(self._joints[index].T - 1, affine)
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return one pair, both cropped around the target's joints; `rng` draws the source.

@@ -8,9 +8,9 @@ from typing import Any, Literal
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.fit import fit_affine, fit_image, fit_size, to_contract
-from components.data.video import image_size as size_of
-from components.data.video import read_image
+from components.data.media.resize import fit_affine, fit_image, fit_size, to_normalized
+from components.data.media.video import image_size as size_of
+from components.data.media.video import read_image
 from registry.roles import DATASETS
 
 Array = NDArray[Any]
@@ -123,7 +123,7 @@ class CelebA:
 
     def keypoints(self, index: int) -> Array:
         """Return the five points of a face, (5, 2) float32, without decoding the image."""
-        whole = to_contract(self._points[index], fit_affine(self._original(index)))
+        whole = to_normalized(self._points[index], fit_affine(self._original(index)))
         points: Array = whole * np.float32(self._large / self.image_size)
         return points
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import numpy as np
 
-from components.data.states import window
+from components.data.landmark_sequences import random_window
 from registry.protocols import ClipDataset
 from registry.roles import DATASETS
 
@@ -52,7 +52,7 @@ class Clips:
             original pixels; name "<clip>/<number of the first frame>".
         """
         name, frames = self.clips[index]
-        part = window(len(frames), self.length, rng)
+        part = random_window(len(frames), self.length, rng)
         images = [self.frame_dataset.image(number) for number in frames[part]]
         return {
             "frames": np.stack(images),

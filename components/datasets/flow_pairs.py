@@ -9,7 +9,13 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.flow import FlowCache, description, dis, partner, shrink
+from components.data.motion.optical_flow import (
+    FlowCache,
+    cache_description,
+    dis_flow,
+    downsample_flow,
+    partner_frame,
+)
 from registry.protocols import ClipDataset
 from registry.roles import DATASETS
 
@@ -68,7 +74,7 @@ class FlowPairs:
                 f"stride={stride}."
             )
         counts = [(name, len(frames)) for name, frames in self.clips]
-        self.description = description(counts, self.gaps, first, stride)
+        self.description = cache_description(counts, self.gaps, first, stride)
         self._flow = flow
         self._cache: FlowCache | None = None
         if flow not in ("exact", "dis"):
@@ -105,7 +111,7 @@ class FlowPairs:
         """
         clip, t = self._locate(index)
         name, frames = self.clips[clip]
-        near = [(gap, partner(t, len(frames), gap)) for gap in self.gaps]
+        near = [(gap, partner_frame(t, len(frames), gap)) for gap in self.gaps]
         possible = [(gap, at) for gap, at in near if at is not None]
         gap, at = possible[rng.integers(len(possible))]
         number, other = frames[t], frames[at]
@@ -113,10 +119,10 @@ class FlowPairs:
         if self._cache is not None:
             flow = self._cache.read(clip, t, gap)
         elif self._flow == "dis":
-            flow = shrink(dis(target, source), self.stride)
+            flow = downsample_flow(dis_flow(target, source), self.stride)
         else:
             exact: Any = self.frame_dataset  # has flow(): the constructor checked
-            flow = shrink(exact.flow(number, other), self.stride)
+            flow = downsample_flow(exact.flow(number, other), self.stride)
         return {
             "target": target,
             "source": source,

@@ -10,10 +10,10 @@ from typing import Any, Literal
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.files import Files
-from components.data.fit import Crop
-from components.data.prepared import Prepared, how_to_get, is_prepared
-from components.data.scenes import Scene, remember, scene_of
+from components.data.media.resize import Crop
+from components.data.motion.background import Background, estimate_clip_background, lru_get
+from components.data.sources.file_frames import FileFrames
+from components.data.store.reader import FrameStore, is_prepared, prepare_hint
 from registry.roles import DATASETS
 
 Array = NDArray[Any]
@@ -56,7 +56,7 @@ class Frames:
             `Annotations.files`, those of a prepared set `<clip>/<frame>`.
         strip: each image holds the square frames of a clip side by side. This and all that follow
             are for files; in a prepared set they are already decided.
-        fit: "stretch", "pad" or "crop" to a square; `components/data/fit.py` maps points back.
+        fit: "stretch", "pad" or "crop" to a square; `components/data/media/resize.py` maps points back.
         crop: (left, top, width, height) in original pixels, inside the picture, cut out of every
             frame first.
         clip_columns: columns of a CSV `annotations` that identify the clip of an image, such as
@@ -117,7 +117,7 @@ class Frames:
                 "labelled_only."
             )
         self.image_size, self.pair, self._half = image_size, pair, half
-        self._scenes: OrderedDict[int, tuple[Scene, Array]] | None = (
+        self._scenes: OrderedDict[int, tuple[Background, Array]] | None = (
             OrderedDict() if scene else None
         )
         self.random_target = pair == "random"
@@ -129,14 +129,14 @@ class Frames:
             "edges": edges,
             "flip_pairs": flip_pairs,
         }
-        self._clips: Prepared | Files
+        self._clips: FrameStore | FileFrames
         if is_prepared(root):
             if given := [name for name, value in of_files.items() if value]:
                 raise ValueError(
                     f"datasets/frames: '{root}' is a prepared set, in which {given[0]} is already "
                     "decided. Leave it out."
                 )
-            self._clips = Prepared(
+            self._clips = FrameStore(
                 root, image_size, split=split, include=include, exclude=exclude,
                 annotations=annotations,
             )  # fmt: skip
@@ -156,7 +156,7 @@ class Frames:
                 root, split, annotations, labelled_only, clip_columns, edges, flip_pairs
             )
             of_files["annotations"] = annotations
-            self._clips = Files(
+            self._clips = FileFrames(
                 Path(root), image_size, shortest=shortest, include=include, exclude=exclude,
                 fit=fit, cache_mb=cache_mb, **of_files,
             )  # fmt: skip
@@ -204,7 +204,7 @@ class Frames:
         *of_annotations: Any,
     ) -> None:
         if not Path(root).exists():
-            how = how_to_get(root) or (
+            how = prepare_hint(root) or (
                 "Set root= to an existing folder of images, folder of clips, or video file."
             )
             raise FileNotFoundError(f"datasets/frames: no folder '{root}'. {how}")
@@ -224,7 +224,7 @@ class Frames:
 
         In the names of files it stands before a "#".
         """
-        if isinstance(self._clips, Prepared):
+        if isinstance(self._clips, FrameStore):
             return self._clips.identities()
         return [name[: max(name.find("#"), 0)] for name in self._clips.names()]
 
@@ -288,7 +288,7 @@ class Frames:
         other = target.copy() if source == t else self._clips.image(clip, source)
         scenes = {}
         if self._scenes is not None:
-            scene, windows = remember(self._scenes, clip, self._make_scene, SCENES)
+            scene, windows = lru_get(self._scenes, clip, self._make_scene, SCENES)
             scenes["scene"] = scene.behind(target, windows[t])
             scenes["source_scene"] = scene.behind(other, windows[source])
         sample = {
@@ -304,14 +304,14 @@ class Frames:
             sample |= {"keypoints": xy, "visible": (there & inside).astype(np.float32)}
         return sample
 
-    def _make_scene(self, clip: int) -> tuple[Scene, Array]:
-        if isinstance(self._clips, Prepared):
+    def _make_scene(self, clip: int) -> tuple[Background, Array]:
+        if isinstance(self._clips, FrameStore):
             windows = self._clips.windows(clip)
             if known := self._clips.scene(clip):
                 return known, windows
         else:  # each frame shows the same part of its recording
             windows = np.tile([0.0, 0.0, 1.0, 1.0], (int(self._clips.lengths[clip]), 1))
-        return scene_of(partial(self._clips.image, clip), windows), windows
+        return estimate_clip_background(partial(self._clips.image, clip), windows), windows
 
     def _partner(self, t: int, start: int, end: int, rng: np.random.Generator) -> int:
         low, high = self.pair_range

@@ -8,10 +8,10 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.annotation_files import read_annotations
-from components.data.annotations import MISSING, Annotations, keypoint_indices
-from components.data.prepared import how_to_get, is_prepared, read_prepared
-from components.ops.pixels import from_pixel
+from components.data.formats.annotations import MISSING, Annotations, keypoint_indices
+from components.data.formats.pose_files import read_annotations
+from components.data.store.reader import is_prepared, prepare_hint, read_prepared
+from components.ops.pixel_coordinates import from_pixel
 from registry.roles import DATASETS
 
 Array = NDArray[Any]
@@ -109,7 +109,7 @@ class Poses:
         self._poses = from_pixel(xy, sizes[:, None]).astype(np.float32)
 
     def _read(self, source: str, split: str | tuple[str, ...] | None) -> Annotations:
-        if how := "" if Path(source).exists() else how_to_get(source):
+        if how := "" if Path(source).exists() else prepare_hint(source):
             raise FileNotFoundError(f"datasets/poses: no '{source}'. {how}")
         if is_prepared(source):
             return read_prepared(source, split)

@@ -16,17 +16,22 @@ from typing import Any, NamedTuple
 import cv2
 import numpy as np
 
-from components.data.figures import (
-    SKELETONS,
-    background,
-    colour,
-    fixed,
-    hull,
-    paint,
-    with_twins,
+from components.data.motion.background import (
+    Background,
+    camera_path,
+    estimate_clip_background,
+    lru_get,
 )
-from components.data.scenes import Scene, camera_path, remember, scene_of
-from components.ops.pixels import from_pixel, to_pixel
+from components.data.puppet_rendering import (
+    SKELETONS,
+    convex_hull,
+    paint_bone,
+    random_background,
+    random_colour,
+    to_fixed_point,
+    with_mirrored_bones,
+)
+from components.ops.pixel_coordinates import from_pixel, to_pixel
 from registry.roles import DATASETS
 
 SPLITS = ("train", "test", "prior")  # the position is part of every seed
@@ -123,7 +128,7 @@ class Puppets:
         self.background, self.pair_range = background, (nearest, farthest)
         self.scene = scene
         self._skeleton = SKELETONS[skeleton]
-        self._bones = with_twins(self._skeleton)
+        self._bones = with_mirrored_bones(self._skeleton)
         self._drawn = [bone for bone in self._bones if bone.outline]
         self.keypoint_names = (self._skeleton.root, *(bone.joint for bone in self._bones))
         at = self._at = {name: j for j, name in enumerate(self.keypoint_names)}
@@ -135,7 +140,7 @@ class Puppets:
         self._owners = np.array([[True, *(name in names for names in owned)] for name in at])
         self._motions: OrderedDict[int, Motion] = OrderedDict()
         self._looks: OrderedDict[int, Looks] = OrderedDict()
-        self._scenes: OrderedDict[int, tuple[Scene, np.ndarray]] = OrderedDict()
+        self._scenes: OrderedDict[int, tuple[Background, np.ndarray]] = OrderedDict()
 
     def __len__(self) -> int:
         return self.clips * self.frames_per_clip
@@ -151,7 +156,7 @@ class Puppets:
         source = self.render(clip, other)[0]
         scenes = {}
         if self.scene:
-            scene, windows = remember(self._scenes, clip, self._make_scene, CACHED_CLIPS)
+            scene, windows = lru_get(self._scenes, clip, self._make_scene, CACHED_CLIPS)
             scenes["scene"] = scene.behind(target, windows[frame])
             scenes["source_scene"] = scene.behind(source, windows[other])
         return {
@@ -271,19 +276,19 @@ class Puppets:
         return np.random.default_rng((self.seed, SPLITS.index(self.split), clip, stream))
 
     def _motion(self, clip: int) -> Motion:
-        return remember(self._motions, clip, self._make_motion, CACHED_CLIPS)
+        return lru_get(self._motions, clip, self._make_motion, CACHED_CLIPS)
 
     def _look(self, clip: int) -> Looks:
-        return remember(self._looks, clip, self._make_looks, CACHED_CLIPS)
+        return lru_get(self._looks, clip, self._make_looks, CACHED_CLIPS)
 
-    def _make_scene(self, clip: int) -> tuple[Scene, np.ndarray]:
+    def _make_scene(self, clip: int) -> tuple[Background, np.ndarray]:
         """Return the scene, found in the clip's images, and the window of each frame."""
         size, length = self.image_size, self.frames_per_clip
         windows = np.tile([0.0, 0.0, size, size], (length, 1))
         read = cache(lambda frame: self.parts(clip, frame)[0])
         if self.background == "moving":
             windows[:, :2] -= camera_path([read(frame) for frame in range(length)])
-        return scene_of(read, windows), windows
+        return estimate_clip_background(read, windows), windows
 
     def _make_motion(self, clip: int) -> Motion:
         rng, at, frames = self._rng(clip, 0), self._at, self.frames_per_clip
@@ -331,12 +336,12 @@ class Puppets:
         rng, motion, skeleton = self._rng(clip, 1), self._motion(clip), self._skeleton
         swing = np.full(2, 0.3)
         drift = _waves(rng, self.frames_per_clip, -swing / 2, swing / 2, swing)
-        canvas = background(rng, self.image_size)
+        canvas = random_background(rng, self.image_size)
         mean = canvas.mean(axis=(0, 1)) / 255
         dark, dim, bright = (0.0, 0.0, 0.0), (0.35, 0.35, 0.35), (1.0, 1.0, 1.0)
-        palette = {name: colour(rng, mean, dim, bright) for name in ("shirt", "pants")}
-        palette["skin"] = colour(rng, mean, (0.5, 0.35, 0.25), (1.0, 0.85, 0.7))
-        palette |= {name: colour(rng, mean, dark, bright) for name in ("hair", "shoe")}
+        palette = {name: random_colour(rng, mean, dim, bright) for name in ("shirt", "pants")}
+        palette["skin"] = random_colour(rng, mean, (0.5, 0.35, 0.25), (1.0, 0.85, 0.7))
+        palette |= {name: random_colour(rng, mean, dark, bright) for name in ("hair", "shoe")}
         period, style = rng.uniform(0.13, 0.18), int(rng.integers(3))
 
         density = self.image_size / 2 * motion.scale.mean()  # roughly that of the image's pixels
@@ -349,10 +354,12 @@ class Puppets:
             v = low[1] + (np.arange(h * FINE) + 0.5) / (FINE * density)
             picture = np.empty((h * FINE, w * FINE, 4), np.float32)
             eyes = skeleton.eyes if bone.joint == skeleton.face else ()
-            picture[:, :, :3] = paint(bone, discs, u, v[:, None], palette, period, style, eyes)
+            picture[:, :, :3] = paint_bone(bone, discs, u, v[:, None], palette, period, style, eyes)
             picture[:, :, 3] = 1
             alpha = np.zeros(picture.shape[:2], np.float32)
-            cv2.fillConvexPoly(alpha, fixed((hull(discs) - low) * density * FINE), 255, shift=6)
+            cv2.fillConvexPoly(
+                alpha, to_fixed_point((convex_hull(discs) - low) * density * FINE), 255, shift=6
+            )
             picture *= alpha[:, :, None]
             textures.append(np.rint(cv2.resize(picture, (w, h), interpolation=cv2.INTER_AREA)))
             u0, v0 = low + 0.5 / density

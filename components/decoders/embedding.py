@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor, nn
 
-from components.layers.vector import FromVector, map_widths
+from components.layers.networks.vector_autoencoder import FromVector, map_widths
 from components.ops.grid import at_least_float32
 from registry.contract import Appearance, need
 from registry.roles import DECODERS
 
 if TYPE_CHECKING:
-    from registry.testing.examples import Example
+    from registry.testing.example_inputs import Example
 
 
 @DECODERS.register_module("decoders/embedding")

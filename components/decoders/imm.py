@@ -8,13 +8,13 @@ import torch
 from torch import Tensor, nn
 
 from components.layers.conv import Conv2d
-from components.layers.tensorflow import TfUpsample2, init_truncated, tf_conv_norm_relu
-from components.ops.layout import laid_out_as
+from components.layers.tensorflow_parity import TfUpsample2, init_truncated, tf_conv_norm_relu
+from components.ops.backend.memory_format import match_memory_format
 from registry.contract import Appearance, need
 from registry.roles import DECODERS
 
 if TYPE_CHECKING:
-    from registry.testing.examples import Example
+    from registry.testing.example_inputs import Example
 
 
 @DECODERS.register_module("decoders/imm")
@@ -58,7 +58,7 @@ class Imm(nn.Module):
 
     def forward(self, drawn: Tensor, appearance: Appearance | None = None) -> Tensor:
         features = need(appearance, "image", "an image encoder (model.appearance_encoder)")
-        drawn = laid_out_as(drawn.to(features.dtype), features)
+        drawn = match_memory_format(drawn.to(features.dtype), features)
         x = self.climb(torch.cat((features, drawn), dim=1))
         return x[:, :3] / self.white
 

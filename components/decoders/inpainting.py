@@ -8,11 +8,11 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.layers.avgpool_hourglass import Down, Residual, Up, norm_of
 from components.layers.conv import Conv2d
+from components.layers.networks.avgpool_hourglass import Down, Residual, Up, make_norm
 from components.ops.grid import at_least_float32
 from components.ops.warp import warp
-from components.steps.transfer import visible
+from components.steps.relative_motion import resize_visibility
 from registry.contract import Motion
 from registry.roles import DECODERS
 
@@ -40,7 +40,7 @@ class Inpainting(nn.Module):
         super().__init__()
         widths = [min(max_width, width * 2**i) for i in range(downs + 1)]
         self.first = Conv2d(3, width, 7, padding=3)
-        self.norm = norm_of("instance", width)
+        self.norm = make_norm("instance", width)
         self.downs = nn.ModuleList(Down(a, b, "instance") for a, b in pairwise(widths))
         # each but the first sees the level's moved features beside what comes from below
         inputs = [widths[-1], *(2 * c for c in widths[-2:0:-1])]
@@ -70,7 +70,7 @@ class Inpainting(nn.Module):
             result of ``encode``, Motion -> (B, 3, H, W)
         """
         source, *levels = features
-        masks = [visible(motion, level, self.align_corners) for level in levels]
+        masks = [resize_visibility(motion, level, self.align_corners) for level in levels]
         first, *skips, x = (self.deform(f, motion) * mask for f, mask in zip(levels, masks))
         for i, up in enumerate(self.ups):
             x = up(self.blocks[2 * i + 1](self.blocks[2 * i](x)))

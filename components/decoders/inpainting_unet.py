@@ -14,7 +14,7 @@ from registry.contract import Appearance, need
 from registry.roles import DECODERS
 
 if TYPE_CHECKING:
-    from registry.testing.examples import Example
+    from registry.testing.example_inputs import Example
 
 
 @DECODERS.register_module("decoders/inpainting_unet")

@@ -10,13 +10,13 @@ from torch.nn import functional as F
 
 from components.layers.blocks import conv_norm_relu
 from components.layers.conv import Conv2d
-from components.layers.light_unet import LightUNet as Net
-from components.ops.parts import spread_parts
+from components.layers.networks.light_unet import LightUNet as Net
+from components.ops.part_pooling import spread_parts
 from registry.contract import Appearance, need
 from registry.roles import DECODERS
 
 if TYPE_CHECKING:
-    from registry.testing.examples import Example
+    from registry.testing.example_inputs import Example
 
 
 @DECODERS.register_module("decoders/light_unet")

@@ -9,8 +9,8 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.layers.avgpool_hourglass import AvgpoolHourglass, Residual
 from components.layers.conv import Conv2d
+from components.layers.networks.avgpool_hourglass import AvgpoolHourglass, Residual
 from components.ops.grid import at_least_float32
 from components.ops.warp import warp
 from registry.contract import Motion, need

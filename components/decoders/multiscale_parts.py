@@ -9,8 +9,8 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.conv import Conv2d
-from components.layers.hourglass import init_xavier_normal
-from components.ops.parts import spread_parts
+from components.layers.networks.residual_hourglass import init_xavier_normal
+from components.ops.part_pooling import spread_parts
 from registry.contract import Appearance, need
 from registry.roles import DECODERS
 

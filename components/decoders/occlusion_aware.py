@@ -7,8 +7,8 @@ from itertools import pairwise
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.layers.avgpool_hourglass import Down, Residual, Up
 from components.layers.conv import Conv2d
+from components.layers.networks.avgpool_hourglass import Down, Residual, Up
 from components.ops.grid import at_least_float32
 from components.ops.warp import warp
 from registry.contract import Motion, need

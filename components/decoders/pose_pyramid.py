@@ -11,12 +11,12 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.conv import Conv2d
-from components.ops.layout import laid_out_as
+from components.ops.backend.memory_format import match_memory_format
 from registry.contract import Appearance, need
 from registry.roles import DECODERS
 
 if TYPE_CHECKING:
-    from registry.testing.examples import Example
+    from registry.testing.example_inputs import Example
 
 HEIGHT = 1 / math.sqrt(2 * math.pi * 0.001)  # of the narrowest Gaussian in the official code
 
@@ -68,7 +68,7 @@ class PosePyramid(nn.Module):
         for i, stage in enumerate(self.stages):
             step = 2 ** (len(self.stages) - 1 - i)
             poses = [maps[:, i, :, ::step, ::step].to(x.dtype) for maps in scales]
-            x = torch.cat((x, *(laid_out_as(pose, x) for pose in poses)), dim=1)
+            x = torch.cat((x, *(match_memory_format(pose, x) for pose in poses)), dim=1)
             x = stage(F.interpolate(x, scale_factor=2, mode="bilinear", align_corners=False))
         return self.last(x) / 2
 

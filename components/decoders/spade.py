@@ -10,7 +10,7 @@ from torch.nn import functional as F
 from components.layers.blocks import init_xavier
 from components.layers.conv import Conv2d
 from components.layers.spade import SpadeBlock
-from components.ops.parts import spread_parts
+from components.ops.part_pooling import spread_parts
 from registry.contract import Appearance, need
 from registry.roles import DECODERS
 

@@ -12,8 +12,8 @@ from torch.nn.utils import parametrize
 from components.layers.blocks import init_xavier
 from components.layers.conv import Conv2d
 from components.layers.spade import SpadeBlock
-from components.layers.spectral import spectral_norm
-from components.ops.parts import spread_parts
+from components.layers.spectral_norm import spectral_norm
+from components.ops.part_pooling import spread_parts
 from registry.contract import Appearance, need
 from registry.roles import DECODERS
 

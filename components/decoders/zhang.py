@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor, nn
 
-from components.layers.skip_hourglass import SkipHourglass
+from components.layers.networks.skip_hourglass import SkipHourglass
 from registry.contract import Appearance, need
 from registry.roles import DECODERS
 
 if TYPE_CHECKING:
-    from registry.testing.examples import Example
+    from registry.testing.example_inputs import Example
 
 
 @DECODERS.register_module("decoders/zhang")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from torch import Tensor, nn
 
-from components.layers.vector import ToVector
+from components.layers.networks.vector_autoencoder import ToVector
 from registry.contract import Encoding
 from registry.roles import ENCODERS
 

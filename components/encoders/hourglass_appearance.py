@@ -5,8 +5,8 @@ from __future__ import annotations
 from torch import Tensor, nn
 
 from components.layers.conv import Conv2d
-from components.layers.hourglass import hourglass_head, init_xavier_normal
-from components.ops.parts import pool_parts
+from components.layers.networks.residual_hourglass import hourglass_head, init_xavier_normal
+from components.ops.part_pooling import pool_parts
 from registry.contract import Encoding, Pose, need
 from registry.roles import ENCODERS
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from torch import Tensor, nn
 
 from components.layers.conv import Conv2d
-from components.layers.tensorflow import init_truncated, tf_conv_norm_relu
+from components.layers.tensorflow_parity import init_truncated, tf_conv_norm_relu
 from registry.contract import Encoding
 from registry.roles import ENCODERS
 

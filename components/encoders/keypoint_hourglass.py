@@ -7,9 +7,9 @@ from typing import Literal, cast
 import torch
 from torch import Tensor, nn
 
-from components.layers.avgpool_hourglass import AvgpoolHourglass
 from components.layers.conv import Conv2d
-from components.ops.antialias import reduce
+from components.layers.networks.avgpool_hourglass import AvgpoolHourglass
+from components.ops.image.antialias import antialias_downsample
 from registry.contract import Encoding
 from registry.roles import ENCODERS
 
@@ -60,4 +60,4 @@ class KeypointHourglass(nn.Module):
             bias[num_landmarks:] = torch.eye(2).flatten().repeat(matrices)
 
     def forward(self, image: Tensor) -> Encoding:
-        return Encoding(maps=self.head(self.hourglass(reduce(image, self.stride))))
+        return Encoding(maps=self.head(self.hourglass(antialias_downsample(image, self.stride))))

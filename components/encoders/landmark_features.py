@@ -9,12 +9,12 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.conv import Conv2d
-from components.ops.parts import pool_parts
+from components.ops.part_pooling import pool_parts
 from registry.contract import Encoding, Pose, need
 from registry.roles import ENCODERS
 
 if TYPE_CHECKING:
-    from registry.testing.examples import Example
+    from registry.testing.example_inputs import Example
 
 
 @ENCODERS.register_module("encoders/landmark_features")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from torch import Tensor, nn
 
-from components.layers.light_unet import LightUNet as Net
+from components.layers.networks.light_unet import LightUNet as Net
 from registry.contract import Encoding
 from registry.roles import ENCODERS
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from torch import Tensor, nn
 
-from components.layers.avgpool_hourglass import AvgpoolHourglass
 from components.layers.conv import Conv2d
+from components.layers.networks.avgpool_hourglass import AvgpoolHourglass
 from registry.contract import Encoding
 from registry.roles import ENCODERS
 

@@ -10,9 +10,9 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.blocks import init_xavier
-from components.layers.plain_unet import PlainUNet
-from components.layers.unet import AdditiveUNet
-from components.ops.parts import pool_parts
+from components.layers.networks.additive_unet import AdditiveUNet
+from components.layers.networks.plain_unet import PlainUNet
+from components.ops.part_pooling import pool_parts
 from registry.contract import Encoding, Pose, need
 from registry.roles import ENCODERS
 

@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor, nn
 
-from components.layers.skip_hourglass import SkipHourglass
-from components.ops.parts import pool_parts, regions
+from components.layers.networks.skip_hourglass import SkipHourglass
+from components.ops.part_pooling import pool_parts, regions
 from registry.contract import Encoding, Pose, need
 from registry.roles import ENCODERS
 
 if TYPE_CHECKING:
-    from registry.testing.examples import Example
+    from registry.testing.example_inputs import Example
 
 
 @ENCODERS.register_module("encoders/region_appearance")

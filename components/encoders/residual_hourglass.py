@@ -7,7 +7,11 @@ from typing import Literal
 from torch import Tensor, nn
 
 from components.layers.conv import Conv2d
-from components.layers.hourglass import ResidualBlock, hourglass_head, init_xavier_normal
+from components.layers.networks.residual_hourglass import (
+    ResidualBlock,
+    hourglass_head,
+    init_xavier_normal,
+)
 from registry.contract import Encoding
 from registry.roles import ENCODERS
 

@@ -7,7 +7,7 @@ from typing import Literal
 from torch import Tensor, nn
 
 from components.layers.conv import Conv2d
-from components.layers.hourglass import Hourglass, ResidualBlock
+from components.layers.networks.residual_hourglass import Hourglass, ResidualBlock
 from registry.contract import Encoding
 from registry.roles import ENCODERS
 

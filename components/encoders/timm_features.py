@@ -14,8 +14,8 @@ from torch.nn import functional as F
 from components.layers.blocks import conv_norm_relu
 from components.layers.conv import Conv2d
 from registry.contract import Encoding
-from registry.downloads import MissingWeightsError, call_with_timeout
 from registry.errors import ConfigError, did_you_mean
+from registry.io.downloads import MissingWeightsError, call_with_timeout
 from registry.roles import ENCODERS
 
 

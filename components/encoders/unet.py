@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from torch import Tensor, nn
 
 from components.layers.blocks import init_xavier
-from components.layers.plain_unet import PlainUNet
-from components.layers.unet import AdditiveUNet
+from components.layers.networks.additive_unet import AdditiveUNet
+from components.layers.networks.plain_unet import PlainUNet
 from registry.contract import Encoding
 from registry.roles import ENCODERS
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from torch import Tensor, nn
 
-from components.layers.skip_hourglass import SkipHourglass
+from components.layers.networks.skip_hourglass import SkipHourglass
 from registry.contract import Encoding
 from registry.roles import ENCODERS
 

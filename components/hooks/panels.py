@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from components.drawing import panel, write_png
-from registry.loading import frames_of, spread, to_batch
+from components.visualization.draw import draw_panel, write_png
+from registry.data.loader import evenly_spaced, iter_batches, to_batch
 from registry.roles import HOOKS
-from registry.runner import Hook
+from registry.training.runner import Hook
 
 
 @HOOKS.register_module("hooks/panels")
@@ -32,7 +32,9 @@ class Panels(Hook):  # type: ignore[misc]
             self.every = 0
             return
         dataset = job.datasets(name)
-        self.arrays = next(iter(frames_of(dataset, spread(len(dataset), self.rows), self.rows)))
+        self.arrays = next(
+            iter(iter_batches(dataset, evenly_spaced(len(dataset), self.rows), self.rows))
+        )
         if "target" not in self.arrays:  # clips: the picture at the end shows the forecast
             self.every = 0
 
@@ -49,5 +51,5 @@ class Panels(Hook):  # type: ignore[misc]
         pipeline.eval()
         found = pipeline.infer(batch)
         pipeline.train(was_training)
-        picture = panel(batch, found, pipeline.limbs(), pipeline.blank)
+        picture = draw_panel(batch, found, pipeline.limbs(), pipeline.blank)
         write_png(self.job.work_dir / "panels" / f"{done:07d}.png", picture)

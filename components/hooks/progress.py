@@ -11,11 +11,11 @@ from typing import Any
 
 import torch
 
-from components.drawing import curve, write_png
-from registry import progress
-from registry.atomic import WriteError, explaining, replacing
+from components.visualization.draw import plot_curves, write_png
+from registry.io.atomic import WriteError, atomic_write, translate_disk_errors
 from registry.roles import HOOKS
-from registry.runner import Hook
+from registry.runtime import progress
+from registry.training.runner import Hook
 
 SECONDS = 10  # maximum between two plain lines, minimum between two drawings of the curve
 DIVIDED = "undivided_"
@@ -61,7 +61,7 @@ class Progress(Hook):  # type: ignore[misc]
             found = [json.loads(line) for line in lines]
             self.records = [record for record in found if record["iteration"] <= runner.iter]
         kept = "".join(json.dumps(record) + "\n" for record in self.records)
-        with replacing(self.scalars) as temporary:
+        with atomic_write(self.scalars) as temporary:
             temporary.write_text(kept, encoding="utf-8")
         try:
             from torch.utils.tensorboard import SummaryWriter
@@ -73,7 +73,9 @@ class Progress(Hook):  # type: ignore[misc]
         self.started, self.first = time.monotonic(), runner.iter
         self.since = self.spoken = self.drawn = self.started
         if sys.stderr.isatty():
-            self.bar = progress.bar(runner.max_iters, "training", "it", slow=True, start=self.first)
+            self.bar = progress.progress_bar(
+                runner.max_iters, "training", "it", slow=True, start=self.first
+            )
 
     def after_train_iter(
         self, runner: Any, batch_idx: int, data_batch: Any = None, outputs: Any = None
@@ -100,7 +102,7 @@ class Progress(Hook):  # type: ignore[misc]
             if self.bar:
                 self.bar.note = lead
             else:
-                progress.say(text)
+                progress.write_line(text)
         if self.bar:
             self.bar.update()
         if due:
@@ -137,12 +139,12 @@ class Progress(Hook):  # type: ignore[misc]
         first = spoken("pixel_error")
         lines = {name: lines[name] for name in sorted(lines, key=lambda name: name != first)}
         title = f"{self.folder.name}: errors and losses in training, logarithmic scale"
-        write_png(self.folder / "curve.png", curve(lines, title, sorted(set(self.marks))))
+        write_png(self.folder / "curve.png", plot_curves(lines, title, sorted(set(self.marks))))
 
     def record(self, values: dict[str, Any]) -> None:
         """Append one line of numbers to ``scalars.jsonl`` (and TensorBoard)."""
         self.records.append(values)
-        with explaining(self.scalars), self.scalars.open("a", encoding="utf-8") as file:
+        with translate_disk_errors(self.scalars), self.scalars.open("a", encoding="utf-8") as file:
             file.write(json.dumps(values) + "\n")
         if self.board is not None:
             for name, value in values.items():
@@ -152,7 +154,7 @@ class Progress(Hook):  # type: ignore[misc]
     def say(self, text: str) -> None:
         """Print a line above the bar and keep it in ``log.txt``."""
         self.log(text)
-        progress.say(text)
+        progress.write_line(text)
 
     def log(self, text: str) -> None:
         """Keep a line in ``log.txt``."""
@@ -160,7 +162,7 @@ class Progress(Hook):  # type: ignore[misc]
         log = self.folder / "log.txt"
         # names need not be UTF-8; stderr, too, shows them with backslashes
         options: dict[str, Any] = {"encoding": "utf-8", "errors": "backslashreplace"}
-        with explaining(log), log.open("a", **options) as file:
+        with translate_disk_errors(log), log.open("a", **options) as file:
             file.write(f"{time.strftime('%H:%M:%S')} {text}\n")
 
 

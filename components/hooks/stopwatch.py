@@ -6,7 +6,7 @@ import time
 from typing import Any
 
 from registry.roles import HOOKS
-from registry.runner import Hook
+from registry.training.runner import Hook
 
 FIRST = 3  # iterations that are not measured: memory is allocated, kernels are chosen
 

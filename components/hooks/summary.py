@@ -9,14 +9,20 @@ from typing import Any
 
 import torch
 
-from components.data.video import write_gif
-from components.drawing import scored_frames, shown_frames, training_images, write_png
-from registry import shell, usual
-from registry.evaluation import table
-from registry.job import lr_factor
-from registry.progress import bar
+from components.data.media.video import write_gif
+from components.visualization.draw import (
+    draw_dataset_frames,
+    draw_test_errors,
+    draw_training_images,
+    write_png,
+)
+from registry.data import out_of_distribution
+from registry.evaluation.evaluator import format_results
 from registry.roles import HOOKS
-from registry.runner import Hook
+from registry.runtime import shell
+from registry.runtime.progress import progress_bar
+from registry.training.job import lr_factor
+from registry.training.runner import Hook
 
 FITS = {"stretch": "stretched", "pad": "padded", "crop": "cropped"}
 
@@ -30,7 +36,7 @@ class Summary(Hook):  # type: ignore[misc]
         if runner.rank == 0:
             for line in banner(runner.job, runner.iter):
                 runner.job.progress.say(line)
-            if (picture := training_images(runner.job)) is not None:
+            if (picture := draw_training_images(runner.job)) is not None:
                 write_png(runner.job.work_dir / "training.png", picture)
 
     def conclude(self, job: Any) -> str:
@@ -42,7 +48,7 @@ class Summary(Hook):  # type: ignore[misc]
         pictures = self._pictures(job)
         lines = [f"{job.work_dir}: {job.settings.iterations} iterations done, {memory()} at most"]
         if job.rows:
-            lines += ["", table(job.rows), ""]
+            lines += ["", format_results(job.rows), ""]
         lines += left_out(job)
         lines += list(reached(job.progress.records))
         found = {
@@ -65,10 +71,10 @@ class Summary(Hook):  # type: ignore[misc]
         if name is None:
             return {}
         file = "training_frames.gif" if name == "train" else "held_out.gif"
-        frames = bar(shown_frames(job, name), f"drawing {file}")
+        frames = progress_bar(draw_dataset_frames(job, name), f"drawing {file}")
         write_gif(job.work_dir / file, frames, fps=12)
         found = {file: f"landmarks on frames of data.{name}"}
-        if (picture := scored_frames(job)) is not None:
+        if (picture := draw_test_errors(job)) is not None:
             write_png(job.work_dir / "keypoints.png", picture)
             found["keypoints.png"] = "annotated (rings) and found, in the best to the worst frames"
         return found
@@ -181,7 +187,9 @@ def next_steps(job: Any) -> list[str]:
     pipeline, work = job.trainee.pipeline, shell.quote(str(job.work_dir))
     lines = ["next:"]
     if pipeline.infers:
-        lines.append(f"  {usual.predict_command(job.work_dir, job.work_dir / 'usual.json')}")
+        lines.append(
+            f"  {out_of_distribution.predict_command(job.work_dir, job.work_dir / 'usual.json')}"
+        )
     if hasattr(pipeline, "animator"):
         lines.append(f"  keypoint-zoo animate {work} PICTURE YOUR_VIDEO --out animation.mp4")
     lines.append(f"  keypoint-zoo publish {work} --license YOUR_LICENSE --dry-run")

@@ -6,9 +6,14 @@ import json
 from typing import Any
 
 from registry.errors import ConfigError
-from registry.evaluation import applicable, build_metrics, predictor, score
+from registry.evaluation.evaluator import (
+    applicable_metrics,
+    build_metrics,
+    make_predictor,
+    score_predictors,
+)
 from registry.roles import HOOKS
-from registry.runner import Hook
+from registry.training.runner import Hook
 
 
 @HOOKS.register_module("hooks/validation")
@@ -33,7 +38,7 @@ class Validation(Hook):  # type: ignore[misc]
             self.every = 0
         if not self.every:
             return
-        self.metrics, left_out = applicable(build_metrics(job.cfg), job.datasets, "val")
+        self.metrics, left_out = applicable_metrics(build_metrics(job.cfg), job.datasets, "val")
         if not self.metrics:
             raise ConfigError(f"train.evaluate_every: {'; '.join(left_out)}.")
         first, metric = next(iter(self.metrics.items()))
@@ -54,8 +59,8 @@ class Validation(Hook):  # type: ignore[misc]
         job, pipeline = self.job, self.job.evaluated()
         was_training = pipeline.training
         device = next(pipeline.parameters()).device
-        players = {"trained": predictor(pipeline, self.metrics)}
-        found = score(players, self.metrics, job.datasets, "val", job.cfg, device)
+        players = {"trained": make_predictor(pipeline, self.metrics)}
+        found = score_predictors(players, self.metrics, job.datasets, "val", job.cfg, device)
         pipeline.train(was_training)
         results = {name: metric.compute() for name, metric in found["trained"].items()}
         values = {f"val_{name}": row["value"] for name, row in results.items()}

@@ -14,8 +14,8 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.ops.tracing import is_traced
-from components.ops.winograd import winograd
+from components.ops.backend.tracing import is_traced
+from components.ops.backend.winograd import winograd
 
 WORK = 2**23  # pixels of a batch times inputs times outputs; below, extra calls cost more
 FEW = 64  # pixels of a batch: rearranging the kernels takes torch longer than using them

@@ -7,8 +7,8 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
+from components.ops.backend.tracing import is_traced
 from components.ops.grid import at_least_float32
-from components.ops.tracing import is_traced
 
 
 class InstanceNorm(nn.InstanceNorm2d):
@@ -41,7 +41,7 @@ class _Normalised(torch.autograd.Function):
         centred = precise - mean
         size = torch.linalg.vector_norm(centred, dim=(2, 3), keepdim=True)
         scale = (size.square() / x.shape[2:].numel() + eps).rsqrt()
-        # the result, for registry/sparing.py; copies, since train.fsdp empties parameters
+        # the result, for registry/training/rematerialize.py; copies, since train.fsdp empties parameters
         shift = [each.clone()[:, None, None] for each in affine]
         ctx.again = lambda x, mean, scale, *_: _scaled(x - mean, scale, *shift).to(x.dtype)
         ctx.eps = eps

@@ -8,7 +8,7 @@ from torch.nn import functional as F
 
 from components.layers.conv import Conv2d
 from components.layers.instance_norm import InstanceNorm
-from components.layers.spectral import spectral_norm
+from components.layers.spectral_norm import spectral_norm
 
 
 class Spade(nn.Module):

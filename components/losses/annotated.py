@@ -8,7 +8,7 @@ import torch
 from torch import Tensor, nn
 
 from components.ops.grid import around, at_least_float32
-from components.ops.pixels import from_pixel, to_pixel
+from components.ops.pixel_coordinates import from_pixel, to_pixel
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 

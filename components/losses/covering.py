@@ -7,7 +7,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.ops.grid import at_least_float32, plane
-from components.ops.moved import moved
+from components.ops.image.foreground_mask import foreground_mask
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
@@ -39,7 +39,7 @@ class Covering(nn.Module):
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         xy = at_least_float32(need(outputs, "landmarks", "a pipeline with landmarks").xy)
-        there = moved(need(batch, "target"), need(batch, "scene"))
+        there = foreground_mask(need(batch, "target"), need(batch, "scene"))
         there = at_least_float32(F.avg_pool2d(there, 2))
         places = plane(there.shape[-2], there.shape[-1], like=xy).flatten(0, 1)
         there = there.flatten(1)  # (B, P)

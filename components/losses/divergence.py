@@ -11,7 +11,7 @@ from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
 if TYPE_CHECKING:
-    from registry.testing.examples import Example
+    from registry.testing.example_inputs import Example
 
 
 @LOSSES.register_module("losses/divergence")

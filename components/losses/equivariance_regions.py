@@ -5,7 +5,7 @@ from __future__ import annotations
 import torch
 from torch import Tensor, nn
 
-from components.ops.affine import ROUND, inverse, product, root
+from components.ops.affine import ROUND, inverse, product, sqrt_spd
 from components.ops.grid import at_least_float32
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
@@ -40,6 +40,6 @@ class EquivarianceRegions(nn.Module):
         eye = torch.eye(2, dtype=cov.dtype, device=cov.device)
         slope = warp.slope(at_least_float32(view.xy))
         carried = product(product(slope, seen), slope.mT)
-        scale = inverse(root(cov + ROUND * eye))
+        scale = inverse(sqrt_spd(cov + ROUND * eye))
         found = product(product(scale, carried + ROUND * eye), scale)
         return self.weight * (found - eye).abs().mean()

@@ -7,7 +7,7 @@ from typing import Literal
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.layers.raft import Raft
+from components.layers.pretrained.raft import Raft
 from components.layers.warmup import Warmup
 from components.ops.flow import windows
 from components.ops.grid import at_least_float32, plane

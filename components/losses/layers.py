@@ -6,7 +6,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.ops.grid import at_least_float32
-from components.ops.moved import moved
+from components.ops.image.foreground_mask import foreground_mask
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
@@ -47,12 +47,14 @@ class Layers(nn.Module):
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         layers = need(outputs, "layers", "a pipeline with a compositor")
         target = need(batch, "target")
-        there = moved(target, need(batch, "scene")).detach()  # gradients are for the outputs only
+        there = foreground_mask(
+            target, need(batch, "scene")
+        ).detach()  # gradients are for the outputs only
         there = at_least_float32(there)
         mask = at_least_float32(need(layers, "mask", "compositors/opacity")).clamp(1e-6, 1 - 1e-6)
         weight = 1 + (self.rare - 1) * there
         scene = need(batch, "source_scene")
-        hidden = 1 + 9 * moved(need(batch, "source"), scene)
+        hidden = 1 + 9 * foreground_mask(need(batch, "source"), scene)
         errors = (
             F.binary_cross_entropy(mask, there, weight),
             _difference(layers.foreground, target, there),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.ops.moved import moved
+from components.ops.image.foreground_mask import foreground_mask
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
@@ -34,7 +34,7 @@ class MotionMask(nn.Module):
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         weights = need(need(outputs, "motion"), "weights", "motions/dense_motion")
-        there = moved(need(batch, "driving"), need(batch, "scene")).detach()
+        there = foreground_mask(need(batch, "driving"), need(batch, "scene")).detach()
         there = F.interpolate(there, weights.shape[-2:], mode="area")
         share = 1 - weights[:, :1].clamp(1e-6, 1 - 1e-6)
         return self.weight * F.binary_cross_entropy(share, there)

@@ -6,7 +6,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.ops.grid import at_least_float32
-from components.ops.moved import largest_near, moved
+from components.ops.image.foreground_mask import dilate, foreground_mask
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
@@ -35,10 +35,10 @@ class OnMoving(nn.Module):
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         prob = at_least_float32(need(need(outputs, "landmarks"), "prob"))
-        there = moved(need(batch, "target"), need(batch, "scene"))
+        there = foreground_mask(need(batch, "target"), need(batch, "scene"))
         there = F.interpolate(there, prob.shape[-2:], mode="area")
         reach = round(self.reach * prob.shape[-1])
-        near = largest_near(there, reach)
+        near = dilate(there, reach)
         share = (prob * near).sum(dim=(-2, -1))
         seen = near.amax(dim=(-2, -1)) > 0.5  # something moves in this image
         return -self.weight * (share.clamp_min(1e-6).log() * seen).mean()

@@ -12,9 +12,9 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.conv import conv3x3
-from components.layers.vgg import CONVS, Backbone, load_weights
-from components.ops.antialias import reduce
+from components.layers.pretrained.vgg import CONVS, Backbone, load_weights
 from components.ops.grid import at_least_float32
+from components.ops.image.antialias import antialias_downsample
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
@@ -143,7 +143,11 @@ class Perceptual(nn.Module):
             image, target = resized(image), resized(target)
         errors = torch.stack(
             [
-                self.errors(reduce(image, factor), reduce(target, factor), weight)
+                self.errors(
+                    antialias_downsample(image, factor),
+                    antialias_downsample(target, factor),
+                    weight,
+                )
                 for factor in self.factors
             ]
         ).sum(dim=0)

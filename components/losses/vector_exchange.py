@@ -13,7 +13,7 @@ from registry.contract import Batch, Landmarks, Outputs, need
 from registry.roles import LOSSES
 
 if TYPE_CHECKING:
-    from registry.testing.examples import Example
+    from registry.testing.example_inputs import Example
 
 
 @LOSSES.register_module("losses/vector_exchange")

@@ -8,8 +8,8 @@ from typing import Any
 
 import numpy as np
 
-from components.metrics._support import Array, landmarks_of, lengths, names_of, numpy_of
-from components.ops.statistics import clip_of, summary
+from components.metrics._base import Array, get_landmarks, item_names, offset_lengths, to_numpy
+from components.ops.stats.aggregate import clip_name, summarize
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.roles import METRICS
 
@@ -35,10 +35,10 @@ class Consistency:
 
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch: landmarks; keypoints, name."""
-        keypoints = numpy_of(need(batch, "keypoints", "an annotated data set (data.test)"))
-        found = numpy_of(landmarks_of(outputs).xy)
-        for name, xy, points in zip(names_of(batch, len(found)), found, keypoints):
-            self.offsets[clip_of(name)].append(xy[:, None] - points)
+        keypoints = to_numpy(need(batch, "keypoints", "an annotated data set (data.test)"))
+        found = to_numpy(get_landmarks(outputs).xy)
+        for name, xy, points in zip(item_names(batch, len(found)), found, keypoints):
+            self.offsets[clip_name(name)].append(xy[:, None] - points)
 
     def guess(self, batch: Batch) -> Outputs:
         """Return one still landmark in the middle."""
@@ -68,8 +68,8 @@ class Consistency:
             )
         own = np.nanargmin(spread, axis=1)
         each = np.arange(len(own))
-        apart = lengths(means[:, each, own] - middle[each, own], 100)  # (clips, K)
+        apart = offset_lengths(means[:, each, own] - middle[each, own], 100)  # (clips, K)
         seen = np.flatnonzero(np.isfinite(apart).any(axis=1))
         names = [f"{list(clips)[i]}/" for i in seen]
-        row = summary(np.nanmean(apart[seen], axis=1), names)
+        row = summarize(np.nanmean(apart[seen], axis=1), names)
         return {"metric": "inconsistency", "unit": "% of image", **row}

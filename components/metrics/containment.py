@@ -9,9 +9,9 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
-from components.metrics._support import Array, landmarks_of, names_of, numpy_of
-from components.ops._precision import to_float64
-from components.ops.statistics import summary
+from components.metrics._base import Array, get_landmarks, item_names, to_numpy
+from components.ops.backend.precision import to_float64
+from components.ops.stats.aggregate import summarize
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.roles import METRICS
 
@@ -40,10 +40,10 @@ class Containment:
         """Add a batch."""
         mask = to_float64(_mask(batch))
         maps = "a bottleneck that reads probability maps"
-        prob = to_float64(need(landmarks_of(outputs), "prob", maps))
+        prob = to_float64(need(get_landmarks(outputs), "prob", maps))
         shares = (prob * F.adaptive_avg_pool2d(mask, prob.shape[-2:])).sum(dim=(2, 3))
-        self.shares.append(100 * numpy_of(shares))
-        self.names += names_of(batch, len(mask))
+        self.shares.append(100 * to_numpy(shares))
+        self.names += item_names(batch, len(mask))
 
     def guess(self, batch: Batch) -> Outputs:
         """Return one landmark spread over the whole image."""
@@ -54,7 +54,7 @@ class Containment:
     def compute(self) -> dict[str, Any]:
         """Return metric, unit, value, interval, n, and further figures under ``extra``."""
         shares = np.concatenate(self.shares)
-        row = summary(shares.mean(axis=1), self.names)
+        row = summarize(shares.mean(axis=1), self.names)
         of_landmark = shares.mean(axis=0)
         row["extra"]["least contained"] = float(np.min(of_landmark))
         for k in np.argsort(of_landmark):

@@ -8,10 +8,10 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
-from components.metrics._support import ImageScore
-from components.ops._precision import to_float64
-from registry.checkpoint import load, load_part
+from components.metrics._base import ImageScore
+from components.ops.backend.precision import to_float64
 from registry.contract import Encoding, as_encoding
+from registry.io.checkpoint import load, load_submodule
 from registry.protocols import Encoder
 from registry.roles import METRICS
 
@@ -49,7 +49,7 @@ class EmbeddingDistance(ImageScore):
         part: Literal["encoder", "appearance_encoder"] = "encoder",
     ) -> None:
         if weights != "own":
-            load_part(cast(nn.Module, encoder), load(weights), part, weights)
+            load_submodule(cast(nn.Module, encoder), load(weights), part, weights)
         super().__init__()
         self.encoder = encoder.eval()
         self.all: list[Moments] = [(0, 0.0, 0.0), (0, 0.0, 0.0)]  # of renders, of targets

@@ -10,9 +10,9 @@ from zlib import crc32
 import numpy as np
 import torch
 
-from components.metrics._support import Array, landmarks_of, lengths, names_of, numpy_of
-from components.ops.randomness import ItemRandom
-from components.ops.statistics import summary
+from components.metrics._base import Array, get_landmarks, item_names, offset_lengths, to_numpy
+from components.ops.per_item_random import ItemRandom
+from components.ops.stats.aggregate import summarize
 from components.ops.tps import affine_matrix, control_grid, fit
 from components.ops.warp import warp
 from registry.contract import Batch, Landmarks, Outputs, need
@@ -47,7 +47,7 @@ class Equivariance:
     def view(self, batch: Batch) -> Batch:
         """Add the images under a warp that depends on their names alone."""
         images = need(batch, "driving", "the data set (data.test)")
-        seeds = torch.tensor([crc32(name.encode()) for name in names_of(batch, len(images))])
+        seeds = torch.tensor([crc32(name.encode()) for name in item_names(batch, len(images))])
         random = ItemRandom(seeds, 5, images.device)
         angle = random.uniform(-ROTATION, ROTATION)
         scale = 1 + random.uniform(-SCALE, SCALE, 1).expand(-1, 2)
@@ -62,9 +62,9 @@ class Equivariance:
         """Add a batch: landmarks of the images and of their warped views; warp, name."""
         view: Landmarks = need(outputs, "warped_landmarks")
         spline = need(batch, "warp")
-        self.found.append(numpy_of(landmarks_of(outputs).xy))
-        self.back.append(numpy_of(spline(view.xy.float())))
-        self.names += names_of(batch, len(view.xy))
+        self.found.append(to_numpy(get_landmarks(outputs).xy))
+        self.back.append(to_numpy(spline(view.xy.float())))
+        self.names += item_names(batch, len(view.xy))
 
     def guess(self, batch: Batch) -> Outputs:
         """Return one still landmark in the middle."""
@@ -80,6 +80,6 @@ class Equivariance:
         unrelated = found.var(axis=0).sum(axis=-1) + back.var(axis=0).sum(axis=-1) + apart
         known = unrelated > 1e-12  # else a place that is the same in all images, found exactly
         share = np.divide(error, unrelated, out=np.ones_like(error), where=known)
-        row = summary(100 * share.mean(axis=1), self.names)
-        row["extra"]["distance in % of image"] = float(lengths(back - found, 100).mean())
+        row = summarize(100 * share.mean(axis=1), self.names)
+        row["extra"]["distance in % of image"] = float(offset_lengths(back - found, 100).mean())
         return {"metric": "equivariance_error", "unit": "% of chance", **row}

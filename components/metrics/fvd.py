@@ -8,8 +8,8 @@ import torch
 import torch.nn.functional as F
 from torch import Tensor
 
-from components.layers.i3d import i3d
-from components.metrics._support import frames_seen
+from components.layers.pretrained.i3d import i3d
+from components.metrics._base import context_length
 from components.metrics.embedding_distance import frechet_distance
 from registry.contract import Batch, Outputs, need
 from registry.roles import METRICS
@@ -48,7 +48,7 @@ class Fvd:
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch of clips."""
         images = need(outputs, "frames", "a pipeline that forecasts")
-        seen = frames_seen(batch, images.shape[1])
+        seen = context_length(batch, images.shape[1])
         truth = need(batch, "frames", "a data set of clips (data.test)")[:, seen:]
         network = self.network.to(images.device)
         pairs = zip(images.clamp(0, 1), truth)  # one by one: a clip of 224 pixels is large

@@ -8,9 +8,9 @@ from typing import Any
 import cv2
 import numpy as np
 
-from components.competitors import MOVED, before_background, grey_of
-from components.metrics._support import Array, landmarks_of, names_of, numpy_of
-from components.ops.statistics import clip_of, summary
+from components.baselines import MOVED, background_difference, to_grayscale
+from components.metrics._base import Array, get_landmarks, item_names, to_numpy
+from components.ops.stats.aggregate import clip_name, summarize
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.roles import METRICS
 
@@ -42,12 +42,12 @@ class Health:
 
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch: landmarks; driving, name and, if there is one, source."""
-        images = grey_of(need(batch, "driving", "the data set (data.test)"))
-        sources = images if batch.source is None else grey_of(batch.source)
-        self.found.append(numpy_of(landmarks_of(outputs).xy))
+        images = to_grayscale(need(batch, "driving", "the data set (data.test)"))
+        sources = images if batch.source is None else to_grayscale(batch.source)
+        self.found.append(to_numpy(get_landmarks(outputs).xy))
         self.images += list(images)
         self.changed += [cv2.absdiff(*pair) for pair in zip(images, sources)]
-        self.names += names_of(batch, len(images))
+        self.names += item_names(batch, len(images))
 
     def guess(self, batch: Batch) -> Outputs:
         """Return one still landmark in the middle."""
@@ -58,7 +58,7 @@ class Health:
         """Return metric, unit, value, interval, n, and further figures under ``extra``."""
         points, clips = np.concatenate(self.found), defaultdict(list)
         for row, name in enumerate(self.names):
-            clips[clip_of(name)].append(row)
+            clips[clip_name(name)].append(row)
         several = [rows for rows in clips.values() if len(rows) > 1] or [[*range(len(points))]]
         moved = np.concatenate([points[rows] - points[rows].mean(axis=0) for rows in several])
         dead = _size(moved) < STILL
@@ -66,13 +66,13 @@ class Health:
         duplicate = np.tril(apart < TOGETHER, -1).any(axis=1)
         behind = np.zeros(points.shape[:2], bool)
         for rows in clips.values():
-            away = before_background(np.stack([self.images[row] for row in rows]))
+            away = background_difference(np.stack([self.images[row] for row in rows]))
             for place, row in enumerate(rows):
                 behind[row] = _behind(
                     self.changed[row] if away is None else away[place], points[row]
                 )
         useless = dead | duplicate | behind
-        found = summary(100 * useless.mean(axis=1), self.names)
+        found = summarize(100 * useless.mean(axis=1), self.names)
         found["extra"] = {
             "dead": float(dead.sum()),
             "duplicates": float(duplicate.sum()),

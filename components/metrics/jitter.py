@@ -7,8 +7,15 @@ from typing import Any
 import numpy as np
 import torch
 
-from components.metrics._support import UNITS, Array, landmarks_of, lengths, names_of, numpy_of
-from components.ops.statistics import numbered, over_frames
+from components.metrics._base import (
+    UNITS,
+    Array,
+    get_landmarks,
+    item_names,
+    offset_lengths,
+    to_numpy,
+)
+from components.ops.stats.aggregate import aggregate_frames, split_frame_number
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.roles import METRICS
 
@@ -38,11 +45,11 @@ class Jitter:
 
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch."""
-        xy = landmarks_of(outputs).xy
+        xy = get_landmarks(outputs).xy
         unknown = xy.new_full((len(xy), 1, 2), torch.nan)
-        self.found.append(numpy_of(xy))
-        self.truth.append(numpy_of(unknown if batch.keypoints is None else batch.keypoints))
-        self.names += names_of(batch, len(xy))
+        self.found.append(to_numpy(xy))
+        self.truth.append(to_numpy(unknown if batch.keypoints is None else batch.keypoints))
+        self.names += item_names(batch, len(xy))
 
     def guess(self, batch: Batch) -> Outputs:
         """Return one still landmark in the middle."""
@@ -60,7 +67,7 @@ class Jitter:
             )
         names = [self.names[i] for i in triples[:, 1]]
         jitter, movement = _differences(self.found, triples)
-        row = over_frames(jitter, names)
+        row = aggregate_frames(jitter, names)
         row["extra"]["movement"] = float(movement.mean())
         if movement.any():
             row["extra"]["jitter per movement"] = row["value"] / row["extra"]["movement"]
@@ -75,7 +82,7 @@ def _triples(names: list[str]) -> Array:
     """Return the indices (N, 3) of the frames before, at and after each scored frame."""
     places: dict[tuple[str, int], int] = {}
     for place, name in enumerate(names):
-        if found := numbered(name):
+        if found := split_frame_number(name):
             places[found] = place
     triples = [
         (places[clip, i - 1], place, places[clip, i + 1])
@@ -88,7 +95,7 @@ def _triples(names: list[str]) -> Array:
 def _differences(points: list[Array], triples: Array) -> tuple[Array, Array]:
     """Return second and first differences in percent of the image, mean over known points (N,)."""
     before, now, after = np.concatenate(points)[triples.T]
-    second, first = lengths(after - 2 * now + before, 100), lengths(after - now, 100)
+    second, first = offset_lengths(after - 2 * now + before, 100), offset_lengths(after - now, 100)
     known = np.isfinite(second)
     count = known.sum(axis=1)
     unknown = np.full(len(count), np.nan)

@@ -9,12 +9,12 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
-from components.metrics._support import ImageScore, scaled
-from components.ops._precision import to_float64
-from components.ops.statistics import summary
-from registry.checkpoint import load, load_part
+from components.metrics._base import ImageScore, scale_offsets
+from components.ops.backend.precision import to_float64
+from components.ops.stats.aggregate import summarize
 from registry.contract import Landmarks, as_encoding
 from registry.errors import ConfigError
+from registry.io.checkpoint import load, load_submodule
 from registry.protocols import Bottleneck, Encoder
 from registry.roles import METRICS
 
@@ -71,7 +71,7 @@ class KeypointDistance(ImageScore):
             for each in (ours, theirs)
         )
         side = xy.new_tensor(image.shape[:-3:-1])  # width, height
-        offset = scaled(to_float64(xy - true_xy), to_float64(side))
+        offset = scale_offsets(to_float64(xy - true_xy), to_float64(side))
         found, wanted = found.to(offset.device), wanted.to(offset.device)
         both, wanted = found.bool() & wanted.bool(), wanted.bool()
         values = torch.stack((offset.abs().mean(dim=-1), offset.norm(dim=-1)), dim=-1)
@@ -92,7 +92,7 @@ class KeypointDistance(ImageScore):
             )
         row: dict[str, Any] = {"value": math.nan, "interval": [math.nan] * 2, "n": 0, "extra": {}}
         if compared.any():
-            row = summary(difference[compared], names[compared].tolist())
+            row = summarize(difference[compared], names[compared].tolist())
             row["extra"]["Euclidean"] = float(distance[compared].mean())
         row["extra"] |= {
             "missing rate": float(missing[there].mean()),
@@ -109,7 +109,7 @@ class _Trained(nn.Module):
         super().__init__()
         state = load(weights)
         for name, part in parts.items():
-            load_part(part, state, name, weights)
+            load_submodule(part, state, name, weights)
         self.encoder, self.bottleneck = parts["encoder"], parts["bottleneck"]
 
     def forward(self, maps: Tensor) -> Landmarks:

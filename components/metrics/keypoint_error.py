@@ -7,7 +7,7 @@ from typing import Any
 
 import numpy as np
 
-from components.metrics._support import UNITS, Eyes, KeypointScore, Normaliser, choose
+from components.metrics._base import UNITS, Eyes, KeypointScore, Normaliser, select_points
 from components.ops.flips import flip_order
 from registry.contract import Batch, Outputs
 from registry.roles import METRICS
@@ -50,8 +50,8 @@ class KeypointError(KeypointScore):
         """Add a batch: landmarks; keypoints, size, name."""
         super().update(outputs, batch)
         flip_order(self.found[-1].shape[1], self.flip_pairs)  # refuses unknown ones at once
-        found = choose(self.found[-1], self.landmarks).shape[1]
-        wanted = choose(self.truth[-1], self.keypoints).shape[1]
+        found = select_points(self.found[-1], self.landmarks).shape[1]
+        wanted = select_points(self.truth[-1], self.keypoints).shape[1]
         if found != wanted:
             raise ValueError(
                 f"{found} landmarks but {wanted} keypoints; choose some with the metric's "
@@ -61,11 +61,11 @@ class KeypointError(KeypointScore):
     def compute(self) -> dict[str, Any]:
         """Return metric, unit, value, interval, n, and further figures under ``extra``."""
         found = np.concatenate(self.found)
-        points = choose(found, self.landmarks)
+        points = select_points(found, self.landmarks)
         row = self.row(points)
         if self.flip_pairs:
             other = found[:, flip_order(found.shape[1], self.flip_pairs)]
-            better, often = self.exchanged(points, choose(other, self.landmarks))
+            better, often = self.exchanged(points, select_points(other, self.landmarks))
             row["extra"]["oracle left/right"] = better
             row["extra"]["exchanged by the oracle"] = often
         return {"metric": "keypoint_error", "unit": UNITS[self.normaliser], **row}

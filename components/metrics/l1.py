@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from torch import Tensor
 
-from components.metrics._support import ImageScore
-from components.ops._precision import to_float64
+from components.metrics._base import ImageScore
+from components.ops.backend.precision import to_float64
 from registry.roles import METRICS
 
 

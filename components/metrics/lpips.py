@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from torch import Tensor
 
-from components.layers.alexnet import lpips_network
-from components.metrics._support import ImageScore
+from components.layers.pretrained.lpips_alexnet import lpips_network
+from components.metrics._base import ImageScore
 from registry.roles import METRICS
 
 

@@ -7,9 +7,9 @@ from typing import Any
 import numpy as np
 import torch
 
-from components.metrics._support import Array, names_of, numpy_of
-from components.ops._precision import to_float64
-from components.ops.statistics import summary
+from components.metrics._base import Array, item_names, to_numpy
+from components.ops.backend.precision import to_float64
+from components.ops.stats.aggregate import summarize
 from registry.contract import Batch, Layers, Outputs, need
 from registry.roles import METRICS
 
@@ -50,8 +50,8 @@ class MaskIou:
         both, either = (part.sum(dim=(1, 2, 3)) for part in (found & truth, found | truth))
         iou = (both / either).nan_to_num(1.0)  # both masks are empty
         means = (mask.mean(dim=(1, 2, 3)), (2 * mask - 1).abs().mean(dim=(1, 2, 3)))
-        self.figures.append(np.stack([numpy_of(figure) for figure in (100 * iou, *means)]))
-        self.names += names_of(batch, len(truth))
+        self.figures.append(np.stack([to_numpy(figure) for figure in (100 * iou, *means)]))
+        self.names += item_names(batch, len(truth))
 
     def guess(self, batch: Batch) -> Outputs:
         """Predict the mean mask of ``data.fit`` for any image."""
@@ -62,7 +62,7 @@ class MaskIou:
     def compute(self) -> dict[str, Any]:
         """Return metric, unit, value, interval, n, and further figures under ``extra``."""
         iou, mean, binarisation = np.concatenate(self.figures, axis=1)
-        row = summary(iou, self.names)
+        row = summarize(iou, self.names)
         row["extra"] = {
             "mask mean": float(mean.mean()),
             "binarisation": float(binarisation.mean()),

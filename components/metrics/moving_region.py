@@ -6,10 +6,10 @@ from typing import Any
 
 import numpy as np
 
-from components.competitors import MOVED
-from components.metrics._support import Array, names_of, numpy_of
-from components.ops._precision import to_float64
-from components.ops.statistics import summary
+from components.baselines import MOVED
+from components.metrics._base import Array, item_names, to_numpy
+from components.ops.backend.precision import to_float64
+from components.ops.stats.aggregate import summarize
 from registry.contract import Batch, Outputs, need
 from registry.roles import METRICS
 
@@ -45,8 +45,8 @@ class MovingRegion:
             ((image - target).abs().mean(dim=1) * moving).sum(dim=(1, 2))
             for image in (render, source)
         ]
-        self.errors.append(np.stack([numpy_of(error) for error in errors], axis=1))
-        self.names += names_of(batch, len(render))
+        self.errors.append(np.stack([to_numpy(error) for error in errors], axis=1))
+        self.names += item_names(batch, len(render))
 
     def guess(self, batch: Batch) -> Outputs | None:
         """Copy the source."""
@@ -62,5 +62,5 @@ class MovingRegion:
                 "Use test data whose pairs are different frames of a clip."
             )
         names = [name for name, keep in zip(self.names, moves) if keep]
-        row = summary(100 * own[moves] / copied[moves].mean(), names)
+        row = summarize(100 * own[moves] / copied[moves].mean(), names)
         return {"metric": "moving_region_error", "unit": "% of copying", **row}

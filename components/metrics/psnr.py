@@ -7,8 +7,8 @@ from typing import Any
 import numpy as np
 from torch import Tensor
 
-from components.metrics._support import ImageScore
-from components.ops.image_quality import psnr
+from components.metrics._base import ImageScore
+from components.ops.image.quality import psnr
 from registry.roles import METRICS
 
 

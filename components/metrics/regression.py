@@ -10,21 +10,21 @@ from typing import Any, Literal
 
 import numpy as np
 
-from components.metrics._support import (
+from components.metrics._base import (
     UNITS,
     Array,
     Eyes,
     KeypointScore,
     Normaliser,
-    landmarks_of,
-    names_of,
-    numpy_of,
+    get_landmarks,
+    item_names,
+    to_numpy,
 )
 from components.ops.flips import flip_order
-from components.ops.regression import (
-    by_annotation,
-    exchange_labels,
-    left_out_together,
+from components.ops.stats.ridge import (
+    cross_validation_groups,
+    fit_by_visibility,
+    fix_swapped_labels,
     ridge_on_points,
 )
 from registry.contract import Batch, Outputs, need
@@ -100,9 +100,9 @@ class Regression(KeypointScore):
         """Add a batch of ``data.fit``."""
         truth = need(batch, "keypoints", "an annotated data set (data.fit)")
         flip_order(truth.shape[1], self.flip_pairs)  # refuses unknown ones at once
-        self.fit_truth.append(numpy_of(truth))
-        self.fit_found.append(numpy_of(landmarks_of(outputs).xy))
-        self.fit_names += names_of(batch, len(truth))
+        self.fit_truth.append(to_numpy(truth))
+        self.fit_found.append(to_numpy(get_landmarks(outputs).xy))
+        self.fit_names += item_names(batch, len(truth))
 
     def matched(self) -> tuple[Array, Array]:
         """Return keypoints predicted with ridge and annotated ones (N, J, 2), for a picture."""
@@ -148,7 +148,7 @@ class Regression(KeypointScore):
         return float(np.mean(values))
 
     def _predict(self, predict: Callable[[Array, Array], Array]) -> Array:
-        """Return the keypoints (N, J, 2) of the test frames; for `predict` see `by_annotation`."""
+        """Return the keypoints (N, J, 2) of the test frames; for `predict` see `fit_by_visibility`."""
         truth = np.concatenate(self.fit_truth)
         known = np.isfinite(truth).all(axis=-1).any(axis=0)
         if not known.all():
@@ -156,7 +156,7 @@ class Regression(KeypointScore):
                 f"keypoint {int(np.argmin(known))} is not annotated in any frame of data.fit, so "
                 "it cannot be fitted; give data.fit more frames."
             )
-        return by_annotation(truth, sum(map(len, self.found)), predict)
+        return fit_by_visibility(truth, sum(map(len, self.found)), predict)
 
     def _least_squares(self, intercept: bool) -> Callable[[Array, Array], Array]:
         x, tested = (self._features(part, intercept) for part in (self.fit_found, self.found))
@@ -175,14 +175,14 @@ class Regression(KeypointScore):
         order = flip_order(truth.shape[1], self.flip_pairs)
         x, tested = (self._features(part, self.intercept) for part in (self.fit_found, self.found))
         known = np.isfinite(truth).all(axis=(1, 2))
-        wanted, kept = exchange_labels(x[known], truth[known] + self.shift, order)
+        wanted, kept = fix_swapped_labels(x[known], truth[known] + self.shift, order)
         weights = np.linalg.lstsq(x[known][kept], wanted[kept].reshape(kept.sum(), -1), rcond=1e-6)
         points = (tested @ weights[0] - self.shift).reshape(len(tested), -1, 2)
         return self.exchanged(points, points[:, order])
 
     def _ridge(self) -> Callable[[Array, Array], Array]:
         x, tested = (np.concatenate(part) for part in (self.fit_found, self.found))
-        groups = left_out_together(self.fit_names)
+        groups = cross_validation_groups(self.fit_names)
         return lambda rows, wanted: ridge_on_points(x[rows], wanted, tested, groups[rows])
 
     def _features(self, found: list[Array], intercept: bool) -> Array:

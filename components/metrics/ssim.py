@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from torch import Tensor
 
-from components.metrics._support import ImageScore
-from components.ops.image_quality import ssim
+from components.metrics._base import ImageScore
+from components.ops.image.quality import ssim
 from registry.roles import METRICS
 
 

@@ -4,8 +4,15 @@ from __future__ import annotations
 
 from typing import Any
 
-from components.metrics._support import UNITS, Array, frames_seen, lengths, names_of, numpy_of
-from components.ops.statistics import over_time
+from components.metrics._base import (
+    UNITS,
+    Array,
+    context_length,
+    item_names,
+    offset_lengths,
+    to_numpy,
+)
+from components.ops.stats.aggregate import aggregate_steps
 from registry.contract import Batch, Outputs, need
 from registry.roles import METRICS
 
@@ -32,12 +39,12 @@ class StateError:
         """Add a batch."""
         origin = "a pipeline that forecasts (pipelines/forecast)"
         found, truth = need(outputs, "states", origin), need(outputs, "true_states", origin)
-        distance = lengths(numpy_of(found[..., :2]) - numpy_of(truth[..., :2]), 100)
+        distance = offset_lengths(to_numpy(found[..., :2]) - to_numpy(truth[..., :2]), 100)
         self.scores.append(distance.mean(axis=-1))
-        self.seen = frames_seen(batch, found.shape[1])
-        self.names += names_of(batch, len(found))
+        self.seen = context_length(batch, found.shape[1])
+        self.names += item_names(batch, len(found))
 
     def compute(self) -> dict[str, Any]:
         """Return metric, unit, value, interval, n, and further figures under ``extra``."""
-        row = over_time(self.scores, self.names, self.seen)
+        row = aggregate_steps(self.scores, self.names, self.seen)
         return {"metric": "state_error", "unit": UNITS["image"], **row}

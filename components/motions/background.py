@@ -13,7 +13,7 @@ from registry.protocols import Encoder
 from registry.roles import MOTIONS
 
 if TYPE_CHECKING:
-    from registry.testing.examples import Example
+    from registry.testing.example_inputs import Example
 
 
 @MOTIONS.register_module("motions/background")

@@ -6,13 +6,13 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.layers.avgpool_hourglass import AvgpoolHourglass
 from components.layers.conv import Conv2d
 from components.layers.motion_dropout import MotionDropout
-from components.ops.affine import between, inverse, product, turned_by_neighbours
-from components.ops.antialias import reduce
+from components.layers.networks.avgpool_hourglass import AvgpoolHourglass
+from components.ops.affine import inverse, local_similarity, product, region_transform
 from components.ops.gaussians import circular, draw_gaussians
 from components.ops.grid import Grid, at_least_float32, axis, plane
+from components.ops.image.antialias import antialias_downsample
 from components.ops.warp import warp
 from registry.contract import Landmarks, Motion
 from registry.roles import MOTIONS
@@ -92,7 +92,7 @@ class DenseMotion(nn.Module):
         source_landmarks: Landmarks,
         background: Tensor | None = None,
     ) -> Motion:
-        small = reduce(source, self.stride)
+        small = antialias_downsample(source, self.stride)
         height, width = small.shape[-2:]
         drawn = self._draw(landmarks, small) - self._draw(source_landmarks, small)
         motions = local_motions(
@@ -155,7 +155,7 @@ def local_motions(
     """
     xy, source_xy = at_least_float32(landmarks.xy), at_least_float32(source_landmarks.xy)
     if reach:
-        change: Tensor | None = turned_by_neighbours(xy, source_xy, reach)
+        change: Tensor | None = local_similarity(xy, source_xy, reach)
     else:
         change = _change(landmarks, source_landmarks)
     still = torch.eye(2, 3, dtype=xy.dtype, device=xy.device).expand(xy.shape[0], -1, -1)
@@ -175,5 +175,5 @@ def _change(landmarks: Landmarks, source_landmarks: Landmarks) -> Tensor | None:
     if landmarks.affine is not None and source_landmarks.affine is not None:
         return product(source_landmarks.affine, inverse(landmarks.affine))
     if landmarks.cov is not None and source_landmarks.cov is not None:
-        return between(landmarks.cov, source_landmarks.cov)
+        return region_transform(landmarks.cov, source_landmarks.cov)
     return None

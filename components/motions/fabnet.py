@@ -5,7 +5,7 @@ from __future__ import annotations
 import torch
 from torch import Tensor, nn
 
-from components.layers.vector import FromVector
+from components.layers.networks.vector_autoencoder import FromVector
 from components.motions.x2face import moved
 from registry.contract import Landmarks, Motion
 from registry.roles import MOTIONS

@@ -8,8 +8,8 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.layers.avgpool_hourglass import AvgpoolHourglass
 from components.layers.conv import Conv2d
+from components.layers.networks.avgpool_hourglass import AvgpoolHourglass
 from components.ops.gaussians import draw_gaussians, normalise
 from components.ops.grid import Grid, at_least_float32, plane
 from components.ops.warp import warp

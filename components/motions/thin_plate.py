@@ -8,13 +8,13 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.layers.avgpool_hourglass import AvgpoolHourglass, Up
 from components.layers.conv import Conv2d
 from components.layers.motion_dropout import MotionDropout
+from components.layers.networks.avgpool_hourglass import AvgpoolHourglass, Up
 from components.ops.affine import affine
-from components.ops.antialias import reduce
 from components.ops.gaussians import circular, draw_gaussians
 from components.ops.grid import Grid, at_least_float32, plane
+from components.ops.image.antialias import antialias_downsample
 from components.ops.tps import fit
 from components.ops.warp import warp
 from registry.contract import Landmarks, Motion
@@ -110,7 +110,7 @@ class ThinPlate(nn.Module):
         source_landmarks: Landmarks,
         background: Tensor | None = None,
     ) -> Motion:
-        small = reduce(source, self.stride)
+        small = antialias_downsample(source, self.stride)
         height, width = small.shape[-2:]
         drawn = self._draw(landmarks, small) - self._draw(source_landmarks, small)
         motions = self.motions(landmarks, source_landmarks, height, width, background)

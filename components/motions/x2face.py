@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING, Any
 
 from torch import Tensor, nn
 
-from components.layers.vector import FromVector, ToVector
+from components.layers.networks.vector_autoencoder import FromVector, ToVector
 from components.ops.grid import at_least_float32, plane
 from components.ops.warp import warp
 from registry.contract import Landmarks, Motion
 from registry.roles import MOTIONS
 
 if TYPE_CHECKING:
-    from registry.testing.examples import Example
+    from registry.testing.example_inputs import Example
 
 
 @MOTIONS.register_module("motions/x2face")

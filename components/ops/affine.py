@@ -6,6 +6,7 @@ import torch
 from torch import Tensor
 
 from components.ops.grid import at_least_float32
+from registry._compat.import_paths import keep_old_names
 
 ROUND = 1e-3  # variance added in every direction: the square of a pixel's side, of 64 pixels
 UNTURNED = 0.01  # how elongated two Gaussians must be before one turns the other
@@ -47,14 +48,14 @@ def affine(matrix: Tensor, xy: Tensor) -> Tensor:
     return (matrix[..., :2] * xy[..., None, :]).sum(dim=-1) + matrix[..., 2]
 
 
-def root(cov: Tensor) -> Tensor:
+def sqrt_spd(cov: Tensor) -> Tensor:
     """Return the symmetric square roots of positive definite matrices, in closed form.
 
     Shapes:
         (..., 2, 2) -> (..., 2, 2)
 
     Example:
-        >>> root(torch.tensor([[4.0, 0.0], [0.0, 9.0]]))
+        >>> sqrt_spd(torch.tensor([[4.0, 0.0], [0.0, 9.0]]))
         tensor([[2., 0.],
                 [0., 3.]])
     """
@@ -64,7 +65,7 @@ def root(cov: Tensor) -> Tensor:
     return (cov + det * eye) / ((a + d)[..., None, None] + 2 * det).sqrt()
 
 
-def between(cov: Tensor, other: Tensor) -> Tensor:
+def region_transform(cov: Tensor, other: Tensor) -> Tensor:
     """Return how the region of one Gaussian turned and stretched into that of another.
 
     The map M satisfies M cov M^T = other. Of all such maps it is the one that takes the long axis
@@ -88,10 +89,10 @@ def between(cov: Tensor, other: Tensor) -> Tensor:
     norm = (cos.square() + sin.square()).sqrt()
     cos, sin = cos / norm, sin / norm
     turn = torch.stack((cos, -sin, sin, cos), dim=-1).unflatten(-1, (2, 2))
-    return product(product(root(other), turn), inverse(root(cov)))
+    return product(product(sqrt_spd(other), turn), inverse(sqrt_spd(cov)))
 
 
-def turned_by_neighbours(xy: Tensor, other: Tensor, reach: float) -> Tensor:
+def local_similarity(xy: Tensor, other: Tensor, reach: float) -> Tensor:
     """Return how each landmark's surroundings turned and grew, from the landmarks in them.
 
     Neighbours count the more, the nearer they are in both poses: a limb moves as a whole. The
@@ -121,3 +122,6 @@ def turned_by_neighbours(xy: Tensor, other: Tensor, reach: float) -> Tensor:
 def _elongation(cov: Tensor) -> tuple[Tensor, Tensor]:
     a, b, d = cov[..., 0, 0], cov[..., 0, 1], cov[..., 1, 1]
     return (a - d) / (a + d), 2 * b / (a + d)
+
+
+keep_old_names(__name__)

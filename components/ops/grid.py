@@ -7,7 +7,7 @@ from typing import Literal
 import torch
 from torch import Tensor
 
-from components.ops.pixels import from_pixel, to_pixel
+from components.ops.pixel_coordinates import from_pixel, to_pixel
 
 Grid = Literal["half_pixel", "corners", "left_edge"]
 

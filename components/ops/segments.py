@@ -13,8 +13,8 @@ from importlib.util import find_spec
 import torch
 from torch import Tensor
 
+from components.ops.backend.tracing import is_traced
 from components.ops.grid import Grid, at_least_float32, axis
-from components.ops.tracing import is_traced
 
 _SHORTEST = 1e-6  # squared length below which a segment is a point
 
@@ -148,13 +148,13 @@ def _kernel(device: torch.device) -> Callable[[Tensor, Tensor, Tensor], Tensor] 
     if device.type != "cuda" or find_spec("triton") is None:
         return None
     try:
-        from components.ops.segments_triton import least
+        from components.ops.backend.segments_triton import nearest_segment
 
-        least(*(torch.zeros(shape, device=device) for shape in ((1, 2, 6), (2,), (2,))))
+        nearest_segment(*(torch.zeros(shape, device=device) for shape in ((1, 2, 6), (2,), (2,))))
     except Exception as error:  # no C compiler, an old GPU, a read-only cache ...
         warnings.warn(f"skeletons are drawn without Triton, which failed: {error}", stacklevel=2)
         return None
-    return least
+    return nearest_segment
 
 
 def _to_chosen(start: Tensor, end: Tensor, chosen: Tensor, x: Tensor, y: Tensor) -> Tensor:

@@ -13,9 +13,9 @@ from typing import Literal
 import torch
 from torch import Tensor
 
-from components.ops._precision import to_float64
+from components.ops.backend.precision import to_float64
+from components.ops.backend.tracing import is_traced
 from components.ops.grid import Grid, axis, plane
-from components.ops.tracing import is_traced
 
 Kernel = Literal["r2_log_r2", "l1"]
 

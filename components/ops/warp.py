@@ -7,8 +7,8 @@ from typing import Literal
 from torch import Tensor
 from torch.nn import functional as F
 
+from components.ops.backend.memory_format import match_memory_format
 from components.ops.grid import at_least_float32
-from components.ops.layout import laid_out_as
 
 
 def warp(
@@ -38,4 +38,6 @@ def warp(
         align_corners=align_corners,
     )
     moved = moved.to(image.dtype)
-    return laid_out_as(moved, image) if image.shape[1] > 3 else moved  # features, not pictures
+    return (
+        match_memory_format(moved, image) if image.shape[1] > 3 else moved
+    )  # features, not pictures

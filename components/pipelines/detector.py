@@ -9,7 +9,7 @@ import torch
 from torch import Tensor, nn
 
 from registry.contract import Batch, Outputs, as_encoding, need
-from registry.loading import spread
+from registry.data.loader import evenly_spaced
 from registry.protocols import Bottleneck, Encoder
 from registry.roles import PIPELINES
 
@@ -58,7 +58,7 @@ class Detector(nn.Module):
         """Show the annotated poses of ``data.train`` to a bottleneck that learns from them."""
         if self.bottleneck.learn is not None:
             rng = np.random.default_rng(0)
-            items = [dataset.sample(i, rng) for i in spread(len(dataset), POSES)]
+            items = [dataset.sample(i, rng) for i in evenly_spaced(len(dataset), POSES)]
             poses = [np.where(i["visible"][:, None] > 0, i["keypoints"], np.nan) for i in items]
             self.bottleneck.learn(torch.from_numpy(np.stack(poses)))
         return dataset

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor, nn
 
-from components.data.state_cache import fingerprint, read_clips
-from components.data.states import StateClips
-from components.ops.states import constant_velocity, from_states, to_states
+from components.data.landmark_cache import compute_states, fingerprint
+from components.data.landmark_sequences import StateClips
+from components.ops.landmark_states import constant_velocity, from_states, to_states
 from registry.contract import Batch, Landmarks, Outputs, need
-from registry.loading import Cache
+from registry.data.loader import RunCache
 from registry.protocols import Pipeline, Predictor
 from registry.roles import PIPELINES
 
@@ -35,7 +35,7 @@ class Forecast(nn.Module):
         image_pipeline: trained and frozen; detects landmarks in images and redraws an image with
             other landmarks.
         predictor: maps states and a number of steps to predictions; its ``state`` is the kind of
-            state (components/ops/states.py).
+            state (components/ops/landmark_states.py).
         seen: number of true states that the predictor sees in training.
         steps: number of further states that it predicts from its own predictions in training.
         given: number of frames that it sees at inference; None for as many as in training.
@@ -206,7 +206,7 @@ class Forecast(nn.Module):
             )
         return frames[:, self.given - 1], self.read(frames), steps
 
-    def prepare(self, dataset: Any, cache: Cache) -> StateClips:
+    def prepare(self, dataset: Any, cache: RunCache) -> StateClips:
         """Return the states of all frames of a data set, so that training no longer needs images.
 
         Args:
@@ -219,4 +219,4 @@ class Forecast(nn.Module):
         def read(images: Tensor) -> Tensor:
             return self.read(images[:, None])[:, 0]
 
-        return read_clips(dataset, read, mark, device, cache)
+        return compute_states(dataset, read, mark, device, cache)

@@ -10,7 +10,7 @@ import torch
 from torch import Tensor, nn
 
 from components.steps.adversarial import critic_scores
-from components.steps.transfer import feature_pairs, follow, repeated
+from components.steps.relative_motion import expand_batch, feature_pairs, relative_motion
 from registry.contract import Batch, Landmarks, Outputs, as_encoding, need
 from registry.protocols import (
     BackgroundMotion,
@@ -245,8 +245,8 @@ class MotionTransfer(nn.Module):
         def move(frames: Tensor) -> Tensor:
             landmarks = self._landmarks(frames)
             if start is not None:
-                landmarks = follow(own, landmarks, start, adapt_scale)
-            still = repeated((image, own, features), len(frames))
+                landmarks = relative_motion(own, landmarks, start, adapt_scale)
+            still = expand_batch((image, own, features), len(frames))
             motion = self.motion(still[0], landmarks, still[1])
             return self.decoder.decode(still[2], motion)
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor, nn
 
-from components.ops.latent import futures
+from components.ops.latent_noise import fixed_noise
 from components.steps.adversarial import critic_scores
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.protocols import Critic, FramePredictor
@@ -105,7 +105,9 @@ class NextFrames(nn.Module):
         if self.samples:
             shape = (len(seen), self.given - 1 + steps, self.predictor.latent)
             call: Any = self.predictor  # with noise
-            drawn = [call(seen, steps, n)[:, -steps:] for n in futures(self.samples, shape, seen)]
+            drawn = [
+                call(seen, steps, n)[:, -steps:] for n in fixed_noise(self.samples, shape, seen)
+            ]
             extra["samples"] = torch.stack(drawn, dim=1).clamp(0, 1)
         return Outputs(frames=self.forecast(seen, steps), extra=extra)
 

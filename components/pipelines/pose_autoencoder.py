@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from torch import nn
 
-from components.steps.limbs import limbs_of
+from components.steps.select_limbs import select_limbs
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.protocols import Bottleneck, Rasterizer
 from registry.roles import PIPELINES
@@ -37,7 +37,7 @@ class PoseAutoencoder(nn.Module):
 
     def limbs(self) -> list[tuple[int, int]]:
         """Return the limbs that the rasterizer draws."""
-        return limbs_of(self.rasterizer.edges())
+        return select_limbs(self.rasterizer.edges())
 
     def parameter_groups(self) -> dict[str, list[nn.Parameter]]:
         """Return the bottleneck's parameters as the only group."""

@@ -13,12 +13,12 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from components.layers.history import History
+from components.layers.image_pool import ImagePool
+from components.ops.confidence import agreement
 from components.ops.flips import nearer_flip
-from components.ops.score import agreement
 from components.steps.adversarial import critic_scores, frozen_call
-from components.steps.limbs import limbs_of
-from components.steps.transfer import exchanged, follow, repeated
+from components.steps.relative_motion import expand_batch, relative_motion, swap_halves
+from components.steps.select_limbs import select_limbs
 from registry.contract import Appearance, Batch, Landmarks, Layers, Outputs, Pose, as_encoding, need
 from registry.protocols import (
     AppearanceEncoder,
@@ -121,7 +121,7 @@ class Reconstruction(nn.Module):
             if not prior_image_side:
                 raise ValueError("prior_image_history stores images: set prior_image_side.")
             shape = (6, prior_image_side, prior_image_side)
-            self.prior_image_history = History(size=prior_image_history, shape=shape)
+            self.prior_image_history = ImagePool(size=prior_image_history, shape=shape)
         self.image_critic = image_critic
         self.scene_critic = scene_critic
         self.through_bottleneck = through_bottleneck
@@ -181,7 +181,7 @@ class Reconstruction(nn.Module):
 
         pose = self._pose(driving)  # y = Phi(x), p = eta(y), y* = beta(p)
         mutual = self.mutual and self.training
-        source_pose = exchanged(pose) if mutual else self._source_pose(source)
+        source_pose = swap_halves(pose) if mutual else self._source_pose(source)
         appearance = self._appearance(source, source_pose)
         render, layers = self._render(
             pose.drawn, appearance, source, source_pose
@@ -280,7 +280,7 @@ class Reconstruction(nn.Module):
 
     def limbs(self) -> list[tuple[int, int]]:
         """Return the limbs that the rasterizer draws, including learned ones."""
-        return limbs_of(self.rasterizer.edges())
+        return select_limbs(self.rasterizer.edges())
 
     @torch.no_grad()
     def predict(self, images: Tensor) -> Outputs:
@@ -402,10 +402,10 @@ class Reconstruction(nn.Module):
         def move(frames: Tensor) -> Tensor:
             if start is not None and own is not None:
                 now = need(self.predict(frames), "landmarks")
-                drawn = self.rasterizer(follow(own, now, start, adapt_scale))
+                drawn = self.rasterizer(relative_motion(own, now, start, adapt_scale))
             else:
                 drawn = self._drawn(frames)
-            still = repeated((appearance, image, pose), len(frames))
+            still = expand_batch((appearance, image, pose), len(frames))
             return self._render(drawn, *still)[0]
 
         return move

@@ -8,8 +8,8 @@ import torch
 from torch import Tensor, nn
 
 from components.ops.grid import at_least_float32
-from components.ops.latent import divergence
-from components.ops.states import NUMBERS, Kind
+from components.ops.landmark_states import NUMBERS, Kind
+from components.ops.latent_noise import kl_divergence
 from registry.roles import PREDICTORS
 
 WIDEST = 10.0  # logarithm of a variance
@@ -71,7 +71,7 @@ class LearnedPrior(nn.Module):
 
         told = _normal(self.tell(self.posterior(future)[0]))
         hidden, remembered = self.prior(past)
-        self.divergence = divergence(*told, *_normal(self.guess(hidden)))
+        self.divergence = kl_divergence(*told, *_normal(self.guess(hidden)))
         change = torch.diff(past, dim=1, prepend=past[:, :1])
         hidden, memory = self.lstm(torch.cat((past, change, _drawn(*told, known)), dim=-1))
         predicted = [past + self.linear(hidden)]

@@ -6,7 +6,7 @@ import torch
 from torch import Tensor, nn
 
 from components.ops.grid import at_least_float32
-from components.ops.states import NUMBERS, Kind
+from components.ops.landmark_states import NUMBERS, Kind
 from registry.roles import PREDICTORS
 
 

@@ -12,12 +12,12 @@ from components.layers.blocks import upsample2
 from components.layers.conv import Conv2d
 from components.layers.instance_norm import InstanceNorm
 from components.ops.grid import at_least_float32
-from components.ops.kernels import apply_kernels
-from components.ops.latent import divergence
+from components.ops.image.dynamic_filters import apply_kernels
+from components.ops.latent_noise import kl_divergence
 from registry.roles import PREDICTORS
 
 if TYPE_CHECKING:
-    from registry.testing.examples import Example
+    from registry.testing.example_inputs import Example
 
 SIDE, MOVED = 5, 4  # of a kernel; kernels
 LEAST = 1e-12  # of a kernel's numbers
@@ -110,7 +110,7 @@ class Savp(nn.Module):
             told = at_least_float32(self.posterior(2 * pairs - 1)).unflatten(0, (batch, count))
             mean, spread = told.chunk(2, dim=-1)
             spread = spread.clamp(-WIDEST, WIDEST)
-            self.divergence = divergence(mean, spread, torch.zeros_like(mean), 0 * spread)
+            self.divergence = kl_divergence(mean, spread, torch.zeros_like(mean), 0 * spread)
             known = mean + (spread / 2).exp() * noise[:, :count]
             noise = torch.cat((known, noise[:, count:]), dim=1)
         vectors: Tensor = self.vectors(noise)[0]

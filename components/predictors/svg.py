@@ -12,7 +12,7 @@ from registry.protocols import Decoder, Encoder, Predictor
 from registry.roles import PREDICTORS
 
 if TYPE_CHECKING:
-    from registry.testing.examples import Example
+    from registry.testing.example_inputs import Example
 
 
 @PREDICTORS.register_module("predictors/svg")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from torch import Tensor, nn
 
-from components.layers.history import History
+from components.layers.image_pool import ImagePool
 from components.steps.adversarial import critic_scores
 from registry.contract import CriticScores
 from registry.protocols import Critic
@@ -29,7 +29,9 @@ class UnpairedPoses(nn.Module):
     def __init__(self, *, critic: Critic, image_size: int, history: int = 50) -> None:
         super().__init__()
         self.critic = critic
-        self.history = History(size=history, shape=(1, image_size, image_size)) if history else None
+        self.history = (
+            ImagePool(size=history, shape=(1, image_size, image_size)) if history else None
+        )
 
     def forward(self, pose_image: Tensor, prior_drawn: Tensor) -> CriticScores:
         return critic_scores(self.critic, pose_image, prior_drawn, replay=self.history)

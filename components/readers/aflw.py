@@ -8,8 +8,8 @@ from pathlib import Path
 
 import numpy as np
 
-from components.data.reading import images_of
-from components.data.tables import read_mat
+from components.data.binary.mat_cdf import read_mat
+from components.data.media.frame_iterators import iter_images
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -58,7 +58,7 @@ class AFLW:
             points = np.asarray(read_mat(self.raw / f"aflw_{split}_keypoints.mat")["gt"], float)
             yield RawClip(
                 name=split,
-                images=partial(images_of, [self.raw / "output" / line for line in lines]),
+                images=partial(iter_images, [self.raw / "output" / line for line in lines]),
                 split=split,
                 frames=[Path(line).with_suffix("").as_posix() for line in lines],
                 xy=points[..., ::-1],

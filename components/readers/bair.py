@@ -10,9 +10,9 @@ from typing import Any, Literal
 
 import numpy as np
 
-from components.data.split_videos import LAYOUT, SplitVideos, frames_at
-from components.data.tfrecord import bytes_of, records
-from components.data.video import natural
+from components.data.binary.tfrecord import iter_records, read_bytes_features
+from components.data.media.video import natural_sort_key
+from components.data.sources.train_test_videos import LAYOUT, SplitVideos, iter_clip_frames
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -55,11 +55,11 @@ class BAIR:
         root = Path(raw, "softmotion30_44k")
         self.root = root if root.is_dir() else Path(raw)
         self.files = {
-            split: sorted((self.root / split).glob("*.tfrecords"), key=natural)
+            split: sorted((self.root / split).glob("*.tfrecords"), key=natural_sort_key)
             for split in ("train", "test")
         }
         self.folders = {
-            split: sorted((self.root / split).glob("*/*/"), key=natural)
+            split: sorted((self.root / split).glob("*/*/"), key=natural_sort_key)
             for split in ("train", "test")
         }
         self.videos = None
@@ -73,7 +73,7 @@ class BAIR:
             return
         for split in ("train", "test"):
             for path in self.files[split]:
-                for number, (start, length) in enumerate(records(path), 1):
+                for number, (start, length) in enumerate(iter_records(path), 1):
                     yield RawClip(
                         name=f"{split}/{path.stem}/{number}",
                         images=partial(_trajectory, path, start, length, self.camera),
@@ -84,7 +84,7 @@ class BAIR:
                 for folder in self.folders[split]:
                     yield RawClip(
                         name=f"{split}/{folder.parent.name}/{folder.name}",
-                        images=partial(frames_at, folder),
+                        images=partial(iter_clip_frames, folder),
                         split=split,
                         file=f"{split}/{folder.parent.name}/{folder.name}",
                     )
@@ -93,7 +93,7 @@ class BAIR:
 def _trajectory(path: Path, start: int, length: int, camera: str) -> Iterator[Any]:
     """Yield the frames of the record at a place of a file."""
     try:
-        found = bytes_of(path, start, length)
+        found = read_bytes_features(path, start, length)
         for t in range(FRAMES):
             raw = found[f"{t}/{camera}/encoded"]
             yield np.frombuffer(raw, np.uint8).reshape(SIDE, SIDE, 3)

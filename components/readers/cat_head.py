@@ -8,10 +8,10 @@ from pathlib import Path
 
 import numpy as np
 
-from components.data.annotations import read_text
-from components.data.boxes import around
-from components.data.reading import images_of
-from components.data.video import natural
+from components.data.formats.text import read_text
+from components.data.media.boxes import squares_around
+from components.data.media.frame_iterators import iter_images
+from components.data.media.video import natural_sort_key
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -56,7 +56,7 @@ class CatHead:
 
     def __init__(self, *, raw: str, scale: float = 1.5) -> None:
         self.scale = scale
-        found = {path.stem: path for path in sorted(Path(raw).rglob("*.cat"), key=natural)}
+        found = {path.stem: path for path in sorted(Path(raw).rglob("*.cat"), key=natural_sort_key)}
         if not found:
             raise FileNotFoundError(
                 f"readers/cat_head: no .cat file in '{raw}' or below. Get the images from "
@@ -83,10 +83,10 @@ class CatHead:
             xy = xy[:, KEPT]
             yield RawClip(
                 name=split,
-                images=partial(images_of, [label.with_suffix("") for label in labels]),
+                images=partial(iter_images, [label.with_suffix("") for label in labels]),
                 split=split,
                 frames=[Path(label.stem).stem for label in labels],
-                boxes=around(xy, self.scale),
+                boxes=squares_around(xy, self.scale),
                 xy=xy,
             )
 

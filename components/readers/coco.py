@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from components.data.formats.coco import read_coco
-from components.data.objects import clips_of_objects
+from components.data.sources.instance_crops import instance_clips
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -42,4 +42,4 @@ class COCO:
 
     def clips(self) -> Iterator[RawClip]:
         """Yield ``train/0``, ``test/0`` ..., at most 500 objects each."""
-        yield from clips_of_objects(self.labels, self.folder, self.scale)
+        yield from instance_clips(self.labels, self.folder, self.scale)

@@ -7,7 +7,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from components.data.fit import ROOM
 from components.data.formats.deeplabcut import (
     ProjectConfig,
     find_tables,
@@ -15,7 +14,8 @@ from components.data.formats.deeplabcut import (
     read_deeplabcut,
 )
 from components.data.formats.instances import locate_files, select_keypoints
-from components.data.video import VIDEO_SUFFIXES, is_video, natural
+from components.data.media.resize import ROOM
+from components.data.media.video import VIDEO_SUFFIXES, is_video, natural_sort_key
 from components.readers.video import Video
 from registry.errors import ConfigError
 from registry.raw import About, RawClip
@@ -108,7 +108,7 @@ class DeepLabCut:
         if search is not None and not search.is_dir():
             raise FileNotFoundError(f"readers/deeplabcut: no folder '{search}'. Check videos=.")
         folder = search or project / "videos"
-        nearby = sorted(filter(is_video, folder.glob("*")), key=natural)
+        nearby = sorted(filter(is_video, folder.glob("*")), key=natural_sort_key)
         stored = config.videos or tuple(path.absolute().as_posix() for path in nearby)
         try:
             found = locate_files(stored, project, search, VIDEO_SUFFIXES)
@@ -124,7 +124,7 @@ class DeepLabCut:
         used = {path.resolve(): path for _, path in sorted(found.items())}
         if unlisted := [p.name for p in nearby if p.is_file() and p.resolve() not in used]:
             self._notes.append(f"'{folder}': not in config.yaml, left out: {', '.join(unlisted)}.")
-        return sorted(used.values(), key=natural)
+        return sorted(used.values(), key=natural_sort_key)
 
     @property
     def notes(self) -> list[str]:

@@ -11,10 +11,10 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.boxes import around, squared
-from components.data.reading import frames_of_video, images_of
-from components.data.tables import library, read_cdf, read_mat
-from components.data.video import is_image, natural
+from components.data.binary.mat_cdf import import_optional, read_cdf, read_mat
+from components.data.media.boxes import squares_around, to_squares
+from components.data.media.frame_iterators import iter_images, iter_video_frames
+from components.data.media.video import is_image, natural_sort_key
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -88,7 +88,9 @@ class H36M:
         self.videos: list[tuple[str, str, Path, bool]] = []  # subject, clip, pose file, is test
         for subject in (*subjects, *test_subjects):
             folder = Path(raw, f"S{subject}", "MyPoseFeatures", poses)
-            for path in sorted((*folder.glob("*.cdf"), *folder.glob("*.mat")), key=natural):
+            for path in sorted(
+                (*folder.glob("*.cdf"), *folder.glob("*.mat")), key=natural_sort_key
+            ):
                 if found := NAME.fullmatch(path.stem):
                     action, number, camera = found.groups()
                     action = FORMER.get(action.lower(), action.lower())
@@ -125,14 +127,14 @@ class H36M:
 
     def _boxes(self, path: Path, xy: Array) -> Array:
         """Return squares (T, 4) around the subject."""
-        own = around(xy, MARGIN)
+        own = squares_around(xy, MARGIN)
         file = path.parents[2] / "MySegmentsMat" / "ground_truth_bb" / f"{path.stem}.mat"
         if not file.is_file():
             return own
-        with library("h5py", "the boxes of Human3.6M").File(file) as masks:
+        with import_optional("h5py", "the boxes of Human3.6M").File(file) as masks:
             found = np.array([_box(masks[one][()].T) for one in masks["Masks"][()].ravel()])
         known = found[: len(own), 2] > 0
-        own[: len(found)][known] = squared(found[: len(own)][known])
+        own[: len(found)][known] = to_squares(found[: len(own)][known])
         return own
 
 
@@ -147,9 +149,9 @@ def _images(path: Path, frames: Array) -> Any:
     """Return what yields the frames of the video that belongs to a pose file."""
     video = path.parents[2] / "Videos" / f"{path.stem}.mp4"
     if not video.is_file() and (folder := video.with_suffix("")).is_dir():
-        files = sorted(filter(is_image, folder.iterdir()), key=natural)
-        return partial(images_of, [files[t] for t in frames if t < len(files)])
-    return partial(frames_of_video, video, frames.tolist())
+        files = sorted(filter(is_image, folder.iterdir()), key=natural_sort_key)
+        return partial(iter_images, [files[t] for t in frames if t < len(files)])
+    return partial(iter_video_frames, video, frames.tolist())
 
 
 def _box(mask: Array) -> tuple[int, int, int, int]:

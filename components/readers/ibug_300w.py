@@ -8,10 +8,10 @@ from pathlib import Path
 
 import numpy as np
 
-from components.data.boxes import around
-from components.data.labels import FACE_EDGES, FACE_FLIPS, FACE_NAMES, pts_points
-from components.data.reading import images_of
-from components.data.video import IMAGE_SUFFIXES, natural
+from components.data.formats.penn_300w import FACE_EDGES, FACE_FLIPS, FACE_NAMES, read_pts_file
+from components.data.media.boxes import squares_around
+from components.data.media.frame_iterators import iter_images
+from components.data.media.video import IMAGE_SUFFIXES, natural_sort_key
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -67,7 +67,7 @@ class IBug300W:
     def __init__(self, *, raw: str, scale: float = 1.7) -> None:
         self.scale = scale
         self.parts = {
-            part: sorted(Path(raw, part).glob("*.pts"), key=natural)
+            part: sorted(Path(raw, part).glob("*.pts"), key=natural_sort_key)
             for part in PARTS
             if Path(raw, part).is_dir()
         }
@@ -80,14 +80,14 @@ class IBug300W:
     def clips(self) -> Iterator[RawClip]:
         """Yield ``afw`` ..., with the stems of the images as names of frames."""
         for part, labels in self.parts.items():
-            points = np.stack([pts_points(label, 68) for label in labels])
+            points = np.stack([read_pts_file(label, 68) for label in labels])
             yield RawClip(
                 name=part,
-                images=partial(images_of, [_image(label) for label in labels]),
+                images=partial(iter_images, [_image(label) for label in labels]),
                 split=PARTS[part][0],
                 file=part,
                 frames=[label.stem for label in labels],
-                boxes=around(points, self.scale),
+                boxes=squares_around(points, self.scale),
                 xy=points,
             )
 

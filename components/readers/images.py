@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
-from components.data.clips import find_clips
-from components.data.reading import frames_of_video, images_of
+from components.data.media.frame_iterators import iter_images, iter_video_frames
+from components.data.sources.find_clips import find_clips
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -37,9 +37,9 @@ class Images:
     def clips(self) -> Iterator[RawClip]:
         """Yield the clips in natural order."""
         for clip in self.found:
-            images, names = partial(images_of, clip.paths), [path.name for path in clip.paths]
+            images, names = partial(iter_images, clip.paths), [path.name for path in clip.paths]
             file = clip.paths[0].parent
             if clip.one_file:
                 file, names = clip.paths[0], []
-                images = partial(frames_of_video, file)
+                images = partial(iter_video_frames, file)
             yield RawClip(name=clip.name, images=images, file=str(file.absolute()), frames=names)

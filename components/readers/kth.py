@@ -8,8 +8,8 @@ from functools import partial
 from pathlib import Path
 from typing import Literal
 
-from components.data.reading import frames_of_video
-from components.data.video import natural
+from components.data.media.frame_iterators import iter_video_frames
+from components.data.media.video import natural_sort_key
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -49,7 +49,7 @@ class KTH:
     def __init__(
         self, *, raw: str, test_persons: Literal["17-25", "21-25", "original"] = "17-25"
     ) -> None:
-        self.videos = sorted(Path(raw).rglob("person*_uncomp.avi"), key=natural)
+        self.videos = sorted(Path(raw).rglob("person*_uncomp.avi"), key=natural_sort_key)
         tables = sorted(Path(raw).rglob(RANGES))
         if not self.videos or not tables:
             lacks = f"no {RANGES}" if self.videos else "no person*_uncomp.avi"
@@ -75,7 +75,7 @@ class KTH:
                 frames = range(first - 1, last)
                 yield RawClip(
                     name=f"person{person}/{action}_d{scene}/{number}",
-                    images=partial(frames_of_video, path, frames),
+                    images=partial(iter_video_frames, path, frames),
                     split="test" if int(person) in self.test else "train",
                     identity=f"person{person}",
                     file=path.name,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from components.data.split_videos import LAYOUT, SplitVideos
+from components.data.sources.train_test_videos import LAYOUT, SplitVideos
 from registry.raw import About, RawClip
 from registry.roles import READERS
 

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import numpy as np
 
-from components.data.boxes import around
-from components.data.reading import images_of
-from components.data.tables import read_mat
-from components.data.video import natural
+from components.data.binary.mat_cdf import read_mat
+from components.data.media.boxes import squares_around
+from components.data.media.frame_iterators import iter_images
+from components.data.media.video import natural_sort_key
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -68,8 +68,8 @@ class MPI3DHP:
         self, *, raw: str, cameras: tuple[int, ...] = (0, 1, 2, 4, 5, 6, 7, 8), stride: int = 10
     ) -> None:
         self.cameras, self.stride = cameras, stride
-        self.training = sorted(Path(raw).rglob("annot.mat"), key=natural)
-        self.testing = sorted(Path(raw).rglob("annot_data.mat"), key=natural)
+        self.training = sorted(Path(raw).rglob("annot.mat"), key=natural_sort_key)
+        self.testing = sorted(Path(raw).rglob("annot_data.mat"), key=natural_sort_key)
         if not self.training and not self.testing:
             raise FileNotFoundError(
                 f"readers/mpi_3dhp: no S1/Seq1/annot.mat in '{raw}' or below. Get the data from "
@@ -90,7 +90,7 @@ class MPI3DHP:
                     identity=subject,
                     file=f"{subject}/{sequence}/annot.mat",
                     frames=[f"{t * self.stride:06d}" for t in range(len(xy))],
-                    boxes=around(xy, MARGIN),
+                    boxes=squares_around(xy, MARGIN),
                     xy=xy,
                 )
         for path in self.testing:
@@ -103,11 +103,11 @@ class MPI3DHP:
             files = [path.parent / "imageSequence" / f"img_{t + 1:06d}.jpg" for t in valid]
             yield RawClip(
                 name=name,
-                images=partial(images_of, files),
+                images=partial(iter_images, files),
                 split="test",
                 identity=re.sub(r"\W", "", name),
                 file=f"{name}/imageSequence",
                 frames=[file.stem for file in files],
-                boxes=around(xy, MARGIN)[valid],
+                boxes=squares_around(xy, MARGIN)[valid],
                 xy=xy[valid],
             )

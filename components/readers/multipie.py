@@ -9,10 +9,10 @@ from pathlib import Path
 
 import numpy as np
 
-from components.data.boxes import around
-from components.data.labels import FACE_EDGES, FACE_FLIPS, FACE_NAMES
-from components.data.tables import read_mat
-from components.data.video import natural
+from components.data.binary.mat_cdf import read_mat
+from components.data.formats.penn_300w import FACE_EDGES, FACE_FLIPS, FACE_NAMES
+from components.data.media.boxes import squares_around
+from components.data.media.video import natural_sort_key
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -48,7 +48,7 @@ class MultiPIE:
     def __init__(self, *, raw: str, scale: float = 1.7) -> None:
         self.scale = scale
         self.files: defaultdict[str, list[Path]] = defaultdict(list)
-        for path in sorted(Path(raw).rglob("*_lm.mat"), key=natural):
+        for path in sorted(Path(raw).rglob("*_lm.mat"), key=natural_sort_key):
             if found := LABEL.fullmatch(path.name):
                 self.files[found[1]].append(path)
         if not self.files:
@@ -69,6 +69,6 @@ class MultiPIE:
                     split="prior",
                     identity=person,
                     frames=list(frontal),
-                    boxes=around(xy, self.scale),
+                    boxes=squares_around(xy, self.scale),
                     xy=xy,
                 )

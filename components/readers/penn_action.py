@@ -9,10 +9,10 @@ from pathlib import Path
 
 import numpy as np
 
-from components.data.boxes import squared
-from components.data.labels import PENN_ACTION, penn_action_clip
-from components.data.reading import images_of
-from components.data.video import natural
+from components.data.formats.penn_300w import PENN_ACTION, read_penn_action_clip
+from components.data.media.boxes import to_squares
+from components.data.media.frame_iterators import iter_images
+from components.data.media.video import natural_sort_key
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -58,7 +58,7 @@ class PennAction:
         self, *, raw: str, actions: tuple[str, ...] = (), views: tuple[str, ...] = ()
     ) -> None:
         folder = Path(raw, "labels") if Path(raw, "labels").is_dir() else Path(raw)
-        self.labels = sorted(folder.glob("*.mat"), key=natural)
+        self.labels = sorted(folder.glob("*.mat"), key=natural_sort_key)
         self.frames = Path(raw, "frames")
         self.actions, self.views = actions, views
         if not self.labels:
@@ -71,7 +71,7 @@ class PennAction:
         """Yield ``jumping_jacks/0623`` ..."""
         seen: Counter[str] = Counter()
         for label in self.labels:
-            video = penn_action_clip(label)
+            video = read_penn_action_clip(label)
             if self.actions and video.action not in self.actions:
                 continue
             if self.views and video.view not in self.views:
@@ -81,12 +81,12 @@ class PennAction:
             files = [self.frames / label.stem / f"{t + 1:06d}.jpg" for t in range(len(video.xy))]
             yield RawClip(
                 name=f"{video.action}/{label.stem}",
-                images=partial(images_of, files) if self.frames.is_dir() else None,
+                images=partial(iter_images, files) if self.frames.is_dir() else None,
                 split="prior" if prior else "train" if video.train else "test",
                 identity=label.stem,
                 file=f"frames/{label.stem}",
                 frames=[file.stem for file in files],
-                boxes=squared(video.boxes),
+                boxes=to_squares(video.boxes),
                 xy=np.where(video.visible[..., None] > 0, video.xy, np.nan),
                 visible=video.visible,
             )

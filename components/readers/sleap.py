@@ -20,9 +20,9 @@ from components.data.formats.instances import (
 )
 from components.data.formats.pose_files import read_annotations
 from components.data.formats.sleap import read_frames
-from components.data.objects import instance_boxes
-from components.data.reading import frames_of_video, images_of
-from components.data.video import VIDEO_SUFFIXES, is_video, natural
+from components.data.media.frame_iterators import iter_images, iter_video_frames
+from components.data.media.video import VIDEO_SUFFIXES, is_video, natural_sort_key
+from components.data.sources.instance_crops import instance_boxes
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -121,7 +121,7 @@ class SLEAP:
                 groups[instance.source, row_name.rpartition("/")[0]].append(row)
         for (index, name), rows in groups.items():
             source, file = labels.sources[index], self._files[index]
-            rows.sort(key=lambda row: natural(labels.instances[row].frame))
+            rows.sort(key=lambda row: natural_sort_key(labels.instances[row].frame))
             frames = [labels.instances[row].frame for row in rows]
             xy = np.where(labels.visible[rows, :, None] > MISSING, labels.xy[rows], np.nan)
             images: Any
@@ -129,11 +129,11 @@ class SLEAP:
                 positions = [labels.instances[row].position for row in rows]
                 images = partial(read_frames, file, source, positions)
             elif source.is_folder:
-                images = partial(images_of, [file / frame for frame in frames])
+                images = partial(iter_images, [file / frame for frame in frames])
             elif file.suffix.lower() in STACK_SUFFIXES:
                 images = partial(read_frames, file, source, list(map(int, frames)))
             else:
-                images = partial(frames_of_video, file, list(map(int, frames)))
+                images = partial(iter_video_frames, file, list(map(int, frames)))
             yield RawClip(
                 name=name or file.stem,
                 images=images,
@@ -164,7 +164,7 @@ def _from_table(labels: Annotations, videos: Path) -> InstanceAnnotations:
 
 
 def _check_size(file: Path, source: Source) -> None:
-    frame = next(frames_of_video(file, [0]))
+    frame = next(iter_video_frames(file, [0]))
     # a frame that cannot be decoded is reported with its clip
     if not isinstance(frame, Exception) and (size := frame.shape[1::-1]) != source.size:
         raise ValueError(

@@ -11,23 +11,23 @@ from typing import Any
 
 import numpy as np
 
-from components.data.clips import Clip, find_clips, tell_apart
-from components.data.files import match_frames
-from components.data.fit import ROOM
-from components.data.following import Crop, follow
 from components.data.formats.annotations import MISSING, Annotations
 from components.data.formats.instances import InstanceAnnotations
 from components.data.formats.pose_files import read_annotations
-from components.data.moving import alone
-from components.data.objects import instance_boxes
-from components.data.reading import frames_of_video, images_of
+from components.data.media.frame_iterators import iter_images, iter_video_frames
+from components.data.media.resize import ROOM
+from components.data.motion.autocrop import Crop, autocrop
+from components.data.motion.foreground import isolate_subject
+from components.data.sources.file_frames import match_frames
+from components.data.sources.find_clips import Clip, find_clips, make_names_unique
+from components.data.sources.instance_crops import instance_boxes
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
 
 @READERS.register_module("readers/video")
 class Video:
-    """One clip per thing that moves, as long as it is seen; without `follow`, one per recording.
+    """One clip per thing that moves, as long as it is seen; without `autocrop`, one per recording.
 
     If there are several things, a clip shows one of them, and the empty scene where others are.
 
@@ -80,7 +80,7 @@ class Video:
             if not path.exists():
                 raise FileNotFoundError(f"readers/video: there is no '{path}'.")
             self.recordings += find_clips(path)
-        tell_apart(self.recordings)
+        make_names_unique(self.recordings)
         for clip in self.recordings:
             if clip.reader is not None:
                 clip.reader.warn = False  # what is missing is among the notes
@@ -105,7 +105,7 @@ class Video:
             crops: list[Crop] | None = None
             scene, threshold = None, 0.0
             if self.follow:
-                found = follow(partial(self._readable, clip), _fps(clip), self.room)
+                found = autocrop(partial(self._readable, clip), _fps(clip), self.room)
                 self.notes += [f"{clip.name}: {note}" for note in found.notes]
                 crops, total, scene = found.crops, found.frames, found.scene
                 threshold = found.threshold
@@ -203,7 +203,7 @@ class Video:
     def _readable(self, clip: Clip) -> Iterator[Any]:
         """Yield the frames; instead of one that cannot be read, the next one of its folder."""
         frame, missing = None, 0
-        found = images_of(clip.paths) if clip.reader is None else frames_of_video(clip.reader)
+        found = iter_images(clip.paths) if clip.reader is None else iter_video_frames(clip.reader)
         for image in found:
             if isinstance(image, Exception):
                 note = f"{clip.name}: {image}"
@@ -252,12 +252,12 @@ def _origin(clip: Clip, frames: Sequence[int]) -> dict[str, Any]:
 
 def _images(clip: Clip, frames: Sequence[int]) -> Any:
     if clip.reader is not None:
-        return partial(frames_of_video, clip.reader, frames)
-    return partial(images_of, [clip.paths[t] for t in frames])
+        return partial(iter_video_frames, clip.reader, frames)
+    return partial(iter_images, [clip.paths[t] for t in frames])
 
 
 def _alone(images: Any, *others: Any) -> Iterator[Any]:
-    return alone(images(), *others)
+    return isolate_subject(images(), *others)
 
 
 def _rows(

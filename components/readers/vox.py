@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
-from components.data.split_videos import LAYOUT, SplitVideos, frames_at
-from components.data.video import natural
+from components.data.media.video import natural_sort_key
+from components.data.sources.train_test_videos import LAYOUT, SplitVideos, iter_clip_frames
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -57,10 +57,10 @@ class Vox:
             yield from self.videos
             return
         for person in sorted(self.frames.iterdir()):
-            for track in sorted(person.glob("1.6/*/*"), key=natural):
+            for track in sorted(person.glob("1.6/*/*"), key=natural_sort_key):
                 yield RawClip(
                     name=f"{person.name}/{track.parent.name}/{track.name}",
-                    images=partial(frames_at, track),
+                    images=partial(iter_clip_frames, track),
                     split="test" if person.name in self.tested else "train",
                     identity=person.name,
                     file=track.relative_to(self.frames).as_posix(),

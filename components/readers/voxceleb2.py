@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
-from components.data.reading import every_frame
+from components.data.media.frame_iterators import iter_strided_frames
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -57,7 +57,7 @@ class VoxCeleb2:
                             path = root / person / video / file
                             yield RawClip(
                                 name=f"{person}/{video}/{path.stem}",
-                                images=partial(every_frame, path, self.stride),
+                                images=partial(iter_strided_frames, path, self.stride),
                                 split=split,
                                 identity=person,
                                 file=f"{part}/mp4/{person}/{video}/{file}",

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from components.data.formats.annotations import make_annotations
 from components.data.formats.yolo import read_yolo_dataset
-from components.data.objects import clips_of_objects
+from components.data.sources.instance_crops import instance_clips
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -54,5 +54,5 @@ class YOLO:
             subset = make_annotations(
                 labels.names, (labels.files[k] for k in rows), labels.xy[rows], labels.visible[rows]
             )
-            for number, clip in enumerate(clips_of_objects(subset, self.dataset.root, self.scale)):
+            for number, clip in enumerate(instance_clips(subset, self.dataset.root, self.scale)):
                 yield replace(clip, name=f"{split}/{number}", split=split)

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from torch import Tensor
 
-from components.ops.randomness import ItemRandom
+from components.ops.per_item_random import ItemRandom
 from components.transforms.color_jitter import shift_hue
 from registry.contract import Batch, need
 from registry.roles import TRANSFORMS

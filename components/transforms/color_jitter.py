@@ -8,7 +8,7 @@ import torch
 from torch import Tensor
 from torchvision.transforms.v2 import functional as F
 
-from components.ops.randomness import ItemRandom
+from components.ops.per_item_random import ItemRandom
 from registry.contract import Batch, need
 from registry.roles import TRANSFORMS
 

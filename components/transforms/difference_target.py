@@ -9,7 +9,7 @@ from torch import Tensor
 from torch.nn import functional as F
 
 from components.ops.grid import at_least_float32
-from components.ops.image_quality import blur, similarity
+from components.ops.image.quality import gaussian_blur, ssim_terms
 from registry.contract import Batch, need
 from registry.roles import TRANSFORMS
 
@@ -51,5 +51,5 @@ def difference(first: Tensor, second: Tensor) -> Tensor:
     # grey 0 keeps the squares small, whose differences are the variances; structure ignores it
     both = at_least_float32(torch.cat((first, second))) - 0.5
     with torch.autocast(both.device.type, enabled=False):
-        _, structure = similarity(*F.pad(both, (10, 10, 10, 10), mode="replicate").chunk(2))
-        return blur((1 - structure).mean(dim=1, keepdim=True) / 2, 1.0)
+        _, structure = ssim_terms(*F.pad(both, (10, 10, 10, 10), mode="replicate").chunk(2))
+        return gaussian_blur((1 - structure).mean(dim=1, keepdim=True) / 2, 1.0)

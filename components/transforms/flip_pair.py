@@ -9,7 +9,7 @@ import torch
 from torch import Tensor
 
 from components.ops.flips import flip_order
-from components.ops.randomness import ItemRandom
+from components.ops.per_item_random import ItemRandom
 from registry.contract import Batch, need
 from registry.roles import TRANSFORMS
 

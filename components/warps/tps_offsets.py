@@ -7,7 +7,7 @@ import math
 import torch
 from torch import Tensor
 
-from components.ops.randomness import ItemRandom
+from components.ops.per_item_random import ItemRandom
 from components.ops.tps import Spline, affine_matrix, control_grid, fit
 from registry.roles import WARPS
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import torch
 from torch import Tensor
 
-from components.ops.randomness import ItemRandom
+from components.ops.per_item_random import ItemRandom
 from components.ops.tps import Spline, affine_matrix, fit
 from registry.roles import WARPS
 

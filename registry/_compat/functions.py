@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import Any, Literal, get_args, get_origin
 
-from registry.kinds import hints_of
 from registry.roles import ROLES
+from registry.typecheck import get_constructor_hints
 
 
 def literals_of(cls: Any) -> dict[str, tuple[Any, ...]]:
     """Return the allowed values of each constructor argument that is annotated ``Literal``."""
-    hints = hints_of(cls)
+    hints = get_constructor_hints(cls)
     return {key: get_args(hint) for key, hint in hints.items() if get_origin(hint) is Literal}
 
 

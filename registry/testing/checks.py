@@ -2,7 +2,7 @@
 
     registry.check("encoders/acme/convnext", width=8)
 
-A component is called with the example inputs of its role, from registry/testing/examples.py. Their
+A component is called with the example inputs of its role, from registry/testing/example_inputs.py. Their
 sizes follow the constructor's arguments ``image_size``, ``num_landmarks``, ``edges``,
 ``in_channels``, ``appearance_channels`` and ``features``, its own or those of a nested part. A
 component that needs other inputs has a method ``example`` that makes them. Only the form of hooks
@@ -29,7 +29,7 @@ from torch import Tensor, nn
 from registry._compat.configs import translate_component
 from registry._compat.signatures import current_signature
 from registry._compat.tables import RETIRED_COMPONENTS
-from registry.build import build, fault, resolve
+from registry.build import build, protocol_mismatch, resolve
 from registry.contract import (
     Batch,
     CriticScores,
@@ -43,10 +43,10 @@ from registry.contract import (
     as_encoding,
     as_judgement,
 )
-from registry.device import fast_bfloat16
-from registry.docs import docstring
+from registry.docstrings import get_docstring
 from registry.protocols import PROTOCOLS, BackgroundMotion, ImageDataset, MotionDecoder
-from registry.testing.examples import BATCH, Example
+from registry.runtime.device import fast_bfloat16
+from registry.testing.example_inputs import BATCH, Example
 
 NO_SHAPES = ("pipelines", "hooks", "datasets", "readers", "metrics", "losses")
 NO_SOURCE = ("datasets", "readers", "transforms", "warps", "metrics", "hooks")
@@ -121,7 +121,7 @@ def check_form(name: str, cls: Any) -> None:
     if built_in:
         place = f"components.{role}.{last}"
         _require(cls.__module__ == place, f"{name}: it is in {cls.__module__}, not in {place}")
-    faults = [fault(cls, protocol) for protocol in PROTOCOLS[role]]
+    faults = [protocol_mismatch(cls, protocol) for protocol in PROTOCOLS[role]]
     _require(not all(faults), f"{name}: {faults[0]}; see registry/protocols.py")
     own = cls.__init__ is not nn.Module.__init__
     for parameter in current_signature(cls).parameters.values() if own else ():
@@ -133,7 +133,7 @@ def check_form(name: str, cls: Any) -> None:
             not re.search(r"\b([Dd]ict|\w*Mapping|Config(Dict)?)\b", str(parameter.annotation)),
             f"{name}: argument '{parameter}' is a config; take finished parts and numbers",
         )
-    doc = docstring(cls)
+    doc = get_docstring(cls)
     summary = " ".join(doc.split("\n\n")[0].split())
     _require(
         summary.endswith(".") and not re.search(r"[.!?] [A-Z]", summary),
@@ -238,7 +238,7 @@ def _has(output: Any, name: str) -> bool:
 
 
 def _is_motion(output: Any, example: Example, part: Any) -> bool:
-    if fault(type(part), BackgroundMotion):
+    if protocol_mismatch(type(part), BackgroundMotion):
         return _is_a(Motion)(output, example, part)
     return isinstance(output, Tensor) and output.shape[1:] == (2, 3)
 
@@ -287,7 +287,7 @@ def _check_network(node: Mapping[str, Any], role: str) -> None:
     before = _map(inputs, Tensor.clone)
     with _step(name, "forward"), torch.no_grad():
         run(part, inputs)
-    if role == "decoders" and not fault(type(part), MotionDecoder):
+    if role == "decoders" and not protocol_mismatch(type(part), MotionDecoder):
         with _step(name, "encode, decode and deform"), torch.no_grad():
             _check_motion_decoder(part.eval(), *inputs)
             part.train()
@@ -437,7 +437,7 @@ def _check_dataset(dataset: Any, name: str) -> None:
         points = dataset.keypoints(index)
         if points is not None:
             _is_array(name, "keypoints(index)", points, np.float32, (count, 2))
-        if fault(type(dataset), ImageDataset):  # a pose prior
+        if protocol_mismatch(type(dataset), ImageDataset):  # a pose prior
             continue
         item = dataset.sample(index, np.random.default_rng(0))
         images = ("frames",) if "frames" in item else ("target", "source")  # clips have the first

@@ -15,13 +15,13 @@ import cv2
 import numpy as np
 import pytest
 import torch
+from registry.kinds import arguments_of, check_arguments
 
 import registry
 import zoo
 import zoo.cli
 from registry._compat.configs import adapted_arguments, translate_component
 from registry.build import resolve
-from registry.kinds import arguments_of, check_arguments
 from tests.compat.freeze_release import images, landmarks
 
 RELEASES = Path(__file__).parent / "releases"

@@ -6,11 +6,12 @@ from pathlib import Path
 from typing import Any
 
 from registry.errors import ConfigError
-from zoo import index, sources
 from zoo._compat.checkpoints import as_run
+from zoo.catalog import index
 from zoo.errors import UnknownEntryError
-from zoo.fingerprint import landmarks_of
-from zoo.model import best_device, load
+from zoo.models import locate as locate_module
+from zoo.models.load import best_device, load
+from zoo.package.golden_outputs import probe_landmarks
 
 
 def open_model(ref: str | Path, checkpoint: str | Path | None = None) -> Any:
@@ -33,7 +34,7 @@ def open_model(ref: str | Path, checkpoint: str | Path | None = None) -> Any:
 
 def count_landmarks(model: Any, image_size: int | None) -> int:
     """Return how many landmarks a model finds."""
-    return int(landmarks_of(model, image_size).xy.shape[1])
+    return int(probe_landmarks(model, image_size).xy.shape[1])
 
 
 def frames_needed(model: Any) -> int:
@@ -43,7 +44,7 @@ def frames_needed(model: Any) -> int:
 
 def entry_of(ref: str | Path, revision: str | None = None) -> index.Entry | None:
     """Return the index row of a name; None for folders and repositories."""
-    return sources.find(ref, revision)[1]
+    return locate_module.resolve_reference(ref, revision)[1]
 
 
 def config_file(name: str) -> Path:
@@ -52,7 +53,7 @@ def config_file(name: str) -> Path:
     Raises:
         UnknownEntryError: the entry does not exist, or has no config.
     """
-    entry = index.find(name)
+    entry = index.find_entry(name)
     if entry.config is None:
         raise UnknownEntryError(f"'{entry.name}' of {entry.provider} has no config.")
     return entry.config

@@ -13,7 +13,7 @@ import argparse
 from pathlib import Path
 from typing import Any
 
-from zoo.answer import DEVICE, REF, Answer, notice
+from zoo.cli.output import DEVICE, REF, CommandResult, notice
 from zoo.errors import OK, PARTIAL
 
 
@@ -45,11 +45,11 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--device", **DEVICE)
 
 
-def run(relative: bool, device: str | None = None, **options: Any) -> Answer:
+def run(relative: bool, device: str | None = None, **options: Any) -> CommandResult:
     """Answer the command."""
     notice("importing torch ...", passing=True)
-    from registry.device import use_device
-    from zoo.animation import animate
+    from registry.runtime.device import use_device
+    from zoo.inference.animate import animate
 
     try:
         with use_device(device):
@@ -61,4 +61,4 @@ def run(relative: bool, device: str | None = None, **options: Any) -> Answer:
     if done.best_frame is not None:
         driving, source = options["driving"], options["source"]
         lines.insert(0, f"{driving}: frame {done.best_frame} is closest to {source}")
-    return Answer(done, lines, PARTIAL if done.frames < done.stated else OK)
+    return CommandResult(done, lines, PARTIAL if done.frames < done.stated else OK)

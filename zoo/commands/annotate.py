@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import argparse
 
-from zoo.answer import DEVICE, Answer
+from zoo.cli.output import DEVICE, CommandResult
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -47,16 +47,16 @@ def run(
     port: int,
     no_browser: bool,
     device: str | None = None,
-) -> Answer:
+) -> CommandResult:
     """Answer the command."""
-    from registry.device import use_device
-    from zoo.annotating import PAGE, Sheet
-    from zoo.serving import serve, show
+    from registry.runtime.device import use_device
+    from zoo.cli.web_server import create_server, run_server
+    from zoo.fewshot.annotate import PAGE, AnnotationSession
 
     names = [name.strip() for name in points.split(",") if name.strip()]
     with use_device(device):
-        sheet = Sheet(data, names, frames, model, labels)
-    show(serve(PAGE, sheet.answer, port), browser=not no_browser)
+        sheet = AnnotationSession(data, names, frames, model, labels)
+    run_server(create_server(PAGE, sheet.answer, port), browser=not no_browser)
     count = len(sheet.points)
     lines = [f"{sheet.file}: {count} frames have points", f"next: keypoint-zoo name {data}"]
-    return Answer({"file": sheet.file, "frames": count, "points": sheet.names}, lines)
+    return CommandResult({"file": sheet.file, "frames": count, "points": sheet.names}, lines)

@@ -20,10 +20,10 @@ from collections.abc import Sequence
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
-from zoo.answer import DEVICE, Answer, UsageError, notice, table
+from zoo.cli.output import DEVICE, CommandResult, UsageError, format_table, notice
 
 if TYPE_CHECKING:
-    from zoo.benchmarks import Setup
+    from zoo.benchmark.suites import Setup
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -59,7 +59,7 @@ def run(
     dtype: str | None,
     compile: bool,
     cfg_options: Sequence[str],
-) -> Answer:
+) -> CommandResult:
     """Answer the command."""
     if any(count is not None and count < 1 for count in (rounds, threads, batch)):
         raise ValueError("--rounds, --threads and --batch must be at least 1.")
@@ -68,32 +68,32 @@ def run(
     notice("importing torch ...", passing=True)
     import torch
 
-    from registry.device import fast_bfloat16, use_device
+    from registry.runtime.device import fast_bfloat16, use_device
 
     torch.set_num_threads(threads or torch.get_num_threads())
     if config is not None:
-        from registry.config import load_config, parse_options
-        from zoo.timed_steps import Steps, replies
+        from registry.config.loader import load_config, parse_options
+        from zoo.benchmark.step_server import StepServer, handle_requests
 
         given = {"train.batch_size": batch, "train.amp": dtype and dtype == "bfloat16"}
         options = {k: v for k, v in given.items() if v is not None} | parse_options(cfg_options)
         with use_device(device):
-            for reply in replies(Steps(load_config(config, options)), sys.stdin):
+            for reply in handle_requests(StepServer(load_config(config, options)), sys.stdin):
                 sys.stdout.write(json.dumps(reply) + "\n")
                 sys.stdout.flush()
-        return Answer(None, [])
-    from zoo.benchmarks import Setup
+        return CommandResult(None, [])
+    from zoo.benchmark.suites import Setup
 
     with use_device(device) as selected:
         amp = dtype == "bfloat16" if dtype else fast_bfloat16(selected.type)
         return _measure(what, rounds, Setup(selected.type, batch, amp, compile))
 
 
-def _measure(what: str, rounds: int, setup: Setup) -> Answer:
+def _measure(what: str, rounds: int, setup: Setup) -> CommandResult:
     import torch
 
-    from zoo.benchmarks import measure
-    from zoo.timing import convolution_peak, copy_peak
+    from zoo.benchmark.suites import measure
+    from zoo.benchmark.timing import convolution_peak, copy_peak
 
     device = setup.device
     peak, copied = convolution_peak(device), copy_peak(device)
@@ -119,6 +119,6 @@ def _measure(what: str, rounds: int, setup: Setup) -> Answer:
                     "" if cost.difference is None else f"{cost.difference:.1g}",
                 )
             )
-        lines += ["", *table(rows)]
+        lines += ["", *format_table(rows)]
         document[group] = {name: asdict(cost) for name, cost in found.items()}
-    return Answer(document, lines)
+    return CommandResult(document, lines)

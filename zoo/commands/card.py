@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from zoo.answer import Answer
+from zoo.cli.output import CommandResult
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -16,23 +16,27 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def run(folder: str, write: bool) -> Answer:
+def run(folder: str, write: bool) -> CommandResult:
     """Answer the command."""
-    from zoo import card, package, schema
-    from zoo.folder import write_folder
+    from zoo.models import model_card
+    from zoo.package import reader as package_reader
+    from zoo.package import schema
+    from zoo.package.writer import write_package
 
-    found = package.open_package(folder.removeprefix("dir:"), weights=write, edited="README.md")
+    found = package_reader.open_package(
+        folder.removeprefix("dir:"), weights=write, edited="README.md"
+    )
     old = (found.root / "README.md").read_text("utf-8", "replace")
-    text = card.render(
+    text = model_card.render_card(
         found.config,
         found.evaluation,
-        license=schema.licence_of(old) or "",
-        repo_id=card.repository_of(old),
-        human=card.human_part(old),
+        license=schema.get_license(old) or "",
+        repo_id=model_card.get_repo_id(old),
+        human=model_card.get_user_notes(old),
         pictures=sorted(file for file in found.manifest["files"] if file.startswith("assets/")),
         folder=found.root,
     )
     if write:
         files: dict[str, Any] = {path: found.root / path for path in found.manifest["files"]}
-        write_folder(found.root, {**files, "README.md": text.encode()}, overwrite=True)
-    return Answer({"card": text}, text.splitlines())
+        write_package(found.root, {**files, "README.md": text.encode()}, overwrite=True)
+    return CommandResult({"card": text}, text.splitlines())

@@ -13,7 +13,7 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 
-from zoo.answer import DEVICE, LAUNCHER, Answer, notice, table
+from zoo.cli.output import DEVICE, LAUNCHER, CommandResult, format_table, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -44,13 +44,13 @@ def run(
     out: str,
     launcher: str,
     device: str | None = None,
-) -> Answer:
+) -> CommandResult:
     """Answer the command."""
     notice("importing torch ...", passing=True)
-    from registry.device import use_device
-    from registry.runner import Interrupted
-    from zoo.comparing import compare
-    from zoo.comparison import tables
+    from registry.runtime.device import use_device
+    from registry.training.runner import Interrupted
+    from zoo.experiments.result_tables import comparison_tables
+    from zoo.experiments.sweep import compare
 
     try:
         with use_device(device):
@@ -59,14 +59,14 @@ def run(
             )
     except Interrupted as stop:
         lines = ["Stopped. The same command continues."]
-        return Answer({"checkpoint": stop.checkpoint}, lines, 128 + stop.signal)
+        return CommandResult({"checkpoint": stop.checkpoint}, lines, 128 + stop.signal)
     if found is None:
-        return Answer(None, ["The last process to finish has the comparison."])
+        return CommandResult(None, ["The last process to finish has the comparison."])
     lines = []
-    for title, rows in tables(found["runs"], found["without_labels"]).items():
+    for title, rows in comparison_tables(found["runs"], found["without_labels"]).items():
         if title in ("All", "Choosing without labels", "Failed"):
-            lines += [title, *table(rows), ""]
+            lines += [title, *format_table(rows), ""]
     failed = any("failed" in result for result in found["runs"])
-    return Answer(
+    return CommandResult(
         found, [*lines, f"{out}/compare.html: all scores, baselines and panels"], int(failed)
     )

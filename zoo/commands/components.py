@@ -13,7 +13,7 @@ import shutil
 import textwrap
 from typing import Any
 
-from zoo.answer import Answer, UsageError
+from zoo.cli.output import CommandResult, UsageError
 
 # where a new line begins in these sections; all other text is wrapped
 STARTS = {"Shapes": r"\n(?=\()", "Raises": r"\n(?=\w+: )", "Example": r"\n"}
@@ -36,7 +36,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def run(what: str | None = None) -> Answer:
+def run(what: str | None = None) -> CommandResult:
     """Answer the command without importing any component."""
     from registry.errors import did_you_mean
     from registry.roles import ROLES
@@ -58,19 +58,19 @@ def run(what: str | None = None) -> Answer:
     raise UsageError(f"there is no role or component '{what}'.{hint}")
 
 
-def _roles() -> Answer:
+def _roles() -> CommandResult:
     from registry import plugins
     from registry.roles import ROLES
 
-    rows, lines, problems = [], [], plugins.ignored(ROLES)
+    rows, lines, problems = [], [], plugins.ignored_entry_points(ROLES)
     for role in ROLES:
         own, others = [], []
         for name in _known(role):
-            entries = plugins.provided(name)
+            entries = plugins.find_entry_points(name)
             if not entries:
                 own.append(name.partition("/")[2])
                 continue
-            others.append(f"{name.partition('/')[2]} ({plugins.distribution(entries[0])})")
+            others.append(f"{name.partition('/')[2]} ({plugins.distribution_name(entries[0])})")
             if isinstance(found := _sheet(name), str):
                 problems.append(found)
         rows.append({"role": role, "meaning": _meaning(role), "names": _known(role)})
@@ -79,10 +79,10 @@ def _roles() -> Answer:
         lines.append("")
     lines += [line for problem in problems for line in _filled(f"broken: {problem}", "", "    ")]
     lines += ["For details:", *(f"  keypoint-zoo components {what}" for what in EXAMPLES)]
-    return Answer({"roles": rows, "problems": problems}, lines)
+    return CommandResult({"roles": rows, "problems": problems}, lines)
 
 
-def _names(role: str) -> Answer:
+def _names(role: str) -> CommandResult:
     rows, lines = [], _filled(f"{role}: {_meaning(role)}", "", "    ")
     for name in _known(role):
         found, by = _sheet(name), _provider(name)
@@ -90,13 +90,13 @@ def _names(role: str) -> Answer:
         rows.append({"name": name, "provider": by, "summary": summary})
         lines += ["", name + (f"  ({by})" if by != "keypoint-zoo" else "")]
         lines += _filled(summary, "    ")
-    return Answer({"role": role, "meaning": _meaning(role), "components": rows}, lines)
+    return CommandResult({"role": role, "meaning": _meaning(role), "components": rows}, lines)
 
 
-def _one(name: str) -> Answer:
-    from registry.docs import sheet
+def _one(name: str) -> CommandResult:
+    from registry.docstrings import read_component_doc
 
-    found, by, configs = sheet(name), _provider(name), _configs(name)
+    found, by, configs = read_component_doc(name), _provider(name), _configs(name)
     papers = _papers(found.sections.get("Source", ""))
     lines = [name + (f"  ({by})" if by != "keypoint-zoo" else ""), *_filled(found.summary, "  ")]
     for paragraph in found.text.split("\n\n") if found.text else ():
@@ -132,7 +132,7 @@ def _one(name: str) -> Answer:
         "file": str(found.file),
         "line": found.line,
     }
-    return Answer(document, lines)
+    return CommandResult(document, lines)
 
 
 def _known(role: str) -> list[str]:
@@ -143,19 +143,19 @@ def _known(role: str) -> list[str]:
 
 def _meaning(role: str) -> str:
     """Return what the components of a role do: the first line of its protocol."""
-    from registry.docs import docstring
+    from registry.docstrings import get_docstring
     from registry.protocols import PROTOCOLS
 
-    return _plain(docstring(PROTOCOLS[role][0]).splitlines()[0])
+    return _plain(get_docstring(PROTOCOLS[role][0]).splitlines()[0])
 
 
 def _sheet(name: str) -> Any:
     """Return the sheet of a name; if it is broken, the reason as text."""
-    from registry.docs import sheet
+    from registry.docstrings import read_component_doc
     from registry.errors import ConfigError
 
     try:
-        return sheet(name)
+        return read_component_doc(name)
     except ConfigError as error:
         return str(error)
 
@@ -163,14 +163,16 @@ def _sheet(name: str) -> Any:
 def _provider(name: str) -> str:
     from registry import plugins
 
-    return ", ".join(map(plugins.distribution, plugins.provided(name))) or "keypoint-zoo"
+    return (
+        ", ".join(map(plugins.distribution_name, plugins.find_entry_points(name))) or "keypoint-zoo"
+    )
 
 
 def _configs(name: str) -> list[str]:
     """Return the names of the zoo's configs, including those of plugins, that use ``name``."""
-    from zoo.index import entries
+    from zoo.catalog.index import all_entries
 
-    folders = {entry.config.parent for entry in entries().values() if entry.config}
+    folders = {entry.config.parent for entry in all_entries().values() if entry.config}
     files = sorted(file for folder in folders for file in folder.glob("*.py"))
     written = re.compile(rf"""["']{re.escape(name)}["']""")
     return [file.stem for file in files if written.search(file.read_text(encoding="utf-8"))]
@@ -178,12 +180,12 @@ def _configs(name: str) -> list[str]:
 
 def _papers(source: str) -> dict[str, str]:
     """Return the citation of each paper in a ``Source``, if an entry has it."""
-    from zoo.index import entries
+    from zoo.catalog.index import all_entries
 
     keys = dict.fromkeys(part.split()[0] for part in source.split(";") if part.split())
     found = {}
     for key in keys:
-        for entry in entries().values():
+        for entry in all_entries().values():
             cited = f"{key}-" in entry.name or entry.paper.lower().startswith(f"{key} ")
             if cited and entry.paper and ";" not in entry.paper:
                 found[key] = entry.paper

@@ -11,7 +11,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from zoo.answer import Answer, UsageError
+from zoo.cli.output import CommandResult, UsageError
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -33,11 +33,11 @@ def run(
     license_text: str | None,
     install: str | bool | None = None,
     **options: Any,
-) -> Answer:
+) -> CommandResult:
     """Answer the command."""
-    from zoo import installed
     from zoo.convert import VGG, convert
-    from zoo.package import open_package
+    from zoo.models import installed
+    from zoo.package.reader import open_package
 
     if out is None and not install:
         raise UsageError("Give --out DIR, --install NAME, or both.")
@@ -48,7 +48,7 @@ def run(
     text = Path(license_text).read_text("utf-8") if license_text else None
     if out is not None and not install:
         made = convert(source, file, out, license_text=text, **options)
-        return Answer({"path": made}, [str(made)])
+        return CommandResult({"path": made}, [str(made)])
     if source == VGG:
         raise UsageError(f"{VGG} is a loss's network, not an entry. Give --out without --install.")
     if not isinstance(install, str):
@@ -61,4 +61,4 @@ def run(
         made = convert(source, file, out or Path(temporary, name), license_text=text, **options)
         root = installed.install(open_package(made), name, f"checkpoint {Path(file).absolute()}")
     lines = [*([str(made)] if out else []), installed.confirmation(name)]
-    return Answer({"path": made if out else root, "installed": name}, lines)
+    return CommandResult({"path": made if out else root, "installed": name}, lines)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 
-from zoo.answer import Answer
+from zoo.cli.output import CommandResult
 from zoo.errors import FAILED, OK
 
 
@@ -15,12 +15,14 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--fix", action="store_true", help="remove what is left over")
 
 
-def run(below: str | None, fix: bool) -> Answer:
+def run(below: str | None, fix: bool) -> CommandResult:
     """Answer the command."""
-    from zoo.sources import doctor
+    from zoo.models.locate import doctor
 
     found = doctor(below, fix=fix)
     left = doctor(below) if fix and found else found
     lines = [line if line in left else f"{line} (removed)" for line in found]
     answer = {"findings": found, "left": left}
-    return Answer(answer, lines or ["nothing is broken or left over"], FAILED if left else OK)
+    return CommandResult(
+        answer, lines or ["nothing is broken or left over"], FAILED if left else OK
+    )

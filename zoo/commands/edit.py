@@ -12,7 +12,7 @@ import argparse
 import re
 from collections.abc import Sequence
 
-from zoo.answer import DEVICE, REF, Answer, UsageError, notice
+from zoo.cli.output import DEVICE, REF, CommandResult, UsageError, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -41,7 +41,7 @@ def run(
     port: int,
     no_browser: bool,
     device: str | None = None,
-) -> Answer:
+) -> CommandResult:
     """Answer the command."""
     number = r"-?\d+(?:\.\d+)?"
     found = [re.fullmatch(rf"(\d+):({number}),({number})", text) for text in move]
@@ -52,17 +52,17 @@ def run(
     if move and out is None:
         raise UsageError("--move needs --out, the file of the redrawn picture.")
     notice("importing torch ...", passing=True)
-    from registry.device import use_device
-    from zoo.editing import PAGE, Editor, edit
-    from zoo.serving import serve, show
+    from registry.runtime.device import use_device
+    from zoo.cli.web_server import create_server, run_server
+    from zoo.inference.edit_pose import PAGE, Editor, edit
 
     if out is None:
         with use_device(device):
             editor = Editor(ref, inputs)
-        show(serve(PAGE, editor.answer, port), browser=not no_browser)
-        return Answer({"frames": len(editor.frames)}, [])
+        run_server(create_server(PAGE, editor.answer, port), browser=not no_browser)
+        return CommandResult({"frames": len(editor.frames)}, [])
     moves = {int(m[1]): (float(m[2]), float(m[3])) for m in found if m}
     with use_device(device):
         landmarks = edit(ref, inputs[0], moves, out)
     lines = [f"{k}: {x:.1f}, {y:.1f}" for k, (x, y) in enumerate(landmarks)]
-    return Answer({"out": out, "landmarks": landmarks}, [out, *lines])
+    return CommandResult({"out": out, "landmarks": landmarks}, [out, *lines])

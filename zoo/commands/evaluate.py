@@ -19,9 +19,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from zoo.answer import DEVICE, LAUNCHER, REF, Answer, UsageError, notice
-from zoo.answer import table as aligned
-from zoo.paper_tables import paper_tables
+from zoo.cli.output import DEVICE, LAUNCHER, REF, CommandResult, UsageError, notice
+from zoo.cli.output import format_table as aligned
+from zoo.experiments.paper_tables import paper_tables
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -77,31 +77,31 @@ def run(
     cfg_options: Sequence[str],
     launcher: str,
     device: str | None = None,
-) -> Answer:
+) -> CommandResult:
     """Answer the command."""
-    from registry.config import parse_options
+    from registry.config.loader import parse_options
 
     if ref is None:
         if table is None:
             raise UsageError("Give a model, or a table of a paper: --table keypointgan:1.")
-        return Answer(paper_tables(table, {}), _lines(table, {}))
+        return CommandResult(paper_tables(table, {}), _lines(table, {}))
     notice("importing torch ...", passing=True)
-    from registry.device import use_device
-    from registry.evaluation import table as written
-    from zoo.scoring import score
+    from registry.evaluation.evaluator import format_results as written
+    from registry.runtime.device import use_device
+    from zoo.experiments.evaluate import score
 
     config, model = (ref, checkpoint) if checkpoint else (None, ref)
     options = parse_options(cfg_options)
     if frames:
         if checkpoint or data or without_labels or protocol or landmarks:
             raise UsageError("--frames takes a config, with --cfg-options and --table alone.")
-        from zoo.other_frames import score_frames
+        from zoo.experiments.external_frames import score_frames
 
         with use_device(device):
             model, rows = frames, score_frames(ref, Path(frames), options)
         if not rows:
             text = f"{frames} has a folder for each test item. From the images in its 'seen', draw "
-            return Answer([], [f"{text}those in 'drawn'; then repeat this command."])
+            return CommandResult([], [f"{text}those in 'drawn'; then repeat this command."])
     elif landmarks and without_labels:
         raise UsageError("--landmarks serves scores of keypoints, not --without-labels.")
     else:
@@ -112,9 +112,9 @@ def run(
             )  # fmt: skip
         if not rows:  # one of several processes
             notice("The first process has the scores.")
-            return Answer(None, [])
+            return CommandResult(None, [])
     lines = _lines(table, {model: rows}) if table else []
-    return Answer(rows, [*written(rows).splitlines(), *lines])
+    return CommandResult(rows, [*written(rows).splitlines(), *lines])
 
 
 def _lines(name: str, scores: Mapping[str, Any]) -> list[str]:

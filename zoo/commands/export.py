@@ -6,7 +6,7 @@ import argparse
 from collections.abc import Sequence
 from typing import Any
 
-from zoo.answer import REF, Answer
+from zoo.cli.output import REF, CommandResult
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -23,11 +23,11 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--images", nargs="+", metavar="FILE", help="compare on these images too")
 
 
-def run(ref: str, out: str, format: Any, images: Sequence[str], **options: Any) -> Answer:
+def run(ref: str, out: str, format: Any, images: Sequence[str], **options: Any) -> CommandResult:
     """Answer the command."""
-    from components.data.video import read_image
-    from zoo.exporting import export
-    from zoo.model import load
+    from components.data.media.video import read_image
+    from zoo.models.export import export
+    from zoo.models.load import load
 
     model, batch = load(ref), None
     if images:
@@ -37,4 +37,4 @@ def run(ref: str, out: str, format: Any, images: Sequence[str], **options: Any) 
     done = export(model, out, format, images=batch, **options)
     apart = ", ".join(f"{name} {value:.2g}" for name, value in done.differences.items())
     line = f"{done.path}: {', '.join(done.inputs)} -> {', '.join(done.outputs)}"
-    return Answer(done, [line, f"maximum difference from the model: {apart}"])
+    return CommandResult(done, [line, f"maximum difference from the model: {apart}"])

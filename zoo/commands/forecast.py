@@ -9,7 +9,7 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from zoo.answer import DEVICE, REF, Answer, notice
+from zoo.cli.output import DEVICE, REF, CommandResult, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -21,14 +21,14 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--device", **DEVICE)
 
 
-def run(device: str | None = None, **options: Any) -> Answer:
+def run(device: str | None = None, **options: Any) -> CommandResult:
     """Answer the command."""
     notice("importing torch ...", passing=True)
-    from registry.device import use_device
-    from zoo.animation import forecast
+    from registry.runtime.device import use_device
+    from zoo.inference.animate import forecast
 
     with use_device(device):
         seen = forecast(**options)
     out, frames = options["out"], options["frames"]
     line = f"{out}: {seen} frames seen, {frames} predicted"
-    return Answer({"out": out, "seen": seen, "predicted": frames}, [line])
+    return CommandResult({"out": out, "seen": seen, "predicted": frames}, [line])

@@ -6,12 +6,13 @@ import argparse
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from zoo.answer import REF, Answer, plain, score_of, size_of, table
-from zoo.card import ORIGINS, number
-from zoo.index import convert_command
+from zoo.catalog.index import convert_command
+from zoo.cli.output import REF, CommandResult, format_score, format_size, format_table
+from zoo.formatting import format_number, to_json
+from zoo.models.model_card import ORIGINS
 
 if TYPE_CHECKING:
-    from zoo.sources import Info
+    from zoo.models.locate import ModelInfo
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -21,27 +22,29 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--namespace", metavar="OWNER", help=text)
 
 
-def run(ref: str, namespace: str | None = None) -> Answer:
+def run(ref: str, namespace: str | None = None) -> CommandResult:
     """Answer the command."""
-    from zoo.schema import read_json
-    from zoo.sources import info
+    from zoo.models.locate import info
+    from zoo.package.schema import read_json
 
     found = info(ref, namespace=namespace)
     results = list(found.entry.results)
     if found.path is not None:  # including those reported by the paper or others
         results = read_json(found.path / "evaluation.json", ref)["results"]
     lines = [f"{found.entry.name}: {found.entry.summary}".removesuffix(": "), ""]
-    lines += table([(key, value) for key, value in _facts(found) if value], cut=False)
+    lines += format_table([(key, value) for key, value in _facts(found) if value], cut=False)
     for origin, title in ORIGINS.items():
-        rows = table(_score_rows([row for row in results if row["origin"] == origin]), indent=2)
+        rows = format_table(
+            _score_rows([row for row in results if row["origin"] == origin]), indent=2
+        )
         if origin == "reported-by-paper":
-            rows += table(_paper_rows(found.entry.paper_results), indent=2)
+            rows += format_table(_paper_rows(found.entry.paper_results), indent=2)
         if rows:
             lines += ["", f"{title}:", *(f"  {line}" for line in rows)]
-    return Answer({**plain(found), "results": results}, lines)
+    return CommandResult({**to_json(found), "results": results}, lines)
 
 
-def _facts(found: Info) -> Iterator[tuple[str, str]]:
+def _facts(found: ModelInfo) -> Iterator[tuple[str, str]]:
     """Yield what is known about an entry besides its results, as name and value."""
     entry, config = found.entry, found.config
     licence = f" ({entry.data_licence})" if entry.data_licence else ""
@@ -70,8 +73,8 @@ def _facts(found: Info) -> Iterator[tuple[str, str]]:
     at = f"hf:{entry.repo_id}@{found.commit}, " if found.commit else ""
     yield "where", f"{at}{found.path}"
     yield "digest", str(found.digest)
-    yield "size", size_of(sum(found.files.values()))
-    yield from ((f"  {file}", size_of(size)) for file, size in found.files.items())
+    yield "size", format_size(sum(found.files.values()))
+    yield from ((f"  {file}", format_size(size)) for file, size in found.files.items())
     claimed = {origin["component"]: origin["distribution"] for origin in config["plugins"]}
     for name in found.missing:
         yield "missing", f"{name}, which is in '{claimed[name]}' according to the entry"
@@ -85,9 +88,12 @@ def _score_rows(results: Sequence[Mapping[str, Any]]) -> list[list[str]]:
     shown = [name.replace("_", " ") for name in baselines]
     rows = [["protocol", "metric", "value", "interval", *shown, "n", "data"]]
     for row in results:
-        own = [row["protocol"], row["metric"], score_of(row)]
-        own.append(" to ".join(map(number, row["interval"] or ())))
-        own += [*(number(row["baselines"].get(name)) for name in baselines), number(row["n"])]
+        own = [row["protocol"], row["metric"], format_score(row)]
+        own.append(" to ".join(map(format_number, row["interval"] or ())))
+        own += [
+            *(format_number(row["baselines"].get(name)) for name in baselines),
+            format_number(row["n"]),
+        ]
         data = row["dataset"]
         rows.append([*own, " ".join(filter(None, (data["name"], data["split"])))])
     return rows
@@ -95,4 +101,4 @@ def _score_rows(results: Sequence[Mapping[str, Any]]) -> list[list[str]]:
 
 def _paper_rows(results: Sequence[Mapping[str, Any]]) -> list[list[str]]:
     last = ("dataset", "setting", "source")
-    return [[row["metric"], score_of(row), *(row[key] for key in last)] for row in results]
+    return [[row["metric"], format_score(row), *(row[key] for key in last)] for row in results]

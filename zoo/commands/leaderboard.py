@@ -11,7 +11,7 @@ import argparse
 from collections.abc import Sequence
 from pathlib import Path
 
-from zoo.answer import REF, Answer, notice, table
+from zoo.cli.output import REF, CommandResult, format_table, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -23,16 +23,19 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def run(data: str, refs: Sequence[str], out: str) -> Answer:
+def run(data: str, refs: Sequence[str], out: str) -> CommandResult:
     """Answer the command."""
     notice("importing torch ...", passing=True)
-    from zoo.leaderboard import leaderboard, remarks, tables
+    from zoo.experiments.leaderboard import leaderboard, leaderboard_tables, leaderboard_warnings
 
     found, failed = leaderboard(data, refs, Path(out))
     lines = []
-    for title, rows in tables(found).items():
-        lines += [title, *table(rows), ""]
-    lines += [*remarks(found), *(f"{ref} has no score: {why}" for ref, why in failed.items())]
+    for title, rows in leaderboard_tables(found).items():
+        lines += [title, *format_table(rows), ""]
+    lines += [
+        *leaderboard_warnings(found),
+        *(f"{ref} has no score: {why}" for ref, why in failed.items()),
+    ]
     if found:
         lines.append(f"{out}/leaderboard.html: the same as a page")
-    return Answer({"scores": found, "failed": failed}, lines, int(bool(failed)))
+    return CommandResult({"scores": found, "failed": failed}, lines, int(bool(failed)))

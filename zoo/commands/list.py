@@ -9,7 +9,7 @@ import argparse
 from collections.abc import Sequence
 from typing import Any
 
-from zoo.answer import Answer, notice, score_of, table
+from zoo.cli.output import CommandResult, format_score, format_table, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -30,23 +30,23 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--namespace", metavar="OWNER", help=text)
 
 
-def run(pattern: Sequence[str], exclude: Sequence[str] | None, **filters: Any) -> Answer:
+def run(pattern: Sequence[str], exclude: Sequence[str] | None, **filters: Any) -> CommandResult:
     """Answer the command."""
-    from zoo.installed import hub_namespace
-    from zoo.listing import list_entries
+    from zoo.models.installed import hub_namespace
+    from zoo.models.listing import list_entries
 
     found = list_entries(pattern or "*", exclude=exclude or (), **filters)
     if not found:
         notice("no entry matches")
-        return Answer([], ())
+        return CommandResult([], ())
     origin = "origin" if any(entry.origin for entry in found) else ""
     header = ("name", "task", "dataset", "weights", "licence", "result", origin)
     rows: list[Sequence[str]] = [header]
     for entry in sorted(found, key=lambda entry: entry.weights == "none"):
-        first = [f"{row['protocol']} {score_of(row)}" for row in entry.results[:1]]
+        first = [f"{row['protocol']} {format_score(row)}" for row in entry.results[:1]]
         own = (entry.name, entry.task, entry.dataset, entry.weights, entry.license or "")
         rows.append((*own, *(first or [""]), entry.origin))
     namespace = hub_namespace(filters.get("namespace"))
     if namespace and any(entry.weights == "none" for entry in found):
         notice(f"{namespace} may have more weights: keypoint-zoo list --hub '{namespace}/*'")
-    return Answer(found, table(rows))
+    return CommandResult(found, format_table(rows))

@@ -12,9 +12,9 @@ import json
 import re
 from pathlib import Path
 
-from registry.atomic import explaining
-from zoo.answer import Answer, UsageError
-from zoo.folder import staging
+from registry.io.atomic import translate_disk_errors
+from zoo.cli.output import CommandResult, UsageError
+from zoo.package.writer import staging_folder
 
 # the files of the template (examples/plugin of a checkout), without its trained model
 FILES = (
@@ -35,7 +35,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--out", metavar="DIR", help="default: keypoint-zoo-NAME")
 
 
-def run(name: str, out: str | None = None) -> Answer:
+def run(name: str, out: str | None = None) -> CommandResult:
     """Answer the command: write the folder, atomically.
 
     Args:
@@ -51,7 +51,7 @@ def run(name: str, out: str | None = None) -> Answer:
     folder = Path(out or f"keypoint-zoo-{dashed}")
     if folder.is_symlink() or folder.exists():
         raise FileExistsError(f"{folder} already exists. Give another --out DIR.")
-    with staging(folder.absolute()) as made, explaining(folder):
+    with staging_folder(folder.absolute()) as made, translate_disk_errors(folder):
         files = write(made, dashed)
         made.rename(folder)
     config = f"keypoint_zoo_{plain}/configs/{plain}_convnext_regressor.py"
@@ -66,7 +66,7 @@ def run(name: str, out: str | None = None) -> Answer:
     lines = [f"{folder}: a plugin of {len(files)} files; README.md says how to make it yours."]
     lines += ["Next:", *(f"  {line}" for line in following)]
     document = {"path": folder, "files": files, "component": part, "config": config}
-    return Answer({**document, "next": following}, lines)
+    return CommandResult({**document, "next": following}, lines)
 
 
 def checked(name: str) -> str:

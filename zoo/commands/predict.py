@@ -15,7 +15,7 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from zoo.answer import DEVICE, LAUNCHER, REF, Answer, notice
+from zoo.cli.output import DEVICE, LAUNCHER, REF, CommandResult, notice
 from zoo.errors import OK, PARTIAL
 
 
@@ -51,11 +51,11 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--device", **DEVICE)
 
 
-def run(device: str | None = None, **options: Any) -> Answer:
+def run(device: str | None = None, **options: Any) -> CommandResult:
     """Answer the command."""
     notice("importing torch ...", passing=True)
-    from registry.device import use_device
-    from zoo.prediction import predict
+    from registry.runtime.device import use_device
+    from zoo.inference.predict import predict
 
     done = []
     with use_device(device):
@@ -68,4 +68,4 @@ def run(device: str | None = None, **options: Any) -> Answer:
             notice(text)
             done.append(one)
     partial = any(one.frames < one.stated for one in done)
-    return Answer(done, (), PARTIAL if partial else OK)
+    return CommandResult(done, (), PARTIAL if partial else OK)

@@ -20,7 +20,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from zoo.answer import DEVICE, LAUNCHER, Answer, UsageError, notice, table
+from zoo.cli.output import DEVICE, LAUNCHER, CommandResult, UsageError, format_table, notice
 
 AS_RELEASED = ("bbc_pose", "celeba", "deepfashion", "simple_h36m")  # read without conversion
 OF_SETS = ("raw", "size", "fit", "workers", "set", "launcher")
@@ -63,7 +63,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     flow.add_argument("--cfg-options", action="extend", nargs="+", metavar="KEY=VALUE")
 
 
-def run(name: str | None, list: bool, paths: Sequence[str], **options: Any) -> Answer:
+def run(name: str | None, list: bool, paths: Sequence[str], **options: Any) -> CommandResult:
     """Answer the command."""
     if list:
         return _list(name)
@@ -88,16 +88,16 @@ def _kept() -> Iterator[None]:
 
 def _flow(
     paths: Sequence[str], data: str | None = None, cfg_options: Sequence[str] = (), **options: Any
-) -> Answer:
-    from components.data.flow_cache import prepare_flow
-    from registry.config import load_config, parse_options
+) -> CommandResult:
+    from components.data.motion.precompute_flow import prepare_flow
+    from registry.config.loader import load_config, parse_options
 
     if len(paths) != 1:
         raise UsageError("prepare flow takes one config, such as fomm_vox_flow.")
     cfg = load_config(paths[0], parse_options(cfg_options), data=data)
     with _kept():
         folder, clips = prepare_flow(cfg, **options, say=notice)
-    return Answer(
+    return CommandResult(
         {"folder": folder, "clips": clips},
         [f"{folder}: the optical flow of {clips} clips is complete"],
     )
@@ -113,20 +113,22 @@ def _prepare(
     workers: int | None = None,
     set: Sequence[str] = (),
     launcher: str = "none",
-) -> Answer:
-    from components.data.preparing import prepare
+) -> CommandResult:
+    from components.data.store.writer import prepare
     from registry.build import build
-    from registry.config import parse_options
+    from registry.config.loader import parse_options
 
     found = [*paths, *raw]
     if not found:
         raise UsageError(f"prepare {name} needs --raw: the folder with what you downloaded.")
     if name in AS_RELEASED:
-        from components.data.released import link_release
+        from components.data.sources.native_datasets import link_native_dataset
 
         folder = Path(out or f"data/{name}")
-        lines = link_release(name, found[0], folder)
-        return Answer({"folder": folder, "parts": lines}, [f"{folder}: {text}" for text in lines])
+        lines = link_native_dataset(name, found[0], folder)
+        return CommandResult(
+            {"folder": folder, "parts": lines}, [f"{folder}: {text}" for text in lines]
+        )
     given = parse_options(set, "--set")
     reader = build(
         {"type": f"readers/{name}", "raw": found[0] if len(found) == 1 else found, **given},
@@ -146,7 +148,7 @@ def _prepare(
             launcher=launcher,
         )
     if not done.clips:  # one of several processes
-        return Answer(None, [])
+        return CommandResult(None, [])
     document = {"folder": folder, **done._asdict()}
     clips = f"{done.clips} clip{'s' if done.clips != 1 else ''}, {done.new} new"
     lines = [f"{folder}: {done.frames} frames in {clips}"]
@@ -155,9 +157,9 @@ def _prepare(
         lines += [f"{len(done.skipped)} left out, such as", *named]
     lines += reader.notes
     if reader.own_recordings and done.new:
-        from components.data.sheets import write_sheets
+        from components.data.store.contact_sheets import write_contact_sheets
 
-        sheets = write_sheets(folder)
+        sheets = write_contact_sheets(folder)
         more = f" and {len(sheets) - 1} more" if len(sheets) > 1 else ""
         lines.append(f"look at what is learned from: {sheets[0]}{more}")
         if reader.keypoint_names:
@@ -168,12 +170,12 @@ def _prepare(
                 "If the camera looks from above, so that the animal may point anywhere, add "
                 "rotation=180",
             ]
-    return Answer(document, lines)
+    return CommandResult(document, lines)
 
 
-def _list(name: str | None) -> Answer:
+def _list(name: str | None) -> CommandResult:
     """List the data sets, or tell all about one."""
-    from components.data.released import ABOUT
+    from components.data.sources.native_datasets import ABOUT
     from registry.roles import READERS
 
     rows = []
@@ -182,8 +184,8 @@ def _list(name: str | None) -> Answer:
             about = ABOUT.get(one) or READERS.get(f"readers/{one}").about
             rows.append({"name": one, **vars(about), "configs": configs_of(one)})
     if name is None:
-        lines = table([("NAME", "DATA", "SIZE", "CONFIGS"), *map(_row, rows)])
-        return Answer({"sets": rows}, [*lines, "", "More: keypoint-zoo prepare --list NAME"])
+        lines = format_table([("NAME", "DATA", "SIZE", "CONFIGS"), *map(_row, rows)])
+        return CommandResult({"sets": rows}, [*lines, "", "More: keypoint-zoo prepare --list NAME"])
     [row] = rows
     told = {
         "from": row["origin"],
@@ -198,7 +200,7 @@ def _list(name: str | None) -> Answer:
         if text:
             wrapped = textwrap.wrap(text, 68, break_long_words=False, break_on_hyphens=False)
             lines += [f"  {label:9}{line}" for label, line in zip([key, *[""] * 99], wrapped)]
-    return Answer(row, lines)
+    return CommandResult(row, lines)
 
 
 def _names() -> list[str]:
@@ -214,7 +216,7 @@ def _row(row: Mapping[str, Any]) -> tuple[str, ...]:
 
 def configs_of(name: str) -> list[str]:
     """Return the shipped configs that read ``data/<name>``."""
-    from registry.config import SHIPPED
+    from registry.config.loader import SHIPPED
 
     files = sorted(SHIPPED.glob("*.py"))
     return [f.stem for f in files if f'"data/{name}"' in f.read_text(encoding="utf-8")]

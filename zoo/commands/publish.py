@@ -16,7 +16,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from zoo.answer import DEVICE, Answer, UsageError, notice, size_of, table
+from zoo.cli.output import DEVICE, CommandResult, UsageError, format_size, format_table, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -57,10 +57,10 @@ def run(
     install: str | bool | None = None,
     device: str | None = None,
     **about: Any,
-) -> Answer:
+) -> CommandResult:
     """Answer the command."""
-    from zoo import installed
-    from zoo.schema import is_repo_id
+    from zoo.models import installed
+    from zoo.package.schema import is_repo_id
 
     if repo is not None and not is_repo_id(repo):
         raise ValueError(f"'{repo}' is not the name of a Hub repository. Write owner/name.")
@@ -75,12 +75,12 @@ def run(
     notice("importing torch ...", passing=True)
     import torch
 
-    from registry.config import load_config
-    from registry.device import use_device
-    from zoo.hub import push
-    from zoo.package import open_package
-    from zoo.publication import package_run
-    from zoo.sources import info
+    from registry.config.loader import load_config
+    from registry.runtime.device import use_device
+    from zoo.hub.repository import push
+    from zoo.models.locate import info
+    from zoo.models.package_run import package_run
+    from zoo.package.reader import open_package
 
     name, origin = None, f"run {work_dir.absolute()}{' (best.pth)' if best else ''}"
     if install:
@@ -106,7 +106,7 @@ def run(
         if name is not None:
             root = installed.install(open_package(folder), name, origin, dry_run=dry_run)
             folder = root if install_only else folder
-    lines = table([(file, size_of(size)) for file, size in files.items()])
+    lines = format_table([(file, format_size(size)) for file, size in files.items()])
     document: dict[str, Any] = {"package": folder, "files": files}
     if not install_only:
         lines.append(f"{folder} is complete and loads")
@@ -115,7 +115,7 @@ def run(
         lines.append(unchanged if dry_run else installed.confirmation(name))
         document["installed"] = None if dry_run else name
     if repo is None:
-        return Answer(document, lines)
+        return CommandResult(document, lines)
     done = push(folder, repo, private=private, tag=tag, dry_run=dry_run, announce=notice)
     lines.append(f"{done.url}: nothing was sent" if dry_run else done.url)
-    return Answer({**document, "push": done}, lines)
+    return CommandResult({**document, "push": done}, lines)

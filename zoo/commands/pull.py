@@ -10,7 +10,7 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from zoo.answer import REF, Answer, UsageError, size_of, table
+from zoo.cli.output import REF, CommandResult, UsageError, format_size, format_table
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -31,24 +31,24 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     group.add_argument("--uninstall", action="store_true", help=text)
 
 
-def run(ref: str, dry_run: bool, uninstall: bool = False, **options: Any) -> Answer:
+def run(ref: str, dry_run: bool, uninstall: bool = False, **options: Any) -> CommandResult:
     """Answer the command."""
-    from zoo import installed
-    from zoo.sources import pull
+    from zoo.models import installed
+    from zoo.models.locate import pull
 
     if uninstall:
         if options.get("dest") or options.get("revision"):
             raise UsageError("--uninstall takes neither --dest nor --revision. Leave them out.")
         root = installed.uninstall(ref, dry_run=dry_run)
         line = f"{root} would be removed" if dry_run else f"{root} was removed"
-        return Answer({"path": root, "removed": not dry_run}, [line])
+        return CommandResult({"path": root, "removed": not dry_run}, [line])
     found = pull(ref, dry_run=dry_run, **options)
-    lines = table([(file, size_of(size)) for file, size in found.files.items()])
-    total = size_of(sum(found.files.values()))
+    lines = format_table([(file, format_size(size)) for file, size in found.files.items()])
+    total = format_size(sum(found.files.values()))
     if dry_run:
         commit = f", commit {found.commit}" if found.commit else ""
-        return Answer(found, [*lines, f"{total}{commit}; nothing was fetched"])
+        return CommandResult(found, [*lines, f"{total}{commit}; nothing was fetched"])
     lines.append(f"{total} checked: {found.path}")
     if found.installed:
         lines.append(installed.confirmation(found.installed))
-    return Answer(found, lines)
+    return CommandResult(found, lines)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from zoo.answer import Answer, notice, size_of, table
+from zoo.cli.output import CommandResult, format_size, format_table, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -26,13 +26,13 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--dry-run", action="store_true", help="only show what would be sent")
 
 
-def run(folder: str, repo: str, dry_run: bool, **options: Any) -> Answer:
+def run(folder: str, repo: str, dry_run: bool, **options: Any) -> CommandResult:
     """Answer the command."""
-    from zoo.hub import push
+    from zoo.hub.repository import push
 
     repo_id = repo.removeprefix("hf:")
     done = push(folder, repo_id, dry_run=dry_run, announce=notice, **options)
-    lines = table([(file, size_of(size)) for file, size in done.files.items()])
+    lines = format_table([(file, format_size(size)) for file, size in done.files.items()])
     said = "would be published" if dry_run else "published"
     state = said if done.changed else "already up to date; nothing to send"
-    return Answer(done, [*lines, f"{done.url} ({done.visibility}): {state}"])
+    return CommandResult(done, [*lines, f"{done.url} ({done.visibility}): {state}"])

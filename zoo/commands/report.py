@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import argparse
 
-from zoo.answer import DEVICE, REF, Answer, notice
+from zoo.cli.output import DEVICE, REF, CommandResult, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -18,12 +18,14 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--device", **DEVICE)
 
 
-def run(ref: str, out: str | None, device: str | None = None) -> Answer:
+def run(ref: str, out: str | None, device: str | None = None) -> CommandResult:
     """Answer the command."""
     notice("importing torch ...", passing=True)
-    from registry.device import use_device
-    from zoo.reporting import report
+    from registry.runtime.device import use_device
+    from zoo.experiments.html_report import report
 
     with use_device(device):
         file, said = report(ref, out)
-    return Answer({"out": file, "remarks": said}, [str(file), *(f"  {line}" for line in said)])
+    return CommandResult(
+        {"out": file, "remarks": said}, [str(file), *(f"  {line}" for line in said)]
+    )

@@ -9,7 +9,7 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 
-from zoo.answer import DEVICE, REF, Answer, notice
+from zoo.cli.output import DEVICE, REF, CommandResult, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -20,12 +20,14 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--device", **DEVICE)
 
 
-def run(ref: str, pictures: Sequence[str], out: str, device: str | None = None) -> Answer:
+def run(ref: str, pictures: Sequence[str], out: str, device: str | None = None) -> CommandResult:
     """Answer the command."""
     notice("importing torch ...", passing=True)
-    from registry.device import use_device
-    from zoo.editing import swap
+    from registry.runtime.device import use_device
+    from zoo.inference.edit_pose import swap
 
     with use_device(device):
         count = swap(ref, pictures, out)
-    return Answer({"out": out, "pictures": count}, [f"{out}: {count} pictures in {count} poses"])
+    return CommandResult(
+        {"out": out, "pictures": count}, [f"{out}: {count} pictures in {count} poses"]
+    )

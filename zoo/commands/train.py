@@ -13,7 +13,7 @@ import argparse
 from collections.abc import Sequence
 from pathlib import Path
 
-from zoo.answer import DEVICE, LAUNCHER, Answer, notice
+from zoo.cli.output import DEVICE, LAUNCHER, CommandResult, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -47,16 +47,16 @@ def run(
     launcher: str,
     cfg_options: Sequence[str],
     device: str | None = None,
-) -> Answer:
+) -> CommandResult:
     """Answer the command."""
-    from registry.config import load_config, parse_options
+    from registry.config.loader import load_config, parse_options
 
     options = parse_options([*cfg_options, *(["train.amp=true"] if amp else [])])
     cfg = load_config(config, options, data=data)
     notice("importing torch ...", passing=True)
-    from registry.runner import Interrupted, default_work_dir, resume_command
-    from registry.runner import run as train
-    from zoo.installed import install_hint
+    from registry.training.runner import Interrupted, default_work_dir, resume_command
+    from registry.training.runner import train_and_evaluate as train
+    from zoo.models.installed import install_hint
 
     folder = Path(work_dir or default_work_dir(config))
     try:
@@ -66,8 +66,8 @@ def run(
         flags += ["--device", device] if device else []
         again = resume_command(config, folder, *flags, options=cfg_options)
         said = f"Stopped; {stop.checkpoint} is complete. Resume with:"
-        return Answer({"checkpoint": stop.checkpoint}, ["", said, again], 128 + stop.signal)
+        return CommandResult({"checkpoint": stop.checkpoint}, ["", said, again], 128 + stop.signal)
     lines = job.summary.splitlines()
     if lines:  # only the first of several processes has a summary
         lines += install_hint(cfg, config, folder)
-    return Answer({"work_dir": folder, "results": job.rows}, lines)
+    return CommandResult({"work_dir": folder, "results": job.rows}, lines)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from zoo.answer import REF, Answer
+from zoo.cli.output import REF, CommandResult
 from zoo.errors import FAILED, OK
 
 
@@ -16,13 +16,13 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--against", choices=("manifest", "hub"), default="manifest")
 
 
-def run(ref: str, **options: Any) -> Answer:
+def run(ref: str, **options: Any) -> CommandResult:
     """Answer the command."""
-    from zoo.verifying import verify
+    from zoo.models.verify import verify
 
     report = verify(ref, **options)
     lines = [f"{name} differs by {value:.3g}" for name, value in report.differences.items()]
     lines += [f"problem: {problem}" for problem in report.problems]
     if report.ok:
         lines.append(f"{ref}: {report.checked} files are intact, digest {report.digest}")
-    return Answer(report, lines, OK if report.ok else FAILED)
+    return CommandResult(report, lines, OK if report.ok else FAILED)

@@ -12,8 +12,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from registry.docs import sources
-from zoo.answer import Answer
+from registry.docstrings import iter_citations
+from zoo.cli.output import CommandResult
 
 ROOT = Path(__file__).resolve().parents[2]
 KINDS = ("eq", "sec", "fig", "table")
@@ -45,7 +45,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def run(paper: str, place: Sequence[str]) -> Answer:
+def run(paper: str, place: Sequence[str]) -> CommandResult:
     """Answer the command."""
     known = places(ROOT)
     found = sorted((p for p in known if p.paper == paper), key=Place.order)
@@ -60,7 +60,7 @@ def run(paper: str, place: Sequence[str]) -> Answer:
         there = ", ".join(dict.fromkeys(f"{p.kind} {p.number}" for p in found))
         raise ValueError(f"no docstring names {paper} {' '.join(place)}. Known: {there}.")
     lines = [f"{place.kind} {place.number:<4} {place.code}" for place in chosen]
-    return Answer([place._asdict() for place in chosen], lines)
+    return CommandResult([place._asdict() for place in chosen], lines)
 
 
 def places(root: Path) -> list[Place]:
@@ -68,6 +68,6 @@ def places(root: Path) -> list[Place]:
     files = sorted([*root.glob("components/**/*.py"), *root.glob("registry/**/*.py")])
     return [
         Place(match[1], match[2], match[3], f"{file.relative_to(root).as_posix()}:{line} {name}")
-        for entry, file, line, name in sources(*files)
+        for entry, file, line, name in iter_citations(*files)
         if (match := ENTRY.fullmatch(entry))
     ]

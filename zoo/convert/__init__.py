@@ -10,9 +10,9 @@ from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from registry.atomic import replacing
 from registry.errors import ConfigError, did_you_mean
-from zoo.schema import check_license
+from registry.io.atomic import atomic_write
+from zoo.package.schema import check_license
 
 if TYPE_CHECKING:
     from torch import Tensor
@@ -70,7 +70,7 @@ def convert(
     file, out = Path(file), Path(out)
     if source == VGG:
         return _write(load(source, file), out, license, options.get("overwrite", False))
-    from zoo.saving import save
+    from zoo.models.save import save
 
     name, cfg, dataset = _config(source, config, file)
     model = _filled(load(source, file), cfg, source, file)
@@ -100,9 +100,9 @@ def _config(
 ) -> tuple[str, dict[str, Any], str | None]:
     """Return name, resolved config and data set of the model that the weights are for."""
     from registry import load_config
-    from zoo import index
+    from zoo.catalog import index
 
-    rows = [row for row in index.entries().values() if row.converter == source]
+    rows = [row for row in index.all_entries().values() if row.converter == source]
     if config is None:
         if source == "keypointgan":  # one file is a regressor, a folder the whole model
             rows = [row for row in rows if row.name.endswith("-regressor") == file.is_file()]
@@ -114,7 +114,7 @@ def _config(
         name, path = Path(config).stem.replace("_", "-"), Path(config)
         dataset = next((row.dataset for row in rows if row.name == name), None)
         return name, load_config(path), dataset
-    row = index.find(str(config))
+    row = index.find_entry(str(config))
     if row.config is None:
         raise ConfigError(f"'{row.name}' of {row.provider} has no config. Give a config file.")
     return row.name, load_config(row.config, row.options), row.dataset
@@ -122,23 +122,23 @@ def _config(
 
 def _filled(found: dict[str, Tensor], cfg: dict[str, Any], source: str, file: Path) -> Any:
     """Return the config's model, without training-only parts, with strictly loaded weights."""
-    from registry import checkpoint
     from registry.build import build_model, resolve
-    from zoo import describe
+    from registry.io import checkpoint
+    from zoo.models import metadata
 
-    left_out = describe.training_only(resolve(cfg["model"]["type"], "model"))
+    left_out = metadata.training_only_arguments(resolve(cfg["model"]["type"], "model"))
     kept = {
         f"pipeline.{key}": value
         for key, value in found.items()
         if key.split(".")[0] not in left_out
     }
-    model = build_model({"model": describe.inference(cfg["model"])}, to_fill=True)
+    model = build_model({"model": metadata.inference_config(cfg["model"])}, to_fill=True)
     for part, module in model.named_children():
         if module.state_dict() and not any(key.startswith(f"pipeline.{part}.") for key in kept):
             raise ConfigError(
                 f"{file} has no weights for model.{part}. For {source}, give {SOURCES[source]}."
             )
-    checkpoint.load_part(model, {"model": kept}, "pipeline", str(file))
+    checkpoint.load_submodule(model, {"model": kept}, "pipeline", str(file))
     return model.eval()
 
 
@@ -148,8 +148,8 @@ def _write(state: dict[str, Tensor], out: Path, license: str, overwrite: bool) -
         raise FileExistsError(f"'{out}' already exists. Give another --out.")
     if out.suffix != ".safetensors":
         raise ConfigError(f"--out '{out}': {VGG} writes one file. Give --out NAME.safetensors.")
-    from zoo.tensors import to_bytes
+    from zoo.package.safetensors_io import to_bytes
 
-    with replacing(out, sync=True) as temporary:
+    with atomic_write(out, sync=True) as temporary:
         temporary.write_bytes(to_bytes(state, {"license": license}))
     return out

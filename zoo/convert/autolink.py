@@ -7,7 +7,7 @@ from pathlib import Path
 
 from torch import Tensor
 
-from zoo.convert.official import Rules, State, read, rename_all
+from zoo.convert.torch_checkpoint import Rules, State, read_state_dicts, rename_all
 
 RULES: dict[str, Rules] = {
     "model": {
@@ -35,4 +35,4 @@ def convert(states: Mapping[str, Mapping[str, Tensor]]) -> State:
 
 def load(path: str | Path) -> State:
     """Read an official ``.ckpt`` and convert it; raises like :func:`official.read`."""
-    return convert({"model": read(path, ("state_dict",))["state_dict"]})
+    return convert({"model": read_state_dicts(path, ("state_dict",))["state_dict"]})

@@ -13,9 +13,9 @@ from typing import Any
 import numpy as np
 import torch
 
-from components.layers.vgg import CONVS
+from components.layers.pretrained.vgg import CONVS
 from registry.errors import ConfigError
-from zoo.convert.official import State
+from zoo.convert.torch_checkpoint import State
 
 EPSILON = 1e-5
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from torch import Tensor
 
 from registry.errors import ConfigError
-from zoo.convert.official import Rules, State, is_state, rename, unpickle
+from zoo.convert.torch_checkpoint import Rules, State, is_state_dict, rename, unpickle
 
 UNET: Rules = {
     r"encoder_layers\.0\.0\.0\.": "blocks.0.0.",
@@ -84,7 +84,7 @@ def load(path: str | Path) -> State:
     found = unpickle(path, "a dictionary with the state dict of the model")
     candidates = [found, *(found.values() if isinstance(found, Mapping) else ())]
     states: dict[str, State] = {}
-    for candidate in filter(is_state, candidates):
+    for candidate in filter(is_state_dict, candidates):
         state = {key.removeprefix("module."): value for key, value in candidate.items()}
         for name, first in (("model", "shape_encoder."), ("discriminator", "layer0.")):
             if name not in states and any(key.startswith(first) for key in state):

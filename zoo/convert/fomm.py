@@ -9,7 +9,7 @@ import torch
 from torch import Tensor
 
 from registry.errors import ConfigError
-from zoo.convert.official import Rules, State, read, rename_all
+from zoo.convert.torch_checkpoint import Rules, State, read_state_dicts, rename_all
 
 NETWORKS = ("kp_detector", "generator")  # and "discriminator", in most files
 
@@ -64,4 +64,4 @@ def convert(states: Mapping[str, Mapping[str, Tensor]]) -> State:
 
 def load(path: str | Path) -> State:
     """Read an official ``.pth.tar`` and convert it; raises like :func:`official.read`."""
-    return convert(read(path, NETWORKS))
+    return convert(read_state_dicts(path, NETWORKS))

@@ -11,7 +11,7 @@ from torch import Tensor
 
 from registry.errors import ConfigError
 from zoo.convert import tensorflow_checkpoint
-from zoo.convert.official import Rules, State, rename
+from zoo.convert.torch_checkpoint import Rules, State, rename
 
 KINDS = {
     "w": "weight",

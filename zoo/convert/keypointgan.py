@@ -12,7 +12,7 @@ from pathlib import Path
 from torch import Tensor
 
 from registry.errors import ConfigError
-from zoo.convert.official import Rules, State, is_state, rename_all, unpickle
+from zoo.convert.torch_checkpoint import Rules, State, is_state_dict, rename_all, unpickle
 
 
 def _stem(prefix: str) -> Rules:
@@ -91,6 +91,6 @@ def load(path: str | Path) -> State:
     states = {}
     for network, file in files(path).items():
         states[network] = unpickle(file, f"the state dict of {network}")
-        if not is_state(states[network]):
+        if not is_state_dict(states[network]):
             raise ConfigError(f"{file} is not a state dict. It was saved by other code.")
     return convert(states)

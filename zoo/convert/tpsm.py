@@ -8,7 +8,7 @@ from pathlib import Path
 import torch
 from torch import Tensor
 
-from zoo.convert.official import Rules, State, read, rename_all
+from zoo.convert.torch_checkpoint import Rules, State, read_state_dicts, rename_all
 
 NETWORKS = ("kp_detector", "dense_motion_network", "inpainting_network")  # most: bg_predictor too
 
@@ -52,4 +52,4 @@ def convert(states: Mapping[str, Mapping[str, Tensor]]) -> State:
 
 def load(path: str | Path) -> State:
     """Read an official ``.pth.tar`` and convert it; raises like :func:`official.read`."""
-    return convert(read(path, NETWORKS))
+    return convert(read_state_dicts(path, NETWORKS))

@@ -26,7 +26,7 @@ from components.data.formats.limits import (
     check_shape,
 )
 from components.data.formats.text import native_name, portable_name, read_text
-from registry.atomic import replacing
+from registry.io.atomic import atomic_write
 
 PathLike = str | os.PathLike[str]
 Json = dict[str, Any]
@@ -219,7 +219,7 @@ def write_coco(path: PathLike, annotations: Annotations) -> None:
         "skeleton": [[a + 1, b + 1] for a, b in annotations.edges],
     }
     data = {"images": list(images.values()), "annotations": instances, "categories": [category]}
-    with replacing(path) as temporary:
+    with atomic_write(path) as temporary:
         temporary.write_text(json.dumps(data), encoding="utf-8")
 
 

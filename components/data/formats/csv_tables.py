@@ -33,8 +33,8 @@ from components.data.formats.csv_cells import (
 )
 from components.data.formats.limits import MAX_POINTS, LimitError, check_limit, check_shape
 from components.data.formats.text import EncodingError, native_name, portable_name, read_text
-from components.data.video import IMAGE_SUFFIXES
-from registry.atomic import replacing
+from components.data.media.video import IMAGE_SUFFIXES
+from registry.io.atomic import atomic_write
 
 __all__ = [
     "deeplabcut_annotations",
@@ -606,7 +606,7 @@ def write_csv(
     has_raw_bytes = any(re.search("[\udc80-\udcff]", name) for name in files)
     encoding = "utf-8-sig" if has_raw_bytes else "utf-8"
     with (
-        replacing(path) as temporary,
+        atomic_write(path) as temporary,
         temporary.open("w", encoding=encoding, errors="surrogateescape", newline="") as file,
     ):
         writer = csv.writer(file)

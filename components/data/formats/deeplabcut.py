@@ -27,7 +27,7 @@ from components.data.formats.instances import (
 )
 from components.data.formats.limits import MAX_DEPTH, MAX_ROWS, MAX_YAML_BYTES, check_limit
 from components.data.formats.text import native_name, read_text
-from components.data.video import natural
+from components.data.media.video import natural_sort_key
 
 PathLike = str | os.PathLike[str]
 Column = tuple[str, ...]  # scorer, [individual,] body part, coordinate
@@ -90,7 +90,7 @@ def find_tables(project: Path, scorer: str) -> tuple[list[Path], list[str]]:
     As in DeepLabCut, that is CollectedData_<scorer>.h5; its .csv is used where it is missing.
     """
     folders = {}
-    for folder in sorted(project.glob("labeled-data/*"), key=natural):
+    for folder in sorted(project.glob("labeled-data/*"), key=natural_sort_key):
         if folder.is_dir() and not folder.name.startswith("."):
             files = [f for f in folder.glob("CollectedData*") if f.suffix in (".h5", ".csv")]
             folders[folder] = sorted(files, key=lambda f: (f.stem, f.suffix != ".h5"))

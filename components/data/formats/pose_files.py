@@ -11,9 +11,9 @@ from components.data.formats.csv_tables import read_csv
 from components.data.formats.deeplabcut import is_deeplabcut_csv, read_deeplabcut
 from components.data.formats.hdf5 import open_hdf5
 from components.data.formats.imglab import read_imglab
+from components.data.formats.penn_300w import read_pts
 from components.data.formats.sleap import is_analysis_file, read_sleap
 from components.data.formats.yolo import is_yolo, read_yolo
-from components.data.labels import read_pts
 
 
 def read_annotations(path: str | os.PathLike[str], predictions: bool | None = None) -> Annotations:

@@ -32,7 +32,7 @@ from components.data.formats.limits import (
     check_shape,
 )
 from components.data.formats.text import decode_text, native_name, read_text
-from components.data.video import IMAGE_SUFFIXES, natural
+from components.data.media.video import IMAGE_SUFFIXES, natural_sort_key
 
 PathLike = str | os.PathLike[str]
 
@@ -267,7 +267,7 @@ def _split_sources(path: Path, config: dict[str, Any], key: str) -> Iterator[Pat
 def _split_images(path: Path, config: dict[str, Any], key: str) -> Iterator[Path]:
     for source in _split_sources(path, config, key):
         if source.is_dir():
-            for file in sorted(source.rglob("*"), key=natural):
+            for file in sorted(source.rglob("*"), key=natural_sort_key):
                 if file.suffix.lower() in IMAGE_SUFFIXES and not file.name.startswith("."):
                     yield file
             continue

@@ -10,7 +10,7 @@ import torch
 import registry
 import zoo
 from registry.contract import Landmarks
-from registry.runner import train
+from registry.training.runner import train
 
 PART, NAME = "encoders/example/convnext", "example-convnext-regressor"
 CONFIG = Path(keypoint_zoo_example.__file__).parent / "configs/example_convnext_regressor.py"

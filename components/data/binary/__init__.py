@@ -1,0 +1,1 @@
+"""The binary array files in which datasets are distributed: MATLAB, CDF, TFRecord."""

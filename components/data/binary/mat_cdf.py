@@ -1,0 +1,74 @@
+"""Read arrays of MATLAB and CDF files, whatever their version."""
+
+from __future__ import annotations
+
+from importlib import import_module
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+from numpy.typing import NDArray
+
+Array = NDArray[Any]
+
+
+def import_optional(name: str, what: str) -> Any:
+    """Import a library of the extra ``data``.
+
+    Raises:
+        ValueError: it is not installed.
+    """
+    try:
+        return import_module(name)
+    except ImportError as error:
+        raise ValueError(f"reading {what} needs {name}. Install it: pip install {name}.") from error
+
+
+def read_mat(path: str | Path) -> dict[str, Any]:
+    """Return the variables of a .mat file as MATLAB shows them: arrays, and cells as object arrays.
+
+    Raises:
+        FileNotFoundError: there is no such file.
+        OSError: it is damaged, or not a .mat file.
+    """
+    from scipy.io import loadmat  # slow to import
+    from scipy.io.matlab import MatReadError
+
+    try:
+        return dict(loadmat(path))
+    except NotImplementedError:  # version 7.3 is HDF5
+        h5py = import_optional("h5py", "MATLAB files of version 7.3")
+        with h5py.File(path) as file:
+            return {name: _plain(file, file[name]) for name in file if not name.startswith("#")}
+    except FileNotFoundError:
+        raise
+    except (MatReadError, ValueError, TypeError, KeyError, OSError) as error:
+        raise OSError(f"'{path}' is damaged, or not a MATLAB file ({error}).") from error
+
+
+def _plain(file: Any, node: Any) -> Any:
+    """Return an HDF5 data set in MATLAB's order of axes; references are followed."""
+    if not hasattr(node, "dtype"):  # a struct
+        return {name: _plain(file, node[name]) for name in node}
+    array = np.asarray(node)
+    if array.dtype != object:
+        return array.T
+    cells = np.empty(array.shape, object)
+    for place, reference in np.ndenumerate(array):
+        cells[place] = _plain(file, file[reference])
+    return cells.T
+
+
+def read_cdf(path: str | Path, name: str) -> Array:
+    """Return a variable of a CDF file.
+
+    Raises:
+        OSError: the file is damaged, or lacks the variable.
+    """
+    cdflib = import_optional("cdflib", "CDF files")
+    try:
+        return np.asarray(cdflib.CDF(str(path)).varget(name))
+    except FileNotFoundError:
+        raise
+    except Exception as error:  # of damaged files, cdflib raises anything
+        raise OSError(f"'{path}' has no readable variable {name} ({error}).") from error

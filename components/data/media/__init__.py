@@ -1,0 +1,1 @@
+"""Reading, writing and resizing images and videos."""

@@ -1,0 +1,44 @@
+"""Boxes (left, top, width, height) in original pixels, as `RawClip.boxes` holds them."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import numpy as np
+from numpy.typing import NDArray
+
+Array = NDArray[Any]
+
+
+def to_squares(boxes: Array, scale: float = 1.0) -> Array:
+    """Return squares around the middles of boxes; their sides are the longer ones times `scale`.
+
+    Shapes: boxes (T, 4) -> (T, 4).
+    """
+    boxes = np.asarray(boxes, np.float64)
+    side = scale * boxes[:, 2:].max(axis=1, keepdims=True)
+    return np.hstack((boxes[:, :2] + (boxes[:, 2:] - side) / 2, side, side))
+
+
+def squares_around(xy: Array, scale: float) -> Array:
+    """Return squares around the keypoints of each frame; frames without keypoints get width 0.
+
+    Shapes: xy (T, J, 2) -> (T, 4).
+
+    Args:
+        xy: NaN where missing.
+        scale: side of the square, in longer sides of the keypoints' bounding box.
+    """
+    there: Array = np.any(np.isfinite(xy), axis=(1, 2))
+    low = np.where(np.isfinite(xy), xy, np.inf).min(axis=1)
+    high = np.where(np.isfinite(xy), xy, -np.inf).max(axis=1)
+    low, high = (np.where(there[:, None], corner, 0) for corner in (low, high))
+    return to_squares(np.hstack((low, high - low)), scale)
+
+
+def equalize_sizes(squares: Array) -> Array:
+    """Return squares (T, 4) of one size with the same middles; a width of 0 stays."""
+    side = np.percentile(squares[squares[:, 2] > 0, 2], 90) if squares[:, 2].any() else 0.0
+    middles = squares[:, :2] + squares[:, 2:] / 2
+    sides = np.where(squares[:, 2:] > 0, side, 0.0)
+    return np.hstack((middles - sides / 2, sides))

@@ -1,0 +1,44 @@
+"""Frames one after the other, or the errors in their place: what `RawClip.images` yields."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+from components.data.media.video import VideoReader, read_image
+
+
+def iter_images(paths: Sequence[str | Path]) -> Iterator[Any]:
+    """Yield the image of each path, or the error that occurred."""
+    for path in paths:
+        try:
+            yield read_image(path)
+        except (OSError, ValueError) as error:
+            yield error
+
+
+def iter_video_frames(
+    video: str | Path | VideoReader, numbers: Sequence[int] | None = None
+) -> Iterator[Any]:
+    """Yield frames of a video in order, by ascending number, or all.
+
+    A reader that has read them all finds later ones without decoding what is before.
+    """
+    try:
+        reader = video if isinstance(video, VideoReader) else VideoReader(video, warn=False)
+        yield from reader if numbers is None else reader.pick(numbers)
+    except (OSError, ValueError) as error:
+        yield error
+        return
+    if numbers is None and reader.missing:
+        yield OSError(
+            f"'{reader.path}' is damaged or cut short: {reader.missing} frames are missing"
+        )
+
+
+def iter_strided_frames(path: str | Path, stride: int) -> Iterator[Any]:
+    """Yield every `stride`-th frame of a video."""
+    for t, frame in enumerate(iter_video_frames(path)):
+        if t % stride == 0 or isinstance(frame, Exception):
+            yield frame

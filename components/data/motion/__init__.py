@@ -1,0 +1,1 @@
+"""Classical vision: background subtraction, automatic crops, optical flow."""

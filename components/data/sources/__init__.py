@@ -1,0 +1,1 @@
+"""Finding frames in datasets that are read as they lie on disk."""

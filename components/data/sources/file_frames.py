@@ -1,0 +1,363 @@
+"""Frames of a video, of folders of images or clips, or of film strips, with their annotations."""
+
+from __future__ import annotations
+
+import re
+import warnings
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Sequence
+from fnmatch import fnmatchcase
+from os.path import splitext
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+from numpy.typing import NDArray
+
+from components.data.formats.annotations import MISSING, Annotations, keypoint_indices
+from components.data.formats.instances import (
+    InstanceAnnotations,
+    concatenate_individuals,
+    match_paths,
+    path_parts,
+)
+from components.data.formats.pose_files import read_annotations
+from components.data.media.resize import (
+    Crop,
+    check_crop,
+    fit_affine,
+    fit_image,
+    fit_size,
+    to_normalized,
+)
+from components.data.media.video import IMAGE_SUFFIXES, VIDEO_SUFFIXES, VideoReader
+from components.data.sources.find_clips import Clip, clips_from_table, find_clips
+from registry.runtime.progress import track_progress
+
+Array = NDArray[Any]
+
+OPEN_VIDEOS = 8  # file handles kept open if frames do not fit into memory
+SUFFIXES = "|".join(map(re.escape, IMAGE_SUFFIXES + VIDEO_SUFFIXES))
+
+
+class FileFrames:
+    """Frames of the clips below `root` that pass the filters; arguments as of `datasets/frames`.
+
+    It has the methods of `components.data.store.reader.FrameStore`, which reads prepared sets.
+
+    Attributes:
+        lengths: (C,) number of frames of each clip.
+        skipped_clips: names of those with fewer than `shortest` frames, which are left out.
+        labelled: positions, among the frames of all clips, of those with keypoints.
+    """
+
+    def __init__(
+        self,
+        root: Path,
+        image_size: int,
+        *,
+        shortest: int,
+        include: Sequence[str],
+        exclude: Sequence[str],
+        strip: bool,
+        fit: str,
+        crop: Crop | None,
+        annotations: str | None,
+        clip_columns: tuple[str, ...],
+        edges: Sequence[Sequence[str | int]],
+        flip_pairs: Sequence[Sequence[str | int]],
+        cache_mb: int,
+    ) -> None:
+        self._image_size, self._fit, self._crop = image_size, fit, crop
+        self._recent: list[VideoReader] = []
+        self._sizes: dict[tuple[int, int], tuple[int, int]] = {}  # (width, height) of originals
+        clips = (
+            clips_from_table(root, annotations, clip_columns)
+            if annotations and clip_columns
+            else find_clips(root, strip)
+        )
+        selected = [
+            clip
+            for clip in clips
+            if (not include or _matches(clip.name, include)) and not _matches(clip.name, exclude)
+        ]
+        if not selected:
+            raise ValueError(
+                f"datasets/frames: include={include}, exclude={exclude} match none of "
+                f"the clips {', '.join(clip.name for clip in clips[:5])} of '{root}'."
+            )
+        self._read(selected, shortest, limit=cache_mb * 2**20 // (3 * image_size**2))
+        if not self._clips:
+            raise ValueError(
+                f"datasets/frames: '{selected[0].paths[0]}' has 1 frame; a pair needs "
+                "two. Use pair='same', videos, or folders of frames."
+            )
+        if crop is not None:
+            check_crop(crop, self._clips[0].size(0), "datasets/frames: crop")
+        self.keypoint_names: tuple[str, ...] = ()
+        self.edges: tuple[tuple[int, ...], ...] = ()
+        self._rows: dict[int, int] = {}  # row of the annotations, by frame
+        if annotations:
+            self._labels = read_annotations(annotations)
+            if isinstance(self._labels, InstanceAnnotations):
+                for note in self._labels.notes:
+                    warnings.warn(f"datasets/frames: {note}", stacklevel=3)
+                # a whole frame is one sample, with one set of keypoints
+                self._labels = concatenate_individuals(self._labels)
+            filtered = include or exclude or self.skipped_clips
+            paths = [
+                clip.path(t)
+                for clip, length in zip(self._clips, self.lengths.tolist())
+                for t in range(length)
+            ]
+            self._rows = match_annotation_rows(
+                self._labels,
+                annotations,
+                paths,
+                [root],
+                "datasets/frames",
+                everything=not filtered,
+            )
+            self.keypoint_names, self.edges = self._labels.names, self._labels.edges
+        if edges:
+            self.edges = tuple(keypoint_indices(self.keypoint_names, edge) for edge in edges)
+        self.flip_pairs = tuple(keypoint_indices(self.keypoint_names, two) for two in flip_pairs)
+        self.labelled = np.array(sorted(self._rows), np.int64)
+
+    def _read(self, clips: list[Clip], shortest: int, limit: int) -> None:
+        """Count the frames, and keep those that had to be decoded for it if all fit."""
+        self._clips: list[Clip] = []
+        self.skipped_clips: list[str] = []
+        self._cache: list[Array | None] | None = []  # one entry per frame; None: too many frames
+        lengths = []
+        for clip in clips:
+            length = 0
+            fitted: list[Array | None] = []
+            frames: Iterable[Array | None] = [None] * len(clip.paths)
+            if clip.one_file:
+                expected = None if clip.reader is None else clip.reader.stated_length
+                frames = track_progress(clip.frames(), expected, f"reading {clip.paths[0].name}")
+            for frame in frames:
+                length += 1
+                if self._cache is None or len(self._cache) + length > limit:
+                    self._cache = None
+                else:
+                    fitted.append(None if frame is None else self._fitted(frame))
+            if length < shortest:
+                self.skipped_clips.append(clip.name)
+                continue
+            self._clips.append(clip)
+            lengths.append(length)
+            if self._cache is not None:
+                self._cache += fitted
+        self.lengths: Array = np.array(lengths, np.int64)
+        self._starts = np.cumsum(self.lengths) - self.lengths
+
+    def names(self) -> list[str]:
+        """Return the names of all clips."""
+        return [clip.name for clip in self._clips]
+
+    def name(self, clip: int) -> str:
+        """Return the name of a clip."""
+        return self._clips[clip].name
+
+    def frame_name(self, clip: int, t: int) -> str:
+        """Return the name of a frame within its clip."""
+        return _bare(self._clips[clip].path(t).name)
+
+    def _fitted(self, image: Array) -> Array:
+        check_crop(self._crop, (image.shape[1], image.shape[0]), "datasets/frames: crop")
+        return fit_image(image, self._image_size, self._fit, self._crop)[0]
+
+    def image(self, clip: int, t: int) -> Array:
+        """Return a frame (image_size, image_size, 3), uint8 RGB."""
+        frame = int(self._starts[clip]) + t
+        if self._cache and (cached := self._cache[frame]) is not None:
+            return cached.copy()
+        if (reader := self._clips[clip].reader) is not None:
+            self._recent = [r for r in self._recent if r is not reader] + [reader]
+            if len(self._recent) > OPEN_VIDEOS:
+                self._recent.pop(0).close()
+        image = self._fitted(self._clips[clip].read(t))
+        if self._cache:
+            self._cache[frame] = image.copy()
+        return image
+
+    def _original(self, clip: int, t: int) -> tuple[int, int]:
+        if (clip, t) not in self._sizes:
+            self._sizes[clip, t] = self._clips[clip].size(t)
+        return self._sizes[clip, t]
+
+    def size(self, clip: int, t: int) -> Array:
+        """Return width and height (2,) float32, in original pixels, of what a frame shows."""
+        return fit_size(self._original(clip, t), self._fit, self._crop)
+
+    def points(self, clip: int, t: int) -> tuple[Array, Array]:
+        """Return the keypoints of a frame (J, 2) and which of them are annotated (J,)."""
+        row = self._rows.get(int(self._starts[clip]) + t)
+        if row is None:
+            j = len(self.keypoint_names)
+            return np.full((j, 2), np.nan, np.float32), np.zeros(j, bool)
+        annotated = self._labels.visible[row] > MISSING
+        affine = fit_affine(self._original(clip, t), self._fit, self._crop)
+        xy = to_normalized(self._labels.xy[row], affine)
+        return np.where(annotated[:, None], xy, np.float32(np.nan)), annotated
+
+
+def _matches(name: str, patterns: Sequence[str]) -> bool:
+    return any(fnmatchcase(name, pattern) for pattern in patterns)
+
+
+def _bare(path: str) -> str:
+    """Drop the suffixes of images and videos: 'a/b.mp4/000012' is 'a/b/000012'."""
+    return re.sub(rf"({SUFFIXES})(?=/|$)", "", path.replace("\\", "/"), flags=re.IGNORECASE)
+
+
+def match_annotation_rows(
+    labels: Annotations,
+    annotations: str,
+    paths: Sequence[Path],
+    roots: Sequence[Path],
+    place: str,
+    *,
+    everything: bool,
+) -> dict[int, int]:
+    """Return the one annotation row of each annotated frame; arguments as in `match_frames`.
+
+    Raises:
+        ValueError: no row has a frame, a match is ambiguous, or a frame has several instances.
+    """
+    matches = match_frames(labels, annotations, paths, roots, place, warn_unmatched=everything)
+    for frame, rows in matches.items():
+        if len(rows) > 1:
+            raise ValueError(
+                f"{place}: '{annotations}' has {len(rows)} individuals in '{paths[frame]}', and a "
+                "sample has one. Crop each animal with `keypoint-zoo prepare video VIDEO --set "
+                f"annotations={annotations}`."
+            )
+    return {frame: rows[0] for frame, rows in matches.items()}
+
+
+def match_frames(
+    labels: Annotations,
+    annotations: str,
+    paths: Sequence[Path],
+    roots: Sequence[Path],
+    context: str,
+    *,
+    warn_unmatched: bool,
+) -> dict[int, list[int]]:
+    """Return the annotation rows of each annotated frame, by index into `paths`.
+
+    Labels that record their videos are matched video by video. Otherwise the path of the frame must
+    end in the name of the row, or the reverse.
+
+    Args:
+        labels: the content of the file ``annotations``.
+        annotations: its name, for messages.
+        paths: one per frame, as returned by `Clip.path`.
+        roots: folders or files that contain the paths.
+        context: prefix of the messages.
+        warn_unmatched: warn about rows without a frame.
+
+    Raises:
+        ValueError: no row has a frame, or a match is ambiguous.
+    """
+    folders = [root if root.is_dir() else root.parent for root in roots]
+    where = ", ".join(f"'{folder}'" for folder in dict.fromkeys(folders))
+    relative = [
+        "/" + _bare(path.relative_to(next(f for f in folders if f in path.parents)).as_posix())
+        for path in paths
+    ]
+    files = ["/" + _bare(file) for file in labels.files]
+    instances = labels.instances if isinstance(labels, InstanceAnnotations) else ()
+    matches = None
+    if isinstance(labels, InstanceAnnotations):
+        try:
+            matches = _match_sources(labels, paths)
+        except ValueError as error:
+            raise ValueError(
+                f"{context}: in '{annotations}', {error}. Keep the folders that distinguish them."
+            ) from error
+    if matches is None:
+        matches = _match_names(files, paths, relative)
+        if isinstance(labels, InstanceAnnotations) and not any(s.path for s in labels.sources):
+            frames = ["/" + _bare(instance.frame) for instance in instances]  # without the tracks
+            matches = matches or _match_names(frames, paths, relative)
+        if matches and isinstance(labels, InstanceAnnotations):
+            frame, row = matches[0]
+            stored = labels.sources[instances[row].source].path
+            parts = path_parts(_bare(paths[frame].absolute().as_posix()))
+            if stored and not set(path_parts(_bare(stored))[-1:]) <= set(parts):
+                warnings.warn(
+                    f"{context}: '{annotations}' was made for '{stored}', and is applied to "
+                    f"'{paths[frame].parent}'. Check that these are the same frames.",
+                    stacklevel=6,
+                )
+    if not matches:
+        raise ValueError(
+            f"{context}: '{annotations}' names no frame of {where}: it has "
+            f"'{files[0][1:]}', the data set '{relative[0][1:]}'."
+        )
+    unmatched = sorted(set(range(len(files))) - {row for _, row in matches})
+    if unmatched and warn_unmatched:
+        warnings.warn(
+            f"{context}: {len(unmatched)} of the {len(files)} rows of "
+            f"'{annotations}' name no frame of {where}, such as '{files[unmatched[0]][1:]}'.",
+            stacklevel=6,
+        )
+    # Instances of one labelled frame share it; repeated rows, and rows of two frames, must not.
+    copies = Counter(zip(files, instances))
+    keys = {
+        (frame, instances[row][:2] if copies and copies[files[row], instances[row]] == 1 else row)
+        for frame, row in matches
+    }
+    for names, indices in ((relative, [f for f, _ in keys]), (files, [r for _, r in matches])):
+        index, count = Counter(indices).most_common(1)[0]
+        if count > 1:
+            raise ValueError(
+                f"{context}: '{names[index][1:]}' matches {count} times between "
+                f"'{annotations}' and {where}. Keep one row per frame, with "
+                "its folder if names repeat."
+            )
+    rows = defaultdict(list)
+    for frame, row in matches:
+        rows[frame].append(row)
+    return dict(rows)
+
+
+def _match_sources(
+    labels: InstanceAnnotations, paths: Sequence[Path]
+) -> list[tuple[int, int]] | None:
+    """Return (frame, row) pairs; None if no recording has the name of a source."""
+    recordings: dict[Path, dict[str, int]] = defaultdict(dict)
+    for frame, path in enumerate(paths):
+        recordings[path.parent][_bare(path.name)] = frame
+    stored = [s.path if s.is_folder else splitext(s.path)[0] for s in labels.sources]
+    distinct = list(dict.fromkeys(stored))
+    local = [folder.absolute().as_posix() for folder in recordings]
+    pairs = match_paths(distinct, local, ignore_suffix=False)
+    if not pairs:
+        return None
+    frames = list(recordings.values())
+    by_path = {distinct[source]: frames[recording] for source, recording in pairs.items()}
+    return [
+        (match, row)
+        for row, instance in enumerate(labels.instances)
+        if (match := by_path.get(stored[instance.source], {}).get(_bare(instance.frame)))
+        is not None
+    ]
+
+
+def _match_names(
+    files: Sequence[str], paths: Sequence[Path], relative: Sequence[str]
+) -> list[tuple[int, int]]:
+    """Return (frame, row) pairs in which one path ends in the other."""
+    absolute = ["/" + _bare(path.absolute().as_posix()) for path in paths]
+    by_name = defaultdict(list)
+    for frame, path in enumerate(paths):
+        by_name[_bare(path.name)].append(frame)
+    pairs = [(f, row) for row, file in enumerate(files) for f in by_name[file.rpartition("/")[2]]]
+    return [(f, row) for f, row in pairs if absolute[f].endswith(files[row])] or [
+        (f, row) for f, row in pairs if files[row].endswith(relative[f])
+    ]

@@ -1,0 +1,63 @@
+"""Annotated objects in images: each is cropped around its keypoints."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+from numpy.typing import NDArray
+
+from components.data.formats.annotations import MISSING, Annotations
+from components.data.media.boxes import equalize_sizes, squares_around
+from components.data.media.frame_iterators import iter_images
+from registry.raw import RawClip
+
+BLOCK = 500  # objects in a clip: as much as is lost if the preparation is killed
+TEST_EVERY = 10  # every tenth image is for testing
+POINT_BOX = 64  # side in pixels of the crop around instances that have no extent
+
+
+def instance_boxes(xy: NDArray[Any], scale: float) -> NDArray[Any]:
+    """Return squares of one size, centred on instances that have at least one keypoint each.
+
+    Shapes: xy (T, J, 2), NaN where missing -> (T, 4) left, top, width, height.
+    """
+    side = equalize_sizes(squares_around(xy, scale))[:, 2].max() or POINT_BOX
+    centres = (np.nanmin(xy, axis=1) + np.nanmax(xy, axis=1)) / 2
+    return np.hstack((centres - side / 2, np.full(centres.shape, side)))
+
+
+def instance_clips(labels: Annotations, folder: Path, scale: float) -> Iterator[RawClip]:
+    """Yield ``train/0``, ``test/0`` ...: the objects of an annotation file, in its order.
+
+    Args:
+        labels: of images whose names are relative to `folder`.
+        folder: with the images; if it has none of them, only the poses are kept.
+        scale: side of the squares, in longer sides of the keypoints' box.
+    """
+    images = list(dict.fromkeys(labels.files))
+    test_images = set(images[TEST_EVERY - 1 :: TEST_EVERY])
+    has_images = any((folder / name).is_file() for name in images[:100])
+    for split in ("train", "test"):
+        rows = [
+            k for k, name in enumerate(labels.files) if (name in test_images) == (split == "test")
+        ]
+        for block in range(0, len(rows), BLOCK):
+            indices = rows[block : block + BLOCK]
+            xy = np.where(labels.visible[indices, :, None] > MISSING, labels.xy[indices], np.nan)
+            files = [labels.files[k] for k in indices]
+            yield RawClip(
+                name=f"{split}/{block // BLOCK}",
+                images=partial(iter_images, [folder / name for name in files])
+                if has_images
+                else None,
+                split=split,
+                file=str(folder),
+                frames=[f"{k:06d}_{Path(name).stem}" for k, name in zip(indices, files)],
+                boxes=squares_around(xy, scale),
+                xy=xy,
+                visible=labels.visible[indices],
+            )

@@ -1,0 +1,91 @@
+"""Videos in the layout of FOMM and Monkey-Net: files, strips or folders in train and test."""
+
+from __future__ import annotations
+
+import math
+from collections import defaultdict
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+
+import numpy as np
+
+from components.data.media.frame_iterators import iter_images, iter_video_frames
+from components.data.media.video import is_image, is_video, natural_sort_key
+from components.data.sources.find_clips import Clip
+from registry.raw import RawClip
+
+LAYOUT = (
+    "train and test with a video each: an mp4 or gif, a folder of frames, or a picture with the "
+    "square frames side by side; without train and test, a random fifth is for testing"
+)
+
+
+class SplitVideos:
+    """One clip per video; its identity is the name up to the first "#".
+
+    Args:
+        raw: folder with train and test, or with the videos themselves: then a random fifth of the
+            identities is the test set.
+        name: of the reader, for errors.
+        origin: where to get the data, for errors.
+    """
+
+    def __init__(self, raw: str, name: str, origin: str) -> None:
+        root = Path(raw)
+        parts = {split: _videos(root / split) for split in ("train", "test")}
+        if not any(parts.values()):
+            parts = _divided(_videos(root))
+        self.parts = parts
+        if not any(parts.values()):
+            raise FileNotFoundError(
+                f"readers/{name}: no video in '{raw}/train' or '{raw}'. Put {LAYOUT}. {origin}"
+            )
+
+    def __iter__(self) -> Iterator[RawClip]:
+        for split, videos in self.parts.items():
+            for path in videos:
+                name = path.name if path.is_dir() else path.stem
+                yield RawClip(
+                    name=f"{split}/{name}",
+                    images=partial(iter_clip_frames, path),
+                    split=split,
+                    identity=name.partition("#")[0],
+                    file=path.relative_to(path.parents[1]).as_posix(),
+                )
+
+
+def iter_clip_frames(path: Path) -> Iterator[np.ndarray | Exception]:
+    """Yield the frames of a video, a folder of frames or a film strip; for `RawClip.images`."""
+    if path.is_dir():
+        return iter_images(sorted((f for f in path.iterdir() if is_image(f)), key=natural_sort_key))
+    return iter_video_frames(path) if is_video(path) else _strip(path)
+
+
+def _strip(path: Path) -> Iterator[np.ndarray | Exception]:
+    try:
+        yield from Clip(path.stem, [path], strip=True).frames()
+    except (OSError, ValueError) as error:
+        yield error
+
+
+def _videos(folder: Path) -> list[Path]:
+    """Return the videos in a folder, sorted; none if it does not exist."""
+    if not folder.is_dir():
+        return []
+    found = (path for path in folder.iterdir() if not path.name.startswith("."))
+    fitting = (path for path in found if path.is_dir() or is_video(path) or is_image(path))
+    return sorted(fitting, key=natural_sort_key)
+
+
+def _divided(videos: list[Path]) -> dict[str, list[Path]]:
+    """Put the videos of a random fifth of the identities into the test set."""
+    groups = defaultdict(list)
+    for path in videos:
+        groups[path.name.partition("#")[0]].append(path)
+    order = np.random.default_rng(0).permutation(len(groups)).tolist()
+    tested = set(order[: math.ceil(len(groups) / 5)])
+    parts: dict[str, list[Path]] = {"train": [], "test": []}
+    for number, own in enumerate(groups.values()):
+        parts["test" if number in tested else "train"] += own
+    return parts

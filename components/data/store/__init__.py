@@ -1,0 +1,1 @@
+"""Prepared datasets: all frames in one SQLite file."""

@@ -1,0 +1,1 @@
+"""U-Nets and hourglasses that several components share."""

@@ -1,0 +1,1 @@
+"""Frozen third-party networks, and loading their weights."""

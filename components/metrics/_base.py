@@ -1,0 +1,275 @@
+"""Shared by metrics: units, frames and their names, scores of images and of keypoints."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, Literal
+
+import numpy as np
+import torch
+from numpy.typing import NDArray
+from torch import Tensor
+
+from components.baselines import Competitors
+from components.ops.stats.aggregate import aggregate_frames, aggregate_steps
+from registry.contract import Batch, Landmarks, Outputs, need
+
+Array = NDArray[Any]
+Normaliser = Literal["image", "eyes", "pixels"]
+Eyes = Sequence[int | Sequence[int]]
+UNITS = {"image": "% of image", "eyes": "% of eye distance", "pixels": "px"}
+_CLOSE = 1 / 64  # eyes closer to each other than one pixel of 128 are not a usable unit
+
+
+def item_names(batch: Batch, count: int) -> Sequence[str]:
+    """Return the names of the items, or their numbers if they have no names."""
+    return batch.name or [str(i) for i in range(count)]
+
+
+def get_landmarks(outputs: Outputs) -> Landmarks:
+    """Return the landmarks of the driving images.
+
+    Raises:
+        ValueError: one has no position.
+    """
+    found: Landmarks = need(outputs, "landmarks", "a pipeline with a bottleneck")
+    lost = ~found.xy.isfinite().all(dim=-1).all(dim=0)
+    if lost.any():  # left out, such frames would make the score better
+        raise ValueError(
+            f"the position of landmark {int(lost.int().argmax())} is not finite (NaN or infinite) "
+            "in some frames, so the model cannot be scored. Its weights, or those of a judge, "
+            "are damaged."
+        )
+    return found
+
+
+def to_numpy(tensor: Tensor) -> Array:
+    """Return a tensor in double precision."""
+    return tensor.detach().cpu().double().numpy()
+
+
+def scale_offsets(offsets: Any, sides: Any) -> Any:
+    """Convert offsets from contract coordinates (an image is 2 wide and high) to other units.
+
+    Args:
+        offsets: (..., 2).
+        sides: width and height of the image in the new unit: a number, or (..., 2).
+    """
+    return offsets * sides / 2
+
+
+def offset_lengths(offsets: Array, sides: Any) -> Array:
+    """Return the lengths (...) of converted offsets."""
+    found: Array = np.linalg.norm(scale_offsets(offsets, sides), axis=-1)
+    return found
+
+
+class ImageScore:
+    """Mean over frames of what `compare` returns, for renders or for each predicted frame.
+
+    Renders are compared with their targets, and the baseline copies the source. Predicted frames
+    are compared with the last ones of their clip, with an additional figure per time step; their
+    baselines are those of the pipeline. Images are clipped to [0, 1].
+
+    ``extra.samples`` (B, N, T, 3, H, W) of the outputs holds further forecasts of the same frames:
+    the score is then the mean of all, and that of the best one for each clip is also reported.
+
+    Subclasses set ``metric`` and ``unit``, and `compare` images with true ones, (B, 3, H, W) in
+    [0, 1], returning (B,), or (B, n) if they override `compute`.
+    """
+
+    reads: tuple[str, ...] = ("render|frames",)
+    baseline = "copy_source"
+    higher_is_better = False
+    metric: str
+    unit: str
+
+    def __init__(self) -> None:
+        self.scores: list[Array] = []
+        self.names: list[str] = []
+        self.best: list[Array] = []  # per clip, if there are several forecasts
+        self.seen: int | None = None
+
+    def compare(self, image: Tensor, target: Tensor) -> Tensor:
+        """Return one or more scores for each image."""
+        raise NotImplementedError
+
+    def update(self, outputs: Outputs, batch: Batch) -> None:
+        """Add a batch."""
+        if outputs.frames is not None:
+            self.seen = context_length(batch, outputs.frames.shape[1])
+            images = outputs.frames
+            targets = need(batch, "frames", "a data set of clips (data.test)")[:, self.seen :]
+        else:
+            images = need(outputs, "render", "a pipeline with a decoder")[:, None]
+            targets = need(batch, "target", "the data set (data.test)")[:, None]
+        forecasts = [images, *outputs.extra.get("samples", images[:, :0]).unbind(1)]
+        scores = np.stack([self._frame_by_frame(each, targets) for each in forecasts])
+        self.scores.append(scores.mean(axis=0))
+        if len(forecasts) > 1:
+            best = np.max if self.higher_is_better else np.min
+            self.best.append(best(scores.mean(axis=2), axis=0))
+        self.names += item_names(batch, len(images))
+
+    def _frame_by_frame(self, images: Tensor, targets: Tensor) -> Array:
+        pairs = zip(images.clamp(0, 1).unbind(1), targets.unbind(1))
+        scores = [self.compare(image, target) for image, target in pairs]
+        found: Array = torch.stack(scores, dim=1).cpu().numpy()
+        return found
+
+    def guess(self, batch: Batch) -> Outputs | None:
+        """Copy the source."""
+        return None if batch.source is None else Outputs(render=batch.source)
+
+    def compute(self) -> dict[str, Any]:
+        """Return metric, unit, value, interval, n, and further figures under ``extra``."""
+        row = aggregate_steps(self.scores, self.names, self.seen)
+        if self.best:
+            row["extra"]["best forecast"] = float(np.concatenate(self.best).mean())
+        return {"metric": self.metric, "unit": self.unit, **row}
+
+
+def context_length(batch: Batch, predicted: int) -> int:
+    """Return the number of frames of a clip before the predicted ones.
+
+    Raises:
+        ValueError: the clip is shorter than the prediction.
+    """
+    total = need(batch, "frames", "a data set of clips (data.test)").shape[1]
+    if total < predicted:
+        raise ValueError(f"{predicted} frames were predicted, but the clips have only {total}.")
+    return int(total - predicted)
+
+
+class KeypointScore:
+    """Distances of predicted keypoints to annotated ones: mean over keypoints, then over frames.
+
+    Args:
+        normaliser: ``image``: percent of the image side; ``eyes``: percent of the distance between
+            two keypoints, without frames where it is below 1/64 (a pixel of 128); ``pixels``:
+            original pixels of the crop, whose size the data set provides.
+        eyes: the two keypoints; for each also several, whose mean is meant.
+        activities: name prefixes that group clips; the value is then the mean of the groups' means,
+            which are also reported, as is the mean over frames.
+        landmarks, keypoints: which landmarks correspond to which keypoints; None for all.
+        radius_px: score the percentage of keypoints within this distance, in original pixels times
+            ``accuracy_scale``, instead of the distance.
+        accuracy_scale: see ``radius_px``.
+    """
+
+    reads: tuple[str, ...] = ("landmarks",)
+    competitors = Competitors
+
+    def __init__(
+        self,
+        normaliser: Normaliser,
+        eyes: Eyes,
+        activities: Sequence[str],
+        landmarks: Sequence[int] | None = None,
+        keypoints: Sequence[int] | None = None,
+        radius_px: float | None = None,
+        accuracy_scale: float = 1.0,
+    ) -> None:
+        self.normaliser = normaliser if radius_px is None else "pixels"
+        self.eyes, self.activities = list(eyes), activities
+        self.landmarks, self.keypoints = landmarks, keypoints
+        self.radius_px, self.accuracy_scale = radius_px, accuracy_scale
+        self.higher_is_better = radius_px is not None
+        self.found: list[Array] = []
+        self.truth: list[Array] = []
+        self.sides: list[Array] = []
+        self.names: list[str] = []
+
+    def update(self, outputs: Outputs, batch: Batch) -> None:
+        """Add a batch: landmarks; keypoints, size, name."""
+        truth = to_numpy(need(batch, "keypoints", "an annotated data set (data.test)"))
+        self.found.append(to_numpy(get_landmarks(outputs).xy))
+        self.truth.append(truth)
+        self.sides.append(self._sides(batch, truth))
+        self.names += item_names(batch, len(truth))
+
+    def _sides(self, batch: Batch, truth: Array) -> Array:
+        """Return width and height of each image in the unit (B, 2); NaN if not measurable."""
+        if self.normaliser == "image":
+            return np.full((len(truth), 2), 100.0)
+        if self.normaliser == "eyes":
+            one, other = (
+                select_points(truth, np.atleast_1d(eye).tolist()).mean(axis=1) for eye in self.eyes
+            )
+            apart = np.linalg.norm(one - other, axis=-1, keepdims=True)
+            return np.repeat(200 / np.where(apart >= _CLOSE, apart, np.nan), 2, axis=1)
+        return to_numpy(need(batch, "size", "every data set here (data.test)"))
+
+    def of_frames(self, points: Array) -> Array:
+        """Return the score (N,) of each frame; NaN if it has no annotation or is not measurable.
+
+        Shapes: points (N, J, 2), the predicted keypoints.
+        """
+        truth = select_points(np.concatenate(self.truth), self.keypoints)
+        sides = np.concatenate(self.sides)[:, None]
+        distance = offset_lengths(points - truth, sides)
+        known = np.isfinite(truth).all(axis=-1)
+        if self.radius_px is not None:
+            within = 100.0 * (self.accuracy_scale * distance <= self.radius_px)
+            distance = np.where(np.isfinite(distance), within, np.nan)
+        total, count = np.where(known, distance, 0).sum(axis=1), known.sum(axis=1)
+        return np.divide(total, count, out=np.full(len(count), np.nan), where=count > 0)
+
+    def matched(self) -> tuple[Array, Array]:
+        """Return found and annotated keypoints (N, J, 2) of the frames seen by `update`."""
+        points = select_points(np.concatenate(self.found), self.landmarks)
+        return points, select_points(np.concatenate(self.truth), self.keypoints)
+
+    def exchanged(self, points: Array, others: Array) -> tuple[float, float]:
+        """Return the mean over frames if an oracle takes the better pose, and how often others are.
+
+        Shapes: points, others (N, J, 2); others have left and right exchanged.
+        """
+        plain, flipped = self.of_frames(points), self.of_frames(others)
+        known = np.isfinite(plain)
+        better = np.minimum(plain, flipped)[known].mean()
+        return float(better), float((flipped < plain)[known].mean())
+
+    def row(self, points: Array) -> dict[str, Any]:
+        """Return value, interval, n and extra of such points, and warnings if there are any."""
+        row = aggregate_frames(self.of_frames(points), self.names, self.activities)
+        never = (
+            np.isnan(select_points(np.concatenate(self.truth), self.keypoints))
+            .any(axis=2)
+            .all(axis=0)
+        )
+        if never.any():
+            numbers = ", ".join(map(str, np.flatnonzero(never)))
+            row["warnings"] = [f"keypoints {numbers}: annotated in no test frame, so not scored"]
+        return row
+
+    def score(self, points: Array, of_landmarks: bool = False) -> float:
+        """Return the value of other predictions for the frames seen by `update`.
+
+        Args:
+            points: (N, J, 2), or (J, 2) for all frames: all keypoints of the annotation.
+            of_landmarks: points are numbered like the model's landmarks.
+
+        Returns:
+            NaN if `points` lacks a scored keypoint.
+        """
+        points = select_points(points, self.landmarks if of_landmarks else self.keypoints)
+        truth = select_points(np.concatenate(self.truth), self.keypoints)
+        missing = np.isfinite(truth) & ~np.isfinite(points)
+        return float("nan") if missing.any() else float(self.row(points)["value"])
+
+
+def select_points(points: Array, chosen: Sequence[int] | None) -> Array:
+    """Return some of the points (..., J, 2), or all.
+
+    Raises:
+        ValueError: there is no such point.
+    """
+    if chosen is None:
+        return points
+    if lacking := [point for point in chosen if point >= points.shape[-2]]:
+        raise ValueError(
+            f"the score needs point {lacking[0]}, but there are only {points.shape[-2]}, from 0: "
+            "it belongs to other data."
+        )
+    return points[..., list(chosen), :]

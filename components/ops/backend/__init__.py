@@ -1,0 +1,1 @@
+"""Faster implementations for particular hardware, and what selects them."""

@@ -1,0 +1,1 @@
+"""Drawing landmarks, training panels and curves with OpenCV."""

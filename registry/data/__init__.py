@@ -1,0 +1,1 @@
+"""From datasets to batches, and statistics of the training images."""

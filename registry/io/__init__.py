@@ -1,0 +1,1 @@
+"""Safe files: atomic writes, locks, checkpoints and the weights of other programs."""

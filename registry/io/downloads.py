@@ -1,0 +1,100 @@
+"""Downloads of pretrained weights that fail soon, and clearly, when the host is unreachable."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from concurrent.futures import Future, wait
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, TypeVar
+
+import torch
+from torch import Tensor
+
+from registry.errors import ConfigError, format_error
+
+T = TypeVar("T")
+
+STALL_SECONDS = 20.0  # without a received byte; then a host counts as unreachable
+
+
+class MissingWeightsError(ConfigError):
+    """Pretrained weights cannot be downloaded, or their file does not exist."""
+
+
+def call_with_timeout(function: Callable[[], T], progress: Callable[[], object] = lambda: 0) -> T:
+    """Call a function that may wait for the network forever, and return its result.
+
+    A socket timeout is not enough: torch.hub accepts none, it applies to each address of a host in
+    turn, and it does not cover name resolution.
+
+    Args:
+        function: runs in a daemon thread, which is abandoned after a timeout.
+        progress: returns a value that changes while the function makes progress.
+
+    Raises:
+        TimeoutError: ``progress`` returned the same value for ``STALL_SECONDS``.
+    """
+    future: Future[T] = Future()
+
+    def run() -> None:
+        try:
+            future.set_result(function())
+        except BaseException as error:  # raised again in the calling thread
+            future.set_exception(error)
+
+    threading.Thread(target=run, daemon=True).start()
+    polls, idle, last = 30, 0, progress()
+    while not wait([future], STALL_SECONDS / polls).done:
+        current = progress()
+        idle, last = (idle + 1 if current == last else 0), current
+        if idle == polls:
+            raise TimeoutError(f"no response for {STALL_SECONDS:g} seconds")
+    return future.result()
+
+
+def torchvision_state_dict(weights: Any, name: str, argument: str = "weights") -> dict[str, Tensor]:
+    """Return pretrained weights of torchvision, from its cache or by downloading them once.
+
+    Args:
+        weights: a member of one of torchvision's weight enums.
+        name: of the network, for error messages.
+        argument: the component's argument that takes a local file instead.
+
+    Raises:
+        MissingWeightsError: the download fails or stalls, or the cached file is damaged.
+    """
+    file = Path(torch.hub.get_dir(), "checkpoints", weights.url.rpartition("/")[2])
+
+    def partial_files() -> list[Path]:
+        return list(file.parent.glob(f"{file.name}.*.partial"))
+
+    def progress() -> object:
+        with suppress(FileNotFoundError):  # renamed meanwhile
+            if not file.is_file():
+                return sum(partial.stat().st_size for partial in partial_files())
+        return object()  # downloaded: reading the file may take any time
+
+    try:
+        return dict(
+            call_with_timeout(
+                lambda: weights.get_state_dict(progress=True, check_hash=True), progress
+            )
+        )
+    except MemoryError:
+        raise
+    except Exception as error:  # of urllib, of the hash check, or of reading the file
+        if file.is_file():
+            raise MissingWeightsError(
+                f"cannot read the cached {name} weights '{file}': {format_error(error)}. Delete that "
+                f"file to download it again, or pass the path of another copy as {argument}=."
+            ) from error
+        if isinstance(error, TimeoutError):
+            for partial in partial_files():
+                with suppress(OSError):
+                    partial.unlink()
+        raise MissingWeightsError(
+            f"cannot download {name} weights from {weights.url}: {error}. Download that file "
+            f"elsewhere and pass its path as {argument}=."
+        ) from error

@@ -1,0 +1,74 @@
+"""Work other than training, shared between the processes of torchrun, Slurm or MPI."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterable, Iterator
+from itertools import islice
+from typing import Any
+
+from registry.errors import RunError
+
+# called with a function and items; yields each item with its result, in order
+Mapper = Callable[[Callable[[Any], Any], Iterable[Any]], Iterator[tuple[Any, Any]]]
+
+
+def map_local(function: Callable[[Any], Any], items: Iterable[Any]) -> Iterator[tuple[Any, Any]]:
+    """Yield each item with its result, computed in this process."""
+    return ((item, function(item)) for item in items)
+
+
+def init_work_sharing(launcher: str) -> tuple[int, int]:
+    """Connect the launcher's processes for :func:`map_distributed`; return the rank and their number."""
+    if launcher == "none" and "TORCHELASTIC_RUN_ID" not in os.environ:
+        return 0, 1  # preparing data needs no torch, which takes seconds to import
+    from registry.runtime.distributed import get_heartbeat, init_distributed
+
+    init_distributed(launcher)
+    if (watching := get_heartbeat()) is None:
+        return 0, 1
+    watching.end()  # the others leave long before the first process has finished
+    return watching.rank, watching.ranks
+
+
+def map_distributed(
+    function: Callable[[Any], Any], items: Iterable[Any]
+) -> Iterator[tuple[Any, Any]]:
+    """Yield each item with its result in the first process, and nothing in the others.
+
+    All processes iterate over this. The first one hands out its items, one to each process at a
+    time, and raises their errors. Items and results must be picklable, with tensors on the CPU.
+
+    Raises:
+        RunError: another process has ended.
+    """
+    from torch import distributed as dist
+
+    first, ranks, rest = dist.get_rank() == 0, dist.get_world_size(), iter(items)
+    while True:
+        turn = list(islice(rest, ranks)) if first else []
+        # None ends the work; an empty list leaves a process idle in the last turn
+        shares = [turn[rank : rank + 1] if turn else None for rank in range(ranks)]
+        own: list[Any] = [None]
+        _exchange(dist.scatter_object_list, own, shares)
+        if own[0] is None:
+            return
+        try:
+            result = function(*own[0]) if own[0] else None
+        except Exception as error:
+            result = error
+        results = [None] * ranks
+        _exchange(dist.gather_object, result, results if first else None)
+        for item, result in zip(turn, results):
+            if isinstance(result, Exception):
+                raise result
+            yield item, result
+
+
+def _exchange(collective: Callable[..., Any], *arguments: Any) -> None:
+    try:
+        collective(*arguments)
+    except RuntimeError as error:
+        raise RunError(
+            "another process ended early. See its message, then repeat the command."
+        ) from error

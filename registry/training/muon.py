@@ -1,0 +1,58 @@
+"""Muon for convolution kernels, Adam for all other parameters."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import torch
+from torch import Tensor
+
+QUINTIC = (3.4445, -4.775, 2.0315)  # a s + b s^3 + c s^5 drives singular values s towards 1
+ROUNDS = 5
+
+
+class Muon(torch.optim.Adam):
+    """Moves each kernel along its momentum with all singular values set to about 1.
+
+    A kernel's gradient is dominated by a few directions; this way the others learn as fast (Jordan
+    et al., 2024). ``torch.optim.Muon`` takes no kernels and computes in bfloat16, which most CPUs
+    emulate. The momentum is Nesterov's, with the first of ``betas``.
+
+    Args:
+        params: parameters or groups of them; those with four axes are kernels.
+        factor: of ``lr``, for kernels.
+        options: Adam's.
+    """
+
+    def __init__(self, params: Any, factor: float, **options: Any) -> None:
+        super().__init__(params, **options)
+        self.factor = factor
+
+    @torch.no_grad()
+    def step(self) -> None:  # type: ignore[override]
+        """Update all parameters that have a gradient; kernels lose theirs."""
+        for group in self.param_groups:
+            beta = group["betas"][0]
+            for kernel in group["params"]:
+                if kernel.ndim != 4 or kernel.grad is None:
+                    continue
+                grad = kernel.grad.add(kernel, alpha=group["weight_decay"])
+                kernel.grad = None  # so that Adam skips it
+                state = self.state[kernel]
+                if not state:  # Adam loads no state without a step
+                    state |= {"step": torch.tensor(0.0), "momentum": torch.zeros_like(kernel)}
+                state["step"] += 1
+                ahead = grad.lerp(state["momentum"].lerp_(grad, 1 - beta), beta)
+                direction = orthogonalize(ahead.flatten(1)).view_as(kernel)
+                kernel.sub_(direction, alpha=self.factor * group["lr"])
+        super().step()
+
+
+def orthogonalize(matrix: Tensor) -> Tensor:
+    """Return a matrix (M, N) with the same singular vectors, and values from about 0.7 to 1.2."""
+    a, b, c = QUINTIC
+    x: Tensor = matrix / (matrix.norm() + 1e-7)
+    for _ in range(ROUNDS):
+        gram = x @ x.T
+        x = torch.addmm(x, torch.addmm(gram, gram, gram, beta=b, alpha=c), x, beta=a)
+    return x

@@ -1,0 +1,173 @@
+"""Annotations in memory, their round trips, size limits, and Penn Action and .pts labels."""
+
+import json
+
+import numpy as np
+import pytest
+import scipy.io
+
+from components.data.formats import limits
+from components.data.formats.annotations import Annotations, keypoint_indices, make_annotations
+from components.data.formats.coco import read_coco, write_coco
+from components.data.formats.csv_tables import read_csv, write_csv
+from components.data.formats.penn_300w import read_penn_action_clip, read_pts
+
+
+@pytest.mark.parametrize("read", [read_csv, read_coco, read_pts])
+def test_missing_file(tmp_path, read):
+    with pytest.raises(FileNotFoundError, match=r"gone\.txt"):
+        read(tmp_path / "gone.txt")
+
+
+def annotations():
+    xy = np.random.default_rng(0).uniform(0, 500, (3, 2, 2))
+    xy[1, 0] = np.nan
+    flags = np.array([[2, 1], [2, 2], [0, 2]])
+    sizes = [[500, 400], [500, 400], [300, 200]]
+    files = ("x/a b.png", "x/c.png", "d,e.png")
+    return make_annotations(("nose", "tail"), files, xy, flags, sizes, [(0, 1)])
+
+
+def test_nothing_but_zero_where_missing():
+    made = annotations()
+    np.testing.assert_array_equal(made.visible, [[2, 1], [0, 2], [0, 2]])
+    assert made.xy[1, 0].tolist() == made.xy[2, 0].tolist() == [0, 0]
+    with pytest.raises(
+        ValueError, match=r"Annotations.xy has shape \(3, 2, 2\); it must be \(3, 1, 2\)"
+    ):
+        Annotations(("nose",), (), made.files, made.xy, made.visible, made.sizes)
+
+
+def test_coco_round_trip_is_exact(tmp_path):
+    made = annotations()
+    write_coco(tmp_path / "new" / "a.json", made)
+    found = read_coco(tmp_path / "new" / "a.json")
+    assert (found.names, found.edges, found.files) == (made.names, made.edges, made.files)
+    for field in ("xy", "visible", "sizes"):
+        np.testing.assert_array_equal(getattr(found, field), getattr(made, field))
+    first = json.loads((tmp_path / "new" / "a.json").read_text())["annotations"][1]
+    assert first["num_keypoints"] == 1
+    assert first["bbox"][2:] == [0, 0]
+
+
+def test_csv_round_trip_is_exact(tmp_path):
+    made = annotations()
+    write_csv(tmp_path / "a.csv", made)
+    found = read_csv(tmp_path / "a.csv")
+    assert (found.names, found.files) == (made.names, made.files)
+    np.testing.assert_array_equal(found.xy, made.xy)
+    np.testing.assert_array_equal(found.visible > 0, made.visible > 0)
+    np.testing.assert_array_equal(found.sizes, made.sizes)
+    assert [path.name for path in tmp_path.iterdir()] == ["a.csv"]
+
+
+def test_keypoints_by_name_or_position():
+    assert keypoint_indices(("nose", "tail"), ("tail", 0)) == (1, 0)
+    for wrong in ("ear", 2, -1):
+        with pytest.raises(ValueError, match=r"no keypoint .* among these 2: nose, tail"):
+            keypoint_indices(("nose", "tail"), (wrong,))
+
+
+def penn_action(path, frames, action, view, dtype):
+    x = np.tile(np.arange(13, dtype=dtype) + 10, (frames, 1))
+    visibility = np.ones((frames, 13), np.uint8)
+    visibility[:, 0] = visibility[:, 1] = 0
+    x[:, 1] = 1  # never placed
+    y = np.where(x == 1, 1, x + 100).astype(dtype)
+    scipy.io.savemat(
+        path,
+        {
+            "x": x,
+            "y": y,
+            "visibility": visibility,
+            "action": action,
+            "pose": view,
+            "train": 1,
+            "bbox": np.zeros((frames, 4)),
+            "nframes": np.uint8(frames),
+            "dimensions": np.array([[270, 480, frames]], np.uint16),
+        },
+    )
+
+
+def test_penn_action(tmp_path):
+    penn_action(tmp_path / "0002.mat", 5, "jumping_jacks", "front", np.float64)
+    penn_action(tmp_path / "0010.mat", 2, "bowl", "left", np.uint8)
+    for file, length, about in (
+        ("0002", 5, ("jumping_jacks", "front")),
+        ("0010", 2, ("bowl", "left")),
+    ):
+        found = read_penn_action_clip(tmp_path / f"{file}.mat")
+        assert (found.action, found.view) == about
+        np.testing.assert_array_equal(found.xy[:, 0], [[9, 109]] * length)  # 1-based 10, 110
+        np.testing.assert_array_equal(found.visible[:, :3], [[1, 0, 2]] * length)
+        assert found.size == (480, 270)
+
+
+def test_broken_penn_action(tmp_path):
+    scipy.io.savemat(tmp_path / "1.mat", {"x": [1]})
+    (tmp_path / "2.mat").touch()
+    (tmp_path / "3.mat").write_text("text " * 100)
+    for i in (1, 2, 3):
+        with pytest.raises(ValueError, match=rf"{i}\.mat' is not a Penn Action label file"):
+            read_penn_action_clip(tmp_path / f"{i}.mat")
+
+
+def test_pts(tmp_path):
+    (tmp_path / "helen").mkdir()
+    (tmp_path / "a.pts").write_text("version: 1\nn_points:  2\n{\n1 1\n10.5 20\n}\n")
+    windows = b"version: 1\r\nn_points: 2\r\n{\r\n3 4\r\n5 6\r\n}\r\n"
+    (tmp_path / "helen" / "b 1.pts").write_bytes(windows)
+    found = read_pts(tmp_path)
+    assert found.files == ("a.pts", "helen/b 1.pts")
+    np.testing.assert_array_equal(found.xy, [[[0, 0], [9.5, 19]], [[2, 3], [4, 5]]])
+    assert read_pts(tmp_path / "a.pts").names == ("0", "1")
+    (tmp_path / "c.pts").write_text("version: 1\nn_points: 1\n{\n1 1\n}")
+    with pytest.raises(ValueError, match=r"c\.pts' has 1 points instead of 2"):
+        read_pts(tmp_path)
+    (tmp_path / "c.pts").write_text("version: 1\nn_points: 3\n{\n1 1\n}")
+    with pytest.raises(ValueError, match=r"c\.pts' is not a \.pts file"):
+        read_pts(tmp_path)
+
+
+@pytest.mark.parametrize("chunk", [1, 3, 1 << 22])
+def test_json_depth_ignores_brackets_in_strings(monkeypatch, chunk):
+    monkeypatch.setattr(limits, "_CHUNK", chunk)
+    data = {'"[[[': "\\", "]]]}": '\\"{{{'}
+    for _ in range(limits.MAX_DEPTH - 1):
+        data = [data]
+    limits.check_json_depth("a.json", json.dumps(data))
+    with pytest.raises(limits.LimitError, match="64 levels of nesting"):
+        limits.check_json_depth("a.json", json.dumps([{"]]": "\\"}, data]))
+
+
+def test_xml_depth_and_entities():
+    limits.check_xml_depth("a.xml", "<a>" * 63 + "<b/>" * 100 + "</a>" * 63)
+    with pytest.raises(limits.LimitError, match="64 levels of nesting"):
+        limits.check_xml_depth("a.xml", "<a>" * 65)
+    with pytest.raises(limits.LimitError, match="defines entities"):
+        limits.check_xml_depth("a.xml", '<!DOCTYPE a [<!ENTITY b "c">]><a>&b;</a>')
+
+
+@pytest.mark.parametrize(
+    ("read", "write"), [(read_csv, write_csv), (read_coco, write_coco)], ids=["csv", "coco"]
+)
+@pytest.mark.parametrize(
+    ("limit", "needed"), [("MAX_ROWS", 20), ("MAX_KEYPOINTS", 5), ("MAX_POINTS", 100)]
+)
+def test_limits_are_exact(tmp_path, monkeypatch, read, write, limit, needed):
+    files = [f"{k}.png" for k in range(20)]
+    write(tmp_path / "a", make_annotations("abcde", files, np.ones((20, 5, 2)), np.ones((20, 5))))
+    monkeypatch.setattr(limits, limit, needed)
+    assert len(read(tmp_path / "a").files) == 20
+    monkeypatch.setattr(limits, limit, needed - 1)
+    with pytest.raises(limits.LimitError, match=f"exceeds the limit of {needed - 1} "):
+        read(tmp_path / "a")
+
+
+@pytest.mark.parametrize("read", [read_csv, read_coco, read_pts])
+def test_file_size_limit(tmp_path, monkeypatch, read):
+    monkeypatch.setattr(limits, "MAX_FILE_BYTES", 9)
+    (tmp_path / "a.pts").write_text("0123456789")
+    with pytest.raises(limits.LimitError, match="limit of 9 bytes"):
+        read(tmp_path / "a.pts")

@@ -1,0 +1,47 @@
+"""The picture of scored keypoints: which frames, and where the marks are."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+import numpy as np
+import torch
+
+from components.datasets.puppets import Puppets
+from components.visualization.draw import colours, draw_test_errors
+from registry import build
+from registry.contract import Batch, Landmarks, Outputs
+
+
+def test_rings_and_dots_in_the_best_to_the_worst_frames():
+    """Frame i is off by i sixteenths of the picture, to the right; it is enlarged to 256 pixels."""
+    frames = 20
+    offsets = torch.arange(frames)[
+        torch.randperm(frames, generator=torch.Generator().manual_seed(0))
+    ]
+    truth = torch.tensor([[-0.75, 0.0]]).repeat(frames, 1, 1)
+    found = truth + torch.stack((offsets / 16, offsets * 0), dim=-1)[:, None]
+    truth[3] = float("nan")  # not annotated: not shown
+    metric = build({"type": "metrics/keypoint_error"}, "m", "metrics")
+    names = tuple(f"a/{i}" for i in range(frames))
+    batch = Batch(driving=torch.zeros(frames, 3, 8, 8), keypoints=truth, name=names)
+    metric.update(Outputs(landmarks=Landmarks(xy=found)), batch)
+    dataset = Puppets(split="test", clips=1, frames_per_clip=frames)
+    job = SimpleNamespace(metrics={"m": metric}, datasets=lambda name: dataset, cfg={})
+    picture = draw_test_errors(job)
+    assert picture.shape == (3 * 256, 4 * 256, 3)
+    shown = sorted(set(range(frames)) - {int(offsets[3])})
+    expected = [shown[:4], shown[7:11], shown[-4:]]
+    (colour,) = colours(1)
+    for row, own in enumerate(expected):
+        for column, offset in enumerate(own):
+            x = 32 + 8 * offset  # of the dot; the ring is 5 pixels around 32
+            cell = picture[256 * row : 256 * (row + 1), 256 * column : 256 * (column + 1)]
+            np.testing.assert_array_equal(cell[128, x], colour)
+            np.testing.assert_allclose(cell[128, 32 - 5].astype(int), colour, atol=40)  # smoothed
+
+
+def test_without_keypoints_there_is_no_picture():
+    job = SimpleNamespace(metrics={"l1": build({"type": "metrics/l1"}, "m", "metrics")})
+    job.datasets = lambda name: None
+    assert draw_test_errors(job) is None

@@ -1,0 +1,355 @@
+"""configs/: literal, loadable; each trains and is evaluated on its data, in the official layout.
+
+Expected parameter counts were worked out by hand from the layer tables of the paper.
+"""
+
+import ast
+import json
+import math
+import re
+from functools import reduce
+from operator import getitem
+
+import cv2
+import numpy as np
+import pytest
+import torch
+
+from components.data.sources.native_datasets import SPLITS
+from components.data.store.writer import prepare
+from components.readers.video import Video
+from registry import load_config
+from registry.build import build, build_model, check_arguments, resolve, without_pretrained
+from registry.contract import Batch
+from registry.data.loader import SeededDataset, collate
+from registry.evaluation.evaluator import evaluate
+from registry.roles import READERS
+from registry.training.job import Job
+from registry.training.step import ClippingOptimWrapper
+from tests.support.paths import ROOT
+from tests.support.readers import deeplabcut, ibug_300w
+from zoo.catalog import index
+
+CONFIGS = sorted((ROOT / "configs").glob("*.py"))
+WIDTHS = ("width", "critic_width", "image_critic_width", "regressor_width")
+# three scales of the patch critic need 96 pixels
+SMALL = {"image_size": 96} | dict.fromkeys(WIDTHS, 4)
+LITERAL = (
+    *(ast.Constant, ast.Tuple, ast.List, ast.Dict, ast.Starred, ast.Name, ast.keyword),
+    *(ast.BinOp, ast.UnaryOp, ast.operator, ast.unaryop, ast.expr_context),
+)
+
+BASELINE = ["encoder", "appearance_encoder", "decoder"]
+FACTORIZED = [*BASELINE, "compositor"]
+
+VGG = ("losses/perceptual", "losses/landmark_features", "losses/balanced_features")
+
+every_config = pytest.mark.parametrize("path", CONFIGS, ids=lambda path: path.stem)
+
+
+def nodes(cfg, place=""):
+    """Every dict with a type, and where it is."""
+    if isinstance(cfg, dict):
+        if "type" in cfg:
+            yield place, cfg
+        for key, value in cfg.items():
+            yield from nodes(value, f"{place}.{key}")
+    elif isinstance(cfg, (list, tuple)):
+        for i, value in enumerate(cfg):
+            yield from nodes(value, f"{place}[{i}]")
+
+
+def config(name, **numbers):
+    return load_config(CONFIGS[0].parent / f"{name}.py", numbers)
+
+
+def own_data(name, root, release):
+    """Make the folder ``data/<name>`` of the configs for somebody's own data."""
+    if name == "faces":
+        (root / "images").mkdir(parents=True)
+        points = ",".join(f"x{j},y{j}" for j in range(68))
+        rows = {"landmarks": [f"file,identity,video,{points}"], "prior_landmarks": [f"id,{points}"]}
+        for k in range(6):
+            cv2.imwrite(str(root / f"images/{k}.jpg"), np.full((128, 128, 3), 40 * k, np.uint8))
+            xy = ",".join(f"{x:.2f},{y:.2f}" for x, y in ibug_300w.points(0) * 0.6 + k)
+            rows["landmarks"].append(f"{k}.jpg,{'AS'[k % 2]}nn,1,{xy}")
+            rows["prior_landmarks"].append(f"{k},{xy}")
+        for file, lines in rows.items():
+            (root / f"{file}.csv").write_text("\n".join(lines))
+    elif name == "people":
+        for split in ("train", "fit", "test"):
+            for t in range(4):
+                (root / split / "a").mkdir(parents=True, exist_ok=True)
+                image = np.full((60, 80, 3), 50 * t, np.uint8)
+                cv2.imwrite(str(root / split / f"a/{t}.png"), image)
+        names = ",".join(f"p{j}_x,p{j}_y" for j in range(15))
+        rows = [
+            f"a/{t}.png," + ",".join(f"{20 + 2 * j + t},{10 + 3 * j}" for j in range(15))
+            for t in range(4)
+        ]
+        for split in ("fit", "test"):
+            (root / f"{split}.csv").write_text("\n".join([f"file,{names}", *rows]))
+    else:  # videos, labelled frames and poses: four points on something that walks
+        frames = root.parent / f"{name}_raw/walk"
+        frames.mkdir(parents=True)
+        for t in range(40):
+            cv2.imwrite(str(frames / f"{t}.png"), deeplabcut.scene(t)[..., ::-1])
+        table = frames.parent / "points.csv"
+        names = ",".join(f"p{j}_x,p{j}_y" for j in range(4))
+        rows = [
+            f"walk/{t}.png,"
+            + ",".join(f"{2 + 2 * t % 50 + 4 * j},{20 + j * t % 5}" for j in range(4))
+            for t in range(40)
+        ]
+        table.write_text("\n".join([f"file,{names}", *rows]))
+        reader = Video(raw=str(frames.parent), annotations=str(table))
+        prepare(reader, root, origin={}, image_size=64)
+
+
+@pytest.fixture(scope="session")
+def data(prepared, release, tmp_path_factory):
+    """Return a function that makes a folder with all data that a config reads.
+
+    Each set is written in its official layout, and prepared as ``keypoint-zoo prepare`` does.
+    """
+    root = tmp_path_factory.mktemp("configs")
+    (root / "data").mkdir()
+
+    def one(path):
+        text = path.read_text()
+        for name in sorted(set(re.findall(r'"data/(\w+)', text)) - {"vox_flow"}):
+            target = root / "data" / name
+            if target.exists():
+                continue
+            if name in SPLITS:
+                target.symlink_to(release(name))
+            elif name == "people_prior":
+                target.symlink_to(prepared("penn_action"))
+            elif f"readers/{name}" in READERS.names() and name != "video":
+                target.symlink_to(prepared(name))
+            else:
+                own_data(name, target, release)
+        return root
+
+    return one
+
+
+def small(path):
+    """The config at a small size, as its config.json holds it, with few puppets."""
+    names = {node.targets[0].id for node in ast.parse(path.read_text()).body[1:]}
+    # landmarks that are discovered may be any number; those of a skeleton may not
+    text = path.read_text()
+    skeleton = "edges" in names or "metrics/keypoint_error" in text
+    numbers = SMALL if skeleton else SMALL | {"num_landmarks": 4}
+    if "pipelines/motion_transfer" in text or "/embedding" in text:
+        numbers = numbers | {"image_size": 128}  # halved again and again
+    cfg = load_config(path, {key: value for key, value in numbers.items() if key in names})
+    clips = "length" in (cfg["data"].get("test") or {})
+    for _, node in nodes(cfg["data"]):
+        if node["type"] == "datasets/puppets":
+            node |= (
+                {"clips": 2} if clips else {"clips": 2, "frames_per_clip": 8, "pair_range": None}
+            )
+        if "sample_window" in node:  # the sequences written here are short
+            node["sample_window"] = [min(3, distance) for distance in node["sample_window"]]
+        if "flow" in node:
+            node |= {"flow": "dis", "gaps": [1]}
+    metrics = cfg.get("evaluate", {}).get("metrics", {})
+    if clips:  # each frame is drawn several times
+        model = cfg["model"]
+        cfg["data"]["test"]["length"] = model.get("seen", model["predictor"].get("seen")) + 3
+        if "samples" in model:
+            model["samples"] = 1
+            if "posterior_width" in model["predictor"]:  # a minute for two frames
+                model["predictor"] |= {"width": 4, "posterior_width": 8}
+            cfg["data"]["train"]["length"] = model["given"] + 2
+        metrics.pop("lpips", None)  # slow; others have it, too
+    for metric in metrics.values():
+        if metric["type"] == "metrics/lpips":
+            metric["trunk"] = "random"
+    cfg["model"] = without_pretrained(cfg["model"])
+    for loss in cfg["losses"].values():
+        if loss["type"] in VGG:
+            loss |= {"weights": "random", "width": 4}
+        if loss["type"] == "losses/flow_agreement" and loss.get("weights"):
+            loss |= {"weights": "random", "updates": 1}
+    cfg["data"] |= {"val": None, "workers": 0}
+    cfg["train"] |= {"init": {}, "iterations": 1, "batch_size": 2}
+    if cfg.get("evaluate"):
+        each = "activities" in path.read_text()  # of which none may be missing
+        cfg["evaluate"] |= {"fit_items": 12, "max_items": 1 if clips else 40 if each else 12}
+    return json.loads(json.dumps(cfg))
+
+
+@every_config
+def test_config_is_short_and_literal(path):
+    text = path.read_text()
+    assert len(text.splitlines()) <= 80
+    assert re.fullmatch(r"[a-z0-9]+(_[a-z0-9]+)+", path.stem)
+    tree = ast.parse(text)
+    assert len(ast.get_docstring(tree)) > 40
+    for statement in tree.body[1:]:
+        assert isinstance(statement, ast.Assign), ast.unparse(statement)
+        for node in ast.walk(statement.value):
+            if isinstance(node, ast.Call):
+                assert ast.unparse(node.func) == "dict", ast.unparse(node)
+                assert not node.args
+            else:
+                assert isinstance(node, LITERAL), ast.unparse(node)
+
+
+@every_config
+def test_every_type_exists_and_takes_its_arguments(path):
+    found = dict(nodes(load_config(path)))
+    assert ".model" in found
+    for place, node in found.items():
+        cls = resolve(node["type"], place)
+        given = {key: value for key, value in node.items() if key != "type"}
+        check_arguments(cls, given, place, node["type"])
+
+
+@every_config
+def test_one_number_changes_every_image_size(path):
+    sizes = [
+        node["image_size"]
+        for _, node in nodes(load_config(path, {"image_size": 64}))
+        if "image_size" in node
+    ]
+    assert sizes
+    assert set(sizes) == {64}
+
+
+@every_config
+def test_saved_json_is_the_same_config(path, tmp_path):
+    cfg = load_config(path)
+    (tmp_path / "config.json").write_text(json.dumps(cfg))
+    assert load_config(tmp_path / "config.json") == json.loads(json.dumps(cfg))
+
+
+@every_config
+def test_what_it_starts_from_fits(path):
+    cfg = load_config(path)
+    for part, origin in cfg["train"].get("init", {}).items():
+        name, _, source = origin.partition(":")
+        first = config(name)
+        assert first["data"].get("prior") == cfg["data"].get("prior")
+        if "pipeline" in (part, source):  # the whole of it
+            assert first["model"] == (cfg["model"] if part == "pipeline" else cfg["model"][part])
+        else:
+            own = reduce(getitem, part.split("."), cfg["model"])
+            assert first["model"][source or part] == own
+            drawn = [model.get("rasterizer") for model in (first["model"], cfg["model"])]
+            assert drawn[0] == drawn[1] or None in drawn
+
+
+@every_config
+def test_from_the_official_layout_to_one_step_and_one_evaluation(path, tmp_path, data, monkeypatch):
+    monkeypatch.chdir(data(path))
+    cfg = small(path)
+    job = Job(cfg, tmp_path)
+    images, prior = (build(cfg["data"].get(key), "data", "datasets") for key in ("train", "prior"))
+    draws = SeededDataset(images, prior, None, seed=0, annotated=job.data.annotated)
+    job.trainee.train()
+    losses = job.trainee(**collate([draws[0], draws[1]]))
+    found = {name for name in losses if name.startswith("loss_")}  # beside what is only shown
+    assert found == {f"loss_{name}" for name in cfg["losses"]}
+    total, _ = job.trainee.parse_losses(losses)  # refuses what is not finite
+    total.backward()
+
+    pipeline = job.trainee.pipeline
+    trained = {name: p for name, p in pipeline.named_parameters() if p.requires_grad}
+    grouped = [p for group in pipeline.parameter_groups().values() for p in group]
+    assert sorted(map(id, grouped)) == sorted(map(id, trained.values()))
+    for name, parameter in trained.items():
+        assert parameter.grad is not None, name
+        assert parameter.grad.isfinite().all(), name
+    ClippingOptimWrapper(
+        torch.optim.Adam(grouped, job.settings.lr), job.settings.clip, amp=False
+    ).step()
+    assert all(parameter.isfinite().all() for parameter in grouped)
+
+    if cfg.get("evaluate"):
+        # without train the mean pose is that of the prior: one point per landmark, not per keypoint
+        kept = ("prior", "fit", "test")
+        cfg["data"] = {key: cfg["data"][key] for key in kept if key in cfg["data"]}
+        for row in evaluate(pipeline, cfg, "last"):
+            missing = {name for name, value in row["baselines"].items() if value is None}
+            assert missing <= set(row.get("baseline_notes", {}))  # which say why
+            given = [value for name, value in row["baselines"].items() if name not in missing]
+            assert all(math.isfinite(value) and value >= 0 for value in (row["value"], *given))
+            # landmarks may stand still or lie beside the mask, and a mask may be empty
+            may_be_0 = ("accuracy", "jitter", "containment", "mask_iou")
+            zero = any(word in row["metric"] for word in may_be_0)
+            assert row["value"] > 0 or zero
+
+
+@pytest.mark.parametrize(
+    ("name", "parts", "expected"),
+    [
+        ("keypointgan_h36m", ["encoder"], 3_124_801),  # Phi
+        ("keypointgan_h36m", ["appearance_encoder", "decoder"], 4_825_635),  # Psi
+        ("keypointgan_h36m", ["bottleneck"], 1_181_184),  # eta, 32 joints
+        ("keypointgan_h36m", ["reference_bottleneck"], 1_181_184),
+        ("keypointgan_h36m", ["prior"], 8_288_067),  # D_Y
+        ("keypointgan_h36m_image_critic", ["prior_image_critic"], 12_321_153),  # D_X
+        ("keypointgan_300w", ["bottleneck"], 1_190_436),  # 68 points
+        ("keypointgan_h36m_full_3dhp", ["bottleneck"], 1_180_156),  # 28 joints
+        ("keypointgan_cathead", ["bottleneck"], 1_174_759),  # 7 points
+        ("factorized_celeba", FACTORIZED, 29_285_777),  # 10 landmarks
+        ("factorized_celeba_baseline_tps", BASELINE, 18_244_461),
+        ("factorized_celeba_no_mask", FACTORIZED, 29_285_777 - 5_399_489),  # no mask net
+        ("factorized_h36m", FACTORIZED, 29_900_243),  # 16
+        ("factorized_h36m_baseline_temp", BASELINE, 18_857_199),
+        ("factorized_h36m_baseline_temp_tps", BASELINE, 18_857_199),
+        ("factorized_bbc", FACTORIZED, 31_636_957),  # 30
+        ("factorized-bbc-10", FACTORIZED, 29_285_777),
+        ("factorized-bbc-40", FACTORIZED, 33_137_147),
+        ("factorized_bbc_baseline_temp", BASELINE, 20_589_881),
+        ("factorized_bbc_baseline_temp_tps", BASELINE, 20_589_881),
+        ("factorized_kth", BASELINE, 22_087_191),  # 40
+        ("factorized_kth", FACTORIZED, 33_137_147 - 5_408_129 + 5_358_785),  # low-resolution mask
+        ("factorized_kth", ["image_critic"], 2 * 2_764_737),
+        ("factorized_bair", FACTORIZED, 33_137_147),
+        ("fomm_vox", ["encoder"], 14_215_368),
+        ("fomm_mgif", ["encoder"], 14_215_368 - 36 * (35 * 49 + 1)),  # one map of matrices
+        ("fomm_vox", ["motion"], 37_730_268),
+        ("fomm_vox", ["motion", "decoder"], 45_575_391),
+        ("fomm_fashion", ["image_critic"], 2_758_849),
+        ("fomm_vox_adv", ["image_critic"], 2_758_849 + 10 * 16 * 64),  # ten maps of landmarks
+        # the hourglass of FOMM's detector has 14 215 368 - 85 800 of its two heads
+        ("monkeynet_taichi", ["encoder"], 14_129_568 + 10 * (35 * 9 + 1)),
+        ("monkeynet_vox", ["encoder"], 14_132_728),
+        ("monkeynet_taichi", ["motion"], 14_129_568 + 41 * 64 * 9 + 2 * 308 + 13 * (76 * 9 + 1)),
+        ("monkeynet_taichi", ["decoder"], 14_129_568 + 992 * 90 + 4 * 36_720 + 3 * 46),
+        ("monkeynet_taichi", ["image_critic"], 1_719_489),
+        ("i2v_taichi", ["predictor"], 3_397_692),
+        ("autolink_celeba", ["encoder"], 7_717_824 + 1153 * 10),
+        # the lines' matrix and the factor of the image beside the layers
+        ("autolink_h36m", ["rasterizer", "appearance_encoder", "decoder"], 17_972_803 + 16**2 + 1),
+        # ResNet50 without its classifier, and the pyramid without three of four heads
+        ("bkind_calms21", ["encoder"], 23_508_032 + 1_539_664 - 3 * 89_108),
+        ("bkind_calms21", ["decoder"], 38_077_123),
+        # ResNet-18 has 11 176 512 without its last layer
+        ("tpsm_vox", ["encoder", "bottleneck"], 11_176_512 + 100 * 513),
+        ("tpsm_vox", ["background"], 11_176_512 + 3 * 64 * 49 + 6 * 513),
+        ("tpsm_vox", ["motion"], 37_941_397),  # both as in the official state dicts
+        ("tpsm_vox", ["decoder"], 24_737_283),
+    ],
+)
+def test_parameter_counts_of_the_published_sizes(name, parts, expected):
+    entry = index.find_entry(name.replace("_", "-"))
+    model = without_pretrained(load_config(entry.config, entry.options)["model"])
+    with torch.device("meta"):
+        built = [build(model[part], part) for part in parts]
+    assert sum(p.numel() for part in built for p in part.parameters()) == expected
+
+
+@pytest.mark.parametrize("size", [64, 128, 256])
+def test_one_number_changes_the_resolution(size):
+    pipeline = build_model(config("factorized_puppets", image_size=size))
+    images = torch.rand(2, 3, size, size, generator=torch.Generator().manual_seed(0))
+    outputs = pipeline(Batch(source=images, driving=images.flip(0), target=images.flip(0)))
+    outputs.render.mean().backward()
+    assert outputs.render.shape == images.shape
+    assert outputs.layers.mask.shape == (2, 1, size, size)
+    assert outputs.landmarks.prob.shape == (2, 16, size // 2, size // 2)

@@ -1,0 +1,68 @@
+"""Files that torch wrote before its version 1.6, read without running what is in them."""
+
+import pickle
+
+import pytest
+import torch
+from torch import nn
+
+from registry.io.external_weights import MAGIC, read_weights
+
+STATE = {
+    "weight": nn.Parameter(torch.rand(3, 4)),
+    "turned": torch.rand(5, 6).t(),
+    "part": torch.rand(10)[2:5],
+    "empty": torch.empty(0, 2),
+    "numbers": [torch.arange(4), torch.tensor([True, False]), torch.rand(4).bfloat16()],
+    "size": torch.Size([1, 2]),
+}
+REST = {"lr": 1e-3, "names": ["a", ("b", None, True)]}
+
+
+def written(path, state):
+    torch.save(state, path, _use_new_zipfile_serialization=False)
+    return path
+
+
+def test_the_same_as_torch_reads(tmp_path):
+    file = written(tmp_path / "old.pth", [STATE, REST])
+    assert file.read_bytes().startswith(MAGIC)
+    trusted = torch.load(file, weights_only=False)
+    torch.save([STATE, REST], tmp_path / "new.pth")
+    for found in (read_weights(file), read_weights(tmp_path / "new.pth")):
+        torch.testing.assert_close(found[0], trusted[0], rtol=0, atol=0)
+        assert found[1] == REST
+
+
+def test_tensors_of_one_storage_stay_together(tmp_path):
+    whole = torch.rand(6)
+    found = read_weights(written(tmp_path / "a", [whole, whole[2:4]]))
+    found[0][2] = 7
+    assert found[1][0] == 7
+
+
+def test_code_is_refused_and_named(tmp_path):
+    file = written(tmp_path / "a", {"weight": torch.rand(2), "then": print})
+    with pytest.raises(pickle.UnpicklingError, match=r"Weights only: GLOBAL \S+\.print "):
+        read_weights(file)
+
+
+def test_a_file_that_was_cut_anywhere_is_an_error(tmp_path):
+    data = written(tmp_path / "a", {"weight": torch.rand(20)}).read_bytes()
+    for length in range(len(MAGIC), len(data), 7):
+        (tmp_path / "b").write_bytes(data[:length])
+        with pytest.raises((EOFError, pickle.UnpicklingError)):
+            read_weights(tmp_path / "b")
+
+
+def test_more_memory_than_the_file_has_bytes_is_not_taken(tmp_path):
+    class Writer(pickle.Pickler):
+        def persistent_id(self, thing):
+            kind = torch.FloatStorage
+            return ("storage", kind, "0", "cpu", 10**12, None) if thing == "numbers" else None
+
+    with (tmp_path / "a").open("wb") as file:
+        file.write(MAGIC + pickle.dumps(1001, 2) + pickle.dumps({}, 2))
+        Writer(file, 2).dump(["numbers"])
+    with pytest.raises(ValueError, match="a storage of 1000000000000 numbers"):
+        read_weights(tmp_path / "a")

@@ -1,0 +1,149 @@
+"""Device and precision on simulated machines: Apple silicon, Slurm, older GPUs, Windows."""
+
+import sys
+from types import SimpleNamespace
+
+import pytest
+import torch
+from torch import nn
+from torch.utils._pytree import tree_leaves
+
+from components.metrics._base import to_numpy
+from components.ops.image.quality import psnr, ssim
+from registry.errors import ConfigError
+from registry.io import checkpoint
+from registry.runtime import distributed
+from registry.runtime.device import fast_bfloat16, select_device, use_device
+from registry.training import runner
+from zoo.benchmark.step_server import StepServer
+from zoo.experiments.process_pool import worker_environments
+
+
+@pytest.fixture
+def one_gpu(monkeypatch):
+    monkeypatch.setattr(torch.cuda, "is_available", lambda: True)
+    monkeypatch.setattr(torch.cuda, "device_count", lambda: 1)
+
+
+@pytest.fixture
+def apple_silicon(monkeypatch):
+    monkeypatch.setattr(torch.cuda, "is_available", lambda: False)
+    monkeypatch.setattr(torch.backends.mps, "is_available", lambda: True)
+    monkeypatch.setattr(torch.ops, "mkldnn", SimpleNamespace())
+
+
+class FakeMPSTensor(torch.Tensor):
+    """Computes on the CPU, but claims to be on MPS and refuses float64 until ``cpu()``."""
+
+    is_mps = True
+
+    def cpu(self):
+        with torch._C.DisableTorchFunctionSubclass():
+            return self.as_subclass(torch.Tensor)
+
+    @classmethod
+    def __torch_function__(cls, func, types, args=(), kwargs=None):
+        result = super().__torch_function__(func, types, args, kwargs)
+        with torch._C.DisableTorchFunctionSubclass():
+            if any(isinstance(x, cls) and x.dtype == torch.float64 for x in tree_leaves(result)):
+                raise TypeError("MPS does not support float64")
+        return result
+
+
+def test_apple_silicon_defaults_to_float32_on_the_cpu(apple_silicon):
+    assert select_device() == torch.device("cpu")
+    assert select_device("mps") == torch.device("mps")
+    assert not fast_bfloat16("cpu")
+    assert not fast_bfloat16("mps")
+
+
+def test_requested_device_holds_only_within_its_block(one_gpu):
+    with use_device("cpu"), use_device(None):
+        assert select_device() == torch.device("cpu")
+        assert not any(
+            "CUDA_VISIBLE_DEVICES" in environment for environment in worker_environments()
+        )
+    assert select_device() == torch.device("cuda")
+
+
+@pytest.mark.parametrize(
+    ("name", "message"),
+    [("gpu", "unknown device"), ("cuda:1", "last visible GPU is cuda:0"), ("mps", "not available")],
+)
+def test_wrong_devices_are_refused(one_gpu, monkeypatch, name, message):
+    monkeypatch.setattr(torch.backends.mps, "is_available", lambda: False)
+    with pytest.raises(ConfigError, match=message):
+        select_device(name)
+
+
+def test_unavailable_device_is_refused_before_anything_is_written(apple_silicon, tmp_path):
+    with pytest.raises(ConfigError, match="CUDA is not available"):
+        runner.train({}, tmp_path / "run", device="cuda")
+    assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.parametrize("native", [False, True])
+def test_emulated_bfloat16_is_not_used_on_a_gpu(monkeypatch, native):
+    def supported(including_emulation=True):
+        return native or including_emulation
+
+    monkeypatch.setattr(torch.cuda, "is_bf16_supported", supported)
+    assert fast_bfloat16("cuda:0") is native
+
+
+@pytest.mark.parametrize("score", [psnr, ssim, lambda x, _: torch.from_numpy(to_numpy(x))])
+def test_scores_keep_float64_off_mps(score):
+    images = torch.rand(2, 2, 3, 16, 16, generator=torch.Generator().manual_seed(0))
+    on_device = [image.as_subclass(FakeMPSTensor) for image in images]
+    with pytest.raises(TypeError, match="float64"):
+        on_device[0].double()
+    assert torch.equal(score(*on_device), score(*images))
+
+
+def test_mps_random_state_is_saved_and_ignored_on_other_devices(apple_silicon, monkeypatch):
+    saved, restored = torch.arange(44, dtype=torch.uint8), []
+    monkeypatch.setattr(torch.mps, "get_rng_state", lambda: saved)
+    monkeypatch.setattr(torch.mps, "set_rng_state", restored.append)
+    with use_device("mps"):
+        state = checkpoint.get_rng_state()
+        checkpoint.set_rng_state(state)
+    checkpoint.set_rng_state(state)
+    assert [each.tolist() for each in restored] == [saved.tolist()]
+
+
+def test_mmengine_does_not_move_the_model(monkeypatch):
+    monkeypatch.setattr("mmengine.runner.runner.get_device", lambda: "meta")
+    single = runner._Quiet.__new__(runner._Quiet)
+    single._distributed = False
+    model = single.wrap_model({"type": "MMDistributedDataParallel"}, nn.Linear(1, 1))
+    assert model.weight.device == torch.device("cpu")
+
+
+def test_one_visible_gpu_with_local_rank_3(one_gpu, monkeypatch):
+    for name, value in {"RANK": "3", "WORLD_SIZE": "4", "LOCAL_RANK": "3"}.items():
+        monkeypatch.setenv(name, value)
+    current = []
+    monkeypatch.setattr(torch.cuda, "set_device", current.append)
+    monkeypatch.setattr(runner, "MMDistributedDataParallel", SimpleNamespace)
+    assert distributed.get_rank_info("pytorch") == (3, 4)
+    parameter = SimpleNamespace(device=torch.device("cuda", *current))
+    model = SimpleNamespace(parameters=lambda: iter([parameter]))
+    assert runner.wrap_distributed(model, sync_batch_norm=False).device_ids == [0]
+
+
+def test_sync_batch_norm_keeps_fused_activations(monkeypatch):
+    from timm.layers import BatchNormAct2d
+
+    monkeypatch.setattr(runner, "MMDistributedDataParallel", SimpleNamespace)
+    model, x = nn.Sequential(BatchNormAct2d(1)), torch.linspace(-1, 1, 4).view(1, 1, 2, 2)
+    converted = runner.wrap_distributed(model, sync_batch_norm=True).module.eval()
+    assert isinstance(converted[0], nn.SyncBatchNorm)
+    torch.testing.assert_close(converted(x), x.relu())
+
+
+def test_peak_memory_is_unknown_without_resource(monkeypatch):
+    monkeypatch.setitem(sys.modules, "resource", None)
+    steps = StepServer.__new__(StepServer)
+    steps.device = "cpu"
+    steps.idle = steps._memory()
+    assert steps.peak() == {"bytes": None}

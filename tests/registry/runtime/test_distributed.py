@@ -1,0 +1,117 @@
+"""Two gloo processes, then one alone, equal one with the doubled batch, at once or in parts."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+
+import pytest
+import torch
+
+from registry.evaluation.evaluator import evaluate
+from registry.io import checkpoint
+from registry.training.job import load_pipeline
+from tests.support.runs import CONFIG, ROOT, environment, train_command, write_config
+
+TORCHRUN = ("-m", "torch.distributed.run", "--standalone", "--nproc_per_node=2")
+# local code named in the config: float64, and batch norm with fixed statistics, since those
+# of half a batch are not those of a whole one
+PLUGIN = """
+import torch
+from registry import HOOKS
+from registry.training.runner import Hook
+
+torch.set_default_dtype(torch.float64)
+
+
+@HOOKS.register_module("hooks/test/fixed_statistics")
+class FixedStatistics(Hook):
+    def before_train_iter(self, runner, batch_idx, data_batch=None):
+        for module in runner.model.modules():
+            if isinstance(module, torch.nn.BatchNorm2d):
+                module.eval()
+
+    def after_train(self, runner):
+        moments = [own["exp_avg"] for own in runner.optim_wrapper.optimizer.state.values()]
+        held = sum(getattr(each, "_local_tensor", each).numel() for each in moments)
+        share = held / sum(each.numel() for each in moments)
+        (runner.job.work_dir / f"held_{runner.rank}").write_text(str(share))
+"""
+
+
+def config_text() -> str:
+    text = CONFIG.replace("history=6", "history=0").replace(
+        'taps=("input", "conv1_2")', 'taps=("input", "conv1_2"), tap_weights=(1.0, 1.0)'
+    )
+    head, _, tail = text.partition("    transforms=[")
+    text = head + tail.partition("    ],\n")[2]
+    text = text.replace(
+        "log_every=1,", 'log_every=1, hooks=[dict(type="hooks/test/fixed_statistics")],'
+    )
+    return text + '\nplugins = ["two_ranks_plugin"]\n'
+
+
+def trainer(tmp_path, text):
+    """Return a function that trains a config in one process or two, and returns what they did."""
+    config = write_config(tmp_path, text=text)
+    (tmp_path / "two_ranks_plugin.py").write_text(PLUGIN)
+    env = {**environment(), "PYTHONPATH": str(tmp_path)}
+
+    def run(name, iterations, batch_size, *options, start=()):
+        options += (f"train.iterations={iterations}", f"train.batch_size={batch_size}")
+        options += ("train.lr_factors=()",)  # they would follow the number of iterations
+        words = train_command(config, tmp_path / name, "--resume", "--cfg-options", *options)
+        words = [sys.executable, *start, *words[1:]]
+        done = subprocess.run(words, env=env, cwd=ROOT, capture_output=True, text=True)
+        assert done.returncode == 0, done.stdout + done.stderr
+        return done
+
+    return run
+
+
+def assert_same_weights(*folders):
+    a, b = (checkpoint.load(folder / "last.pth")["model"] for folder in folders)
+    assert a.keys() == b.keys()
+    for name, value in a.items():
+        if value.is_floating_point():
+            assert value.dtype == torch.float64
+            # a bias in front of instance norm has no effect: its gradient is rounding noise, which
+            # Adam divides by its own size
+            idle = name.endswith("bias") and (
+                "bottleneck.encoder.levels" in name or "critic.scales" in name
+            )
+            assert (value - b[name]).abs().max() < (1e-6 if idle else 1e-9), name
+
+
+def test_two_ranks_and_then_one_equal_one_process(tmp_path):
+    run = trainer(tmp_path, config_text())
+    two = run("two", 3, 2, "train.sync_batch_norm=true", start=TORCHRUN)
+    assert len(checkpoint.load(tmp_path / "two/last.pth")["ranks"]) == 2
+    alone = run("two", 6, 2)
+    assert "processes: 1 instead of 2, 4 items each" in alone.stderr
+    run("one", 6, 4, "train.micro_batches=2")
+    assert_same_weights(tmp_path / "two", tmp_path / "one")
+    # the table is printed once, by the first process
+    assert two.stdout.count("95 % interval") == 1
+    said = two.stderr.splitlines()
+    for line in ("reading the data ...", "building the model ..."):
+        assert said.count(line) == 1
+    assert len([line for line in said if line.startswith("train.sync_batch_norm needs GPUs")]) == 1
+
+
+def test_one_process_then_two_with_shares_then_one_equal_one(tmp_path):
+    run = trainer(tmp_path, config_text().replace("ema=0.9,", ""))
+    run("shared", 2, 4)
+    options = ("train.fsdp=true", "train.checkpointing=true", "train.micro_batches=2")
+    run("shared", 4, 4, *options, start=TORCHRUN)
+    for rank in range(2):  # half of the numbers each, but for odd sizes
+        assert 0.4 < float((tmp_path / "shared" / f"held_{rank}").read_text()) < 0.6
+    # the first process has scored the weights that both have learned
+    [row] = json.loads((tmp_path / "shared/metrics.json").read_text())
+    cfg = json.loads((tmp_path / "shared/config.json").read_text())
+    [alone] = evaluate(load_pipeline(cfg, tmp_path / "shared/last.pth"), cfg, "last")
+    assert row["value"] == pytest.approx(alone["value"], rel=1e-5)
+    run("shared", 6, 4, "train.fsdp=true")  # nothing to share alone
+    run("one", 6, 4)
+    assert_same_weights(tmp_path / "shared", tmp_path / "one")

@@ -1,0 +1,129 @@
+"""Values that no shipped config has: each is refused with one clear line before a folder exists."""
+
+import re
+
+import pytest
+import torch
+
+from registry import ConfigError, load_config
+from registry.config.loader import parse_section
+from registry.data.loader import LazyDatasets
+from registry.training.dry_run import dry_run
+from registry.training.job import Job
+from tests.support.paths import ROOT
+
+CONFIGS = ROOT / "configs"
+FAMILIES = ("factorized", "fomm", "imm", "lorenz", "monkeynet", "forecast", "i2v", "keypointgan")
+FAMILIES += ("zhang", "thewlis")
+WHOLE = r"must be an integer of at least 1( or none)?, not (0|-1|1\.5|'x')\.$"
+
+
+def config(name, **options):
+    return load_config(CONFIGS / f"{name}_puppets.py", options)
+
+
+def tried(cfg):
+    dry_run(cfg, LazyDatasets(parse_section(cfg, "data")))
+
+
+def line_of(cfg):
+    """What a run of this config is refused with, which must be one line."""
+    with pytest.raises(ConfigError) as caught:
+        tried(cfg)
+    assert "\n" not in str(caught.value)
+    return str(caught.value)
+
+
+@pytest.mark.parametrize("name", FAMILIES)
+@pytest.mark.parametrize("value", [0, -1, 1.5, "x"])
+def test_a_number_of_landmarks_that_is_none(name, value):
+    line = line_of(config(name, num_landmarks=value))
+    assert re.match(r"model\.[\w.]+\.(num_landmarks|out_channels) of [a-z]+/\w+ ", line), line
+    assert re.search(WHOLE, line), line
+
+
+@pytest.mark.parametrize("name", sorted({*FAMILIES} - {"keypointgan", "thewlis"}))
+def test_a_width_of_nothing(name):
+    line = line_of(config(name, width=0))
+    assert re.match(r"model\.[\w.]+\.width of [a-z]+/\w+ must be an integer", line), line
+
+
+@pytest.mark.parametrize("name", FAMILIES)
+@pytest.mark.parametrize("size", [0, 2**20])
+def test_a_size_that_no_image_has(name, size, tmp_path):
+    limit = "at most 8192" if size else "at least 1"
+    with pytest.raises(
+        ConfigError, match=rf"image_size of .* must be .* of {limit}, not {size}\.$"
+    ):
+        Job(config(name, image_size=size), tmp_path / "run")
+    assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.parametrize("name", FAMILIES)
+def test_puppets_too_small_to_draw(name):
+    line = line_of(config(name, image_size=7))
+    assert line.endswith("datasets/puppets: image_size must be at least 16, not 7.")
+    assert line.count("datasets/puppets") == 1
+
+
+# the multiples that each family's maps need are those of its strides and poolings: 16 for four
+# halvings at full size, 32 behind a reduction by two, 8 for three strides
+@pytest.mark.parametrize(
+    ("name", "size", "part", "fitting"),
+    [
+        ("factorized", 33, "model.encoder.encoder (encoders/light_unet)", (32, 48)),
+        ("factorized", 100, "model.encoder.encoder (encoders/light_unet)", (96, 112)),
+        ("fomm", 33, "model.encoder.encoder (encoders/light_unet)", (32, 64)),
+        ("fomm", 48, "model.motion (motions/dense_motion)", (32, 64)),
+        ("fomm", 100, "model.encoder.encoder (encoders/light_unet)", (96, 128)),
+        ("imm", 100, "losses.perceptual (losses/perceptual)", (96, 104)),
+        ("keypointgan", 100, "model.encoder (encoders/image_to_skeleton)", (96, 104)),
+        ("monkeynet", 100, "model.encoder (encoders/monkeynet)", (96, 112)),
+        ("forecast", 100, "model.image_pipeline.encoder.encoder (encoders/light_unet)", (96, 112)),
+        ("i2v", 48, "model.image_pipeline.motion (motions/dense_motion)", (32, 64)),
+    ],
+)
+def test_a_size_that_does_not_fit_is_refused_with_those_that_do(name, size, part, fitting):
+    line = line_of(config(name, image_size=size))
+    below, above = fitting
+    start = f"image_size={size} does not fit this model. Use {below} or {above}. ({part} fails: "
+    assert line.startswith(start), line
+    for side in fitting:
+        tried(config(name, image_size=side))
+
+
+@pytest.mark.parametrize("size", [33, 48, 100])
+def test_a_family_that_takes_any_size(size):
+    tried(config("lorenz", image_size=size))
+
+
+def test_parts_that_do_not_fit_together_are_named():
+    line = line_of(config("keypointgan", num_landmarks=3))
+    part = "model.rasterizer (rasterizers/skeleton) fails: ValueError: edges name landmark 14"
+    assert line.startswith(
+        "The parts of the config do not fit each other, or do not fit the data. ("
+    )
+    assert part in line
+
+
+def test_a_run_is_refused_before_its_folder_exists(tmp_path):
+    with pytest.raises(ConfigError, match="Use 96 or 112"):
+        Job(config("factorized", image_size=100), tmp_path / "run")
+    assert not list(tmp_path.iterdir())
+
+
+def test_a_mistake_does_not_wait_until_an_origin_is_trained(tmp_path):
+    from registry.training.runner import train
+
+    with pytest.raises(ConfigError, match="Use 96 or 104"):
+        train(config("keypointgan", image_size=100), tmp_path / "run")
+    assert not list(tmp_path.iterdir())
+
+
+def test_random_numbers_of_training_are_those_without_a_trial():
+    cfg = config("monkeynet")
+    torch.manual_seed(5)
+    expected = torch.rand(3)
+    torch.manual_seed(5)
+    tried(cfg)
+    assert torch.equal(torch.rand(3), expected)

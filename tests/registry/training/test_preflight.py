@@ -1,0 +1,164 @@
+"""Missing weights and data stop a run before its first step, also behind a train.init origin."""
+
+from __future__ import annotations
+
+import hashlib
+import http.server
+import io
+import random
+import socket
+import threading
+import time
+from types import SimpleNamespace
+
+import numpy as np
+import pytest
+import timm
+import torch
+from torchvision import models
+
+from registry import ConfigError, load_config, train
+from registry.io import downloads
+from registry.training.preflight import check_inputs
+
+
+@pytest.fixture(autouse=True)
+def empty_caches(tmp_path, monkeypatch):
+    monkeypatch.setenv("TORCH_HOME", str(tmp_path / "torch"))
+    monkeypatch.setenv("no_proxy", "127.0.0.1")
+    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_CACHE", str(tmp_path / "hub"))
+    monkeypatch.setattr(downloads, "STALL_SECONDS", 0.3)
+
+
+@pytest.fixture(params=["refusing", "hanging"])
+def unreachable(request, monkeypatch):
+    """Point all downloads at a loopback port that refuses connections, or never responds."""
+    with socket.socket() as server:
+        server.bind(("127.0.0.1", 0))
+        if request.param == "hanging":
+            server.listen()
+        host = f"http://127.0.0.1:{server.getsockname()[1]}"
+        for name in ("vgg16", "vgg19", "alexnet", "raft_small", "keypointrcnn_resnet50_fpn"):
+            weights = models.get_model_weights(name)["DEFAULT"].value
+            monkeypatch.setattr(weights, "url", f"{host}/{name}-00000000.pth")
+        template = host + "/{repo_id}/resolve/{revision}/{filename}"
+        monkeypatch.setattr("huggingface_hub.constants.HUGGINGFACE_CO_URL_TEMPLATE", template)
+        yield host
+
+
+def refusal(cfg, folder, resuming=False):
+    with pytest.raises(ConfigError) as raised:
+        check_inputs(cfg, folder / "runs" / "run", resuming=resuming)
+    return str(raised.value)
+
+
+def test_a_paper_config_stops_before_its_origin_is_trained(unreachable, release, tmp_path):
+    root = str(release("simple_h36m"))
+    cfg = load_config(
+        "keypointgan_h36m", {f"data.{split}.root": root for split in ("train", "prior", "test")}
+    )
+    for config in (cfg, *cfg["origins"].values()):  # a failing test must not train for days
+        config["train"]["iterations"] = 1
+    with pytest.raises(ConfigError) as raised:
+        train(cfg, tmp_path / "runs" / "run")
+    assert f"cannot download VGG19 weights from {unreachable}/" in str(raised.value)
+    assert str(raised.value).endswith("--cfg-options losses.perceptual.weights=FILE")
+    assert not (tmp_path / "runs" / "keypointgan_h36m_regressor").exists()
+    assert not list(tmp_path.rglob("*.partial"))
+
+
+@pytest.mark.parametrize(
+    ("section", "node", "key"),
+    [
+        ("losses", {"type": "losses/flow_agreement", "weights": "torchvision"}, "weights"),
+        ("evaluate.metrics", {"type": "metrics/lpips"}, "trunk"),
+        ("evaluate.metrics", {"type": "metrics/fvd", "weights": "absent.pt"}, "weights"),
+        (
+            "evaluate.metrics",
+            {
+                "type": "metrics/keypoint_distance",
+                "detector": {"type": "bottlenecks/keypoint_rcnn"},
+            },
+            "detector.weights",
+        ),
+    ],
+)
+def test_each_network_names_the_option_for_its_file(section, node, key, unreachable, tmp_path):
+    cfg = load_config("imm_puppets", {section: {"extra": node}})
+    option = f"{section}.extra.{key}"
+    assert refusal(cfg, tmp_path).endswith(f"--cfg-options {option}=FILE")
+    assert "'mine.pth'" in refusal(load_config(cfg, {option: "mine.pth"}), tmp_path)
+
+
+def test_a_resumed_run_needs_its_backbone_only_for_the_untrained_baseline(unreachable, tmp_path):
+    cfg = load_config("factorized_puppets_timm", {"model.encoder.encoder.weights": "timm"})
+    for resuming in (False, True):
+        assert refusal(cfg, tmp_path, resuming).endswith(
+            "--cfg-options model.encoder.encoder.weights=FILE"
+        )
+    check_inputs({**cfg, "evaluate": {}}, tmp_path / "run", resuming=True)
+
+
+def test_the_weights_of_an_origin_have_an_option_of_their_own(unreachable, tmp_path):
+    cfg = load_config("forecast_puppets")
+    ((name, origin),) = cfg["origins"].items()
+    origin["losses"]["extra"] = {"type": "losses/perceptual", "weights": "torchvision"}
+    option = f"origins.{name}.losses.extra.weights"
+    assert refusal(cfg, tmp_path).endswith(f"--cfg-options {option}=FILE")
+    assert "'mine.pth'" in refusal(load_config(cfg, {option: "mine.pth"}), tmp_path)
+
+
+def test_validation_data_are_checked_before_the_origin_is_trained(tmp_path):
+    missing = {"type": "datasets/simple_h36m", "root": str(tmp_path / "absent")}
+    message = refusal(load_config("keypointgan_puppets", {"data.val": missing}), tmp_path)
+    assert message.startswith("data.val: datasets/simple_h36m: ")
+
+
+def test_random_states_are_preserved_and_nothing_is_written(tmp_path):
+    backbone = {"type": "encoders/timm_features", "name": "resnet10t", "num_landmarks": 3}
+    file = tmp_path / "resnet.pth"
+    torch.save(timm.create_model("resnet10t").state_dict(), file)
+    cfg = load_config("keypointgan_puppets", {"model.encoder": {**backbone, "weights": str(file)}})
+
+    def draws(check):
+        torch.manual_seed(1)
+        random.seed(1)
+        np.random.seed(1)  # noqa: NPY002
+        if check:
+            check_inputs(cfg, tmp_path / "runs" / "run", resuming=False)
+        return torch.rand(()).item(), random.random(), np.random.rand()  # noqa: NPY002
+
+    assert draws(check=True) == draws(check=False)
+    assert list(tmp_path.iterdir()) == [file]
+
+
+def test_a_slow_download_is_not_a_stalled_one(monkeypatch):
+    monkeypatch.setattr(downloads, "STALL_SECONDS", 1.0)
+    buffer = io.BytesIO()
+    torch.save({"kernel": torch.arange(500_000.0)}, buffer)
+    data = buffer.getvalue()
+
+    class Slow(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.send_response(200)
+            self.end_headers()
+            for start in range(0, len(data), 2**17):  # 16 blocks in 1.6 seconds
+                self.wfile.write(data[start : start + 2**17])
+                time.sleep(0.1)
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Slow) as server:
+        threading.Thread(target=server.handle_request, daemon=True).start()
+        name = f"net-{hashlib.sha256(data).hexdigest()[:8]}.pth"
+        url = f"http://127.0.0.1:{server.server_port}/{name}"
+        weights = SimpleNamespace(
+            url=url, get_state_dict=lambda **kw: torch.hub.load_state_dict_from_url(url, **kw)
+        )
+        state = downloads.torchvision_state_dict(weights, "Net")
+    assert torch.equal(state["kernel"], torch.arange(500_000.0))
+    assert "kernel" in downloads.torchvision_state_dict(weights, "Net")  # from the cache
+    with open(f"{torch.hub.get_dir()}/checkpoints/{name}", "wb") as cached:
+        cached.write(data[:100])
+    with pytest.raises(
+        ConfigError, match=r"cannot read the cached Net weights .* Delete that file"
+    ):
+        downloads.torchvision_state_dict(weights, "Net")

@@ -1,8 +1,0 @@
-"""CelebA and MAFL: twenty faces."""
-
-from tests.test_celeba import celeba
-
-
-def write(root):
-    """Write the faces and lists."""
-    celeba(root, 20)

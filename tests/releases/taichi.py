@@ -1,5 +1,0 @@
-"""Videos in train and test."""
-
-from tests.releases.split_videos import write
-
-__all__ = ["write"]

@@ -1,0 +1,1 @@
+"""What several test files share: generated inputs, tiny models, a loopback Hub."""

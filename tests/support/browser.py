@@ -1,0 +1,37 @@
+"""A page of zoo/cli/web_server.py in a real browser."""
+
+import contextlib
+import shutil
+import threading
+
+import pytest
+
+PHONE = 360  # pixels
+
+
+@contextlib.contextmanager
+def opened(server):
+    """Yield the page of a server in Chromium.
+
+    Afterwards, check that no script has failed, and that nothing is cut off at a phone's width.
+    """
+    browser = shutil.which("chromium")
+    if browser is None:
+        server.server_close()
+        pytest.skip("no chromium")
+    from playwright.sync_api import sync_playwright
+
+    wrong = []
+    with server, sync_playwright() as tool:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        window = tool.chromium.launch(executable_path=browser)
+        page = window.new_page(viewport={"width": 1000, "height": 800})
+        page.set_default_timeout(120_000)
+        page.on("pageerror", lambda error: wrong.append(str(error)))
+        page.goto(f"http://127.0.0.1:{server.server_port}/")
+        yield page
+        page.set_viewport_size({"width": PHONE, "height": 700})
+        assert page.evaluate("document.documentElement.scrollWidth") <= PHONE
+        assert wrong == []
+        window.close()
+        server.shutdown()

@@ -1,0 +1,496 @@
+"""Own keypoints: placed on a page, learned from few frames, with an error from frames left out."""
+
+import json
+import shutil
+import subprocess
+import threading
+from http.client import HTTPConnection
+
+import cv2
+import numpy as np
+import pytest
+import torch
+from imageio_ffmpeg import get_ffmpeg_exe
+
+import zoo
+from components.data.formats.pose_files import read_annotations
+from components.data.media.resize import fit_image
+from components.data.media.video import VideoReader, write_video
+from components.data.motion.point_tracking import track_forward_backward
+from components.data.store.reader import FrameStore
+from components.losses.annotated import Annotated
+from registry.build import build, build_model
+from registry.config.loader import load_config
+from registry.contract import Batch, Landmarks, Outputs
+from tests.components.data.motion.test_autocrop import animal, floor, walk
+from tests.support.browser import opened
+from tests.support.zoo_packages import loadable_package
+from zoo.cli import main
+from zoo.cli.web_server import create_server
+from zoo.experiments.label_free_scores import score_without_labels
+from zoo.fewshot.annotate import PAGE, AnnotationSession
+from zoo.fewshot.fit import (
+    _failed,
+    _labelled,
+    _learnable,
+    _others,
+    _tracked,
+    _turned,
+    default_options,
+)
+from zoo.fewshot.linear_probe import LinearProbe
+
+NAMES = ("body", "tail")
+
+
+def truth(t):
+    """Pixels of the middle of the body and the end of the tail."""
+    x, y = walk(t)
+    return [[round(x), round(y)], [round(x) + 48, round(y)]]
+
+
+@pytest.fixture(scope="module")
+def prepared(tmp_path_factory):
+    """A set of 60 frames, cropped to the animal, without points."""
+    folder = tmp_path_factory.mktemp("naming")
+    scene = floor()
+    write_video(folder / "clip.mp4", [animal(scene, *walk(t)) for t in range(60)], 25)
+    words = ["prepare", "video", str(folder / "clip.mp4"), "--out", str(folder / "set")]
+    assert main([*words, "--workers", "0"]) == 0
+    return folder / "set"
+
+
+@pytest.fixture
+def data(prepared, tmp_path):
+    return shutil.copytree(prepared, tmp_path / "set")
+
+
+def shares(sheet, clip, t):
+    """The true points of a frame as the page sends them: shares of the crop's sides."""
+    left, top, width, height = sheet.data.window(clip, t)
+    return [[(x + 0.5 - left) / width, (y + 0.5 - top) / height] for x, y in truth(t)]
+
+
+def annotated(data, frames=8):
+    sheet = AnnotationSession(data, NAMES, frames)
+    for clip, t in sheet.proposed:
+        sheet.place(clip, t, shares(sheet, clip, t))
+    return sheet
+
+
+def test_points_are_written_in_pixels_of_the_recording_and_found_again(data):
+    sheet = annotated(data)
+    assert len(sheet.proposed) == 8
+    lines = sheet.file.read_text().splitlines()
+    assert lines[1] == "bodyparts,body,body,tail,tail"
+    read = read_annotations(sheet.file)
+    for file, xy in zip(read.files, read.xy):
+        np.testing.assert_allclose(xy, truth(int(file[-6:])), atol=0.01)
+    again = AnnotationSession(data)
+    assert again.names == NAMES
+    assert sorted(again.points) == sheet.proposed
+    clip, t = sheet.proposed[0]
+    sheet.place(clip, t, [None, None])  # all taken away
+    assert len(read_annotations(sheet.file).files) == 7
+
+
+@pytest.mark.parametrize("rate", ["N/25", "if(lt(N,150),N/30,N/20-2.5)"])  # a phone varies it
+def test_frames_are_shown_with_the_detail_of_their_recording(rate, tmp_path):
+    clip, even, scene = tmp_path / "clip.mp4", tmp_path / "even.mp4", floor()
+    write_video(even, [animal(scene, *walk(t)) for t in range(300)], 25)
+    words = [get_ffmpeg_exe(), "-i", even, "-vf", f"setpts='({rate})/TB'", "-fps_mode", "vfr"]
+    subprocess.run([*words, "-enc_time_base", "1/9000", clip], check=True, capture_output=True)
+    words = ["prepare", "video", str(clip), "--out", str(tmp_path / "set"), "--size", "64"]
+    assert main([*words, "--set", "follow=false"]) == 0
+    data, frames = FrameStore(tmp_path / "set", 64), list(VideoReader(clip))
+    for t in (0, 161, 299):
+        np.testing.assert_array_equal(data.detailed(0, t), fit_image(frames[t], 240)[0])
+    write_video(clip, [animal(scene, *walk(t + 7)) for t in range(300)], 25)  # cut anew
+    np.testing.assert_array_equal(data.detailed(0, 161), data.image(0, 161))
+    clip.unlink()
+    np.testing.assert_array_equal(data.detailed(0, 161), data.image(0, 161))
+
+
+def test_the_last_point_can_be_taken_away(data):
+    sheet = AnnotationSession(data, NAMES)
+    sheet.place(0, 3, [[0.5, 0.5], None])
+    assert sheet.place(0, 3, [None, None]) == 0
+    assert AnnotationSession(data, NAMES).points == {}
+
+
+def test_labels_are_imported_by_name_and_points_that_were_placed_stay(data, tmp_path):
+    sheet, file = AnnotationSession(data, NAMES), tmp_path / "labels.csv"
+    sheet.place(0, 3, shares(sheet, 0, 3))
+    file.write_text(
+        "file,tail_x,tail_y,body_x,body_y\nclip/000003,1,2,3,4\nclip/000007,90,80,70,60\n"
+    )
+    assert sorted(AnnotationSession(data, labels=str(file)).points) == [(0, 3), (0, 7)]
+    read = read_annotations(sheet.file)
+    np.testing.assert_allclose(read.xy, [truth(3), [[70, 60], [90, 80]]], atol=0.01)
+    file.write_text("file,ear_x,ear_y\nclip/000009,1,2\n")
+    with pytest.raises(ValueError, match="has the points ear, not body, tail"):
+        AnnotationSession(data, labels=str(file))
+    assert read_annotations(sheet.file).files == read.files
+
+
+def test_points_that_are_added_to_a_labelled_set_are_learned(prepared, tmp_path):
+    file, data = tmp_path / "labels.csv", tmp_path / "set"
+    rows = [f"clip/{t:06d},{','.join(map(str, np.ravel(truth(t))))}" for t in range(0, 50, 10)]
+    file.write_text("\n".join(["file,body_x,body_y,tail_x,tail_y", *rows]))
+    words = ["prepare", "video", str(prepared.with_name("clip.mp4")), "--out", str(data)]
+    assert main([*words, "--workers", "0", "--set", f"annotations={file}"]) == 0
+    assert len(_labelled(data, None)[1].labelled) == 5
+    sheet = AnnotationSession(data)
+    sheet.place(0, 55, shares(sheet, 0, 55))
+    assert _labelled(data, None)[1].labelled.tolist() == [0, 10, 20, 30, 40, 55]
+
+
+def test_points_of_a_near_frame_are_followed(data):
+    sheet = AnnotationSession(data, NAMES)
+    sheet.place(0, 20, shares(sheet, 0, 20))
+    found = sheet.placed(0, 26)
+    assert found["guess"]
+    np.testing.assert_allclose(found["points"][0], shares(sheet, 0, 26)[0], atol=0.05)
+    assert not sheet.placed(0, 20)["guess"]
+
+
+def test_the_page_answers_only_itself(data):
+    sheet = AnnotationSession(data, NAMES)
+    with create_server(PAGE, sheet.answer) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+
+        def ask(method, path, body=None, **headers):
+            connection = HTTPConnection("127.0.0.1", server.server_port, timeout=30)
+            connection.request(method, path, body, headers)
+            answer = connection.getresponse()
+            return answer.status, answer.read()
+
+        assert b"Place keypoints" in ask("GET", "/")[1]
+        assert json.loads(ask("GET", "/state")[1])["names"] == list(NAMES)
+        picture = np.frombuffer(ask("GET", "/image/0/3")[1], np.uint8)
+        assert cv2.imdecode(picture, 1).shape == (512, 512, 3)
+        assert ask("GET", "/state", Host="evil.example")[0] == 403
+        own = {"Content-Type": "application/json"}
+        assert ask("POST", "/points/0/3", "[[0.5, 0.5], null]")[0] == 404  # a form of another site
+        assert ask("POST", "/points/0/3", "[[0.5, 0.5], null]", **own)[0] == 200
+        for path, body in (
+            ("/points/0/99", "[[0, 0], null]"),
+            ("/points/0/3", "[[0, 0]]"),
+            ("/points/0/3", "nonsense"),
+        ):
+            status, said = ask("POST", path, body, **own)
+            assert status == 400
+            assert json.loads(said)["error"]
+        server.shutdown()
+    assert list(sheet.points) == [(0, 3)]
+
+
+def test_the_page_in_a_browser(data):
+    """Clicks, then keys alone; at the width of a phone nothing is cut off."""
+    sheet = AnnotationSession(data, NAMES)
+    with opened(create_server(PAGE, sheet.answer)) as page:
+        page.wait_for_selector("#names button")
+        page.wait_for_function("picture.src.includes('/detail/')")
+        box = page.locator("canvas").bounding_box()
+        place = box["x"] + box["width"] / 4, box["y"] + box["height"] / 2
+        page.mouse.move(*place)
+        page.mouse.wheel(0, -500)  # what is under the pointer stays there
+        page.wait_for_function("zoom > 2")
+        with page.expect_response("**/points/*/*"):
+            page.mouse.click(*place)
+        [(clip, t)] = sheet.points
+        np.testing.assert_allclose(sheet.points[clip, t][0], [-0.5, 0], atol=0.02)
+        with page.expect_response("**/points/*/*"):
+            for start in (50, 100):  # the picture is dragged, then the point, which came along
+                page.mouse.move(place[0] + start, place[1])
+                page.mouse.down()
+                page.mouse.move(place[0] + start + 100, place[1], steps=4)
+                page.mouse.up()
+        farther = 2 * 100 / box["width"] / page.evaluate("zoom")
+        np.testing.assert_allclose(sheet.points[clip, t][0], [farther - 0.5, 0], atol=0.02)
+        assert np.isnan(sheet.points[clip, t][1]).all()
+        with page.expect_response("**/image/*/*"):
+            page.keyboard.press("n")
+        page.wait_for_function(f"t !== {t}")
+        page.keyboard.press("ArrowRight")
+        with page.expect_response("**/points/*/*"):
+            page.keyboard.press("Enter")
+        assert len(sheet.points) == 2
+
+
+def test_a_slow_save_undoes_no_later_click(data):
+    sheet, held = AnnotationSession(data, NAMES), []
+    with opened(create_server(PAGE, sheet.answer)) as page:
+        page.wait_for_selector("#names button")
+        first = sheet.proposed[0]
+        page.route("**/points/*/*", lambda route: held.append(route), times=1)
+        for key in ("Enter", "ArrowRight", "Enter", "n"):
+            page.keyboard.press(key)
+        page.evaluate("ask('/state')")  # what was sent before has arrived
+        held[0].continue_()
+        page.wait_for_function(f"t !== {first[1]}")
+        assert np.isfinite(sheet.points[first]).all()
+        assert page.evaluate("[...done]") == [f"0/{first[1]}"]
+
+
+def test_landmarks_that_a_model_has_discovered_are_there_to_click_on(data, tmp_path):
+    package = loadable_package(tmp_path / "tiny")
+    model, sheet = zoo.load(package), AnnotationSession(data, NAMES, 5, str(package))
+    assert len(sheet.proposed) == 5
+    clip, t = sheet.proposed[0]
+    with opened(create_server(PAGE, sheet.answer)) as page:
+        page.wait_for_selector("#found:not([hidden])")
+        xy = model.predict(model.preprocess(sheet.data.image(clip, t)).images).landmarks.xy[0]
+        for _ in range(2):  # to the second landmark
+            page.keyboard.press("l")
+        with page.expect_response("**/points/*/*"):
+            page.keyboard.press("Enter")
+        assert list(sheet.points) == [(clip, t)]
+        np.testing.assert_allclose(sheet.points[clip, t][0], xy[1], atol=1e-5)
+
+
+def test_a_named_model_comes_with_its_error(data, tmp_path, capsys, monkeypatch):
+    # two processes, as without a GPU on two cores
+    monkeypatch.setattr("zoo.experiments.process_pool.torch.get_num_threads", lambda: 2)
+    # after two iterations it is chance which trials agree, so all of them count
+    monkeypatch.setattr("zoo.fewshot.fit.FAILED", np.inf)
+    annotated(data)
+    out = tmp_path / "named"
+    monkeypatch.chdir(data.parent)
+    words = ["name", data.name, "--out", str(out), "--cfg-options", "train.iterations=2", "width=4"]
+    assert main([*words, "--json"]) == 0
+    monkeypatch.chdir("/")  # a model keeps its names wherever it is used
+    found = json.loads(capsys.readouterr().out)
+    assert (found["names"], found["frames"]) == (list(NAMES), 8)
+    model = zoo.load(out)
+    assert model.keypoints["names"] == list(NAMES)
+    assert model.keypoints["semantics"] == "annotated"
+    [row] = json.loads((out / "metrics.json").read_text())
+    assert found["measured"] == row["value"]
+    gain = 1.5**-0.3  # from half as many labels again
+    assert found["interval"] == pytest.approx([gain * end for end in row["interval"]])
+    assert 0 < found["with_more"] < found["share"]
+    # how far the models are off in the frames that they do not know, by hand
+    seen, off = FrameStore(data, 128), {}
+    labelled = {t: xy for (_, t), xy in AnnotationSession(data).points.items()}
+    for trial in sorted((out / "trials").glob("w*")):
+        part = load_config(trial / "config.json")["data"]["test"]["part"]
+        unknown, guesser = np.array_split(sorted(labelled), part[1])[part[0]], zoo.load(trial)
+        for t in unknown.tolist():
+            xy = guesser.predict(guesser.preprocess(seen.image(0, t)).images).landmarks.xy[0]
+            inside = np.abs(labelled[t]).max(axis=-1) <= 1
+            apart = 50 * np.linalg.norm(xy.numpy() - labelled[t], axis=-1)
+            off[t] = np.where(inside, apart, np.nan)
+    assert off.keys() == labelled.keys()
+    errors = np.stack(list(off.values()))
+    usual, each = np.nanmean(errors, axis=1).mean(), np.nanmean(errors, axis=0)
+    assert found["share"] == pytest.approx(gain * usual, rel=1e-4)
+    side = seen.window(0, 0)[2]  # of all crops, in pixels of the recording
+    shrunk = gain * np.sqrt(usual * each)
+    np.testing.assert_allclose(found["error"], shrunk / 100 * side, rtol=1e-4)
+    assert row["baselines"]["ridge_pixels"] >= found["simple"][1] > 0
+    learned = (tmp_path / "first_named" / "learned.csv").read_text()
+    assert {*(data / "points.csv").read_text().splitlines()} < {*learned.splitlines()}  # and tracks
+    more = AnnotationSession(data, NAMES, 4, str(out))  # its guesses, to be corrected
+    new = next(at for at in more.proposed if at not in more.points)
+    guess = more.placed(*new)
+    assert guess["guess"]
+    images = model.preprocess(more.data.image(*new)).images  # tensors are taken without a warning
+    xy = (model.predict(images).landmarks.xy[0] + 1) / 2
+    np.testing.assert_allclose(guess["points"], xy, atol=1e-5)
+    more.place(*new, guess["points"])
+    monkeypatch.chdir(data.parent)
+    assert main(words) == 2
+    assert "has learned from other labels" in capsys.readouterr().err
+    data.rename(tmp_path / "away")  # as on another computer
+    assert zoo.load(out).keypoints["names"] == list(NAMES)
+    assert main(["publish", str(out), "--license", "mit"]) == 0
+    assert "heatmaps, from 8 labelled frames" in (out / "package" / "README.md").read_text()
+    assert zoo.load(out / "package").keypoints["names"] == list(NAMES)
+
+
+def test_ridge_is_chosen_for_points_that_lie_between_discovered_landmarks(data, tmp_path, capsys):
+    model, sheet, out = (
+        zoo.load("factorized-puppets"),
+        AnnotationSession(data, NAMES),
+        tmp_path / "named",
+    )
+    seen = FrameStore(data, model.preprocess.image_size)
+    images = torch.from_numpy(np.stack([seen.image(0, t) for t in range(60)]))
+    images = images.permute(0, 3, 1, 2) / 255
+    xy = model.predict(images).landmarks.xy
+    true = torch.stack((xy[:, 3], (xy[:, 0] + xy[:, 5]) / 2), dim=1)
+    for t in range(0, 60, 2):
+        sheet.place(0, t, ((true[t] + 1) / 2).tolist())
+    words = ["name", str(data), "--out", str(out), "--cfg-options", "train.iterations=2", "width=4"]
+    assert main([*words, "--model", "forecast-puppets"]) == 2
+    assert "has no landmarks of its own" in capsys.readouterr().err
+    assert not out.exists()
+    assert main([*words, "--model", "factorized-puppets", "--json"]) == 0
+    found = json.loads(capsys.readouterr().out)
+    assert found["folder"] == str(out / "ridge")
+    assert found["share"] == found["methods"]["ridge"] < 0.5 < found["methods"]["heatmaps"]
+    assert main([*words, "--model", "factorized-puppets"]) == 0  # again, in words
+    assert f"predict {out / 'ridge'} YOUR_VIDEO --crop --out" in capsys.readouterr().out
+    assert main(["publish", found["folder"], "--license", "mit"]) == 0
+    package, file = out / "ridge" / "package", tmp_path / "ridge.pt2"
+    assert main(["export", str(package), "--format", "torch_export", "--out", str(file)]) == 0
+    assert (
+        "ridge regression on discovered landmarks, from 30" in (package / "README.md").read_text()
+    )
+    for named in map(zoo.load, (found["folder"], package)):
+        assert named.keypoints["names"] == list(NAMES)
+        torch.testing.assert_close(named.predict(images).landmarks.xy, true, atol=0.01, rtol=0)
+
+
+def test_ridge_does_not_see_the_labels_that_it_is_tested_on(data):
+    labels = annotated(data, 9).file
+    ridge = LinearProbe("factorized-puppets", {"root": str(data), "annotations": str(labels)})
+    part = np.repeat([0, 1, 2], 3)
+    before = ridge.left_out(part)
+    ridge.keypoints[:3] += 0.5
+    assert (ridge.left_out(part) != before).any(axis=(1, 2)).tolist() == (part > 0).tolist()
+
+
+@pytest.mark.parametrize("parts", [2, 4])
+def test_parts_of_the_labelled_frames_are_stretches_of_time(data, parts):
+    annotated(data)
+    shared = dict(
+        type="datasets/frames", root=str(data), image_size=16, pair="same", labelled_only=True,
+        annotations=str(data / "points.csv"),
+    )  # fmt: skip
+
+    def names(**chosen):
+        made = build({**shared, **chosen}, "data", "datasets")
+        return [made.sample(i, np.random.default_rng(0))["name"] for i in range(len(made))]
+
+    every = names()
+    cut = [names(part=(k, parts)) for k in range(parts)]
+    assert [name for part in cut for name in part] == every == sorted(every)
+    for k, part in enumerate(cut):
+        assert names(without=(k, parts)) == [name for name in every if name not in part]
+
+
+def test_jitter_is_measured_on_neighbouring_frames_with_or_without_labels(data):
+    sheet = AnnotationSession(data, NAMES)
+    for t in range(0, 60, 10):
+        sheet.place(0, t, shares(sheet, 0, t))
+    cfg = load_config(
+        "named_frames", default_options(data, sheet.file, ["width=4", "image_size=32"])
+    )
+    cfg["data"]["test"] = None
+    [jitter] = [
+        row for row in score_without_labels(build_model(cfg), cfg) if row["protocol"] == "jitter"
+    ]
+    assert jitter["n"] == 58  # all but the first and the last
+
+
+def test_what_is_missing_is_said(data, tmp_path, capsys):
+    def said(*words):
+        assert main(list(words)) == 2
+        return capsys.readouterr().err
+
+    assert "keypoint-zoo annotate" in said("name", str(data), "--out", str(tmp_path / "a"))
+    assert "--points nose" in said("annotate", str(data), "--no-browser")
+    sheet = annotated(data, 2)
+    assert "Label at least 4" in said("name", str(data), "--out", str(tmp_path / "a"))
+    for clip, t in AnnotationSession(data, NAMES, 5).proposed:
+        sheet.place(clip, t, [[0.5, 0.5], None])
+    assert "no frame has the point tail" in said("name", str(data), "--out", str(tmp_path / "a"))
+    other = said("annotate", str(data), "--points", "ear", "--no-browser")
+    assert "already has other points: body, tail" in other
+    assert "is not a prepared set" in said("name", str(tmp_path), "--out", str(tmp_path / "a"))
+    assert sheet.file.is_file()
+    assert not (tmp_path / "a").exists()
+
+
+def test_how_far_poses_are_turned_is_seen_whatever_they_lack():
+    pose = np.array([[0.0, 0.5], [0.1, -0.5], [0.4, 0.0]])
+    poses = []
+    for degrees in (-10, 0, 40):  # their mean direction is near 10
+        turn = np.radians(degrees)
+        matrix = [[np.cos(turn), -np.sin(turn)], [np.sin(turn), np.cos(turn)]]
+        poses.append(0.3 + pose @ np.transpose(matrix))
+    assert _turned(np.stack(poses)) == pytest.approx(31, abs=1)
+    poses[0][2] = np.nan
+    poses[1][:2] = np.nan  # a single point has no direction
+    assert _turned(np.stack(poses)) == pytest.approx(25)
+    assert _turned(np.stack(poses)[:, :1]) == 180
+
+
+def test_a_trial_that_has_not_learned_is_seen_by_its_points():
+    points = np.random.default_rng(0).uniform(-0.5, 0.5, (1, 20, 3, 2)).repeat(4, axis=0)
+    points[1:] += np.reshape([0.02, 0.03, 0.05], (3, 1, 1, 1))
+    assert not _failed(points).any()
+    points[2] = points[2].mean(axis=0)  # the same in all frames
+    assert _failed(points).tolist() == [False, True, False]
+
+
+def test_a_trial_is_not_tested_on_points_that_it_could_hardly_learn():
+    points = np.ones((9, 3, 2))  # three frames for each trial
+    points[3:, 1] = np.nan  # the first has all labels of the second point
+    points[1:, 2] = np.nan
+    points[0, :2] = np.nan  # its first frame shows the third one only
+    told = np.isfinite(_learnable(points)).all(axis=2)
+    assert told.tolist() == [[False, False, True]] + 8 * [[True, False, False]]
+
+
+def test_a_turned_picture_has_turned_points():
+    """Exactly, for quarter turns, if their maps are averaged."""
+    cfg = load_config("named_frames", {"width": 4})
+    model = build_model(cfg).eval()
+    images = torch.rand(2, 3, 64, 64, generator=torch.Generator().manual_seed(0))
+    x, y = model.predict(images).landmarks.xy.unbind(dim=-1)
+    turned = model.predict(torch.rot90(images, 1, (-2, -1))).landmarks.xy  # to the left
+    torch.testing.assert_close(turned, torch.stack((y, -x), dim=-1), atol=1e-4, rtol=0)
+    assert load_config("named_frames", {"rotation": 15})["model"]["turns"] == 1
+
+
+def test_a_point_that_only_some_of_the_labels_have(tmp_path):
+    """Methods without learning cannot predict it from the others, and are judged where they can."""
+    files = []
+    for name, n, error in (("a", 5, 8.0), ("b", 5, None)):
+        row = {"n": n, "baselines": {"tracking": error, "ridge_blob": None}}
+        files.append(tmp_path / f"{name}.json")
+        files[-1].write_text(json.dumps([row]))
+    assert _others(files) == {"tracking": 8.0, "ridge_blob": None}
+
+
+def test_labels_are_tracked_to_both_sides_within_their_clip(tmp_path):
+    scene = floor()  # moves to the left by a pixel per frame
+    write_video(tmp_path / "clip.mp4", [scene[:128, t : t + 128].copy() for t in range(33)], 25)
+    words = ["prepare", "video", str(tmp_path / "clip.mp4"), "--out", str(tmp_path / "set")]
+    assert main([*words, "--workers", "0", "--set", "follow=false"]) == 0
+    true = {t: np.array([[0.5 - t / 64, 0.2], [-t / 64, -0.4]]) for t in range(33)}
+    found = _tracked(FrameStore(tmp_path / "set", 128), {(0, 1): true[1], (0, 30): true[30]})
+    assert {t for _, t in found} == {0, 2, 3, 4, 27, 28, 29, 31, 32}
+    for (_, t), xy in found.items():
+        np.testing.assert_allclose(xy, true[t], atol=0.5 / 64)
+
+
+def test_a_track_ends_at_a_cut():
+    noise = np.random.default_rng(0).integers(0, 256, (2, 16, 16, 3), np.uint8)
+    one, other = (cv2.resize(each, (64, 64), interpolation=cv2.INTER_CUBIC) for each in noise)
+    images = [one, np.roll(one, 2, axis=1), np.zeros_like(other), other]
+    (found,) = track_forward_backward(images, np.array([[0.0, 0.1], [np.nan, np.nan]]))
+    np.testing.assert_allclose(found, [[2 / 32, 0.1], [np.nan, np.nan]], atol=1e-3)
+
+
+@pytest.mark.parametrize("deviation", [0.03, 0.05, 0.5])
+def test_the_loss_is_the_cross_entropy_of_whole_maps(deviation):
+    torch.manual_seed(0)
+    logits = torch.randn(1, 5, 48, 64, dtype=torch.float64, requires_grad=True)
+    # inside, in a corner, beyond the edge, between pixels, not labelled
+    xy = torch.tensor([[[0.3, -0.2], [-1, 1], [1.2, 0.1], [0, 0], [np.nan] * 2]]).double()
+    rows, columns = np.indices((48, 64)) + 0.5
+    pixels = torch.from_numpy(np.stack((columns / 32 - 1, rows / 24 - 1), -1).reshape(-1, 2))
+    spots = (-torch.cdist(xy[0, :4], pixels).square() / (2 * deviation**2)).softmax(dim=-1)
+    expected = torch.nn.functional.cross_entropy(logits[0, :4].flatten(1), spots)
+    prob = logits.flatten(2).softmax(dim=-1).view_as(logits)
+    found = Annotated(deviation=deviation)(
+        Outputs(landmarks=Landmarks(xy=torch.zeros_like(xy), prob=prob)),
+        Batch(keypoints=xy, visible=xy[..., 0].isfinite().double()),
+    )
+    assert found.item() == pytest.approx(expected.item(), abs=1e-5)
+    gradients = (torch.autograd.grad(each, logits)[0] for each in (found, expected))
+    torch.testing.assert_close(*gradients, atol=1e-6, rtol=0)

@@ -1,0 +1,140 @@
+"""The entries that come with the package: whole, small, and doing what they say."""
+
+from pathlib import Path
+
+import cv2
+import numpy as np
+import pytest
+import torch
+
+import zoo
+from components.datasets.puppets import Puppets
+from registry import load_config
+from zoo.catalog.index import all_entries
+
+NAMES = [entry.name for entry in all_entries().values() if entry.folder is not None]
+PUPPETS = ("keypointgan-puppets", "factorized-puppets", "fomm-puppets", "forecast-puppets")
+EXPECTED = {*PUPPETS, "named-treadmill"}
+SIZE = 256  # of the photographs below; the models see less
+
+
+@pytest.fixture(scope="module")
+def photos():
+    """Sixteen puppets that no part was trained on, larger than any model sees them."""
+    puppets = Puppets(split="test", seed=3, clips=16, frames_per_clip=8, image_size=SIZE)
+    return [np.ascontiguousarray(puppets.image(8 * clip)) for clip in range(16)]
+
+
+def landmarks(model, images):
+    """Return (N, K, 2) in pixels of the images."""
+    ready = model.preprocess(images)
+    return ready.to_original(model.predict(ready.images).landmarks.xy)
+
+
+def test_they_are_there_and_small():
+    assert set(NAMES) >= EXPECTED
+    folders = [all_entries()[name].folder for name in NAMES]
+    sizes = [file.stat().st_size for folder in folders for file in folder.rglob("*.*")]
+    assert sum(sizes) <= 40_000_000
+    assert zoo.names(cached=True) == sorted(NAMES)
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_each_computes_what_it_did_when_it_was_trained(name):
+    report = zoo.verify(name, deep=True)
+    assert report.ok, report.problems
+    assert set(report.differences) >= {"landmarks.xy"}
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_each_says_how_it_was_made_and_how_good_it_is(name):
+    told = zoo.info(name)
+    training = told.config["training"]
+    assert {"dataset", "steps", "seed", "hardware", "config", "commit"} <= set(training)
+    cfg = load_config(told.entry.config, training.get("overrides"))
+    last = training["selection"] == "last"  # else the best on the validation set
+    assert last == (training["steps"] == cfg["train"]["iterations"])
+    assert {result["protocol"] for result in told.entry.results} == set(cfg["evaluate"]["metrics"])
+    for result in told.entry.results:
+        assert result["origin"] == "ours"
+        assert "untrained" in result["baselines"]
+        low, high = result["interval"]
+        assert low <= result["value"] <= high
+    assert told.entry.license == "apache-2.0"
+    model = zoo.load(name)
+    assert sum(value.numel() for value in model.parameters()) == told.parameters
+    assert told.flops > 1e6
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_landmarks_of_an_enlarged_photo_are_the_enlarged_landmarks(name, photos):
+    model = zoo.load(name)
+    side = (model.preprocess.image_size,) * 2
+    small = [cv2.resize(photo, side, interpolation=cv2.INTER_AREA) for photo in photos]
+    found = landmarks(model, small)
+    # whole pixels repeated: the model sees exactly the same
+    large = [image.repeat(3, axis=0).repeat(5, axis=1) for image in small]
+    expected = (found + 0.5) * (5, 3) - 0.5  # pixel centres at integers
+    assert landmarks(model, large) == pytest.approx(expected, abs=1e-2)
+    assert found.std(axis=0).mean() > 1  # pixels: they follow the figure
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_what_a_model_sees_turns_over_with_the_photo(name, photos):
+    model = zoo.load(name)
+    ready = model.preprocess(photos)
+    over = model.preprocess([np.ascontiguousarray(photo[:, ::-1]) for photo in photos])
+    torch.testing.assert_close(over.images, ready.images.flip(-1), atol=1 / 255, rtol=0)
+    xy = model.predict(ready.images).landmarks.xy
+    mirrored = over.to_original(xy * torch.tensor([-1.0, 1.0]))
+    assert mirrored == pytest.approx(ready.to_original(xy) * (-1, 1) + (SIZE - 1, 0), abs=1e-3)
+
+
+# Not the factorized model and the forecast on it: a puppet's left and right limbs do not look
+# alike, and its landmarks, found without any mirrored image, tell them apart.
+@pytest.mark.parametrize("name", ["keypointgan-puppets", "fomm-puppets"])
+def test_landmarks_keep_their_place_when_the_photo_is_turned_over(name, photos):
+    """Mirrored, the landmarks lie where landmarks were, nearer than those of another puppet.
+
+    Which of them lies there may differ: a puppet's left and right limbs do not look alike, and
+    discovered landmarks have no sides.
+    """
+    model = zoo.load(name)
+    found = landmarks(model, photos)
+    mirrored = landmarks(model, [np.ascontiguousarray(photo[:, ::-1]) for photo in photos])
+
+    def apart(points):
+        """Return the mean distance from each point to the nearest one found."""
+        return np.linalg.norm(points[:, :, None] - found[:, None], axis=-1).min(axis=2).mean()
+
+    back = mirrored * (-1, 1) + (SIZE - 1, 0)
+    assert apart(back) < 0.75 * apart(np.roll(found, 1, axis=0))
+    # half a pixel of the photo aside, or not turned back at all, is worse
+    assert apart(back) < apart(mirrored)
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_names_folders_and_the_default_precision(name, photos):
+    model = zoo.load(name)
+    again = zoo.load(Path(all_entries()[name].folder))
+    ready = model.preprocess(photos[:2])
+    for mine, theirs in zip(model.state_dict().values(), again.state_dict().values()):
+        assert torch.equal(mine, theirs)
+    assert {p.dtype for p in model.parameters()} == {torch.float32}
+    xy = model.predict(ready.images).landmarks.xy
+    assert torch.equal(xy, again.predict(ready.images).landmarks.xy)
+    assert xy.shape == (2, model.keypoints["count"], 2)
+    assert xy.abs().max() <= 1.2
+
+
+def test_keypointgan_finds_named_joints(photos):
+    """The error of the card, on other puppets than the card's: well below the mean pose's 10 %."""
+    puppets = Puppets(split="test", seed=3, clips=16, frames_per_clip=8, image_size=SIZE)
+    model = zoo.load("keypointgan-puppets")
+    assert model.keypoints["names"] == list(puppets.keypoint_names)
+    true = np.stack(
+        [puppets.sample(8 * clip, np.random.default_rng(0))["keypoints"] for clip in range(16)]
+    )
+    pixels = (true + 1) * SIZE / 2 - 0.5
+    error = np.linalg.norm(landmarks(model, photos) - pixels, axis=-1).mean() / SIZE
+    assert error < 0.05

@@ -1,0 +1,107 @@
+"""Training steps of a config on request, so that another program can be timed in turns with it."""
+
+from __future__ import annotations
+
+import sys
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Any
+
+import torch
+from torch.utils.flop_counter import FlopCounterMode
+
+from registry.build import build, build_model
+from registry.config.loader import parse_section
+from registry.data.loader import LazyDatasets, train_loader
+from registry.runtime.allocator import keep_freed_memory
+from registry.runtime.device import fast_bfloat16, select_device, synchronize
+from registry.training.activation_checkpoint import enable_checkpointing
+from registry.training.step import TrainModule, build_optim_wrapper, build_optimizer, run_train_step
+
+NEVER = 2**31  # more steps than anybody asks for
+
+
+class StepServer:
+    """A config, ready to train from fresh weights: model, losses, transforms, clipping and data.
+
+    Args:
+        cfg: resolved config, not of a forecast.
+    """
+
+    def __init__(self, cfg: Mapping[str, Any]) -> None:
+        settings, data = parse_section(cfg, "train"), parse_section(cfg, "data")
+        self.settings = settings
+        transforms = build(list(data.transforms), "data.transforms", "transforms")
+        losses = build(cfg["losses"], "losses", "losses")
+        self.trainee = TrainModule(build_model(cfg), losses, transforms)
+        self.device = select_device().type
+        self.trainee.to(self.device, memory_format=torch.channels_last).train()
+        if settings.checkpointing:
+            enable_checkpointing(self.trainee.pipeline)
+        optimizer = build_optimizer(self.trainee.pipeline, settings)
+        self.stepper = build_optim_wrapper(optimizer, settings)
+        batch = {"batch_size": settings.batch_size, "seed": settings.seed}
+        loader = train_loader(LazyDatasets(data), iterations=NEVER, **batch, rank=0, ranks=1)
+        self.batches = iter(loader)
+        keep_freed_memory(not settings.checkpointing)
+        self.idle = self._memory()
+
+    def info(self) -> dict[str, Any]:
+        """Return what is trained on what."""
+        amp = self.settings.amp and fast_bfloat16(self.device)
+        return {
+            "parameters": sum(p.numel() for p in self.trainee.parameters() if p.requires_grad),
+            "batch_size": self.settings.batch_size,
+            "dtype": "bfloat16" if amp else "float32",
+            "device": self.device,
+            "threads": torch.get_num_threads(),
+            "torch": torch.__version__,
+        }
+
+    def time(self, count: str = "1") -> dict[str, list[float]]:
+        """Take so many steps; return the seconds of each, and of the processor, without loading."""
+        seconds, processor = [], []
+        for _ in range(int(count)):
+            data = next(self.batches)
+            start = time.perf_counter(), time.process_time()
+            run_train_step(self.trainee, data, self.stepper)
+            synchronize(self.device)
+            seconds.append(time.perf_counter() - start[0])
+            processor.append(time.process_time() - start[1])
+        return {"seconds": seconds, "processor_seconds": processor}
+
+    def flops(self) -> dict[str, int]:
+        """Take a step; return its floating-point operations in convolutions and products."""
+        with FlopCounterMode(display=False) as counter:
+            self.time()
+        return {"flops": counter.get_total_flops()}
+
+    def peak(self) -> dict[str, int | None]:
+        """Return the peak memory above that before the first step, in bytes; None if unknown."""
+        peak = self._memory()
+        return {"bytes": None if peak is None or self.idle is None else peak - self.idle}
+
+    def _memory(self) -> int | None:
+        if self.device == "cuda":
+            return torch.cuda.max_memory_allocated()
+        try:
+            import resource
+        except ImportError:  # Windows
+            return None
+        unit = 1 if sys.platform == "darwin" else 1024
+        return unit * resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
+
+
+def handle_requests(steps: StepServer, requests: Iterable[str]) -> Iterator[dict[str, Any]]:
+    """Answer lines such as ``time 5``, until ``quit``; mistakes are answered too."""
+    known: dict[str, Callable[..., dict[str, Any]]] = {
+        "info": steps.info, "time": steps.time, "flops": steps.flops, "peak": steps.peak,
+    }  # fmt: skip
+    for line in requests:
+        word, *values = line.split() or [""]
+        if word == "quit":
+            return
+        try:
+            yield known[word](*values)
+        except (KeyError, TypeError, ValueError):
+            yield {"error": f"{line.strip()!r} is not one of: info, time N, flops, peak, quit"}

@@ -1,0 +1,1 @@
+"""The names of models: the index, and references to its entries."""

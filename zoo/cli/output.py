@@ -1,0 +1,77 @@
+"""The output of a command: its answer on stdout, progress and notices on stderr."""
+
+from __future__ import annotations
+
+import contextlib
+import shutil
+import sys
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+from zoo.errors import OK, escape_control_characters
+from zoo.formatting import format_number
+
+INTERRUPTED, BROKEN_PIPE = 130, 141  # the statuses that shells report for SIGINT and SIGPIPE
+LAUNCHER: dict[str, Any] = {
+    "choices": ("none", "pytorch", "slurm", "mpi"),
+    "default": "none",
+    "help": "share the work between its processes; torchrun is detected",
+}
+DEVICE: dict[str, Any] = {
+    "metavar": "DEVICE",
+    "help": "cpu, cuda, cuda:N or mps; default: cuda if available, else cpu",
+}
+REF = (
+    "the name of a zoo entry, hf:owner/name[@revision], the folder of a run or package, or a "
+    "checkpoint (.pth)"
+)
+
+
+class CommandResult(NamedTuple):
+    """The answer of a command: for programs (None: nothing), for people, and its exit status."""
+
+    document: Any
+    lines: Sequence[str]
+    code: int = OK
+
+
+class UsageError(ValueError):
+    """The words of the command line are not a valid command."""
+
+
+def notice(text: str, *, passing: bool = False) -> None:
+    """Write a line to stderr; a passing one only on terminals, where the next line replaces it."""
+    err = sys.stderr
+    if err is None:
+        return
+    with contextlib.suppress(OSError):
+        terminal = err.isatty()
+        if terminal or not passing:
+            err.write(
+                ("\r\x1b[K" if terminal else "")
+                + escape_control_characters(text)
+                + "\n" * (not passing)
+            )
+            err.flush()
+
+
+def format_table(rows: Sequence[Sequence[str]], *, indent: int = 0, cut: bool = True) -> list[str]:
+    """Return aligned lines, cut to the width of a terminal unless ``cut`` is false."""
+    if not rows:
+        return []
+    cells = [["".join(c if c.isprintable() else " " for c in cell) for cell in r] for r in rows]
+    widths = [max(map(len, column)) for column in zip(*cells)]
+    lines = ["  ".join(c.ljust(w) for c, w in zip(row, widths)).rstrip() for row in cells]
+    if not cut or sys.stdout is None or not sys.stdout.isatty():
+        return lines
+    return [line[: max(shutil.get_terminal_size().columns - indent, 1)] for line in lines]
+
+
+def format_size(count: int) -> str:
+    """Return a number of bytes in MB or kB."""
+    return f"{count / 1e6:.1f} MB" if count >= 1e5 else f"{count / 1e3:.1f} kB"
+
+
+def format_score(row: Mapping[str, Any]) -> str:
+    """Return the value of a result and its unit."""
+    return f"{format_number(row['value'])} {row['unit']}".rstrip()

@@ -1,0 +1,1 @@
+"""Named keypoints from a few labelled frames."""

@@ -1,0 +1,187 @@
+"""Packages in the Hub client's cache, found through the client's public functions.
+
+Nothing here writes to the cache or uses the network. A snapshot is the folder that the client
+returns for one commit, and is named after it. Where its links lead is up to the client.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import time
+from datetime import datetime
+from pathlib import Path
+
+import huggingface_hub as hf
+from huggingface_hub import constants
+from huggingface_hub.file_download import repo_folder_name
+
+from zoo.errors import IncompleteEntryError, NotCachedError, UnknownEntryError, ZooError
+from zoo.package.reader import REQUIRED
+from zoo.package.schema import FORMAT, is_repo_id, read_json
+
+WEIGHTS = "model.safetensors"
+STALE = 3600.0  # seconds without a byte after which an unfinished download counts as left over
+
+
+def cache_root(cache_dir: str | Path | None = None) -> Path:
+    """Return the cache folder: ``cache_dir``, or by default that of the client."""
+    return Path(cache_dir or constants.HF_HUB_CACHE).expanduser().resolve()
+
+
+def check_names(repo_id: str, revision: str | None) -> None:
+    """Check the names of a repository and a revision, which become paths in the cache.
+
+    Raises:
+        UnknownEntryError: a repository or revision cannot have such a name.
+    """
+    if not is_repo_id(repo_id):
+        raise UnknownEntryError(
+            f"{repo_id!r:.100} is not the name of a Hub repository. Write hf:owner/name, or "
+            "dir:path for a folder."
+        )
+    if revision is not None and (
+        not re.fullmatch(r"[^\s/\\~^:?*\[\x00-\x1f][^\s\\~^:?*\[\x00-\x1f]*", revision)
+        or ".." in revision
+    ):
+        raise UnknownEntryError(
+            f"{repo_id}: {revision!r:.100} is not a valid revision. Give a branch, tag or commit."
+        )
+
+
+def folder_of(repo_id: str, revision: str | None, cache_dir: str | Path | None) -> Path:
+    """Return the folder of a repository in the cache, after :func:`check_names`."""
+    check_names(repo_id, revision)
+    return cache_root(cache_dir) / str(repo_folder_name(repo_id=repo_id, repo_type="model"))
+
+
+def cached_commit(storage: Path, revision: str | None) -> str | None:
+    """Return the cached commit of a revision in a folder from :func:`folder_of`, if any."""
+    snapshot = find_snapshot("/".join(storage.name.split("--", 2)[1:]), revision, storage.parent)
+    return snapshot.name if snapshot else None
+
+
+def is_commit(revision: str) -> bool:
+    """Return whether a revision is a full commit, which never changes."""
+    return re.fullmatch(r"[0-9a-f]{40}", revision) is not None
+
+
+def missing_files(snapshot: Path, weights: bool = True) -> tuple[list[str], int]:
+    """Return which files of a snapshot are missing, and how many it should have."""
+    names = [*REQUIRED]
+    if (snapshot / "manifest.json").is_file():
+        try:
+            names = list(read_json(snapshot / "manifest.json", "")["files"])
+        except (OSError, ZooError, KeyError, TypeError):
+            return [], 0  # damaged; the check of the package will report it
+    names = [path for path in ["manifest.json", *names] if weights or path != WEIGHTS]
+    return [path for path in names if not (snapshot / path).is_file()], len(names)
+
+
+def find_snapshot(repo_id: str, revision: str | None, cache_dir: str | Path | None) -> Path | None:
+    """Return the cached snapshot of a revision, which may be incomplete; None if there is none."""
+    for filename in ("manifest.json", *REQUIRED):
+        with contextlib.suppress(OSError, ValueError):  # a damaged cache counts as empty
+            file = hf.try_to_load_from_cache(repo_id, filename, cache_root(cache_dir), revision)
+            if isinstance(file, str) and is_commit(Path(file).parent.name):
+                return Path(file).parent
+    if revision and re.fullmatch(r"[0-9a-f]{7,39}", revision):  # an abbreviated commit
+        snapshots = [path for repo, path in _snapshots(cache_dir) if repo.repo_id == repo_id]
+        matches = [path for path in snapshots if path.name.startswith(revision)]
+        return matches[0] if len(matches) == 1 else None
+    return None
+
+
+def from_cache(
+    repo_id: str, revision: str | None, cache_dir: str | Path | None, weights: bool
+) -> tuple[Path, str]:
+    """Return the complete snapshot of a revision, and its commit.
+
+    Raises:
+        NotCachedError: it is not in the cache.
+        IncompleteEntryError: only part of it is.
+    """
+    snapshot = find_snapshot(repo_id, revision, cache_dir)
+    at = f" at {revision[:8] if is_commit(revision) else revision}" if revision else ""
+    pull = f"keypoint-zoo pull hf:{repo_id}{'@' if revision else ''}{revision or ''}"
+    if snapshot is None:
+        reason = "HF_HUB_OFFLINE=1" if constants.HF_HUB_OFFLINE else "offline=True"
+        raise NotCachedError(
+            f"'{repo_id}'{at} is not in the cache {cache_root(cache_dir)}, and offline mode is on "
+            f"({reason}). On a connected machine run `{pull} --dest DIR`, copy DIR here, then "
+            f"load 'dir:DIR'. {_cached_entries(repo_id, cache_dir)}"
+        )
+    commit = snapshot.name
+    missing, count = missing_files(snapshot, weights)
+    if missing:
+        raise IncompleteEntryError(
+            f"'{repo_id}' at {commit[:8]}: {len(missing)} of {count} files are missing "
+            f"({', '.join(missing[:3])}{', ...' if len(missing) > 3 else ''}) in {snapshot}; a "
+            f"download was probably interrupted. On a connected machine run `{pull}`."
+        )
+    return snapshot, commit
+
+
+def known_commit(repo_id: str, revision: str | None, cache_dir: str | Path | None) -> str:
+    """Return a sentence on which commit is in the cache, and how to use it."""
+    snapshot = find_snapshot(repo_id, revision, cache_dir)
+    if snapshot is None or missing_files(snapshot)[0]:
+        return "It is not in the cache; try again later."
+    commit, downloaded = snapshot.name, datetime.fromtimestamp(snapshot.stat().st_mtime)
+    return (
+        f"Commit {commit[:8]} from {downloaded:%Y-%m-%d} is cached; to use it, give "
+        f"revision='{commit}' or offline=True."
+    )
+
+
+def _snapshots(cache_dir: str | Path | None) -> list[tuple[hf.CachedRepoInfo, Path]]:
+    """Return (repository, snapshot) for all cached packages that the client can list."""
+    try:
+        repos = hf.scan_cache_dir(cache_root(cache_dir)).repos
+    except (hf.errors.CacheNotFound, OSError, ValueError):
+        return []
+    snapshots = [
+        (repo, revision.snapshot_path)
+        for repo in repos
+        for revision in repo.revisions
+        if repo.repo_type == "model" and _is_ours(revision.snapshot_path)
+    ]
+    return sorted(snapshots, key=lambda pair: pair[1])
+
+
+def _cached_entries(repo_id: str, cache_dir: str | Path | None) -> str:
+    """Return a sentence on what the cache holds instead."""
+    snapshots = _snapshots(cache_dir)
+    if commits := [path.name for repo, path in snapshots if repo.repo_id == repo_id]:
+        return f"Its cached commits: {', '.join(commits[:5])}."
+    names = sorted({repo.repo_id for repo, _ in snapshots})
+    return f"Cached entries: {', '.join(names[:10]) or 'none'}."
+
+
+def cached_problems(cache_dir: str | Path | None = None) -> list[tuple[Path, str]]:
+    """Search the cache for what interrupted downloads of packages left behind.
+
+    Returns:
+        Pairs of a path and its problem. If the problem begins with ``left over``, the path is a
+        file that is not needed and has not been touched by a download for an hour.
+    """
+    found = []
+    snapshots = _snapshots(cache_dir)
+    for folder in sorted({repo.repo_path for repo, _ in snapshots}):
+        # .ref-* are temporary files of earlier releases of keypoint-zoo
+        for path in sorted([*folder.rglob("*.incomplete"), *folder.glob(".ref-*")]):
+            with contextlib.suppress(FileNotFoundError):  # its download has just finished
+                if time.time() - path.stat().st_mtime > STALE:
+                    found.append((path, "left over from an interrupted download"))
+    for _, snapshot in snapshots:
+        missing, count = missing_files(snapshot)
+        if missing and missing != [WEIGHTS]:  # reading the description does not fetch weights
+            found.append((snapshot, f"{len(missing)} of {count} files missing"))
+    return found
+
+
+def _is_ours(snapshot: Path) -> bool:
+    with contextlib.suppress(OSError, ZooError, AttributeError):
+        stated = read_json(snapshot / "config.json", "").get("format")
+        return (snapshot / "manifest.json").is_file() or stated == FORMAT
+    return (snapshot / "manifest.json").is_file()

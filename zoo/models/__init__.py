@@ -1,0 +1,1 @@
+"""What stands behind ``zoo.load``, ``zoo.save`` and their siblings."""
