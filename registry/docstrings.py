@@ -112,6 +112,8 @@ def parse_docstring(docstring: str) -> tuple[str, str, dict[str, str]]:
 def iter_citations(*files: Path) -> Iterator[tuple[str, Path, int, str]]:
     """Yield every entry of every ``Source:`` line of all docstrings of these files.
 
+    ``Source: none``, optionally followed by words, marks code that follows no paper and is skipped.
+
     Yields:
         The entry ("keypointgan eq 2"), and file, line and name of what it documents.
 
@@ -121,6 +123,8 @@ def iter_citations(*files: Path) -> Iterator[tuple[str, Path, int, str]]:
     for file in files:
         for node, name in iter_documented(_tree(file), file.stem):
             for line in re.findall(r"^Source:(.*)$", ast.get_docstring(node) or "", re.MULTILINE):
+                if re.match(r"\s*none\b", line):
+                    continue
                 for entry in line.split(";"):
                     yield entry.strip(), file, getattr(node, "lineno", 1), name
 

@@ -143,8 +143,9 @@ def check_form(name: str, cls: Any) -> None:
         _require(bool(re.search(r"^Shapes:", doc, re.M)), f"{name}: its docstring has no 'Shapes:'")
     if role not in NO_SOURCE and built_in:
         _require(
-            bool(re.search(r"^Source: \w+ \w+ \S", doc, re.M)),
-            f"{name}: its docstring has no line such as 'Source: paper eq 1; paper fig 2'",
+            bool(re.search(r"^Source: (none\b|\w+ \w+ \S)", doc, re.M)),
+            f"{name}: its docstring has no line such as 'Source: paper eq 1; paper fig 2', "
+            "or 'Source: none' if it follows no paper",
         )
 
 
