@@ -38,7 +38,12 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "--smooth", type=int, default=0, metavar="N", help="median over N frames of a video"
     )
     parser.add_argument(
-        "--sure", type=float, default=0.0, metavar="S", help="leave out points with a lower score"
+        "--min-score",
+        type=float,
+        default=0.0,
+        dest="sure",
+        metavar="S",
+        help="leave out points with a lower score",
     )
     parser.add_argument(
         "--no-video", action="store_false", dest="video", help="do not draw on videos"
