@@ -1,7 +1,7 @@
 #!/usr/bin/env python
 """Check prepared data: ``tools/check.py data/kth``.
 
-The same as ``keypoint-zoo check``.
+The same as ``keypoint-zoo check-data``.
 """
 
 import sys
@@ -12,5 +12,5 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 from zoo.cli import main
 
 if __name__ == "__main__":
-    sys.argv.insert(1, "check")
+    sys.argv.insert(1, "check-data")
     sys.exit(main())

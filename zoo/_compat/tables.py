@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Any
 
-COMMANDS: dict[str, str] = {}
+COMMANDS: dict[str, str] = {"check": "check-data", "name": "fit"}
 
 # By command; "prepare video" is for one subcommand, "prepare" for all of them.
 FLAGS: dict[str, dict[str, str]] = {}

@@ -24,12 +24,12 @@ from typing import Any
 from zoo._compat.command_line import add_retired_flags, translate_words
 from zoo.cli.output import BROKEN_PIPE, INTERRUPTED, CommandResult, UsageError, notice
 from zoo.cli.parser import Parser, ParserExit
-from zoo.errors import FAILED, OK, USAGE, ZooError, escape_control_characters
+from zoo.errors import FAILED, OK, USAGE, NoWeightsError, ZooError, escape_control_characters
 from zoo.formatting import to_json
 
 COMMANDS = {
-    "train": ("prepare", "check", "train", "compare", "evaluate", "leaderboard"),
-    "use": ("annotate", "name", "predict", "animate", "edit", "swap", "forecast"),
+    "train": ("prepare", "check-data", "train", "compare", "evaluate", "leaderboard"),
+    "use": ("annotate", "fit", "predict", "animate", "edit", "swap", "forecast"),
     "share": ("publish", "push", "pull", "convert", "export", "card"),
     "look": ("report", "list", "info", "components", "where"),
     "maintain": ("verify", "doctor", "benchmark", "new-plugin"),
@@ -46,7 +46,6 @@ exit status:
 
 
 NAMES = tuple(name for names in COMMANDS.values() for name in names)
-TRAINING = ("train", "name", "compare", "benchmark")
 # Of OpenCV and FFmpeg, which read them when they are imported: our own lines say what is wrong with
 # a file, and a small file must not become a huge picture.
 DECODERS = {
@@ -69,10 +68,6 @@ def main(argv: Sequence[str] | None = None) -> int:
         argv: its words; None for those of the process.
     """
     words = translate_words(sys.argv[1:] if argv is None else argv)
-    if argv is None and words[:1] and words[0] in TRAINING:
-        from registry.runtime.allocator import restart_without_holes
-
-        restart_without_holes()
     for name, value in DECODERS.items():
         os.environ.setdefault(name, value)
     with _stoppable() as stops:
@@ -197,9 +192,11 @@ def _lost(error: Exception) -> Exception | None:
 def _failed(error: BaseException, message: str, code: int) -> CommandResult:
     if message.startswith("Caught "):  # a loader process's traceback, which ends with the error
         message = message.strip().splitlines()[-1].partition(": ")[2]
-    message = " ".join(message.split())
+    if not isinstance(error, NoWeightsError):  # which lists the ways to get weights, one per line
+        message = " ".join(message.split())
     message = message if len(message) <= 2000 else f"{message[:2000]} ..."
-    notice(message if code > 128 else f"error: {message}")
+    for line in (message if code > 128 else f"error: {message}").split("\n"):
+        notice(line)
     what = {"class": type(error).__name__, "message": message, "exit_code": code}
     return CommandResult({"error": what}, (), code)
 
