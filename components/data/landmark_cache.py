@@ -1,4 +1,4 @@
-"""Landmark states of a data set, read once and cached in a file that records their origin."""
+"""Landmark states of a dataset, predicted once and cached with a fingerprint of their source."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from registry.data.loader import RunCache, iter_batches, to_batch
 from registry.io.atomic import atomic_write
 
 Array = NDArray[np.float32]
-IMAGES = 16  # read at a time: more would fragment CPU memory
+BATCH_SIZE = 16  # larger batches would fragment CPU memory
 
 
 def save_states(path: Path, states: Array, fingerprint: str) -> None:
@@ -31,7 +31,7 @@ def save_states(path: Path, states: Array, fingerprint: str) -> None:
 
 
 def load_states(path: Path, fingerprint: str) -> Array | None:
-    """Return the states (F, K, S) in a file; None if it is missing, broken, or of other origin."""
+    """Return the states (F, K, S) in a file; None if it is missing, damaged or stale."""
     try:
         with safe_open(path, framework="numpy") as file:
             if (file.metadata() or {}).get("fingerprint") != fingerprint:
@@ -41,57 +41,64 @@ def load_states(path: Path, fingerprint: str) -> Array | None:
         return None
 
 
-def fingerprint(state: Mapping[str, Tensor], kind: str) -> str:
-    """Return a hash of the weights that read states and of everything else that affects them."""
-    found = hashlib.sha256(kind.encode())
-    for name, value in sorted(state.items()):
-        found.update(f"{name} {value.dtype} {tuple(value.shape)}".encode())
-        found.update(value.cpu().contiguous().numpy().tobytes())
-    return found.hexdigest()
+def fingerprint(state_dict: Mapping[str, Tensor], settings: str) -> str:
+    """Return a hash of the weights that predict the states, and of the other settings."""
+    digest = hashlib.sha256(settings.encode())
+    for name, value in sorted(state_dict.items()):
+        digest.update(f"{name} {value.dtype} {tuple(value.shape)}".encode())
+        digest.update(value.cpu().contiguous().numpy().tobytes())
+    return digest.hexdigest()
 
 
 def compute_states(
-    clips: Any, read: Callable[[Tensor], Tensor], mark: str, device: torch.device, cache: RunCache
+    clips: Any,
+    predict: Callable[[Tensor], Tensor],
+    model_fingerprint: str,
+    device: torch.device,
+    cache: RunCache,
 ) -> StateClips:
-    """Return the states of all frames of a data set: from ``cache``, or read now.
+    """Return the states of all frames of a dataset: from ``cache``, or newly predicted.
 
     Args:
         clips: a datasets/clips.
-        read: function from images (B, 3, H, W) to states (B, K, S).
-        mark: :func:`fingerprint` of ``read``; with the data it decides whether a file is valid.
-        device: device on which ``read`` runs.
+        predict: function from images (B, 3, H, W) to states (B, K, S).
+        model_fingerprint: :func:`fingerprint` of ``predict``; with the data it decides whether a file is valid.
+        device: device on which ``predict`` runs.
         cache: cache of the run.
     """
-    counts = [(name, len(frames)) for name, frames in clips.clips]
+    clip_lengths = [(name, len(frames)) for name, frames in clips.clips]
     file = cache.folder / "states.safetensors"
-    mark = f"{mark} {hashlib.sha256(f'{cache.source} {counts}'.encode()).hexdigest()}"
-    states = load_states(file, mark)
+    data_fingerprint = hashlib.sha256(f"{cache.source} {clip_lengths}".encode()).hexdigest()
+    key = f"{model_fingerprint} {data_fingerprint}"
+    states = load_states(file, key)
     if states is None:
-        states = _read_all(clips, read, device, cache)
-        save_states(file, states, mark)
-    return StateClips(states, counts, clips.length)
+        states = _predict_states(clips, predict, device, cache)
+        save_states(file, states, key)
+    return StateClips(states, clip_lengths, clips.length)
 
 
-def _read_all(
-    clips: Any, read: Callable[[Tensor], Tensor], device: torch.device, cache: RunCache
+def _predict_states(
+    clips: Any, predict: Callable[[Tensor], Tensor], device: torch.device, cache: RunCache
 ) -> Array:
     """Return the states (F, K, S) of all frames of all clips, one after the other."""
-    numbers = [number for _, frames in clips.clips for number in frames]
-    total, done = len(numbers), 0
+    frame_indices = [index for _, frames in clips.clips for index in frames]
+    total, end = len(frame_indices), 0
     states = np.empty((0,), np.float32)
-    for arrays in iter_batches(_Stills(clips.frame_dataset), numbers, IMAGES, cache.workers):
-        found = read(need(to_batch(arrays, device), "driving")).float().cpu().numpy()
-        if not done:  # K is now known
-            states = np.empty((total, *found.shape[1:]), np.float32)
-        before, done = done, done + len(found)
-        states[before:done] = found
-        if 10 * done // total > 10 * before // total:
-            cache.say(f"landmarks of {done}/{total} frames", done / total)
+    for arrays in iter_batches(
+        _SingleFrames(clips.frame_dataset), frame_indices, BATCH_SIZE, cache.workers
+    ):
+        batch_states = predict(need(to_batch(arrays, device), "driving")).float().cpu().numpy()
+        if not end:  # K is now known
+            states = np.empty((total, *batch_states.shape[1:]), np.float32)
+        start, end = end, end + len(batch_states)
+        states[start:end] = batch_states
+        if 10 * end // total > 10 * start // total:
+            cache.say(f"landmarks of {end}/{total} frames", end / total)
     return states
 
 
-class _Stills:
-    """The frames of a data set one by one, without partners."""
+class _SingleFrames:
+    """The frames of a dataset as single images instead of pairs."""
 
     def __init__(self, frame_dataset: Any) -> None:
         self.frame_dataset = frame_dataset

@@ -39,5 +39,5 @@ class StateClips:
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return the states (length, K, S) of a window of clip `index`; `rng` picks its start."""
         name, states = self.clips[index]
-        part = random_window(len(states), self.length, rng)
-        return {"states": states[part].copy(), "name": f"{name}/{part.start:06d}"}
+        window = random_window(len(states), self.length, rng)
+        return {"states": states[window].copy(), "name": f"{name}/{window.start:06d}"}

@@ -1,6 +1,6 @@
-"""What a puppet looks like: tables of bones, the painting of limbs, patterned backgrounds.
+"""Rendering of the generated puppets: skeleton tables, textured limbs and random backgrounds.
 
-Lengths are in contract coordinates: the image is 2 wide.
+Lengths are in normalized coordinates: the image is 2 wide.
 """
 
 from __future__ import annotations
@@ -12,8 +12,8 @@ import numpy as np
 
 Disc = tuple[float | str, float]  # (a fraction of the bone or a joint rigid with it, radius)
 
-_TURN = np.arange(24) * (2 * np.pi / 24)
-_CIRCLE = np.stack((np.cos(_TURN), np.sin(_TURN)), axis=1)
+_ANGLES = np.arange(24) * (2 * np.pi / 24)
+_CIRCLE = np.stack((np.cos(_ANGLES), np.sin(_ANGLES)), axis=1)
 
 
 class Bone(NamedTuple):
@@ -52,7 +52,7 @@ _TORSO = (
     *(("left_hip", 0.07), ("right_hip", 0.07)),
 )
 _HEAD = ((0.0, 0.04), (0.52, 0.125), (0.85, 0.09))
-_LEG = (1, 0)
+_LEG_DEPTH = (1, 0)
 # fmt: off
 _HUMAN = (
     Bone("neck", "pelvis", .50, (180, 180), 0, _TORSO, "shirt", "", (2, 2)),
@@ -61,8 +61,8 @@ _HUMAN = (
     Bone("left_elbow", "left_shoulder", .28, (-75, 75), 45, _limb(.068, .055), "shirt"),
     Bone("left_wrist", "left_elbow", .26, (-110, 110), 45, _limb(.055, .048), "shirt", "skin"),
     Bone("left_hip", "pelvis", .11, (80, 80), 0),
-    Bone("left_knee", "left_hip", .37, (-83, -38), 28, _limb(.085, .065), "pants", "", _LEG),
-    Bone("left_ankle", "left_knee", .35, (-40, 12), 25, _limb(.065, .055), "pants", "shoe", _LEG),
+    Bone("left_knee", "left_hip", .37, (-83, -38), 28, _limb(.085, .065), "pants", "", _LEG_DEPTH),
+    Bone("left_ankle", "left_knee", .35, (-40, 12), 25, _limb(.065, .055), "pants", "shoe", _LEG_DEPTH),
 )
 _ANIMAL = (
     Bone("withers", "rump", .62, (-90, -90), 0, _limb(.17, .19), "shirt", "", (1, 1)),
@@ -121,13 +121,16 @@ def paint_bone(
     base, length, radius = palette[bone.colour], discs[:, 0].max(), discs[:, 2].max()
     bands, columns = np.broadcast_arrays(u / period % 1 < 0.4, v / period % 1 < 0.4)
     if bone.joint.startswith("right_"):
-        base, other, where = base * 0.4, base, bands
+        base, pattern_colour, pattern = base * 0.4, base, bands
     elif bone.joint.startswith("left_"):
-        other, where = base * 0.4, np.broadcast_to(np.abs(v) < radius * 0.25, bands.shape)
+        pattern_colour, pattern = (
+            base * 0.4,
+            np.broadcast_to(np.abs(v) < radius * 0.25, bands.shape),
+        )
     else:  # stripes across, stripes along or checks; a face is plain
-        other = base if eyes else base * 0.6 + 0.15
-        where = (bands, columns, bands ^ columns)[style]
-    colours = np.where(where[:, :, None], other, base)
+        pattern_colour = base if eyes else base * 0.6 + 0.15
+        pattern = (bands, columns, bands ^ columns)[style]
+    colours = np.where(pattern[:, :, None], pattern_colour, base)
     if bone.tip:
         colours[:, u > length - radius * 0.4] = palette[bone.tip]
     for along, across in eyes:
@@ -137,16 +140,16 @@ def paint_bone(
 
 
 def random_background(rng: np.random.Generator, size: int) -> np.ndarray:
-    """Return a picture with a margin of size // 4: smooth noise, boxes and rows of stripes."""
+    """Return an image with a margin of size // 4: smooth noise, boxes and rows of stripes."""
     side = size + 2 * (size // 4)
     mean = rng.uniform(0.25, 0.7, 3)
     noise = (mean + rng.uniform(-0.2, 0.2, (6, 6, 3))) * 255
     canvas = cv2.resize(noise, (side, side), interpolation=cv2.INTER_CUBIC)
     canvas = np.rint(canvas.clip(0, 255)).astype(np.uint8)
     for _ in range(rng.integers(6, 11)):
-        centre, turn, extent = rng.random(2), rng.uniform(0, np.pi), rng.uniform(0.02, 0.16, 2)
+        centre, angle, extent = rng.random(2), rng.uniform(0, np.pi), rng.uniform(0.02, 0.16, 2)
         colour = ((mean + rng.uniform(-0.25, 0.25, 3)).clip(0, 1) * 255).tolist()
-        axes = np.array([[np.cos(turn), np.sin(turn)], [-np.sin(turn), np.cos(turn)]])
+        axes = np.array([[np.cos(angle), np.sin(angle)], [-np.sin(angle), np.cos(angle)]])
         stripes = int(rng.choice([1, 4]))
         if stripes > 1:
             extent[1] = 0.015

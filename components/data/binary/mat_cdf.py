@@ -12,7 +12,7 @@ from numpy.typing import NDArray
 Array = NDArray[Any]
 
 
-def import_optional(name: str, what: str) -> Any:
+def import_optional(name: str, purpose: str) -> Any:
     """Import a library of the extra ``data``.
 
     Raises:
@@ -21,7 +21,9 @@ def import_optional(name: str, what: str) -> Any:
     try:
         return import_module(name)
     except ImportError as error:
-        raise ValueError(f"reading {what} needs {name}. Install it: pip install {name}.") from error
+        raise ValueError(
+            f"reading {purpose} needs {name}. Install it: pip install {name}."
+        ) from error
 
 
 def read_mat(path: str | Path) -> dict[str, Any]:
@@ -39,23 +41,25 @@ def read_mat(path: str | Path) -> dict[str, Any]:
     except NotImplementedError:  # version 7.3 is HDF5
         h5py = import_optional("h5py", "MATLAB files of version 7.3")
         with h5py.File(path) as file:
-            return {name: _plain(file, file[name]) for name in file if not name.startswith("#")}
+            return {
+                name: _read_hdf5_node(file, file[name]) for name in file if not name.startswith("#")
+            }
     except FileNotFoundError:
         raise
     except (MatReadError, ValueError, TypeError, KeyError, OSError) as error:
         raise OSError(f"'{path}' is damaged, or not a MATLAB file ({error}).") from error
 
 
-def _plain(file: Any, node: Any) -> Any:
+def _read_hdf5_node(file: Any, node: Any) -> Any:
     """Return an HDF5 data set in MATLAB's order of axes; references are followed."""
     if not hasattr(node, "dtype"):  # a struct
-        return {name: _plain(file, node[name]) for name in node}
+        return {name: _read_hdf5_node(file, node[name]) for name in node}
     array = np.asarray(node)
     if array.dtype != object:
         return array.T
     cells = np.empty(array.shape, object)
-    for place, reference in np.ndenumerate(array):
-        cells[place] = _plain(file, file[reference])
+    for index, reference in np.ndenumerate(array):
+        cells[index] = _read_hdf5_node(file, file[reference])
     return cells.T
 
 

@@ -1,4 +1,4 @@
-"""Read annotation files of specific data sets: Penn Action `.mat` and 300-W `.pts`."""
+"""Read annotation files of specific datasets: Penn Action `.mat` and 300-W `.pts`."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ FACE_FLIPS = (
 )
 
 
-SIDES = (("left", "right"), ("Left", "Right"), ("L", "R"), ("l_", "r_"), ("_l", "_r"))
+SIDE_MARKERS = (("left", "right"), ("Left", "Right"), ("L", "R"), ("l_", "r_"), ("_l", "_r"))
 
 
 def flip_pairs_from_names(names: Sequence[str]) -> tuple[tuple[int, int], ...]:
@@ -79,13 +79,13 @@ def flip_pairs_from_names(names: Sequence[str]) -> tuple[tuple[int, int], ...]:
     if len(names) == len(FACE_NAMES):
         return FACE_FLIPS
     pairs: dict[int, int] = {}
-    for number, name in enumerate(names):
-        for left, right in SIDES:
+    for index, name in enumerate(names):
+        for left, right in SIDE_MARKERS:
             other = name.replace(left, right)
             if other != name and other in names:
-                twin = names.index(other)
-                if not {number, twin} & {*pairs, *pairs.values()}:  # a keypoint has one twin
-                    pairs[number] = twin
+                partner = names.index(other)
+                if not {index, partner} & {*pairs, *pairs.values()}:  # a keypoint has one partner
+                    pairs[index] = partner
                 break
     return tuple(pairs.items())
 
@@ -109,7 +109,7 @@ class PennActionClip(NamedTuple):
 def read_penn_action_clip(label: Path) -> PennActionClip:
     """Read a label file `NNNN.mat`.
 
-    A joint marked invisible counts as missing if it lies in the top left corner, where the data set
+    A joint marked invisible counts as missing if it lies in the top left corner, where the dataset
     leaves joints that were not placed, and as occluded otherwise.
 
     Raises:
@@ -143,12 +143,12 @@ def read_pts_file(file: Path, count: int | None = None) -> NDArray[np.float64]:
     Raises:
         ValueError: it is not a `.pts` file, or does not have `count` points.
     """
-    found = re.search(r"n_points:\s*(\d+)\s*\{([^}]*)\}", read_text(file))
-    if not found or len(found[2].split()) != 2 * int(found[1]):
+    match = re.search(r"n_points:\s*(\d+)\s*\{([^}]*)\}", read_text(file))
+    if not match or len(match[2].split()) != 2 * int(match[1]):
         raise ValueError(
             f"'{file}' is not a .pts file ('n_points: N', then N lines 'x y' in braces)."
         )
-    points: NDArray[np.float64] = np.array(found[2].split(), np.float64).reshape(-1, 2) - 1
+    points: NDArray[np.float64] = np.array(match[2].split(), np.float64).reshape(-1, 2) - 1
     if count not in (None, len(points)):
         raise ValueError(f"'{file}' has {len(points)} points instead of {count}.")
     return points

@@ -2,7 +2,7 @@
 
 A cache is a folder with `index.json`, which describes the frames, and one array per clip, (frames,
 gaps, h, w, 2) float16: the displacement of each pixel of a frame to its position in the frame's
-partner at that gap, (x, y) in contract units.
+partner at that gap, (x, y) in normalized units.
 """
 
 from __future__ import annotations
@@ -20,21 +20,21 @@ from numpy.typing import NDArray
 Array = NDArray[Any]
 
 INDEX = "index.json"
-SMALLEST = 12  # pixels; the minimum side OpenCV accepts
-SAME_GREY = 8  # of 255: decoders differ by less, a different crop or frame order by more
+MIN_SIDE = 12  # pixels; the minimum side OpenCV accepts
+GREY_TOLERANCE = 8  # of 255: decoders differ by less, a different crop or frame order by more
 
 
 def dis_flow(target: Array, source: Array) -> Array:
     """Return the dense inverse search flow: the displacement of each pixel from target to source.
 
-    Shapes: two (H, W, 3) uint8 RGB -> (H, W, 2) float32, (x, y) in contract units.
+    Shapes: two (H, W, 3) uint8 RGB -> (H, W, 2) float32, (x, y) in normalized units.
     Raises: ValueError if the images are smaller than OpenCV accepts.
     """
     height, width = target.shape[:2]
-    if min(height, width) < SMALLEST:
+    if min(height, width) < MIN_SIDE:
         raise ValueError(
             f"optical flow: images of {width} x {height} pixels are too small; set image_size to "
-            f"at least {SMALLEST}."
+            f"at least {MIN_SIDE}."
         )
     grey = [cv2.cvtColor(image, cv2.COLOR_RGB2GRAY) for image in (target, source)]
     # Any: the stub asks for an initial flow, which may be None
@@ -65,7 +65,7 @@ def partner_frame(t: int, length: int, gap: int) -> int | None:
 def cache_description(
     clips: Sequence[tuple[str, int]], gaps: Sequence[int], first: Array, stride: int
 ) -> dict[str, Any]:
-    """Return what identifies the data set of a cache, as stored in `index.json`.
+    """Return what identifies the dataset of a cache, as stored in `index.json`.
 
     Args:
         clips: name and number of frames of each.
@@ -81,18 +81,18 @@ def cache_description(
     }
 
 
-def cache_difference(found: dict[str, Any], wanted: dict[str, Any]) -> str:
-    """Return how the flow `found` differs from the flow `wanted`; "" if it does not."""
-    for there, here in zip(found["clips"], wanted["clips"]):
-        if there != here:
-            return f"of clip '{there[0]}' of {there[1]} frames, not '{here[0]}' of {here[1]}"
-    if len(found["clips"]) != len(wanted["clips"]):
-        return f"of {len(found['clips'])} clips, not {len(wanted['clips'])}"
+def cache_difference(cached: dict[str, Any], expected: dict[str, Any]) -> str:
+    """Return how two cache descriptions differ, for a message; "" if they agree."""
+    for cached_clip, expected_clip in zip(cached["clips"], expected["clips"]):
+        if cached_clip != expected_clip:
+            return f"of clip '{cached_clip[0]}' of {cached_clip[1]} frames, not '{expected_clip[0]}' of {expected_clip[1]}"
+    if len(cached["clips"]) != len(expected["clips"]):
+        return f"of {len(cached['clips'])} clips, not {len(expected['clips'])}"
     for key in ("gaps", "size"):
-        if found[key] != wanted[key]:
-            return f"of {key} {found[key]}, not {wanted[key]}"
-    if np.abs(np.subtract(found["first_frame"], wanted["first_frame"])).max() > SAME_GREY:
-        return f"of a first frame that looks different from that of '{wanted['clips'][0][0]}'"
+        if cached[key] != expected[key]:
+            return f"of {key} {cached[key]}, not {expected[key]}"
+    if np.abs(np.subtract(cached["first_frame"], expected["first_frame"])).max() > GREY_TOLERANCE:
+        return f"of a first frame that looks different from that of '{expected['clips'][0][0]}'"
     return ""
 
 
@@ -133,11 +133,11 @@ def compute_flow(
 
     Shapes: (n, gaps, H / stride, W / stride, 2) float16
     """
-    there = pairs[..., 1] >= 0
-    target, source = images[pairs[there].T]
+    has_partner = pairs[..., 1] >= 0
+    target, source = images[pairs[has_partner].T]
     size = [side // stride for side in images.shape[1:3]]
     flow = np.zeros((*pairs.shape[:2], *size, 2), np.float16)
-    flow[there] = [downsample_flow(found, stride) for found in estimate(target, source)]
+    flow[has_partner] = [downsample_flow(field, stride) for field in estimate(target, source)]
     return flow
 
 
@@ -168,18 +168,20 @@ class FrameChunks:
     def __len__(self) -> int:
         return len(self.chunks)
 
-    def __getitem__(self, number: int) -> Any:
+    def __getitem__(self, index: int) -> Any:
         """Return the flow of a chunk, or (images, pairs) for `compute_flow`."""
-        clip, start, stop = self.chunks[number]
+        clip, start, stop = self.chunks[index]
         frames = self.pairs.clips[clip][1]
-        wanted = [
+        frame_pairs = [
             [(t, partner_frame(t, len(frames), gap)) for gap in self.gaps]
             for t in range(start, stop)
         ]
-        needed = sorted({t for row in wanted for pair in row for t in pair if t is not None})
+        needed = sorted({t for row in frame_pairs for pair in row for t in pair if t is not None})
         images = np.stack([self.pairs.frame_dataset.image(frames[t]) for t in needed])
-        at = {t: place for place, t in enumerate(needed)} | {None: -1}
-        positions = np.array([[[at[t] for t in pair] for pair in row] for row in wanted])
+        position_of = {t: position for position, t in enumerate(needed)} | {None: -1}
+        positions = np.array(
+            [[[position_of[t] for t in pair] for pair in row] for row in frame_pairs]
+        )
         if self.estimate is None:
             return images, positions
         return compute_flow(images, positions, self.estimate, self.pairs.stride)
@@ -190,35 +192,37 @@ class FlowCache:
 
     Args:
         folder: folder of the cache.
-        wanted: description of the data set that will read it.
+        wanted: description of the dataset that will read it.
 
     Raises:
         FileNotFoundError: the flow is missing for some or all clips.
         ValueError: the flow belongs to other data.
     """
 
-    def __init__(self, folder: Path, wanted: dict[str, Any]) -> None:
+    def __init__(self, folder: Path, expected: dict[str, Any]) -> None:
         index = read_index(folder)
-        how = "Run keypoint-zoo prepare flow with this config"
+        advice = "Run keypoint-zoo prepare flow with this config"
         if index is None:
-            raise FileNotFoundError(f"datasets/flow_pairs: no optical flow in '{folder}'. {how}.")
-        if {*wanted["gaps"]} < {*index["gaps"]}:  # more than needed
-            wanted = {**wanted, "gaps": index["gaps"]}
-        if other := cache_difference(index, wanted):
+            raise FileNotFoundError(
+                f"datasets/flow_pairs: no optical flow in '{folder}'. {advice}."
+            )
+        if {*expected["gaps"]} < {*index["gaps"]}:  # more than needed
+            expected = {**expected, "gaps": index["gaps"]}
+        if difference := cache_difference(index, expected):
             raise ValueError(
-                f"datasets/flow_pairs: the optical flow in '{folder}' is {other}. {how} and "
+                f"datasets/flow_pairs: the optical flow in '{folder}' is {difference}. {advice} and "
                 "another folder, or move this one away."
             )
-        there = set(os.listdir(folder))
+        files = set(os.listdir(folder))
         missing = [
             name
             for clip, (name, _) in enumerate(index["clips"])
-            if clip_file(folder, clip).name not in there
+            if clip_file(folder, clip).name not in files
         ]
         if missing:
             raise FileNotFoundError(
                 f"datasets/flow_pairs: '{folder}' lacks the optical flow of {len(missing)} of "
-                f"{len(index['clips'])} clips, such as '{missing[0]}'. {how}; it goes on where it "
+                f"{len(index['clips'])} clips, such as '{missing[0]}'. {advice}; it resumes where it "
                 "stopped."
             )
         self._folder, self._gaps = folder, index["gaps"]

@@ -1,4 +1,4 @@
-"""Optical flow of a data set's frames, computed once and kept in files: one per clip."""
+"""Optical flow of a dataset's frames, computed once and kept in files: one per clip."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from registry.io.atomic import atomic_write, find_stale_files
 from registry.runtime.device import select_device
 from registry.runtime.progress import progress_bar
 
-CHUNK = 16  # frames of one clip that are read together
+CHUNK_FRAMES = 16  # frames of one clip that are read together
 
 
 def prepare_flow(
@@ -65,8 +65,8 @@ def prepare_flow(
         )
     for loss in cfg.get("losses", {}).values():
         network = loss.get("network", "raft_small")
-        reads = loss["type"] == "losses/flow_agreement" and loss.get("weights")
-        if reads and network != estimator:
+        uses_network = loss["type"] == "losses/flow_agreement" and loss.get("weights")
+        if uses_network and network != estimator:
             say(
                 f"note: the config compares this flow with that of {network} in renders, which is "
                 f"not the same with {estimator}. Give --estimator {network}, or train with "
@@ -81,34 +81,36 @@ def prepare_flow(
     folder = Path(out)
     # the folder itself is yet to be filled
     pairs = build({**node, "flow": "dis"}, "data.train", "datasets")
-    origin, estimate = build_estimator(estimator, weights, device)
-    index = {**pairs.description, "estimator": origin}
-    before = read_index(folder)
-    if before is not None:
-        other = cache_difference(before, index)
-        if not other and before.get("estimator") != origin:
-            other = f"by {before.get('estimator')}, not by {origin}"
-        if other:
+    estimator_name, estimate = build_estimator(estimator, weights, device)
+    index = {**pairs.description, "estimator": estimator_name}
+    existing = read_index(folder)
+    if existing is not None:
+        difference = cache_difference(existing, index)
+        if not difference and existing.get("estimator") != estimator_name:
+            difference = f"by {existing.get('estimator')}, not by {estimator_name}"
+        if difference:
             raise ConfigError(
-                f"the optical flow in '{folder}' is {other}. Choose another --out, or move that "
+                f"the optical flow in '{folder}' is {difference}. Choose another --out, or move that "
                 "folder away."
             )
     lengths = [frames for _, frames in index["clips"]]
     shape = (len(index["gaps"]), *index["size"], 2)
-    left = [c for c in range(len(lengths)) if not clip_file(folder, c).is_file()]
-    check_disk_space(folder, index, left, say)
+    remaining = [c for c in range(len(lengths)) if not clip_file(folder, c).is_file()]
+    check_disk_space(folder, index, remaining, say)
     find_stale_files(folder, remove=True)
-    if before is None:
+    if existing is None:
         with atomic_write(folder / INDEX) as temporary:
             temporary.write_text(json.dumps(index), encoding="utf-8")
-    flows = iter_flow_chunks(pairs, index["gaps"], left, estimate, cfg["data"].get("workers", 0))
-    with progress_bar(sum(lengths[c] for c in left), "optical flow") as progress:
-        for clip in left:
+    flows = iter_flow_chunks(
+        pairs, index["gaps"], remaining, estimate, cfg["data"].get("workers", 0)
+    )
+    with progress_bar(sum(lengths[c] for c in remaining), "optical flow") as progress:
+        for clip in remaining:
             with atomic_write(clip_file(folder, clip)) as temporary, temporary.open("wb") as file:
                 # not a memory map, through which a full disk would kill the process
                 header = {"descr": "<f2", "fortran_order": False, "shape": (lengths[clip], *shape)}
                 np.lib.format.write_array_header_1_0(file, header)
-                for _ in range(0, lengths[clip], CHUNK):
+                for _ in range(0, lengths[clip], CHUNK_FRAMES):
                     flow = next(flows)
                     file.write(flow.astype("<f2").tobytes())
                     progress.update(len(flow))
@@ -128,22 +130,23 @@ def build_estimator(
     if not weights:
         raise ConfigError(f"{name} needs --weights: torchvision, or a file.")
     net: Any = Raft(cast(Any, name), weights, updates=12)
-    mark = hashlib.sha256()
+    digest = hashlib.sha256()
     for value in net.buffers():
-        mark.update(value.numpy().tobytes())
+        digest.update(value.numpy().tobytes())
     net.to(select_device(device))
 
     @torch.no_grad()
     def estimate(targets: Any, sources: Any) -> Iterator[Any]:
-        at = next(net.buffers()).device
-        for start in range(0, len(targets), CHUNK):
+        net_device = next(net.buffers()).device
+        for start in range(0, len(targets), CHUNK_FRAMES):
             pair = [
-                torch.from_numpy(images[start : start + CHUNK]).to(at).movedim(-1, 1) / 255
+                torch.from_numpy(images[start : start + CHUNK_FRAMES]).to(net_device).movedim(-1, 1)
+                / 255
                 for images in (targets, sources)
             ]
             yield from net(*pair).movedim(1, -1).cpu().numpy()
 
-    return f"{name} {mark.hexdigest()[:16]}", estimate
+    return f"{name} {digest.hexdigest()[:16]}", estimate
 
 
 def iter_flow_chunks(
@@ -153,40 +156,40 @@ def iter_flow_chunks(
     estimate: Callable[..., Any] | None,
     workers: int,
 ) -> Iterator[Any]:
-    """Yield the flow CHUNK frames at a time; loader processes read, and compute DIS."""
+    """Yield the flow chunk by chunk; loader workers read the frames and compute DIS."""
     lengths = {clip: len(pairs.clips[clip][1]) for clip in clips}
     chunks = [
-        (clip, start, min(start + CHUNK, length))
+        (clip, start, min(start + CHUNK_FRAMES, length))
         for clip, length in lengths.items()
-        for start in range(0, length, CHUNK)
+        for start in range(0, length, CHUNK_FRAMES)
     ]
     source: Any = FrameChunks(pairs, gaps, chunks, None if estimate else dis_flow_batch)
-    for found in DataLoader(
+    for chunk in DataLoader(
         source,
         batch_size=None,
         num_workers=workers,
         collate_fn=identity_collate,
         worker_init_fn=init_worker,
     ):
-        yield compute_flow(found[0], found[1], estimate, pairs.stride) if estimate else found
+        yield compute_flow(chunk[0], chunk[1], estimate, pairs.stride) if estimate else chunk
 
 
-def identity_collate(found: Any) -> Any:
-    """Return what a loader process read, unchanged."""
-    return found
+def identity_collate(chunk: Any) -> Any:
+    """Return what a loader worker read, without converting it to tensors."""
+    return chunk
 
 
 def check_disk_space(
-    folder: Path, index: Mapping[str, Any], left: list[int], say: Callable[[str], None]
+    folder: Path, index: Mapping[str, Any], remaining: list[int], say: Callable[[str], None]
 ) -> None:
     """Report the work ahead and its size; refuse if the disk is too small."""
     height, width = index["size"]
-    clips, frames = len(index["clips"]), sum(index["clips"][c][1] for c in left)
+    clips, frames = len(index["clips"]), sum(index["clips"][c][1] for c in remaining)
     size = 2 * 2 * frames * len(index["gaps"]) * height * width / 1e9
-    there = next(path for path in (folder, *folder.absolute().parents) if path.is_dir())
-    free = shutil.disk_usage(there).free / 1e9
+    existing_parent = next(path for path in (folder, *folder.absolute().parents) if path.is_dir())
+    free = shutil.disk_usage(existing_parent).free / 1e9
     say(
-        f"{folder}: {len(left)} of {clips} clips to do, {frames} frames, gaps {index['gaps']}, "
+        f"{folder}: {len(remaining)} of {clips} clips to do, {frames} frames, gaps {index['gaps']}, "
         f"{width} x {height} displacements: {size:.3g} GB, {free:.3g} GB are free"
     )
     if size > free:

@@ -86,7 +86,7 @@ class FileFrames:
                 f"datasets/frames: include={include}, exclude={exclude} match none of "
                 f"the clips {', '.join(clip.name for clip in clips[:5])} of '{root}'."
             )
-        self._read(selected, shortest, limit=cache_mb * 2**20 // (3 * image_size**2))
+        self._index_clips(selected, shortest, limit=cache_mb * 2**20 // (3 * image_size**2))
         if not self._clips:
             raise ValueError(
                 f"datasets/frames: '{selected[0].paths[0]}' has 1 frame; a pair needs "
@@ -121,18 +121,18 @@ class FileFrames:
             self.keypoint_names, self.edges = self._labels.names, self._labels.edges
         if edges:
             self.edges = tuple(keypoint_indices(self.keypoint_names, edge) for edge in edges)
-        self.flip_pairs = tuple(keypoint_indices(self.keypoint_names, two) for two in flip_pairs)
+        self.flip_pairs = tuple(keypoint_indices(self.keypoint_names, pair) for pair in flip_pairs)
         self.labelled = np.array(sorted(self._rows), np.int64)
 
-    def _read(self, clips: list[Clip], shortest: int, limit: int) -> None:
-        """Count the frames, and keep those that had to be decoded for it if all fit."""
+    def _index_clips(self, clips: list[Clip], shortest: int, limit: int) -> None:
+        """Count the frames, and cache those decoded on the way if all fit into the cache."""
         self._clips: list[Clip] = []
         self.skipped_clips: list[str] = []
         self._cache: list[Array | None] | None = []  # one entry per frame; None: too many frames
         lengths = []
         for clip in clips:
             length = 0
-            fitted: list[Array | None] = []
+            resized: list[Array | None] = []
             frames: Iterable[Array | None] = [None] * len(clip.paths)
             if clip.one_file:
                 expected = None if clip.reader is None else clip.reader.stated_length
@@ -142,14 +142,14 @@ class FileFrames:
                 if self._cache is None or len(self._cache) + length > limit:
                     self._cache = None
                 else:
-                    fitted.append(None if frame is None else self._fitted(frame))
+                    resized.append(None if frame is None else self._resize(frame))
             if length < shortest:
                 self.skipped_clips.append(clip.name)
                 continue
             self._clips.append(clip)
             lengths.append(length)
             if self._cache is not None:
-                self._cache += fitted
+                self._cache += resized
         self.lengths: Array = np.array(lengths, np.int64)
         self._starts = np.cumsum(self.lengths) - self.lengths
 
@@ -163,9 +163,9 @@ class FileFrames:
 
     def frame_name(self, clip: int, t: int) -> str:
         """Return the name of a frame within its clip."""
-        return _bare(self._clips[clip].path(t).name)
+        return _strip_suffixes(self._clips[clip].path(t).name)
 
-    def _fitted(self, image: Array) -> Array:
+    def _resize(self, image: Array) -> Array:
         check_crop(self._crop, (image.shape[1], image.shape[0]), "datasets/frames: crop")
         return fit_image(image, self._image_size, self._fit, self._crop)[0]
 
@@ -178,19 +178,19 @@ class FileFrames:
             self._recent = [r for r in self._recent if r is not reader] + [reader]
             if len(self._recent) > OPEN_VIDEOS:
                 self._recent.pop(0).close()
-        image = self._fitted(self._clips[clip].read(t))
+        image = self._resize(self._clips[clip].read(t))
         if self._cache:
             self._cache[frame] = image.copy()
         return image
 
-    def _original(self, clip: int, t: int) -> tuple[int, int]:
+    def _original_size(self, clip: int, t: int) -> tuple[int, int]:
         if (clip, t) not in self._sizes:
             self._sizes[clip, t] = self._clips[clip].size(t)
         return self._sizes[clip, t]
 
     def size(self, clip: int, t: int) -> Array:
         """Return width and height (2,) float32, in original pixels, of what a frame shows."""
-        return fit_size(self._original(clip, t), self._fit, self._crop)
+        return fit_size(self._original_size(clip, t), self._fit, self._crop)
 
     def points(self, clip: int, t: int) -> tuple[Array, Array]:
         """Return the keypoints of a frame (J, 2) and which of them are annotated (J,)."""
@@ -199,7 +199,7 @@ class FileFrames:
             j = len(self.keypoint_names)
             return np.full((j, 2), np.nan, np.float32), np.zeros(j, bool)
         annotated = self._labels.visible[row] > MISSING
-        affine = fit_affine(self._original(clip, t), self._fit, self._crop)
+        affine = fit_affine(self._original_size(clip, t), self._fit, self._crop)
         xy = to_normalized(self._labels.xy[row], affine)
         return np.where(annotated[:, None], xy, np.float32(np.nan)), annotated
 
@@ -208,7 +208,7 @@ def _matches(name: str, patterns: Sequence[str]) -> bool:
     return any(fnmatchcase(name, pattern) for pattern in patterns)
 
 
-def _bare(path: str) -> str:
+def _strip_suffixes(path: str) -> str:
     """Drop the suffixes of images and videos: 'a/b.mp4/000012' is 'a/b/000012'."""
     return re.sub(rf"({SUFFIXES})(?=/|$)", "", path.replace("\\", "/"), flags=re.IGNORECASE)
 
@@ -264,12 +264,15 @@ def match_frames(
         ValueError: no row has a frame, or a match is ambiguous.
     """
     folders = [root if root.is_dir() else root.parent for root in roots]
-    where = ", ".join(f"'{folder}'" for folder in dict.fromkeys(folders))
+    location = ", ".join(f"'{folder}'" for folder in dict.fromkeys(folders))
     relative = [
-        "/" + _bare(path.relative_to(next(f for f in folders if f in path.parents)).as_posix())
+        "/"
+        + _strip_suffixes(
+            path.relative_to(next(f for f in folders if f in path.parents)).as_posix()
+        )
         for path in paths
     ]
-    files = ["/" + _bare(file) for file in labels.files]
+    files = ["/" + _strip_suffixes(file) for file in labels.files]
     instances = labels.instances if isinstance(labels, InstanceAnnotations) else ()
     matches = None
     if isinstance(labels, InstanceAnnotations):
@@ -282,13 +285,15 @@ def match_frames(
     if matches is None:
         matches = _match_names(files, paths, relative)
         if isinstance(labels, InstanceAnnotations) and not any(s.path for s in labels.sources):
-            frames = ["/" + _bare(instance.frame) for instance in instances]  # without the tracks
+            frames = [
+                "/" + _strip_suffixes(instance.frame) for instance in instances
+            ]  # without the tracks
             matches = matches or _match_names(frames, paths, relative)
         if matches and isinstance(labels, InstanceAnnotations):
             frame, row = matches[0]
             stored = labels.sources[instances[row].source].path
-            parts = path_parts(_bare(paths[frame].absolute().as_posix()))
-            if stored and not set(path_parts(_bare(stored))[-1:]) <= set(parts):
+            parts = path_parts(_strip_suffixes(paths[frame].absolute().as_posix()))
+            if stored and not set(path_parts(_strip_suffixes(stored))[-1:]) <= set(parts):
                 warnings.warn(
                     f"{context}: '{annotations}' was made for '{stored}', and is applied to "
                     f"'{paths[frame].parent}'. Check that these are the same frames.",
@@ -296,14 +301,14 @@ def match_frames(
                 )
     if not matches:
         raise ValueError(
-            f"{context}: '{annotations}' names no frame of {where}: it has "
-            f"'{files[0][1:]}', the data set '{relative[0][1:]}'."
+            f"{context}: '{annotations}' names no frame of {location}: it has "
+            f"'{files[0][1:]}', the dataset '{relative[0][1:]}'."
         )
     unmatched = sorted(set(range(len(files))) - {row for _, row in matches})
     if unmatched and warn_unmatched:
         warnings.warn(
             f"{context}: {len(unmatched)} of the {len(files)} rows of "
-            f"'{annotations}' name no frame of {where}, such as '{files[unmatched[0]][1:]}'.",
+            f"'{annotations}' name no frame of {location}, such as '{files[unmatched[0]][1:]}'.",
             stacklevel=6,
         )
     # Instances of one labelled frame share it; repeated rows, and rows of two frames, must not.
@@ -312,12 +317,12 @@ def match_frames(
         (frame, instances[row][:2] if copies and copies[files[row], instances[row]] == 1 else row)
         for frame, row in matches
     }
-    for names, indices in ((relative, [f for f, _ in keys]), (files, [r for _, r in matches])):
-        index, count = Counter(indices).most_common(1)[0]
+    for names, positions in ((relative, [f for f, _ in keys]), (files, [r for _, r in matches])):
+        index, count = Counter(positions).most_common(1)[0]
         if count > 1:
             raise ValueError(
                 f"{context}: '{names[index][1:]}' matches {count} times between "
-                f"'{annotations}' and {where}. Keep one row per frame, with "
+                f"'{annotations}' and {location}. Keep one row per frame, with "
                 "its folder if names repeat."
             )
     rows = defaultdict(list)
@@ -332,7 +337,7 @@ def _match_sources(
     """Return (frame, row) pairs; None if no recording has the name of a source."""
     recordings: dict[Path, dict[str, int]] = defaultdict(dict)
     for frame, path in enumerate(paths):
-        recordings[path.parent][_bare(path.name)] = frame
+        recordings[path.parent][_strip_suffixes(path.name)] = frame
     stored = [s.path if s.is_folder else splitext(s.path)[0] for s in labels.sources]
     distinct = list(dict.fromkeys(stored))
     local = [folder.absolute().as_posix() for folder in recordings]
@@ -344,7 +349,7 @@ def _match_sources(
     return [
         (match, row)
         for row, instance in enumerate(labels.instances)
-        if (match := by_path.get(stored[instance.source], {}).get(_bare(instance.frame)))
+        if (match := by_path.get(stored[instance.source], {}).get(_strip_suffixes(instance.frame)))
         is not None
     ]
 
@@ -353,10 +358,10 @@ def _match_names(
     files: Sequence[str], paths: Sequence[Path], relative: Sequence[str]
 ) -> list[tuple[int, int]]:
     """Return (frame, row) pairs in which one path ends in the other."""
-    absolute = ["/" + _bare(path.absolute().as_posix()) for path in paths]
+    absolute = ["/" + _strip_suffixes(path.absolute().as_posix()) for path in paths]
     by_name = defaultdict(list)
     for frame, path in enumerate(paths):
-        by_name[_bare(path.name)].append(frame)
+        by_name[_strip_suffixes(path.name)].append(frame)
     pairs = [(f, row) for row, file in enumerate(files) for f in by_name[file.rpartition("/")[2]]]
     return [(f, row) for f, row in pairs if absolute[f].endswith(files[row])] or [
         (f, row) for f, row in pairs if files[row].endswith(relative[f])

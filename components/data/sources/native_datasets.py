@@ -1,4 +1,4 @@
-"""Data sets that are read as they are distributed: nothing is converted."""
+"""Datasets that are read as they are distributed: nothing is converted."""
 
 from __future__ import annotations
 
@@ -45,26 +45,26 @@ ABOUT = {
         layout="S1 ... S11, each with WithBackground, BackgroudMask and Landmarks",
     ),
 }
-SPLITS: dict[str, list[dict[str, Any]]] = {  # options of the parts
+SPLITS: dict[str, list[dict[str, Any]]] = {  # dataset arguments of each split
     "bbc_pose": [{"split": split} for split in ("train", "val", "test")],
     "celeba": [{"split": split} for split in ("train", "mafl_train", "mafl_test")],
     "deepfashion": [{"split": split, "image_size": 128} for split in ("train", "test")],
     "simple_h36m": [{"split": split} for split in ("train", "test")],
 }
-TRIED = 200  # items of each part that are read
+NUM_CHECKED = 200  # items that are read of each split
 
 
 def is_native_dataset(folder: str | os.PathLike[str]) -> bool:
-    """Return whether a folder, by its name, holds one of these data sets."""
+    """Return whether a folder, by its name, holds one of these datasets."""
     return Path(folder).name in SPLITS and Path(folder).is_dir()
 
 
 def check_native_dataset(folder: str | os.PathLike[str], name: str | None = None) -> list[str]:
-    """Read a few items of each part of a data set; return a line about each.
+    """Read a few items of each split of a dataset; return a line about each.
 
     Args:
         folder: the data.
-        name: of the data set; by default, that of the folder.
+        name: of the dataset; by default, that of the folder.
 
     Raises:
         ConfigError: something is missing or damaged; the message says what, and where to get it.
@@ -73,19 +73,21 @@ def check_native_dataset(folder: str | os.PathLike[str], name: str | None = None
     lines = []
     for options in SPLITS[name]:
         dataset = build({"type": f"datasets/{name}", "root": str(folder), **options}, name)
-        for index in evenly_spaced(len(dataset), TRIED):
+        for index in evenly_spaced(len(dataset), NUM_CHECKED):
             try:
                 dataset.sample(index, np.random.default_rng(index))
             except (OSError, ValueError) as error:
                 raise ConfigError(str(error)) from error
-        lines.append(f"{options['split']} has {len(dataset)} items; {TRIED} of them were read")
+        lines.append(
+            f"{options['split']} has {len(dataset)} items; {NUM_CHECKED} of them were read"
+        )
     return lines
 
 
 def link_native_dataset(
     name: str, raw: str | os.PathLike[str], out: str | os.PathLike[str]
 ) -> list[str]:
-    """Try a data set, and let ``out`` point to it.
+    """Check a dataset, and make ``out`` a link to it.
 
     Raises:
         ConfigError: something is missing or damaged, ``out`` is something else, or its file system

@@ -16,7 +16,7 @@ from components.data.sources.find_clips import Clip
 from registry.raw import RawClip
 
 LAYOUT = (
-    "train and test with a video each: an mp4 or gif, a folder of frames, or a picture with the "
+    "train and test with a video each: an mp4 or gif, a folder of frames, or an image with the "
     "square frames side by side; without train and test, a random fifth is for testing"
 )
 
@@ -33,11 +33,11 @@ class SplitVideos:
 
     def __init__(self, raw: str, name: str, origin: str) -> None:
         root = Path(raw)
-        parts = {split: _videos(root / split) for split in ("train", "test")}
-        if not any(parts.values()):
-            parts = _divided(_videos(root))
-        self.parts = parts
-        if not any(parts.values()):
+        splits = {split: _list_videos(root / split) for split in ("train", "test")}
+        if not any(splits.values()):
+            splits = _split_by_identity(_list_videos(root))
+        self.parts = splits
+        if not any(splits.values()):
             raise FileNotFoundError(
                 f"readers/{name}: no video in '{raw}/train' or '{raw}'. Put {LAYOUT}. {origin}"
             )
@@ -59,33 +59,33 @@ def iter_clip_frames(path: Path) -> Iterator[np.ndarray | Exception]:
     """Yield the frames of a video, a folder of frames or a film strip; for `RawClip.images`."""
     if path.is_dir():
         return iter_images(sorted((f for f in path.iterdir() if is_image(f)), key=natural_sort_key))
-    return iter_video_frames(path) if is_video(path) else _strip(path)
+    return iter_video_frames(path) if is_video(path) else _iter_strip(path)
 
 
-def _strip(path: Path) -> Iterator[np.ndarray | Exception]:
+def _iter_strip(path: Path) -> Iterator[np.ndarray | Exception]:
     try:
         yield from Clip(path.stem, [path], strip=True).frames()
     except (OSError, ValueError) as error:
         yield error
 
 
-def _videos(folder: Path) -> list[Path]:
+def _list_videos(folder: Path) -> list[Path]:
     """Return the videos in a folder, sorted; none if it does not exist."""
     if not folder.is_dir():
         return []
-    found = (path for path in folder.iterdir() if not path.name.startswith("."))
-    fitting = (path for path in found if path.is_dir() or is_video(path) or is_image(path))
-    return sorted(fitting, key=natural_sort_key)
+    visible = (path for path in folder.iterdir() if not path.name.startswith("."))
+    videos = (path for path in visible if path.is_dir() or is_video(path) or is_image(path))
+    return sorted(videos, key=natural_sort_key)
 
 
-def _divided(videos: list[Path]) -> dict[str, list[Path]]:
+def _split_by_identity(videos: list[Path]) -> dict[str, list[Path]]:
     """Put the videos of a random fifth of the identities into the test set."""
     groups = defaultdict(list)
     for path in videos:
         groups[path.name.partition("#")[0]].append(path)
     order = np.random.default_rng(0).permutation(len(groups)).tolist()
-    tested = set(order[: math.ceil(len(groups) / 5)])
-    parts: dict[str, list[Path]] = {"train": [], "test": []}
-    for number, own in enumerate(groups.values()):
-        parts["test" if number in tested else "train"] += own
-    return parts
+    test_groups = set(order[: math.ceil(len(groups) / 5)])
+    splits: dict[str, list[Path]] = {"train": [], "test": []}
+    for index, paths in enumerate(groups.values()):
+        splits["test" if index in test_groups else "train"] += paths
+    return splits
