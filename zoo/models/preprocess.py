@@ -20,6 +20,9 @@ from registry.contract import brief
 from registry.data.loader import evenly_spaced
 from registry.data.out_of_distribution import CHECKED, warn_out_of_distribution
 
+ImageLike = str | os.PathLike[str] | Image.Image | NDArray[np.uint8]
+Images = ImageLike | Iterable[ImageLike]
+
 KINDS = "paths of images, PIL images, or NumPy arrays (H, W, 3) uint8 RGB, one or a list"
 SLACK = 0.1  # how far a batch may exceed [0, 1]: decoders and resizing overshoot
 

@@ -1,0 +1,133 @@
+"""The type that ``zoo.load`` and ``zoo.build`` return: a pipeline together with its metadata."""
+
+from __future__ import annotations
+
+from functools import cache
+from types import new_class
+from typing import TYPE_CHECKING, Any, ClassVar, SupportsIndex, cast
+
+from torch import Tensor, nn
+
+from registry._compat.signatures import accepts_old_names
+from registry._compat.tables import ATTRIBUTES  # TEMP
+from registry.contract import Outputs
+from registry.data.loader import evenly_spaced
+from registry.data.out_of_distribution import CHECKED, OodDetector, warn_out_of_distribution
+from zoo.catalog.index import Entry
+from zoo.models.preprocess import Images, Preprocess, PreprocessedImages, to_model_input
+from zoo.package.reader import Package
+
+ATTRIBUTES["zoo.Model"] = {"usual": "ood_detector"}  # TEMP
+
+
+@accepts_old_names
+class Model(nn.Module):
+    """A pipeline that is ready for use, as ``zoo.load`` and ``zoo.build`` return it.
+
+    The object is an instance both of this class and of its pipeline's class, so it has the
+    pipeline's submodules, state-dict keys and methods (``reconstruct``, ``animate``, ...). It can
+    be copied, pickled, moved with ``to`` and fine-tuned like any module.
+
+    Attributes:
+        entry: its row of the index; made up from the package or run if it has none.
+        keypoints: ``count``, ``names``, ``edges``, ``flip_pairs``, ``groups`` and ``semantics``.
+        preprocess: resizes images for it; None if its config states no image size.
+        package: the package that it was loaded from, without the weights' bytes; None for a run or
+            a config.
+        ood_detector: statistics of the training images, with which ``predict`` recognises
+            out-of-distribution input; None if they are unknown. Set it to None to skip that check.
+        pipeline_class: the registered class of the pipeline.
+        task: as the Hub names tasks, such as ``keypoint-detection``.
+        frames: how many frames a prediction needs.
+
+    Example:
+        ``batch = model.preprocess(["a.jpg", "b.jpg"])``, then
+        ``batch.to_original(model.predict(batch).landmarks.xy)`` gives (2, K, 2) in pixels.
+    """
+
+    entry: Entry
+    keypoints: dict[str, Any]
+    preprocess: Preprocess | None = None
+    package: Package | None = None
+    ood_detector: OodDetector | None = None
+    pipeline_class: ClassVar[type[nn.Module]]
+    task: ClassVar[str]
+    frames: int
+
+    if TYPE_CHECKING:  # the other methods and the submodules depend on the pipeline
+
+        def __getattr__(self, name: str) -> Any: ...
+
+    @staticmethod
+    def from_pipeline(
+        pipeline: nn.Module,
+        *,
+        entry: Entry,
+        keypoints: dict[str, Any],
+        preprocess: Preprocess | None,
+        package: Package | None = None,
+        ood_detector: OodDetector | None = None,
+    ) -> Model:
+        """Turn a pipeline into a model, in place, and return it. The arguments are the attributes."""
+        # A wrapper module would change the state-dict keys and hide the pipeline's methods, so the
+        # object changes its class instead, as with torch.nn.utils.parametrize.
+        if not isinstance(pipeline, Model):
+            pipeline.__class__ = _model_class(type(pipeline))
+        model = cast(Model, pipeline)
+        model.entry = entry
+        model.keypoints = keypoints
+        model.preprocess = preprocess
+        model.package = package
+        model.ood_detector = ood_detector
+        return model
+
+    def predict(self, images: Images | PreprocessedImages | Tensor) -> Outputs:
+        """Find the landmarks of images. Only models whose pipeline takes images have this method.
+
+        Unless the input is a tensor, up to 16 of the images are compared with the training images,
+        and there is a warning if they are out of distribution.
+
+        Args:
+            images: one image or a list of images of any size (paths, PIL images, (H, W, 3) uint8
+                RGB), the result of ``preprocess``, or a float batch (B, 3, H, W) RGB in [0, 1],
+                which is stretched to the model's size. Without ``preprocess``, only such a batch.
+
+        Returns:
+            Outputs with ``landmarks``, whose ``xy`` (B, K, 2) is (x, y) in [-1, 1] of the network's
+            input. ``to_original`` of the result of ``preprocess`` maps it to pixels.
+
+        Raises:
+            ValueError: the input is of another type, shape or range.
+            OSError: a file cannot be read as an image.
+        """
+        batch = images
+        if self.preprocess is not None:
+            batch = to_model_input(self, images)
+            if self.ood_detector is not None and not isinstance(images, Tensor):
+                sample = batch[evenly_spaced(len(batch), CHECKED)]
+                warn_out_of_distribution(self.ood_detector.remarks(self, sample))
+        outputs: Outputs = super().predict(batch)  # type: ignore[misc]  # the pipeline's method
+        return outputs
+
+    def __reduce_ex__(self, protocol: SupportsIndex) -> tuple[Any, ...]:
+        # pickle cannot look up a generated class by its name, but it can look up the pipeline's
+        return _empty_model, (self.pipeline_class,), self.__getstate__()  # type: ignore[no-untyped-call]
+
+
+@cache
+def _model_class(pipeline_class: type[nn.Module]) -> type[Model]:
+    """Return the subclass of both ``Model`` and a pipeline's class, under the name of the latter."""
+    attributes: dict[str, Any] = {
+        "pipeline_class": pipeline_class,
+        "__module__": pipeline_class.__module__,
+        "__doc__": pipeline_class.__doc__,
+    }
+    if not hasattr(pipeline_class, "predict"):
+        attributes["predict"] = property()  # unreadable, so hasattr(model, "predict") is False
+    bases = (Model, pipeline_class)
+    return new_class(pipeline_class.__name__, bases, exec_body=lambda body: body.update(attributes))
+
+
+def _empty_model(pipeline_class: type[nn.Module]) -> Model:
+    """Return an uninitialised model, whose state pickle or copy then restores."""
+    return object.__new__(_model_class(pipeline_class))
