@@ -62,7 +62,7 @@ def compute_states(
     Args:
         clips: a datasets/clips.
         predict: function from images (B, 3, H, W) to states (B, K, S).
-        model_fingerprint: :func:`fingerprint` of ``predict``; with the data it decides whether a file is valid.
+        model_fingerprint: :func:`fingerprint` of ``predict``; part of the cache key.
         device: device on which ``predict`` runs.
         cache: cache of the run.
     """

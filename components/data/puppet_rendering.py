@@ -52,7 +52,7 @@ _TORSO = (
     *(("left_hip", 0.07), ("right_hip", 0.07)),
 )
 _HEAD = ((0.0, 0.04), (0.52, 0.125), (0.85, 0.09))
-_LEG_DEPTH = (1, 0)
+_LEG = (1, 0)  # drawing depth
 # fmt: off
 _HUMAN = (
     Bone("neck", "pelvis", .50, (180, 180), 0, _TORSO, "shirt", "", (2, 2)),
@@ -61,8 +61,8 @@ _HUMAN = (
     Bone("left_elbow", "left_shoulder", .28, (-75, 75), 45, _limb(.068, .055), "shirt"),
     Bone("left_wrist", "left_elbow", .26, (-110, 110), 45, _limb(.055, .048), "shirt", "skin"),
     Bone("left_hip", "pelvis", .11, (80, 80), 0),
-    Bone("left_knee", "left_hip", .37, (-83, -38), 28, _limb(.085, .065), "pants", "", _LEG_DEPTH),
-    Bone("left_ankle", "left_knee", .35, (-40, 12), 25, _limb(.065, .055), "pants", "shoe", _LEG_DEPTH),
+    Bone("left_knee", "left_hip", .37, (-83, -38), 28, _limb(.085, .065), "pants", "", _LEG),
+    Bone("left_ankle", "left_knee", .35, (-40, 12), 25, _limb(.065, .055), "pants", "shoe", _LEG),
 )
 _ANIMAL = (
     Bone("withers", "rump", .62, (-90, -90), 0, _limb(.17, .19), "shirt", "", (1, 1)),

@@ -123,7 +123,7 @@ def _colour_distance(frame: Array, image: Array) -> Array:
 
 
 def lru_get(cache: OrderedDict[int, T], clip: int, compute: Callable[[int], T], max_size: int) -> T:
-    """Return store[clip], made if missing; forget the least recently used of more than ``max_size``."""
+    """Return cache[clip], computed if missing; evict the least recently used item if full."""
     if clip not in cache:
         cache[clip] = compute(clip)
         if len(cache) > max_size:

@@ -85,7 +85,7 @@ def cache_difference(cached: dict[str, Any], expected: dict[str, Any]) -> str:
     """Return how two cache descriptions differ, for a message; "" if they agree."""
     for cached_clip, expected_clip in zip(cached["clips"], expected["clips"]):
         if cached_clip != expected_clip:
-            return f"of clip '{cached_clip[0]}' of {cached_clip[1]} frames, not '{expected_clip[0]}' of {expected_clip[1]}"
+            return "of clip '{}' of {} frames, not '{}' of {}".format(*cached_clip, *expected_clip)
     if len(cached["clips"]) != len(expected["clips"]):
         return f"of {len(cached['clips'])} clips, not {len(expected['clips'])}"
     for key in ("gaps", "size"):
@@ -210,8 +210,8 @@ class FlowCache:
             expected = {**expected, "gaps": index["gaps"]}
         if difference := cache_difference(index, expected):
             raise ValueError(
-                f"datasets/flow_pairs: the optical flow in '{folder}' is {difference}. {advice} and "
-                "another folder, or move this one away."
+                f"datasets/flow_pairs: the optical flow in '{folder}' is {difference}. {advice} "
+                "and another folder, or move this one away."
             )
         files = set(os.listdir(folder))
         missing = [
@@ -222,8 +222,8 @@ class FlowCache:
         if missing:
             raise FileNotFoundError(
                 f"datasets/flow_pairs: '{folder}' lacks the optical flow of {len(missing)} of "
-                f"{len(index['clips'])} clips, such as '{missing[0]}'. {advice}; it resumes where it "
-                "stopped."
+                f"{len(index['clips'])} clips, such as '{missing[0]}'. {advice}; it resumes where "
+                "it stopped."
             )
         self._folder, self._gaps = folder, index["gaps"]
 

@@ -90,8 +90,8 @@ def prepare_flow(
             difference = f"by {existing.get('estimator')}, not by {estimator_name}"
         if difference:
             raise ConfigError(
-                f"the optical flow in '{folder}' is {difference}. Choose another --out, or move that "
-                "folder away."
+                f"the optical flow in '{folder}' is {difference}. Choose another --out, or move "
+                "that folder away."
             )
     lengths = [frames for _, frames in index["clips"]]
     shape = (len(index["gaps"]), *index["size"], 2)
@@ -189,8 +189,9 @@ def check_disk_space(
     existing_parent = next(path for path in (folder, *folder.absolute().parents) if path.is_dir())
     free = shutil.disk_usage(existing_parent).free / 1e9
     say(
-        f"{folder}: {len(remaining)} of {clips} clips to do, {frames} frames, gaps {index['gaps']}, "
-        f"{width} x {height} displacements: {size:.3g} GB, {free:.3g} GB are free"
+        f"{folder}: {len(remaining)} of {clips} clips to do, {frames} frames, "
+        f"gaps {index['gaps']}, {width} x {height} displacements: {size:.3g} GB, "
+        f"{free:.3g} GB are free"
     )
     if size > free:
         raise ConfigError(
