@@ -29,8 +29,8 @@ class DeepLabCut:
     Args:
         raw: folder of the project, or its config.yaml, which gives the videos, body parts, skeleton
             and scorer. Without that file, the tables and the folder ``videos`` are used.
-        follow: crop to what moves, with a square that follows it.
-        room: side of the square, in lengths of what moves.
+        autocrop: crop to what moves, with a square that follows it.
+        crop_scale: side of the square, in lengths of what moves.
         videos: a folder to search for videos that are not where config.yaml says.
 
     Attributes:
@@ -53,7 +53,12 @@ class DeepLabCut:
     own_recordings = True
 
     def __init__(
-        self, *, raw: str, follow: bool = True, room: float = ROOM, videos: str | None = None
+        self,
+        *,
+        raw: str,
+        autocrop: bool = True,
+        crop_scale: float = ROOM,
+        videos: str | None = None,
     ) -> None:
         project, config_file = Path(raw), Path(raw, "config.yaml")
         if project.is_file():
@@ -83,7 +88,7 @@ class DeepLabCut:
             self._notes.append(f"'{config_file}': edges to unknown body parts are left out.")
         self.keypoint_names = names
         self.edges = tuple((names.index(a), names.index(b)) for a, b in edges)
-        options: dict[str, Any] = {"follow": follow, "room": room}
+        options: dict[str, Any] = {"autocrop": autocrop, "crop_scale": crop_scale}
         stems = {Path(video).stem for video in config.videos}
         self.labelled = []
         for file, labels in tables.items():

@@ -1,4 +1,4 @@
-"""Any folder of photographs, or of clips as folders of frames: whole pictures."""
+"""Any folder of photographs, or of clips as folders of frames: whole images."""
 
 from __future__ import annotations
 

@@ -33,8 +33,8 @@ class Video:
 
     Args:
         raw: a video, a folder of frames, a folder of either, or a list of these.
-        follow: crop to what moves, with a square that follows it.
-        room: side of the square, in lengths of what moves.
+        autocrop: crop to what moves, with a square that follows it.
+        crop_scale: side of the square, in lengths of what moves.
         annotations: keypoints of some frames: CSV, COCO, DeepLabCut, SLEAP or imglab. Of several
             animals, each instance goes to the crop that shows it, or else to a clip of its own.
         predictions: also use the predicted instances of a SLEAP project; if None, only when it has
@@ -63,13 +63,13 @@ class Video:
         self,
         *,
         raw: str | tuple[str, ...],
-        follow: bool = True,
-        room: float = ROOM,
+        autocrop: bool = True,
+        crop_scale: float = ROOM,
         annotations: str | None = None,
         predictions: bool | None = None,
         split: str = "train",
     ) -> None:
-        self.follow, self.room, self.split = follow, room, split
+        self.autocrop, self.crop_scale, self.split = autocrop, crop_scale, split
         self.notes: list[str] = []
         self.recordings: list[Clip] = []
         self.rows: list[dict[int, list[int]]] = []  # of the annotations, by recording and frame
@@ -104,8 +104,8 @@ class Video:
         for number, clip in enumerate(self.recordings):
             crops: list[Crop] | None = None
             scene, threshold = None, 0.0
-            if self.follow:
-                found = autocrop(partial(self._readable, clip), _fps(clip), self.room)
+            if self.autocrop:
+                found = autocrop(partial(self._readable, clip), _fps(clip), self.crop_scale)
                 self.notes += [f"{clip.name}: {note}" for note in found.notes]
                 crops, total, scene = found.crops, found.frames, found.scene
                 threshold = found.threshold
@@ -195,7 +195,7 @@ class Video:
                 name=f"{clip.name}/instances/{name}",
                 images=_images(clip, frames),
                 split=self.split,
-                boxes=instance_boxes(xy, self.room) if self.follow else None,
+                boxes=instance_boxes(xy, self.crop_scale) if self.autocrop else None,
                 **_origin(clip, frames),
                 **self._points(rows, frames),
             )
@@ -210,10 +210,10 @@ class Video:
                 self.notes += [note] if note not in self.notes else []
                 missing += not clip.one_file
             else:
-                if self.follow and frame is not None and frame.shape != image.shape:
+                if self.autocrop and frame is not None and frame.shape != image.shape:
                     raise ValueError(
-                        f"the pictures of {clip.name} have different sizes, so they are not frames "
-                        "of one recording. Take whole pictures with --set follow=false."
+                        f"the images of {clip.name} have different sizes, so they are not frames "
+                        "of one recording. Take whole images with --set autocrop=false."
                     )
                 yield from [image] * (missing + 1)
                 frame, missing = image, 0
