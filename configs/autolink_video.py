@@ -3,15 +3,14 @@
 Paper: He, Wandt and Rhodin, AutoLink: Self-supervised Learning of Human Skeletons and Object
 Outlines by Linking Keypoints, NeurIPS 2022. It has no results on such videos; here it was measured
 after 1.5 minutes only (docs/results.md, choosing without labels).
-Expects data/video: keypoint-zoo prepare video my.mp4 makes it, cropped to what moves. Every frame
-is an image of its own, so the camera may move. For a score, frames with points placed by hand:
+Expects data/video: keypoint-zoo prepare video my.mp4 makes it, cropped to the subject. Every frame
+is an image of its own, so the camera may move. For a score, hand-labelled frames:
 keypoint-zoo prepare video FRAMES --set annotations=points.csv --out data/labelled. A regressor from
 landmarks to your points is fitted on the first half of each clip and scored on the second; without
 them, nothing is scored.
 autolink_celeba.py has the published size. Hardware: 2 CPU cores, about ten minutes by estimate.
 """
 
-# fmt: off
 image_size = 64
 num_landmarks = 16
 width = 16
@@ -21,27 +20,55 @@ model = dict(
     encoder=dict(type="encoders/autolink", num_landmarks=num_landmarks, width=width),
     bottleneck=dict(type="bottlenecks/gaussian"),
     rasterizer=dict(
-        type="rasterizers/edge_graph", num_landmarks=num_landmarks, image_size=image_size,
-        thickness=5e-3, rate=64.0),
+        type="rasterizers/edge_graph",
+        num_landmarks=num_landmarks,
+        image_size=image_size,
+        thickness=5e-3,
+        rate=64.0,
+    ),
     appearance_encoder=dict(type="encoders/faded_image"),
     decoder=dict(type="decoders/inpainting_unet", width=width),
 )
 losses = dict(
     perceptual=dict(
-        type="losses/perceptual", weights="random", backbone="vgg16", width=16, relu=True,
-        taps=("input", "conv1_2", "conv2_2", "conv3_3"), tap_weights=(1, 1, 1, 1), distance="l1"),
+        type="losses/perceptual",
+        weights="random",
+        backbone="vgg16",
+        width=16,
+        relu=True,
+        taps=("input", "conv1_2", "conv2_2", "conv3_3"),
+        tap_weights=(1, 1, 1, 1),
+        distance="l1",
+    ),
 )
 data = dict(
     train=dict(type="datasets/frames", root="data/video", pair="same", image_size=image_size),
-    fit=dict(type="datasets/frames", root="data/labelled", image_size=image_size,
-             half="first", labelled_only=True, pair="same"),
-    test=dict(type="datasets/frames", root="data/labelled", image_size=image_size,
-              half="second", labelled_only=True, pair="same"),
+    fit=dict(
+        type="datasets/frames",
+        root="data/labelled",
+        image_size=image_size,
+        half="first",
+        labelled_only=True,
+        pair="same",
+    ),
+    test=dict(
+        type="datasets/frames",
+        root="data/labelled",
+        image_size=image_size,
+        half="second",
+        labelled_only=True,
+        pair="same",
+    ),
     optional=("fit", "test"),
-    transforms=[dict(type="transforms/mask_patches", of="driving", cells=8, missing=0.8)],
+    transforms=[dict(type="transforms/mask_patches", input_key="driving", cells=8, mask_ratio=0.8)],
 )
 train = dict(
-    iterations=3000, batch_size=8, lr=1e-3, amp=True, panels_every=250, checkpoint_every=250,
+    iterations=3000,
+    batch_size=8,
+    lr=1e-3,
+    amp=True,
+    panels_every=250,
+    checkpoint_every=250,
     lr_factors=((2100, 1.0), (3000, 0.02)),
 )
 evaluate = dict(metrics=dict(regression=dict(type="metrics/regression")))

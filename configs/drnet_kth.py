@@ -1,15 +1,14 @@
-"""DRNET's two encoders on KTH: a pose of 24 numbers, and what stays the same in a clip.
+"""DRNET's two encoders on KTH: a 24-dimensional pose, and the content of a clip.
 
 Paper: Denton and Birodkar, Unsupervised Learning of Disentangled Representations from Video,
 NeurIPS 2017, which shows curves; drnet_kth_forecast.py predicts frames.
 Data: keypoint-zoo prepare kth --raw FOLDER makes data/kth, as described in factorized_kth.py.
-Recalled: 128 numbers of content, weights of 1 and 0.0001, Adam at 0.002. 180 000 iterations are our
+Recalled: 128 content dimensions, weights of 1 and 0.0001, Adam at 0.002. 180 000 iterations are our
 choice. Hardware: one GPU.
 Text differs: (recalled, no copy at hand) a VGG and a ResNet as encoders (here strided convolutions,
 which it has for 64 pixels); cross-entropy for the discriminator (here least squares).
 """
 
-# fmt: off
 image_size = 128
 num_landmarks = 12
 width = 64
@@ -17,14 +16,24 @@ content = 128
 
 model = dict(
     type="pipelines/reconstruction",
-    encoder=dict(type="encoders/embedding", out_channels=2 * num_landmarks,
-                 image_size=image_size, width=width),
+    encoder=dict(
+        type="encoders/embedding",
+        out_channels=2 * num_landmarks,
+        image_size=image_size,
+        width=width,
+    ),
     bottleneck=dict(type="bottlenecks/direction"),
     rasterizer=dict(type="rasterizers/coordinates"),
-    appearance_encoder=dict(type="encoders/embedding", out_channels=content,
-                            image_size=image_size, width=width),
-    decoder=dict(type="decoders/embedding", pose_channels=2 * num_landmarks,
-                 appearance_channels=content, image_size=image_size, width=width),
+    appearance_encoder=dict(
+        type="encoders/embedding", out_channels=content, image_size=image_size, width=width
+    ),
+    decoder=dict(
+        type="decoders/embedding",
+        pose_channels=2 * num_landmarks,
+        appearance_channels=content,
+        image_size=image_size,
+        width=width,
+    ),
     scene_critic=dict(type="critics/pair", in_channels=2 * num_landmarks),
 )
 losses = dict(
@@ -40,11 +49,14 @@ data = dict(
     workers=8,
 )
 train = dict(
-    iterations=180_000, batch_size=64, lr=2e-3, betas=(0.5, 0.999), checkpoint_every=5000,
+    iterations=180_000,
+    batch_size=64,
+    lr=2e-3,
+    betas=(0.5, 0.999),
+    checkpoint_every=5000,
 )
 evaluate = dict(
-    metrics=dict(
-        psnr=dict(type="metrics/psnr"),
-        ssim=dict(type="metrics/ssim")),
-    crop="none", max_items=2000,
+    metrics=dict(psnr=dict(type="metrics/psnr"), ssim=dict(type="metrics/ssim")),
+    crop="none",
+    max_items=2000,
 )

@@ -5,7 +5,6 @@ NeurIPS 2017. It has no results on puppets. Ten minutes on a CPU; drnet_kth.py h
 size, and drnet_puppets_forecast.py predicts frames.
 """
 
-# fmt: off
 image_size = 64
 num_landmarks = 5
 width = 16
@@ -13,14 +12,24 @@ content = 64
 
 model = dict(
     type="pipelines/reconstruction",
-    encoder=dict(type="encoders/embedding", out_channels=2 * num_landmarks,
-                 image_size=image_size, width=width),
+    encoder=dict(
+        type="encoders/embedding",
+        out_channels=2 * num_landmarks,
+        image_size=image_size,
+        width=width,
+    ),
     bottleneck=dict(type="bottlenecks/direction"),
     rasterizer=dict(type="rasterizers/coordinates"),
-    appearance_encoder=dict(type="encoders/embedding", out_channels=content,
-                            image_size=image_size, width=width),
-    decoder=dict(type="decoders/embedding", pose_channels=2 * num_landmarks,
-                 appearance_channels=content, image_size=image_size, width=width),
+    appearance_encoder=dict(
+        type="encoders/embedding", out_channels=content, image_size=image_size, width=width
+    ),
+    decoder=dict(
+        type="decoders/embedding",
+        pose_channels=2 * num_landmarks,
+        appearance_channels=content,
+        image_size=image_size,
+        width=width,
+    ),
     scene_critic=dict(type="critics/pair", in_channels=2 * num_landmarks),
 )
 losses = dict(
@@ -37,12 +46,19 @@ data = dict(
     transforms=[dict(type="transforms/both_ways")],
 )
 train = dict(
-    iterations=2000, batch_size=8, lr=1e-3, betas=(0.5, 0.999), amp=True, ema=0.99, clip=1.0,
-    lr_factors=((1400, 1.0), (2000, 0.02)), panels_every=500, checkpoint_every=500,
+    iterations=2000,
+    batch_size=8,
+    lr=1e-3,
+    betas=(0.5, 0.999),
+    amp=True,
+    ema=0.99,
+    clip=1.0,
+    lr_factors=((1400, 1.0), (2000, 0.02)),
+    panels_every=500,
+    checkpoint_every=500,
 )
 evaluate = dict(
-    metrics=dict(
-        psnr=dict(type="metrics/psnr"),
-        regression=dict(type="metrics/regression")),
-    max_items=640, fit_items=1000,
+    metrics=dict(psnr=dict(type="metrics/psnr"), regression=dict(type="metrics/regression")),
+    max_items=640,
+    fit_items=1000,
 )

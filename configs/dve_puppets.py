@@ -2,11 +2,10 @@
 
 Paper: Thewlis et al., Unsupervised Learning of Landmarks by Descriptor Vector Exchange, ICCV 2019.
 It has no results on puppets. Ten minutes on a CPU; dve_celeba.py has the published size.
-No image is drawn: every place gets a descriptor, and a landmark lies where the image looks most
-like its own.
+No image is reconstructed: every pixel gets a descriptor, and a landmark lies where the image looks
+most like its own.
 """
 
-# fmt: off
 image_size = 64
 num_landmarks = 32
 descriptor = 32
@@ -14,8 +13,12 @@ descriptor = 32
 model = dict(
     type="pipelines/detector",
     encoder=dict(type="encoders/thewlis", num_landmarks=descriptor, widths=(20, 48, 48, 48, 64)),
-    bottleneck=dict(type="bottlenecks/references", num_landmarks=num_landmarks,
-                    in_channels=descriptor, scale=5.0),
+    bottleneck=dict(
+        type="bottlenecks/references",
+        num_landmarks=num_landmarks,
+        in_channels=descriptor,
+        scale=5.0,
+    ),
 )
 losses = dict(exchange=dict(type="losses/vector_exchange", stride=2))
 data = dict(
@@ -25,13 +28,22 @@ data = dict(
     test=dict(type="datasets/puppets", split="test", clips=64, image_size=image_size),
     transforms=[
         dict(type="transforms/color_jitter"),
-        dict(type="transforms/second_view", driving_warp=dict(type="warps/tps_offsets"))],
+        dict(type="transforms/second_view", driving_warp=dict(type="warps/tps_offsets")),
+    ],
 )
 train = dict(
-    iterations=800, batch_size=8, lr=1e-3, amp=True, ema=0.99, clip=1.0,
-    lr_factors=((550, 1.0), (800, 0.02)), panels_every=250, checkpoint_every=250,
+    iterations=800,
+    batch_size=8,
+    lr=1e-3,
+    amp=True,
+    ema=0.99,
+    clip=1.0,
+    lr_factors=((550, 1.0), (800, 0.02)),
+    panels_every=250,
+    checkpoint_every=250,
 )
 evaluate = dict(
     metrics=dict(regression=dict(type="metrics/regression")),
-    max_items=640, fit_items=1000,
+    max_items=640,
+    fit_items=1000,
 )

@@ -11,36 +11,59 @@ pairs (here one source, and random pairs); the vector has any 256 values (here t
 128 points in the image).
 """
 
-# fmt: off
 image_size = 256
 num_landmarks = 128
 width = 32
 
 model = dict(
     type="pipelines/motion_transfer",
-    encoder=dict(type="encoders/embedding", out_channels=8 * width, image_size=image_size,
-                 width=width),
-    bottleneck=dict(type="bottlenecks/coordinates", num_landmarks=num_landmarks,
-                    in_channels=8 * width),
-    motion=dict(type="motions/fabnet", num_landmarks=num_landmarks, image_size=image_size,
-                width=width),
+    encoder=dict(
+        type="encoders/embedding", out_channels=8 * width, image_size=image_size, width=width
+    ),
+    bottleneck=dict(
+        type="bottlenecks/coordinates", num_landmarks=num_landmarks, in_channels=8 * width
+    ),
+    motion=dict(
+        type="motions/fabnet", num_landmarks=num_landmarks, image_size=image_size, width=width
+    ),
     decoder=dict(type="decoders/moved"),
 )
 losses = dict(pixel=dict(type="losses/pixel"))
 data = dict(
-    train=dict(type="datasets/frames", root="data/vox", split="train", pair="random",
-               image_size=image_size, id_sampling=True),
-    fit=dict(type="datasets/frames", root="data/ibug_300w", split="train", pair="same",
-             image_size=image_size),
-    test=dict(type="datasets/frames", root="data/ibug_300w", split=("common", "challenging"),
-              image_size=image_size, pair="same"),
+    train=dict(
+        type="datasets/frames",
+        root="data/vox",
+        split="train",
+        pair="random",
+        image_size=image_size,
+        id_sampling=True,
+    ),
+    fit=dict(
+        type="datasets/frames",
+        root="data/ibug_300w",
+        split="train",
+        pair="same",
+        image_size=image_size,
+    ),
+    test=dict(
+        type="datasets/frames",
+        root="data/ibug_300w",
+        split=("common", "challenging"),
+        image_size=image_size,
+        pair="same",
+    ),
     workers=8,
 )
 train = dict(
-    iterations=200_000, batch_size=32, lr=1e-4, betas=(0.5, 0.999), checkpoint_every=5000,
+    iterations=200_000,
+    batch_size=32,
+    lr=1e-4,
+    betas=(0.5, 0.999),
+    checkpoint_every=5000,
 )
 evaluate = dict(
     metrics=dict(
-        fitted=dict(type="metrics/regression", normaliser="eyes", eyes=(36, 45), intercept=True)),
+        fitted=dict(type="metrics/regression", normaliser="eyes", eyes=(36, 45), intercept=True)
+    ),
     crop="gt",
 )

@@ -18,52 +18,90 @@ The jitter is that of the paper's first version, ICLR 2020 submission; the later
 Hardware: 8 GPUs with 16 items each; hours are not published. VGG19 is torchvision's.
 """
 
-# fmt: off
 image_size = 128
 num_landmarks = 30
 width = 64
 
 model = dict(
     type="pipelines/reconstruction",
-    encoder=dict(type="encoders/unet", num_landmarks=num_landmarks,
-                 downs=(width, 2 * width, 4 * width, 8 * width),
-                 widths=(8 * width, 4 * width, 2 * width)),
+    encoder=dict(
+        type="encoders/unet",
+        num_landmarks=num_landmarks,
+        down_widths=(width, 2 * width, 4 * width, 8 * width),
+        widths=(8 * width, 4 * width, 2 * width),
+    ),
     bottleneck=dict(type="bottlenecks/gaussian", covariance="fitted"),
     rasterizer=dict(type="rasterizers/gaussian", image_size=image_size),
     appearance_encoder=dict(
-        type="encoders/part_appearance", num_landmarks=num_landmarks, features=0, out_channels=32,
-        downs=(width,), widths=(width,), reduction="sum"),
-    decoder=dict(type="decoders/spade_modules", num_landmarks=num_landmarks, appearance_channels=32,
-                 widths=(4 * width, 4 * width, 2 * width, width), hidden=2 * width),
+        type="encoders/part_appearance",
+        num_landmarks=num_landmarks,
+        features=0,
+        out_channels=32,
+        down_widths=(width,),
+        widths=(width,),
+        reduction="sum",
+    ),
+    decoder=dict(
+        type="decoders/spade_modules",
+        num_landmarks=num_landmarks,
+        appearance_channels=32,
+        widths=(4 * width, 4 * width, 2 * width, width),
+        hidden=2 * width,
+    ),
     compositor=dict(
-        type="compositors/mask_blend", num_landmarks=num_landmarks,
-        mask_downs=(width // 2, width // 2, width // 2),
+        type="compositors/mask_blend",
+        num_landmarks=num_landmarks,
+        mask_down_widths=(width // 2, width // 2, width // 2),
         mask_widths=(width // 2, width // 2, width // 2),
-        background_downs=(width // 2, width, 2 * width),
-        background_widths=(width // 2, width, 2 * width)),
+        background_down_widths=(width // 2, width, 2 * width),
+        background_widths=(width // 2, width, 2 * width),
+    ),
 )
 losses = dict(
     perceptual=dict(
-        type="losses/perceptual", weights="torchvision", relu=True,
+        type="losses/perceptual",
+        weights="torchvision",
+        relu=True,
         taps=("conv1_2", "conv2_2", "conv3_2", "conv4_2"),
-        tap_weights=(1 / 32, 1 / 16, 1 / 8, 1 / 4)),
+        tap_weights=(1 / 32, 1 / 16, 1 / 8, 1 / 4),
+    ),
 )
 data = dict(
-    train=dict(type="datasets/bbc_pose", root="data/bbc_pose", image_size=image_size, crop="square",
-               pair_range=(3, 61)),
-    fit=dict(type="datasets/bbc_pose", root="data/bbc_pose", image_size=image_size, crop="square",
-             pair_range=None),
-    test=dict(type="datasets/bbc_pose", root="data/bbc_pose", image_size=image_size, crop="square",
-              split="test"),
+    train=dict(
+        type="datasets/bbc_pose",
+        root="data/bbc_pose",
+        image_size=image_size,
+        crop="square",
+        pair_range=(3, 61),
+    ),
+    fit=dict(
+        type="datasets/bbc_pose",
+        root="data/bbc_pose",
+        image_size=image_size,
+        crop="square",
+        pair_range=None,
+    ),
+    test=dict(
+        type="datasets/bbc_pose",
+        root="data/bbc_pose",
+        image_size=image_size,
+        crop="square",
+        split="test",
+    ),
     transforms=[dict(type="transforms/color_jitter")],
     workers=8,
 )
 train = dict(
-    iterations=200_000, batch_size=16, lr=1e-4, weight_decay=5e-6, checkpoint_every=5000,
+    iterations=200_000,
+    batch_size=16,
+    lr=1e-4,
+    weight_decay=5e-6,
+    checkpoint_every=5000,
 )
 evaluate = dict(
     metrics=dict(
         accuracy=dict(type="metrics/regression", radius_px=6, accuracy_scale=0.5),
-        accuracy_frame=dict(type="metrics/regression", radius_px=6)),
+        accuracy_frame=dict(type="metrics/regression", radius_px=6),
+    ),
     crop="gt",
 )

@@ -14,7 +14,6 @@ which is mask_widths=(width // 2, width // 2) (here a quarter, as in the officia
 future frames (either way).
 """
 
-# fmt: off
 image_size = 128
 num_landmarks = 40
 width = 64
@@ -22,46 +21,84 @@ critic_width = 64
 
 model = dict(
     type="pipelines/reconstruction",
-    encoder=dict(type="encoders/unet", num_landmarks=num_landmarks, first=6,
-                 widths=(8 * width, 4 * width, 2 * width)),
-    bottleneck=dict(
-        type="bottlenecks/gaussian", covariance="fitted", grid="left_edge"),
+    encoder=dict(
+        type="encoders/unet",
+        num_landmarks=num_landmarks,
+        stem_width=6,
+        widths=(8 * width, 4 * width, 2 * width),
+    ),
+    bottleneck=dict(type="bottlenecks/gaussian", covariance="fitted", grid="left_edge"),
     rasterizer=dict(type="rasterizers/gaussian", image_size=image_size, grid="left_edge"),
     appearance_encoder=dict(
-        type="encoders/part_appearance", num_landmarks=num_landmarks, features=24, out_channels=32,
-        widths=(width,), reduction="mean"),
-    decoder=dict(type="decoders/spade", num_landmarks=num_landmarks, appearance_channels=32,
-                 width=width, hidden=2 * width),
+        type="encoders/part_appearance",
+        num_landmarks=num_landmarks,
+        features=24,
+        out_channels=32,
+        widths=(width,),
+        reduction="mean",
+    ),
+    decoder=dict(
+        type="decoders/spade",
+        num_landmarks=num_landmarks,
+        appearance_channels=32,
+        width=width,
+        hidden=2 * width,
+    ),
     compositor=dict(
-        type="compositors/mask_blend", num_landmarks=num_landmarks, first=width // 2,
+        type="compositors/mask_blend",
+        num_landmarks=num_landmarks,
+        stem_width=width // 2,
         mask_widths=(width // 2,),
-        background_widths=(width // 2, width, 2 * width)),
+        background_widths=(width // 2, width, 2 * width),
+    ),
     image_critic=dict(type="critics/pix2pix", width=critic_width, scales=2),
 )
 losses = dict(
     perceptual=dict(
-        type="losses/perceptual", weights="torchvision", relu=True, input_range="signed",
+        type="losses/perceptual",
+        weights="torchvision",
+        relu=True,
+        input_range="signed",
         taps=("conv1_2", "conv2_2", "conv3_2", "conv4_2", "input"),
-        tap_weights=(1 / 32, 1 / 16, 1 / 8, 1 / 4, 1.0), weight=1.0),
+        tap_weights=(1 / 32, 1 / 16, 1 / 8, 1 / 4, 1.0),
+        weight=1.0,
+    ),
     adversarial=dict(type="losses/adversarial", scores="image_critic", reduction="sum"),
     critic=dict(type="losses/critic", scores="image_critic", reduction="sum"),
 )
 data = dict(
-    train=dict(type="datasets/frames", root="data/kth", split="train", image_size=image_size,
-               pair_range=(3, 60)),
-    test=dict(type="datasets/frames", root="data/kth", split="test", image_size=image_size,
-               pair_range=(3, 60)),
+    train=dict(
+        type="datasets/frames",
+        root="data/kth",
+        split="train",
+        image_size=image_size,
+        pair_range=(3, 60),
+    ),
+    test=dict(
+        type="datasets/frames",
+        root="data/kth",
+        split="test",
+        image_size=image_size,
+        pair_range=(3, 60),
+    ),
     transforms=[dict(type="transforms/color_jitter")],
     workers=8,
 )
 train = dict(
-    iterations=200_000, batch_size=16, lr=1e-4, weight_decay=5e-6, clip=1.0, checkpoint_every=5000,
+    iterations=200_000,
+    batch_size=16,
+    lr=1e-4,
+    weight_decay=5e-6,
+    clip=1.0,
+    checkpoint_every=5000,
     groups=dict(image_critic=dict(weight_decay=0.0)),
 )
 evaluate = dict(
     metrics=dict(
         psnr=dict(type="metrics/psnr"),
         ssim=dict(type="metrics/ssim"),
-        lpips=dict(type="metrics/lpips")),
-    crop="none", max_items=2000,
+        lpips=dict(type="metrics/lpips"),
+    ),
+    crop="none",
+    max_items=2000,
 )

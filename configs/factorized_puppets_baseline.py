@@ -6,26 +6,38 @@ factorized_puppets.py without its compositor, with the same budget: the landmark
 the whole image.
 """
 
-# fmt: off
 image_size = 64
 num_landmarks = 16
 width = 16
 
 model = dict(
     type="pipelines/reconstruction",
-    encoder=dict(type="encoders/unet", num_landmarks=num_landmarks, first=6, widths=(128, 128, 64)),
+    encoder=dict(
+        type="encoders/unet", num_landmarks=num_landmarks, stem_width=6, widths=(128, 128, 64)
+    ),
     bottleneck=dict(type="bottlenecks/gaussian", covariance="fixed", variance=0.01),
     rasterizer=dict(type="rasterizers/gaussian", image_size=image_size),
     appearance_encoder=dict(
-        type="encoders/part_appearance", num_landmarks=num_landmarks, features=24, first=16,
-        out_channels=32, reduction="sum"),
-    decoder=dict(type="decoders/spade", num_landmarks=num_landmarks, width=width, hidden=32,
-                 tanh=True),
+        type="encoders/part_appearance",
+        num_landmarks=num_landmarks,
+        features=24,
+        stem_width=16,
+        out_channels=32,
+        reduction="sum",
+    ),
+    decoder=dict(
+        type="decoders/spade", num_landmarks=num_landmarks, width=width, hidden=32, tanh=True
+    ),
 )
 losses = dict(
     perceptual=dict(
-        type="losses/perceptual", weights="random", width=16, weight=5.0, relu=True,
-        taps=("input", "conv1_2", "conv2_2", "conv3_2")),
+        type="losses/perceptual",
+        weights="random",
+        width=16,
+        weight=5.0,
+        relu=True,
+        taps=("input", "conv1_2", "conv2_2", "conv3_2"),
+    ),
 )
 data = dict(
     train=dict(type="datasets/puppets", split="train", pair_range=(8, 31), image_size=image_size),
@@ -35,13 +47,22 @@ data = dict(
     transforms=[dict(type="transforms/color_jitter")],
 )
 train = dict(
-    iterations=1600, batch_size=8, lr=1e-3, amp=True, ema=0.99, clip=1.0,
-    lr_factors=((1100, 1.0), (1600, 0.02)), panels_every=250, checkpoint_every=250,
+    iterations=1600,
+    batch_size=8,
+    lr=1e-3,
+    amp=True,
+    ema=0.99,
+    clip=1.0,
+    lr_factors=((1100, 1.0), (1600, 0.02)),
+    panels_every=250,
+    checkpoint_every=250,
 )
 evaluate = dict(
     metrics=dict(
         regression=dict(type="metrics/regression"),
         containment=dict(type="metrics/containment"),
-        psnr=dict(type="metrics/psnr")),
-    max_items=640, fit_items=1000,
+        psnr=dict(type="metrics/psnr"),
+    ),
+    max_items=640,
+    fit_items=1000,
 )

@@ -10,7 +10,6 @@ Hardware: one GPU. The authors ran it until stopped; 500 000 iterations are our 
 Text differs: as listed in imm_celeba.py, but MAFL.
 """
 
-# fmt: off
 image_size = 128
 num_landmarks = 30
 width = 32
@@ -20,36 +19,71 @@ model = dict(
     encoder=dict(type="encoders/imm", num_landmarks=num_landmarks, width=width),
     bottleneck=dict(type="bottlenecks/separable", grid="corners"),
     rasterizer=dict(
-        type="rasterizers/gaussian", image_size=image_size, stride=8, kernel="exponential",
-        variance=0.01, grid="corners"),
+        type="rasterizers/gaussian",
+        image_size=image_size,
+        stride=8,
+        kernel="exponential",
+        variance=0.01,
+        grid="corners",
+    ),
     appearance_encoder=dict(type="encoders/imm", width=width),
     decoder=dict(
-        type="decoders/imm", num_landmarks=num_landmarks, appearance_channels=8 * width,
-        width=width),
+        type="decoders/imm", num_landmarks=num_landmarks, appearance_channels=8 * width, width=width
+    ),
 )
 losses = dict(
     perceptual=dict(
-        type="losses/perceptual", weights="data/vgg16_colorization.safetensors", backbone="vgg16",
-        taps=("input", "conv1_2", "conv2_2", "conv3_2", "conv4_2", "conv5_2"), relu=True,
-        running_start=(100.0, 1.6, 2.3, 1.8, 2.8, 100.0), input_range="grey", weight=6000.0),
+        type="losses/perceptual",
+        weights="data/vgg16_colorization.safetensors",
+        backbone="vgg16",
+        taps=("input", "conv1_2", "conv2_2", "conv3_2", "conv4_2", "conv5_2"),
+        relu=True,
+        running_start=(100.0, 1.6, 2.3, 1.8, 2.8, 100.0),
+        input_range="grey",
+        weight=6000.0,
+    ),
 )
 data = dict(
     train=dict(type="datasets/bbc_pose", root="data/bbc_pose", image_size=image_size),
-    fit=dict(type="datasets/bbc_pose", root="data/bbc_pose", image_size=image_size, crop="square",
-             pair_range=None),
-    test=dict(type="datasets/bbc_pose", root="data/bbc_pose", image_size=image_size, crop="square",
-              split="test"),
+    fit=dict(
+        type="datasets/bbc_pose",
+        root="data/bbc_pose",
+        image_size=image_size,
+        crop="square",
+        pair_range=None,
+    ),
+    test=dict(
+        type="datasets/bbc_pose",
+        root="data/bbc_pose",
+        image_size=image_size,
+        crop="square",
+        split="test",
+    ),
     workers=8,
 )
 train = dict(
-    iterations=500_000, batch_size=50, lr=1e-3, weight_decay=1e-5, clip=1.0, clip_each=True,
-    lr_factors=((100_000, 1.0), (100_000, 0.95), (200_000, 0.95), (200_000, 0.9025),
-                (300_000, 0.9025), (300_000, 0.857375), (400_000, 0.857375), (400_000, 0.81450625)),
+    iterations=500_000,
+    batch_size=50,
+    lr=1e-3,
+    weight_decay=1e-5,
+    clip=1.0,
+    clip_each=True,
+    lr_factors=(
+        (100_000, 1.0),
+        (100_000, 0.95),
+        (200_000, 0.95),
+        (200_000, 0.9025),
+        (300_000, 0.9025),
+        (300_000, 0.857375),
+        (400_000, 0.857375),
+        (400_000, 0.81450625),
+    ),
     checkpoint_every=2000,
 )
 evaluate = dict(
     metrics=dict(
         accuracy=dict(type="metrics/regression", radius_px=6, accuracy_scale=0.5, origin="corner"),
-        accuracy_frame=dict(type="metrics/regression", radius_px=6, origin="corner")),
+        accuracy_frame=dict(type="metrics/regression", radius_px=6, origin="corner"),
+    ),
     crop="gt",
 )

@@ -9,22 +9,35 @@ Text differs: limbs by squared distance (here distance); batch norm, three input
 distributions (instance norm, one channel, a distribution per axis).
 """
 
-# fmt: off
 image_size = 128
 num_landmarks = 32
 width = 32
-edges = ((1, 11), (2, 1), (3, 2), (5, 3), (6, 11), (7, 6), (8, 7), (10, 8), (13, 11), (15, 13),
-         (17, 13), (18, 17), (19, 18), (25, 13), (26, 25), (27, 26))
+edges = (
+    *((1, 11), (2, 1), (3, 2), (5, 3), (6, 11), (7, 6), (8, 7), (10, 8)),
+    *((13, 11), (15, 13), (17, 13), (18, 17), (19, 18), (25, 13), (26, 25), (27, 26)),
+)
 
 model = dict(
     type="pipelines/pose_autoencoder",
     rasterizer=dict(
-        type="rasterizers/skeleton", edges=edges, image_size=image_size, sigma=0.2, squared=False,
-        grid="corners"),
+        type="rasterizers/skeleton",
+        edges=edges,
+        image_size=image_size,
+        sigma=0.2,
+        squared=False,
+        grid="corners",
+    ),
     bottleneck=dict(
-        type="bottlenecks/skeleton_regressor", grid="corners",
-        encoder=dict(type="encoders/stem", takes="pose_image", width=width, norm="instance",
-                     out_channels=num_landmarks)),
+        type="bottlenecks/skeleton_regressor",
+        grid="corners",
+        encoder=dict(
+            type="encoders/stem",
+            takes="pose_image",
+            width=width,
+            norm="instance",
+            out_channels=num_landmarks,
+        ),
+    ),
 )
 losses = dict(points=dict(type="losses/prior_points"))
 data = dict(
@@ -32,5 +45,10 @@ data = dict(
     workers=8,
 )
 train = dict(
-    iterations=580_000, batch_size=16, lr=2e-4, betas=(0.5, 0.999), clip=1.0, checkpoint_every=5000,
+    iterations=580_000,
+    batch_size=16,
+    lr=2e-4,
+    betas=(0.5, 0.999),
+    clip=1.0,
+    checkpoint_every=5000,
 )

@@ -6,7 +6,6 @@ The official repository does not parse, so its networks' outputs cannot be compa
 formulas are checked by hand.
 """
 
-# fmt: off
 image_size = 64
 num_landmarks = 16
 width = 64
@@ -17,11 +16,17 @@ model = dict(
     bottleneck=dict(type="bottlenecks/gaussian", covariance="fitted"),
     rasterizer=dict(type="rasterizers/gaussian", image_size=image_size, scale=1 / 0.64),
     appearance_encoder=dict(
-        type="encoders/hourglass_appearance", num_landmarks=num_landmarks, features=width,
-        out_channels=32),
+        type="encoders/hourglass_appearance",
+        num_landmarks=num_landmarks,
+        features=width,
+        out_channels=32,
+    ),
     decoder=dict(
-        type="decoders/multiscale_parts", num_landmarks=num_landmarks, appearance_channels=32,
-        widths=((2 * width, width), (width, width), (width, width // 2), (width // 2, width // 4))),
+        type="decoders/multiscale_parts",
+        num_landmarks=num_landmarks,
+        appearance_channels=32,
+        widths=((2 * width, width), (width, width), (width, width // 2), (width // 2, width // 4)),
+    ),
 )
 losses = dict(
     window=dict(type="losses/part_window"),
@@ -33,17 +38,25 @@ data = dict(
     val=dict(type="datasets/puppets", split="test", seed=1, clips=8, image_size=image_size),
     test=dict(type="datasets/puppets", split="test", clips=64, image_size=image_size),
     transforms=(
-        dict(type="transforms/tps_pair", source_warp=dict(type="warps/tps_solved"),
-             driving_warp=dict(type="warps/tps_solved")),
-        dict(type="transforms/second_view",
-             driving_warp=dict(type="warps/tps_solved", scale=1.0)),
-        dict(type="transforms/appearance_pair")),
+        dict(
+            type="transforms/tps_pair",
+            source_warp=dict(type="warps/tps_solved"),
+            driving_warp=dict(type="warps/tps_solved"),
+        ),
+        dict(type="transforms/second_view", driving_warp=dict(type="warps/tps_solved", scale=1.0)),
+        dict(type="transforms/appearance_pair"),
+    ),
 )
 train = dict(
-    iterations=1500, batch_size=8, lr=1e-3, amp=True, panels_every=250,
+    iterations=1500,
+    batch_size=8,
+    lr=1e-3,
+    amp=True,
+    panels_every=250,
     lr_factors=((1000, 1.0), (1500, 0.02)),
 )
 evaluate = dict(
     metrics=dict(regression=dict(type="metrics/regression")),
-    max_items=640, fit_items=640,
+    max_items=640,
+    fit_items=640,
 )

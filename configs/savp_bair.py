@@ -8,14 +8,21 @@ official code (MIT); 300 000 iterations. Hardware: one GPU.
 Text differs: as listed in savp_kth.py.
 """
 
-# fmt: off
 image_size = 64
-given = 2
+context = 2
 
 model = dict(
-    type="pipelines/next_frames", given=given, samples=9,
-    predictor=dict(type="predictors/savp", image_size=image_size, latent=8, width=32,
-                   posterior_width=64, seen=given),
+    type="pipelines/next_frames",
+    context=context,
+    samples=9,
+    predictor=dict(
+        type="predictors/savp",
+        image_size=image_size,
+        latent=8,
+        width=32,
+        posterior_width=64,
+        train_context=context,
+    ),
     clip_critic=dict(type="critics/clip", width=32),
 )
 losses = dict(
@@ -26,22 +33,34 @@ losses = dict(
 )
 data = dict(
     train=dict(
-        type="datasets/clips", length=12,
-        frame_dataset=dict(type="datasets/frames", root="data/bair", split="train",
-                           image_size=image_size)),
+        type="datasets/clips",
+        length=12,
+        frame_dataset=dict(
+            type="datasets/frames", root="data/bair", split="train", image_size=image_size
+        ),
+    ),
     test=dict(
-        type="datasets/clips", length=30,
-        frame_dataset=dict(type="datasets/frames", root="data/bair", split="test",
-                           image_size=image_size)),
+        type="datasets/clips",
+        length=30,
+        frame_dataset=dict(
+            type="datasets/frames", root="data/bair", split="test", image_size=image_size
+        ),
+    ),
     workers=8,
 )
 train = dict(
-    iterations=300_000, batch_size=16, lr=2e-4, betas=(0.5, 0.999), checkpoint_every=5000,
+    iterations=300_000,
+    batch_size=16,
+    lr=2e-4,
+    betas=(0.5, 0.999),
+    checkpoint_every=5000,
 )
 evaluate = dict(
     metrics=dict(
         psnr=dict(type="metrics/psnr"),
         ssim=dict(type="metrics/ssim"),
-        lpips=dict(type="metrics/lpips")),
-    crop="none", batch_size=8,
+        lpips=dict(type="metrics/lpips"),
+    ),
+    crop="none",
+    batch_size=8,
 )

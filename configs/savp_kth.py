@@ -7,18 +7,25 @@ It learns from 20 frames; the test shows 10 and scores the 30 after them. Consta
 official code (MIT); 300 000 iterations. Hardware: one GPU.
 The deterministic variant: --cfg-options model.predictor.latent=0 model.samples=0
 losses.divergence=None
-Text differs: (recalled, no copy at hand) a second critic judges futures whose outcome was known,
+Text differs: (recalled, no copy at hand) a second critic scores futures sampled from the posterior,
 and its features are matched (here one critic, for futures drawn as at inference).
 """
 
-# fmt: off
 image_size = 64
-given = 10
+context = 10
 
 model = dict(
-    type="pipelines/next_frames", given=given, samples=9,
-    predictor=dict(type="predictors/savp", image_size=image_size, latent=32, width=32,
-                   posterior_width=64, seen=given),
+    type="pipelines/next_frames",
+    context=context,
+    samples=9,
+    predictor=dict(
+        type="predictors/savp",
+        image_size=image_size,
+        latent=32,
+        width=32,
+        posterior_width=64,
+        train_context=context,
+    ),
     clip_critic=dict(type="critics/clip", width=32),
 )
 losses = dict(
@@ -29,22 +36,34 @@ losses = dict(
 )
 data = dict(
     train=dict(
-        type="datasets/clips", length=20,
-        frame_dataset=dict(type="datasets/frames", root="data/kth", split="train",
-                           image_size=image_size)),
+        type="datasets/clips",
+        length=20,
+        frame_dataset=dict(
+            type="datasets/frames", root="data/kth", split="train", image_size=image_size
+        ),
+    ),
     test=dict(
-        type="datasets/clips", length=40,
-        frame_dataset=dict(type="datasets/frames", root="data/kth", split="test",
-                           image_size=image_size)),
+        type="datasets/clips",
+        length=40,
+        frame_dataset=dict(
+            type="datasets/frames", root="data/kth", split="test", image_size=image_size
+        ),
+    ),
     workers=8,
 )
 train = dict(
-    iterations=300_000, batch_size=16, lr=2e-4, betas=(0.5, 0.999), checkpoint_every=5000,
+    iterations=300_000,
+    batch_size=16,
+    lr=2e-4,
+    betas=(0.5, 0.999),
+    checkpoint_every=5000,
 )
 evaluate = dict(
     metrics=dict(
         psnr=dict(type="metrics/psnr"),
         ssim=dict(type="metrics/ssim"),
-        lpips=dict(type="metrics/lpips")),
-    crop="none", batch_size=8,
+        lpips=dict(type="metrics/lpips"),
+    ),
+    crop="none",
+    batch_size=8,
 )

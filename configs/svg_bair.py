@@ -4,27 +4,37 @@ Paper: Denton and Fergus, Stochastic Video Generation with a Learned Prior, ICML
 curves of SSIM and PSNR, the best of 100 futures: --cfg-options model.samples=99 scores as many.
 Data: keypoint-zoo prepare bair --raw FOLDER makes data/bair, as described in factorized_bair.py.
 It learns from 12 frames; the test shows 2 and scores the 28 after them.
-Recalled: 64 random numbers, a beta of 1e-4. 180 000 iterations of 16 clips are our choice.
+Recalled: 64 latent dimensions, a beta of 1e-4. 180 000 iterations of 16 clips are our choice.
 Hardware: one GPU.
 Text differs: as listed in svg_kth.py.
 """
 
-# fmt: off
 image_size = 64
 width = 64
 vector = 128
-given = 2
+context = 2
 
 model = dict(
-    type="pipelines/next_frames", given=given, samples=9,
+    type="pipelines/next_frames",
+    context=context,
+    samples=9,
     predictor=dict(
-        type="predictors/svg", seen=given,
-        encoder=dict(type="encoders/embedding", out_channels=vector, image_size=image_size,
-                     width=width),
-        predictor=dict(type="predictors/learned_prior", num_landmarks=vector // 2, latent=64,
-                       state="points"),
-        decoder=dict(type="decoders/embedding", pose_channels=vector, appearance_channels=0,
-                     image_size=image_size, width=width)),
+        type="predictors/svg",
+        train_context=context,
+        encoder=dict(
+            type="encoders/embedding", out_channels=vector, image_size=image_size, width=width
+        ),
+        predictor=dict(
+            type="predictors/learned_prior", num_landmarks=vector // 2, latent=64, state="points"
+        ),
+        decoder=dict(
+            type="decoders/embedding",
+            pose_channels=vector,
+            appearance_channels=0,
+            image_size=image_size,
+            width=width,
+        ),
+    ),
 )
 losses = dict(
     frames=dict(type="losses/frames"),
@@ -32,13 +42,19 @@ losses = dict(
 )
 data = dict(
     train=dict(
-        type="datasets/clips", length=12,
-        frame_dataset=dict(type="datasets/frames", root="data/bair", split="train",
-                           image_size=image_size)),
+        type="datasets/clips",
+        length=12,
+        frame_dataset=dict(
+            type="datasets/frames", root="data/bair", split="train", image_size=image_size
+        ),
+    ),
     test=dict(
-        type="datasets/clips", length=30,
-        frame_dataset=dict(type="datasets/frames", root="data/bair", split="test",
-                           image_size=image_size)),
+        type="datasets/clips",
+        length=30,
+        frame_dataset=dict(
+            type="datasets/frames", root="data/bair", split="test", image_size=image_size
+        ),
+    ),
     workers=8,
 )
 train = dict(iterations=180_000, batch_size=16, lr=2e-3, checkpoint_every=5000)
@@ -46,6 +62,8 @@ evaluate = dict(
     metrics=dict(
         psnr=dict(type="metrics/psnr"),
         ssim=dict(type="metrics/ssim"),
-        lpips=dict(type="metrics/lpips")),
-    crop="none", batch_size=8,
+        lpips=dict(type="metrics/lpips"),
+    ),
+    crop="none",
+    batch_size=8,
 )

@@ -4,28 +4,38 @@ Paper: Denton and Fergus, Stochastic Video Generation with a Learned Prior, ICML
 curves of SSIM and PSNR, the best of 100 futures: --cfg-options model.samples=99 scores as many.
 Data: keypoint-zoo prepare kth --raw FOLDER makes data/kth, as described in factorized_kth.py.
 It learns from 20 frames; the test shows 10 and scores the 30 after them.
-Recalled: vectors of 128 numbers, 24 random ones, LSTMs of 256 channels, a beta of 1e-6, Adam at
-0.002. 180 000 iterations of 16 clips are our choice. Hardware: one GPU.
+Recalled: 128-dimensional vectors, 24 latent dimensions, LSTMs of 256 channels, a beta of 1e-6, Adam
+at 0.002. 180 000 iterations of 16 clips are our choice. Hardware: one GPU.
 Text differs: (recalled, no copy at hand) VGGs as encoder and decoder (here strided convolutions,
 which it has for digits); the LSTM returns the next vector (here its change).
 """
 
-# fmt: off
 image_size = 64
 width = 64
 vector = 128
-given = 10
+context = 10
 
 model = dict(
-    type="pipelines/next_frames", given=given, samples=9,
+    type="pipelines/next_frames",
+    context=context,
+    samples=9,
     predictor=dict(
-        type="predictors/svg", seen=given,
-        encoder=dict(type="encoders/embedding", out_channels=vector, image_size=image_size,
-                     width=width),
-        predictor=dict(type="predictors/learned_prior", num_landmarks=vector // 2, latent=24,
-                       state="points"),
-        decoder=dict(type="decoders/embedding", pose_channels=vector, appearance_channels=0,
-                     image_size=image_size, width=width)),
+        type="predictors/svg",
+        train_context=context,
+        encoder=dict(
+            type="encoders/embedding", out_channels=vector, image_size=image_size, width=width
+        ),
+        predictor=dict(
+            type="predictors/learned_prior", num_landmarks=vector // 2, latent=24, state="points"
+        ),
+        decoder=dict(
+            type="decoders/embedding",
+            pose_channels=vector,
+            appearance_channels=0,
+            image_size=image_size,
+            width=width,
+        ),
+    ),
 )
 losses = dict(
     frames=dict(type="losses/frames"),
@@ -33,13 +43,19 @@ losses = dict(
 )
 data = dict(
     train=dict(
-        type="datasets/clips", length=20,
-        frame_dataset=dict(type="datasets/frames", root="data/kth", split="train",
-                           image_size=image_size)),
+        type="datasets/clips",
+        length=20,
+        frame_dataset=dict(
+            type="datasets/frames", root="data/kth", split="train", image_size=image_size
+        ),
+    ),
     test=dict(
-        type="datasets/clips", length=40,
-        frame_dataset=dict(type="datasets/frames", root="data/kth", split="test",
-                           image_size=image_size)),
+        type="datasets/clips",
+        length=40,
+        frame_dataset=dict(
+            type="datasets/frames", root="data/kth", split="test", image_size=image_size
+        ),
+    ),
     workers=8,
 )
 train = dict(iterations=180_000, batch_size=16, lr=2e-3, checkpoint_every=5000)
@@ -47,6 +63,8 @@ evaluate = dict(
     metrics=dict(
         psnr=dict(type="metrics/psnr"),
         ssim=dict(type="metrics/ssim"),
-        lpips=dict(type="metrics/lpips")),
-    crop="none", batch_size=8,
+        lpips=dict(type="metrics/lpips"),
+    ),
+    crop="none",
+    batch_size=8,
 )

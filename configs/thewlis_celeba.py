@@ -12,7 +12,6 @@ Text differs: (recalled, no copy at hand) maps cover the middle of the image (he
 views are the image warped once and twice (here the image and one warp).
 """
 
-# fmt: off
 image_size = 128
 num_landmarks = 10
 
@@ -28,14 +27,16 @@ losses = dict(
 data = dict(
     train=dict(type="datasets/celeba", root="data/celeba", image_size=image_size),
     fit=dict(type="datasets/celeba", root="data/celeba", image_size=image_size, split="mafl_train"),
-    test=dict(type="datasets/celeba", root="data/celeba", image_size=image_size,
-              split="mafl_test"),
-    transforms=[
-        dict(type="transforms/second_view", driving_warp=dict(type="warps/tps_offsets"))],
+    test=dict(type="datasets/celeba", root="data/celeba", image_size=image_size, split="mafl_test"),
+    transforms=[dict(type="transforms/second_view", driving_warp=dict(type="warps/tps_offsets"))],
     workers=8,
 )
 train = dict(
-    iterations=100_000, batch_size=32, lr=1e-4, betas=(0.5, 0.999), weight_decay=5e-4,
+    iterations=100_000,
+    batch_size=32,
+    lr=1e-4,
+    betas=(0.5, 0.999),
+    weight_decay=5e-4,
     checkpoint_every=5000,
 )
 evaluate = dict(

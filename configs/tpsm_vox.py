@@ -15,51 +15,101 @@ the code does not; its splines pass near the landmarks, not through them. The of
 the background's motion from epoch 10 on, here from the start.
 """
 
-# fmt: off
 image_size = 256
 sets = 10  # of five landmarks each
 width = 64
 
 model = dict(
-    type="pipelines/motion_transfer", match_features=True,
+    type="pipelines/motion_transfer",
+    match_features=True,
     encoder=dict(type="encoders/resnet", width=width),
     bottleneck=dict(type="bottlenecks/coordinates", num_landmarks=5 * sets, in_channels=8 * width),
-    motion=dict(type="motions/thin_plate", num_landmarks=5 * sets, per_set=5, stride=4, width=width,
-                max_width=1024, depth=5, variance=0.01, masks=4, dropout=0.3,
-                dropout_first=0.1, dropout_rise=6_667, dropout_until=35_000, grid="corners",
-                align_corners=True),
-    background=dict(type="motions/background",
-                    encoder=dict(type="encoders/resnet", width=width, in_channels=6)),
-    decoder=dict(type="decoders/inpainting", width=width, max_width=512, downs=3,
-                 align_corners=True),
+    motion=dict(
+        type="motions/thin_plate",
+        num_landmarks=5 * sets,
+        per_set=5,
+        stride=4,
+        width=width,
+        max_width=1024,
+        depth=5,
+        variance=0.01,
+        masks=4,
+        dropout=0.3,
+        dropout_start=0.1,
+        dropout_warmup=6_667,
+        dropout_until=35_000,
+        grid="corners",
+        align_corners=True,
+    ),
+    background=dict(
+        type="motions/background", encoder=dict(type="encoders/resnet", width=width, in_channels=6)
+    ),
+    decoder=dict(
+        type="decoders/inpainting",
+        width=width,
+        max_width=512,
+        num_down_blocks=3,
+        align_corners=True,
+    ),
 )
 losses = dict(
     perceptual=dict(
-        type="losses/perceptual", weights="torchvision", relu=True, distance="l1",
+        type="losses/perceptual",
+        weights="torchvision",
+        relu=True,
+        distance="l1",
         taps=("conv1_1", "conv2_1", "conv3_1", "conv4_1", "conv5_1"),
-        tap_weights=(10, 10, 10, 10, 10), scales=(1, 0.5, 0.25, 0.125)),
+        tap_weights=(10, 10, 10, 10, 10),
+        scales=(1, 0.5, 0.25, 0.125),
+    ),
     equivariance=dict(type="losses/equivariance_points", weight=10.0),
     moved_features=dict(type="losses/moved_features", weight=10.0),
     background=dict(type="losses/background_cycle", weight=10.0),
 )
 data = dict(
-    train=dict(type="datasets/frames", root="data/vox", split="train", pair="random",
-               image_size=image_size, id_sampling=True),
-    test=dict(type="datasets/frames", root="data/vox", split="test",
-              image_size=image_size, pair="first"),
+    train=dict(
+        type="datasets/frames",
+        root="data/vox",
+        split="train",
+        pair="random",
+        image_size=image_size,
+        id_sampling=True,
+    ),
+    test=dict(
+        type="datasets/frames", root="data/vox", split="test", image_size=image_size, pair="first"
+    ),
     transforms=[
         dict(type="transforms/flip_pair"),
-        dict(type="transforms/color_jitter", brightness=0.1, contrast=0.1, saturation=0.1, hue=0.1,
-             pair=True),
-        dict(type="transforms/second_view", padding="reflection", grid="corners",
-             align_corners=True, driving_warp=dict(
-                 type="warps/tps_l1", affine_sd=0.05, warp_sd=0.005, kernel="r2_log_r2")),
+        dict(
+            type="transforms/color_jitter",
+            brightness=0.1,
+            contrast=0.1,
+            saturation=0.1,
+            hue=0.1,
+            pair=True,
+        ),
+        dict(
+            type="transforms/second_view",
+            padding="reflection",
+            grid="corners",
+            align_corners=True,
+            driving_warp=dict(
+                type="warps/tps_l1", affine_sd=0.05, warp_sd=0.005, kernel="r2_log_r2"
+            ),
+        ),
     ],
     workers=8,
 )
 train = dict(
-    iterations=100_000, batch_size=28, lr=2e-4, betas=(0.5, 0.999), weight_decay=1e-4,
-    clip=10.0, clip_largest=True, groups=dict(generator=dict(clip=None)), sync_batch_norm=True,
+    iterations=100_000,
+    batch_size=28,
+    lr=2e-4,
+    betas=(0.5, 0.999),
+    weight_decay=1e-4,
+    clip=10.0,
+    clip_largest=True,
+    groups=dict(generator=dict(clip=None)),
+    sync_batch_norm=True,
     lr_factors=((70_000, 1.0), (70_000, 0.1), (90_000, 0.1), (90_000, 0.01)),
     checkpoint_every=5000,
 )

@@ -11,30 +11,46 @@ out); several sources are mixed (here one); the driving vector has any values (h
 of 64 points in the image).
 """
 
-# fmt: off
 image_size = 256
 num_landmarks = 64
 width = 64
 
 model = dict(
     type="pipelines/motion_transfer",
-    encoder=dict(type="encoders/embedding", out_channels=2 * num_landmarks, image_size=image_size,
-                 width=width),
-    bottleneck=dict(type="bottlenecks/coordinates", num_landmarks=num_landmarks,
-                    in_channels=2 * num_landmarks),
-    motion=dict(type="motions/x2face", num_landmarks=num_landmarks, image_size=image_size,
-                width=width),
+    encoder=dict(
+        type="encoders/embedding",
+        out_channels=2 * num_landmarks,
+        image_size=image_size,
+        width=width,
+    ),
+    bottleneck=dict(
+        type="bottlenecks/coordinates", num_landmarks=num_landmarks, in_channels=2 * num_landmarks
+    ),
+    motion=dict(
+        type="motions/x2face", num_landmarks=num_landmarks, image_size=image_size, width=width
+    ),
     decoder=dict(type="decoders/moved"),
 )
 losses = dict(pixel=dict(type="losses/pixel"))
 data = dict(
-    train=dict(type="datasets/frames", root="data/vox", split="train", pair="random",
-               image_size=image_size, id_sampling=True),
-    test=dict(type="datasets/frames", root="data/vox", split="test",
-              image_size=image_size, pair="first"),
+    train=dict(
+        type="datasets/frames",
+        root="data/vox",
+        split="train",
+        pair="random",
+        image_size=image_size,
+        id_sampling=True,
+    ),
+    test=dict(
+        type="datasets/frames", root="data/vox", split="test", image_size=image_size, pair="first"
+    ),
     workers=8,
 )
 train = dict(
-    iterations=200_000, batch_size=16, lr=1e-4, betas=(0.5, 0.999), checkpoint_every=5000,
+    iterations=200_000,
+    batch_size=16,
+    lr=1e-4,
+    betas=(0.5, 0.999),
+    checkpoint_every=5000,
 )
 evaluate = dict(metrics=dict(l1=dict(type="metrics/l1")), crop="none")

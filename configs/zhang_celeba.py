@@ -11,7 +11,6 @@ Hardware: one GPU; 300 000 iterations are our choice, a third for each learning 
 Text differs: not compared, no copy at hand.
 """
 
-# fmt: off
 image_size = 80
 num_landmarks = 10
 width = 32
@@ -22,28 +21,34 @@ model = dict(
     bottleneck=dict(type="bottlenecks/channel_softmax", num_landmarks=num_landmarks),
     rasterizer=dict(type="rasterizers/shares", image_size=image_size),
     appearance_encoder=dict(
-        type="encoders/region_appearance", num_landmarks=num_landmarks, width=width),
+        type="encoders/region_appearance", num_landmarks=num_landmarks, width=width
+    ),
     decoder=dict(type="decoders/zhang", num_landmarks=num_landmarks, width=width),
 )
 losses = dict(
-    likelihood=dict(type="losses/likelihood", weight=0.1, rises=(100_000, 200_000)),
+    likelihood=dict(type="losses/likelihood", weight=0.1, milestones=(100_000, 200_000)),
     concentration=dict(type="losses/concentration", weight=100.0),
     separation=dict(type="losses/separation", weight=20.0, bandwidth=0.16),
     equivariance=dict(
-        type="losses/equivariance_points", weight=20_000 * num_landmarks, distance="l2"),
+        type="losses/equivariance_points", weight=20_000 * num_landmarks, distance="l2"
+    ),
 )
 data = dict(
     train=dict(type="datasets/celeba", root="data/celeba", image_size=image_size),
     fit=dict(type="datasets/celeba", root="data/celeba", image_size=image_size, split="mafl_train"),
-    test=dict(type="datasets/celeba", root="data/celeba", image_size=image_size,
-              split="mafl_test"),
+    test=dict(type="datasets/celeba", root="data/celeba", image_size=image_size, split="mafl_test"),
     transforms=[
         dict(type="transforms/color_jitter"),
-        dict(type="transforms/second_view", driving_warp=dict(type="warps/tps_offsets"))],
+        dict(type="transforms/second_view", driving_warp=dict(type="warps/tps_offsets")),
+    ],
     workers=8,
 )
 train = dict(
-    iterations=300_000, batch_size=16, lr=1e-3, weight_decay=1e-6, checkpoint_every=5000,
+    iterations=300_000,
+    batch_size=16,
+    lr=1e-3,
+    weight_decay=1e-6,
+    checkpoint_every=5000,
     lr_factors=((100_000, 1.0), (100_000, 0.1), (200_000, 0.1), (200_000, 0.01)),
 )
 evaluate = dict(

@@ -9,10 +9,9 @@ The official settings for people were not at hand: those of faces (zhang_celeba.
 and our weights for flow and for the reward where it is strong. The appearance comes from the other
 frame of a pair.
 Hardware: one GPU; 300 000 iterations are our choice.
-Text differs: as said in zhang_celeba.py.
+Text differs: as listed in zhang_celeba.py.
 """
 
-# fmt: off
 image_size = 128
 num_landmarks = 16
 width = 32
@@ -23,35 +22,57 @@ model = dict(
     bottleneck=dict(type="bottlenecks/channel_softmax", num_landmarks=num_landmarks),
     rasterizer=dict(type="rasterizers/shares", image_size=image_size),
     appearance_encoder=dict(
-        type="encoders/region_appearance", num_landmarks=num_landmarks, width=width),
+        type="encoders/region_appearance", num_landmarks=num_landmarks, width=width
+    ),
     decoder=dict(type="decoders/zhang", num_landmarks=num_landmarks, width=width),
 )
 losses = dict(
-    likelihood=dict(type="losses/likelihood", weight=0.1, rises=(100_000, 200_000)),
+    likelihood=dict(type="losses/likelihood", weight=0.1, milestones=(100_000, 200_000)),
     concentration=dict(type="losses/concentration", weight=100.0),
     separation=dict(type="losses/separation", weight=20.0, bandwidth=0.12),
     equivariance=dict(
-        type="losses/equivariance_points", weight=20_000 * num_landmarks, distance="l2"),
+        type="losses/equivariance_points", weight=20_000 * num_landmarks, distance="l2"
+    ),
     flow=dict(type="losses/flow_points", weight=2_000.0, warmup=5000),
     strength=dict(type="losses/flow_strength", weight=100.0),
 )
 data = dict(
     train=dict(
-        type="datasets/flow_pairs", gaps=(1,), flow="dis",
+        type="datasets/flow_pairs",
+        gaps=(1,),
+        flow="dis",
         frame_dataset=dict(
-            type="datasets/simple_h36m", root="data/simple_h36m", image_size=image_size,
-            role="all", sample_window=(0, 0), sampling="frame")),
-    fit=dict(type="datasets/simple_h36m", root="data/simple_h36m", image_size=image_size,
-             role="all", sample_window=(0, 0), sampling="frame"),
-    test=dict(type="datasets/simple_h36m", root="data/simple_h36m", image_size=image_size,
-              split="test"),
+            type="datasets/simple_h36m",
+            root="data/simple_h36m",
+            image_size=image_size,
+            role="all",
+            sample_window=(0, 0),
+            sampling="frame",
+        ),
+    ),
+    fit=dict(
+        type="datasets/simple_h36m",
+        root="data/simple_h36m",
+        image_size=image_size,
+        role="all",
+        sample_window=(0, 0),
+        sampling="frame",
+    ),
+    test=dict(
+        type="datasets/simple_h36m", root="data/simple_h36m", image_size=image_size, split="test"
+    ),
     transforms=[
         dict(type="transforms/color_jitter"),
-        dict(type="transforms/second_view", driving_warp=dict(type="warps/tps_offsets"))],
+        dict(type="transforms/second_view", driving_warp=dict(type="warps/tps_offsets")),
+    ],
     workers=8,
 )
 train = dict(
-    iterations=300_000, batch_size=16, lr=1e-3, weight_decay=1e-6, checkpoint_every=5000,
+    iterations=300_000,
+    batch_size=16,
+    lr=1e-3,
+    weight_decay=1e-6,
+    checkpoint_every=5000,
     lr_factors=((100_000, 1.0), (100_000, 0.1), (200_000, 0.1), (200_000, 0.01)),
 )
 evaluate = dict(

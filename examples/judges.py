@@ -57,8 +57,8 @@ class Faces(nn.Module):
         for i, (image, boxes) in enumerate(zip(images, faces)):
             if len(boxes):
                 best = max(boxes, key=lambda box: box[4])
-                picture = image.permute(1, 2, 0).cpu().numpy()
-                (points,) = self.aligner.get_landmarks_from_image(picture, [best])
+                array = image.permute(1, 2, 0).cpu().numpy()
+                (points,) = self.aligner.get_landmarks_from_image(array, [best])
                 pixels = maps.new_tensor(points)
                 xy[i] = (2 * pixels + 1) / maps.new_tensor((width, height)) - 1
                 score[i] = 1

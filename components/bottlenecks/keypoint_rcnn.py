@@ -29,7 +29,7 @@ class KeypointRCNN(nn.Module):
     Args:
         weights: ``torchvision`` downloads its weights (COCO, 237 MB) at first use; a file has them
             without network; ``random`` starts from none.
-        side: images are enlarged to this size for the detector.
+        input_size: images are enlarged to this size for the detector.
 
     Shapes:
         (B, 3, H, W) in [0, 1] -> Landmarks, xy (B, 17, 2) and score (B, 17)
@@ -39,13 +39,13 @@ class KeypointRCNN(nn.Module):
     fills = ("score",)
     fetches_weights = True
 
-    def __init__(self, *, weights: str = "torchvision", side: int = 512) -> None:
+    def __init__(self, *, weights: str = "torchvision", input_size: int = 512) -> None:
         super().__init__()
         known = KeypointRCNN_ResNet50_FPN_Weights.DEFAULT if weights == "torchvision" else None
         if known is not None:  # fills the cache: the download of the builder has no timeout
             torchvision_state_dict(known, "Keypoint R-CNN")
         self.detector: Any = keypointrcnn_resnet50_fpn(
-            weights=known, weights_backbone=None, min_size=side, max_size=2 * side,
+            weights=known, weights_backbone=None, min_size=input_size, max_size=2 * input_size,
             rpn_post_nms_top_n_test=100, box_detections_per_img=1,  # one person is enough
         )  # fmt: skip
         if weights not in ("torchvision", "random"):

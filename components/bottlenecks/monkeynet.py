@@ -19,14 +19,14 @@ class MonkeyNet(nn.Module):
 
     Args:
         temperature: softmax temperature.
-        floor: minimum eigenvalue of a covariance.
+        min_eigenvalue: minimum eigenvalue of a covariance.
         grid: coordinate convention of the map; ``corners`` in the official code.
 
     Shapes:
         maps (B, K, h, w) of logits -> Landmarks with xy, cov, score and prob (B, K, h, w)
     Range:
-        eigenvalues of covariances are at least ``floor``; scores in (0, 1]: how much of a map
-        lies in one place; not calibrated
+        eigenvalues of covariances are at least ``min_eigenvalue``; scores in (0, 1]: how much of a
+        map lies in one place; not calibrated
     Source: monkeynet eq 1; monkeynet sec 3.1
     Differs: as in the official code, 1e-7 is added to the maps
     """
@@ -34,10 +34,10 @@ class MonkeyNet(nn.Module):
     fills = ("cov", "prob", "score")
 
     def __init__(
-        self, *, temperature: float = 0.1, floor: float = 0.001, grid: Grid = "half_pixel"
+        self, *, temperature: float = 0.1, min_eigenvalue: float = 0.001, grid: Grid = "half_pixel"
     ) -> None:
         super().__init__()
-        self.temperature, self.floor, self.grid = temperature, floor, grid
+        self.temperature, self.min_eigenvalue, self.grid = temperature, min_eigenvalue, grid
 
     def forward(self, maps: Tensor) -> Landmarks:
         prob = spatial_softmax(maps, self.temperature)
@@ -47,5 +47,5 @@ class MonkeyNet(nn.Module):
         cov = cov + excess * xy[..., :, None] * xy[..., None, :]
         score = concentration(cov[..., 0, 0] + cov[..., 1, 1])
         least = smaller_eigenvalue(cov).clamp_min(1e-8)
-        cov = cov * (least.clamp_min(self.floor) / least)[..., None, None]
+        cov = cov * (least.clamp_min(self.min_eigenvalue) / least)[..., None, None]
         return Landmarks(xy=xy, cov=cov, score=score, prob=prob)

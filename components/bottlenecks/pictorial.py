@@ -27,18 +27,17 @@ class Pictorial(nn.Module):
 
     Args:
         num_landmarks: K, as many as there are annotated keypoints.
-        reach: distance that counts as near a peak; the image is 2 wide.
-        least_deviation: of the distance between two landmarks, added to the measured one.
-        most: by how much a partner can lower a logit at most, as it may be wrong itself; with 0,
-            landmarks are those of ``bottlenecks/peak``.
+        radius: distance that counts as near a peak; the image is 2 wide.
+        min_std: of the distance between two landmarks, added to the measured one.
+        max_penalty: by how much a partner can lower a logit at most, as it may be wrong itself;
+            with 0, landmarks are those of ``bottlenecks/peak``.
 
     Shapes:
         maps (B, K, h, w) of logits -> Landmarks with xy, score and prob (B, K, h, w)
     Range:
         scores in (0, 1]: how much of a map lies near the chosen peak
-    Source: imm sec 3
-    Differs: ours, as ``bottlenecks/peak``. Pictorial structures (Felzenszwalb and Huttenlocher,
-        2005) join parts in a fixed tree; here the surer one leads in each image
+    Source: none. Related: pictorial structures (Felzenszwalb and Huttenlocher, 2005), which join
+        parts in a fixed tree; here the more confident landmark leads in each image
     """
 
     fills = ("prob", "score")
@@ -49,12 +48,12 @@ class Pictorial(nn.Module):
         self,
         *,
         num_landmarks: int,
-        reach: float = 0.15,
-        least_deviation: float = 0.04,
-        most: float = 6.0,
+        radius: float = 0.15,
+        min_std: float = 0.04,
+        max_penalty: float = 6.0,
     ) -> None:
         super().__init__()
-        self.reach, self.least_deviation, self.most = reach, least_deviation, most
+        self.radius, self.min_std, self.max_penalty = radius, min_std, max_penalty
         # along x and y, of each landmark from each other one; precision 0: unknown
         self.register_buffer("offset", torch.zeros(2, num_landmarks, num_landmarks))
         self.register_buffer("precision", torch.zeros(2, num_landmarks, num_landmarks))
@@ -69,15 +68,15 @@ class Pictorial(nn.Module):
         seen = apart.isfinite().sum(dim=1)
         offset = apart.nansum(dim=1) / seen.clamp_min(1)
         variance = (apart - offset[:, None]).square().nansum(dim=1) / (seen - 1).clamp_min(1)
-        variance = (variance + self.least_deviation**2) * (1 + 1 / seen.clamp_min(1))
+        variance = (variance + self.min_std**2) * (1 + 1 / seen.clamp_min(1))
         self.offset.copy_(offset)
         self.precision.copy_(torch.where(seen >= FEWEST, 1 / variance, 0.0))
 
     def forward(self, maps: Tensor) -> Landmarks:
         maps = maps.contiguous()  # read twice
         prob = spatial_softmax(maps, 1.0)
-        xy, share = mean_near(prob, prob.flatten(2).argmax(dim=-1), self.reach)
-        if not self.most:
+        xy, share = mean_near(prob, prob.flatten(2).argmax(dim=-1), self.radius)
+        if not self.max_penalty:
             return Landmarks(xy=xy, score=share.detach().clamp(LEAST, 1.0), prob=prob)
         surer = share[:, None, :] > share[..., None]  # (B, K, K): the last one
         missed = []
@@ -86,7 +85,7 @@ class Pictorial(nn.Module):
             offset = self.offset[i].expand_as(surer).gather(2, partner[..., None])
             expected = xy[..., i].gather(1, partner)[..., None] + offset
             far = (axis(size, like=prob) - expected).square() * precision[..., None] / 2
-            missed.append(far.clamp_max(self.most))
+            missed.append(far.clamp_max(self.max_penalty))
         total = maps.detach() - (missed[0][..., None, :] + missed[1][..., None])
-        xy, share = mean_near(prob, total.flatten(2).argmax(dim=-1), self.reach)
+        xy, share = mean_near(prob, total.flatten(2).argmax(dim=-1), self.radius)
         return Landmarks(xy=xy, score=share.detach().clamp(LEAST, 1.0), prob=prob)

@@ -17,7 +17,7 @@ class Add(nn.Module):
     """x = x_fg + x_bg in the network's [-1, 1], x_bg = BackgroundNet(x').
 
     Args:
-        first: width of the first block; 32 in the paper.
+        stem_width: width of the first block; 32 in the paper.
         background_widths: decoder widths of the background net.
 
     Shapes:
@@ -30,11 +30,11 @@ class Add(nn.Module):
     """
 
     def __init__(
-        self, *, first: int = 32, background_widths: Sequence[int] = (32, 64, 128)
+        self, *, stem_width: int = 32, background_widths: Sequence[int] = (32, 64, 128)
     ) -> None:
         super().__init__()
         self.background_net = AdditiveUNet(
-            inputs=3, first=first, downs=3, widths=background_widths, outputs=3
+            inputs=3, first=stem_width, downs=3, widths=background_widths, outputs=3
         )
         init_xavier(self)
 

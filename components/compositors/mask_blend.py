@@ -23,13 +23,14 @@ class MaskBlend(nn.Module):
 
     Args:
         num_landmarks: K.
-        first: width of the first convolution of both nets, a quarter of the block's output width.
+        stem_width: width of the first convolution of both nets, a quarter of the block's output
+            width.
         mask_widths: decoder widths of the mask net; with two stages the mask has half the
             resolution, with one a quarter, upsampled bilinearly.
         background_widths: decoder widths of the background net.
-        mask_downs, background_downs: widths of the downsampling modules, (32, 32, 32) and
-            (32, 64, 128), for the U-Nets of the paper's text; None for those of the official
-            code, set by ``first``.
+        mask_down_widths, background_down_widths: widths of the downsampling modules, (32, 32, 32)
+            and (32, 64, 128), for the U-Nets of the paper's text; None for those of the official
+            code, set by ``stem_width``.
         mask_bias: initial logit of the mask; 0.1 in the official code. Well below zero, the
             background net sees the whole source at first. Near zero, a region can stay masked in
             both images for good: the source is hidden there, so its background never improves.
@@ -51,24 +52,30 @@ class MaskBlend(nn.Module):
         self,
         *,
         num_landmarks: int,
-        first: int = 32,
+        stem_width: int = 32,
         mask_widths: Sequence[int] = (32, 32, 32),
         background_widths: Sequence[int] = (32, 64, 128),
-        mask_downs: Sequence[int] | None = None,
-        background_downs: Sequence[int] | None = None,
+        mask_down_widths: Sequence[int] | None = None,
+        background_down_widths: Sequence[int] | None = None,
         mask_bias: float = 0.1,
         residual: bool = False,
     ) -> None:
         super().__init__()
         self.mask_net = (
-            AdditiveUNet(inputs=num_landmarks, first=first, downs=3, widths=mask_widths, outputs=1)
-            if mask_downs is None
-            else PlainUNet(inputs=num_landmarks, downs=mask_downs, widths=mask_widths, outputs=1)
+            AdditiveUNet(
+                inputs=num_landmarks, first=stem_width, downs=3, widths=mask_widths, outputs=1
+            )
+            if mask_down_widths is None
+            else PlainUNet(
+                inputs=num_landmarks, downs=mask_down_widths, widths=mask_widths, outputs=1
+            )
         )
         self.background_net = (
-            AdditiveUNet(inputs=3, first=first, downs=3, widths=background_widths, outputs=3)
-            if background_downs is None
-            else PlainUNet(inputs=3, downs=background_downs, widths=background_widths, outputs=3)
+            AdditiveUNet(inputs=3, first=stem_width, downs=3, widths=background_widths, outputs=3)
+            if background_down_widths is None
+            else PlainUNet(
+                inputs=3, downs=background_down_widths, widths=background_widths, outputs=3
+            )
         )
         init_xavier(self)
         nn.init.constant_(cast(Tensor, self.mask_net.head.bias), mask_bias)

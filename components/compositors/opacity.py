@@ -32,9 +32,8 @@ class Opacity(nn.Module):
         (B, K, H/2, W/2) -> image (B, 3, H, W), Layers
     Range:
         images and mask [0, 1]
-    Source: factorized sec 3
-    Differs: ours; in the paper (``compositors/mask_blend``) masks are networks of their own, and
-        the background is painted anew. Landmarks learn nothing from the background
+    Source: none; a light alternative to ``compositors/mask_blend``, which has networks for the
+        mask and the background. Landmarks get no gradient from the background
     """
 
     fills = ("mask",)

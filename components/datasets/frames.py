@@ -46,9 +46,9 @@ class Frames:
         include: keep clips whose name matches one of these patterns ("subject[0-4]*"), or all.
         exclude: drop clips whose name matches one of these patterns.
         labelled_only: only annotated frames are targets; any frame can be a source.
-        part: (k, n), with labelled_only: of n equal parts of the annotated frames, each a stretch
+        fold: (k, n), with labelled_only: of n equal parts of the annotated frames, each a stretch
             of time, use only number k, from 0.
-        without: (k, n), with labelled_only: use all parts but this one.
+        exclude_fold: (k, n), with labelled_only: use all parts but this one.
         half: use only this half of every clip, so that images (first half) and a pose prior
             (second half) of the same clips never overlap.
         annotations: COCO (.json) or CSV file of keypoints; its paths may have more or fewer parent
@@ -56,7 +56,8 @@ class Frames:
             `Annotations.files`, those of a prepared set `<clip>/<frame>`.
         strip: each image holds the square frames of a clip side by side. This and all that follow
             are for files; in a prepared set they are already decided.
-        fit: "stretch", "pad" or "crop" to a square; `components/data/media/resize.py` maps points back.
+        fit: "stretch", "pad" or "crop" to a square; `components/data/media/resize.py` maps points
+            back.
         crop: (left, top, width, height) in original pixels, inside the picture, cut out of every
             frame first.
         clip_columns: columns of a CSV `annotations` that identify the clip of an image, such as
@@ -92,8 +93,8 @@ class Frames:
         include: tuple[str, ...] = (),
         exclude: tuple[str, ...] = (),
         labelled_only: bool = False,
-        part: tuple[int, int] | None = None,
-        without: tuple[int, int] | None = None,
+        fold: tuple[int, int] | None = None,
+        exclude_fold: tuple[int, int] | None = None,
         half: Literal["first", "second"] | None = None,
         strip: bool = False,
         fit: str = "stretch",
@@ -180,9 +181,9 @@ class Frames:
             clip = np.searchsorted(self._ends, frames, side="right")
             t = frames - self._ends[clip] + lengths[clip]
             self._labelled = frames[(self._first[clip] <= t) & (t < self._last[clip])]
-            if number := part or without:
+            if number := fold or exclude_fold:
                 chosen = np.arange(len(self._labelled)) * number[1] // len(self._labelled)
-                self._labelled = self._labelled[(chosen == number[0]) == (without is None)]
+                self._labelled = self._labelled[(chosen == number[0]) == (exclude_fold is None)]
             if not len(self._labelled):
                 raise ValueError(
                     f"datasets/frames: no frame of '{root}' (half={half!r}) is annotated. Prepare "

@@ -25,13 +25,13 @@ class Imm(nn.Module):
         num_landmarks: K.
         appearance_channels: channels of the appearance map.
         width: channels at full size; 32 in the paper.
-        white: network output for white; 255 in the paper, but weights take long to grow that
+        white_level: network output for white; 255 in the paper, but weights take long to grow that
             large, so use 1 in short runs.
 
     Shapes:
         drawn (B, K, H/8, W/8), appearance.image (B, D, H/8, W/8) -> (B, 3, H, W)
     Range:
-        output linear, mapped from the network's 0..``white`` to [0, 1]
+        output linear, mapped from the network's 0..``white_level`` to [0, 1]
     Source: imm sec 3
     Differs: as in the official code, the last convolution has 9 channels of which 3 are used, so
         that its checkpoints fit
@@ -43,7 +43,7 @@ class Imm(nn.Module):
         num_landmarks: int,
         appearance_channels: int = 256,
         width: int = 32,
-        white: float = 255.0,
+        white_level: float = 255.0,
     ) -> None:
         super().__init__()
         layers: list[nn.Module] = []
@@ -53,14 +53,15 @@ class Imm(nn.Module):
             inputs = c
         layers += [*tf_conv_norm_relu(inputs, width), Conv2d(width, 9, 3, padding=1)]
         self.climb = nn.Sequential(*layers)
-        self.white, self.num_landmarks, self.inputs = white, num_landmarks, appearance_channels
+        self.white_level = white_level
+        self.num_landmarks, self.inputs = num_landmarks, appearance_channels
         init_truncated(self)
 
     def forward(self, drawn: Tensor, appearance: Appearance | None = None) -> Tensor:
         features = need(appearance, "image", "an image encoder (model.appearance_encoder)")
         drawn = match_memory_format(drawn.to(features.dtype), features)
         x = self.climb(torch.cat((features, drawn), dim=1))
-        return x[:, :3] / self.white
+        return x[:, :3] / self.white_level
 
     def example(self, make: Example) -> tuple[Any, ...]:
         return make.maps(self.num_landmarks), Appearance(image=make.maps(self.inputs))

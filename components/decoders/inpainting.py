@@ -24,7 +24,8 @@ class Inpainting(nn.Module):
     Args:
         width: channels at image size, doubled at each level down.
         max_width: maximum channels of a level.
-        downs: number of levels; the sides of the image must be multiples of 2^downs.
+        num_down_blocks: number of levels; the sides of the image must be multiples of
+            2^num_down_blocks.
         align_corners: convention of the sampler and of resizing; True in the official code.
 
     Shapes:
@@ -35,10 +36,15 @@ class Inpainting(nn.Module):
     """
 
     def __init__(
-        self, *, width: int = 64, max_width: int = 512, downs: int = 3, align_corners: bool = False
+        self,
+        *,
+        width: int = 64,
+        max_width: int = 512,
+        num_down_blocks: int = 3,
+        align_corners: bool = False,
     ) -> None:
         super().__init__()
-        widths = [min(max_width, width * 2**i) for i in range(downs + 1)]
+        widths = [min(max_width, width * 2**i) for i in range(num_down_blocks + 1)]
         self.first = Conv2d(3, width, 7, padding=3)
         self.norm = make_norm("instance", width)
         self.downs = nn.ModuleList(Down(a, b, "instance") for a, b in pairwise(widths))
@@ -56,7 +62,7 @@ class Inpainting(nn.Module):
         """Return what is moved: the source itself, and features from image size down.
 
         Shapes:
-            (B, 3, H, W) -> (B, 3, H, W), then 1 + downs of (B, C, H / 2^i, W / 2^i)
+            (B, 3, H, W) -> (B, 3, H, W), then 1 + num_down_blocks of (B, C, H / 2^i, W / 2^i)
         """
         levels = [F.relu(self.norm(self.first(source)))]
         for down in self.downs:

@@ -22,7 +22,7 @@ class InpaintingUNet(nn.Module):
     """A U-Net over the drawn pose and an appearance of the same size, joined as channels.
 
     Args:
-        drawn_channels: channels of the drawn pose: 1 for a picture, K for a map per landmark.
+        pose_channels: channels of the drawn pose: 1 for a picture, K for a map per landmark.
         appearance_channels: channels of the appearance.
         width: channels at full size; 2, 4, 8 and 8 times as many at the four smaller sizes.
 
@@ -34,10 +34,10 @@ class InpaintingUNet(nn.Module):
     """
 
     def __init__(
-        self, *, drawn_channels: int = 1, appearance_channels: int = 3, width: int = 64
+        self, *, pose_channels: int = 1, appearance_channels: int = 3, width: int = 64
     ) -> None:
         super().__init__()
-        self.inputs = drawn_channels, appearance_channels
+        self.inputs = pose_channels, appearance_channels
         self.first = nn.Sequential(Conv2d(sum(self.inputs), width, 3, padding=1), nn.LeakyReLU(0.2))
         widths = (width, 2 * width, 4 * width, 8 * width, 8 * width)
         self.downs = nn.ModuleList(

@@ -35,8 +35,7 @@ class LightUNet(nn.Module):
         drawn (B, K, H/2, W/2), appearance.codes (B, K, D) -> (B, 4, H, W)
     Range:
         output (0, 1)
-    Source: factorized sec 3
-    Differs: ours; the paper's decoder is ``decoders/spade``, with a mask of its own
+    Source: none; a light alternative to ``decoders/spade``
     """
 
     out_channels = 4

@@ -22,7 +22,8 @@ class OcclusionAware(nn.Module):
     Args:
         width: channels at image size, doubled at each level down.
         max_width: maximum channels of a level.
-        downs: number of levels; the sides of the image must be multiples of 2^downs.
+        num_down_blocks: number of levels; the sides of the image must be multiples of
+            2^num_down_blocks.
         blocks: residual blocks on the moved features.
         align_corners: convention of the sampler.
         blend: use the moved source itself where it is visible, and let the network paint only the
@@ -42,13 +43,13 @@ class OcclusionAware(nn.Module):
         *,
         width: int = 64,
         max_width: int = 512,
-        downs: int = 2,
+        num_down_blocks: int = 2,
         blocks: int = 6,
         align_corners: bool = False,
         blend: bool = False,
     ) -> None:
         super().__init__()
-        widths = [min(max_width, width * 2**i) for i in range(downs + 1)]
+        widths = [min(max_width, width * 2**i) for i in range(num_down_blocks + 1)]
         self.first = Conv2d(3, width, 7, padding=3)
         self.norm = nn.BatchNorm2d(width)
         self.downs = nn.ModuleList(Down(a, b) for a, b in pairwise(widths))
@@ -64,7 +65,7 @@ class OcclusionAware(nn.Module):
         """Return what is moved: features, and the image itself if ``blend``.
 
         Shapes:
-            (B, 3, H, W) -> (B, C, H / 2^downs, W / 2^downs), maybe (B, 3, H, W)
+            (B, 3, H, W) -> (B, C, H / 2^n, W / 2^n) for n down blocks, maybe (B, 3, H, W)
         """
         x = F.relu(self.norm(self.first(source)))
         for down in self.downs:

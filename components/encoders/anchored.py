@@ -17,7 +17,7 @@ from registry.roles import ENCODERS
 
 @ENCODERS.register_module("encoders/anchored")
 class Anchored(nn.Module):
-    """Add to the logits of landmark k: -pull |z - a_k|^2, with a pull that fades to nothing.
+    """Add to the logits of landmark k: -strength |z - a_k|^2, with a strength that fades to 0.
 
     Only in training. A detector that has learned nothing puts all landmarks in the middle of the
     image, where they are exchangeable and the decoder cannot use them; getting out of there takes
@@ -28,13 +28,12 @@ class Anchored(nn.Module):
         encoder: its first K maps are the logits.
         num_landmarks: K.
         steps: training steps until the pull is gone.
-        pull: at first, in logits per squared distance; the image is 2 wide.
+        strength: at first, in logits per squared distance; the image is 2 wide.
         radius: of the spiral.
 
     Shapes:
         as the encoder
-    Source: factorized sec 3
-    Differs: ours; the paper's landmarks all start in the middle
+    Source: none
     """
 
     anchors: Tensor
@@ -45,11 +44,11 @@ class Anchored(nn.Module):
         encoder: Encoder,
         num_landmarks: int,
         steps: int = 150,
-        pull: float = 8.0,
+        strength: float = 8.0,
         radius: float = 0.75,
     ) -> None:
         super().__init__()
-        self.encoder, self.pull = encoder, pull
+        self.encoder, self.strength = encoder, strength
         self.register_buffer("anchors", anchors(num_landmarks, radius), persistent=False)
         self.warmup = Warmup(steps)
         self.fills, self.in_channels = encoder.fills, encoder.in_channels
@@ -59,7 +58,7 @@ class Anchored(nn.Module):
         found = as_encoding(self.encoder(image))
         if not self.training:
             return found
-        pull = self.pull * (1 - self.warmup())
+        pull = self.strength * (1 - self.warmup())
         maps = need(found, "maps")
         places = plane(maps.shape[-2], maps.shape[-1], like=maps)
         away = (places - self.anchors[:, None, None]).square().sum(dim=-1)

@@ -31,8 +31,7 @@ class LandmarkFeatures(nn.Module):
     Shapes:
         image (B, 3, H, W), its Pose with features and drawn of one size -> Encoding with codes
         (B, K, D)
-    Source: factorized sec 3
-    Differs: no network of its own; landmarks are weighted by their drawing, not by their map
+    Source: none; a light alternative to ``encoders/part_appearance``, without a network
     """
 
     fills = ("codes",)

@@ -23,8 +23,7 @@ class LightUNet(nn.Module):
         H and W are multiples of 2 ** (levels + 1)
     Range:
         input [0, 1], mapped to [-1, 1] inside; output logits
-    Source: factorized fig 1
-    Differs: ours; ``encoders/unet`` is the paper's, which works at the image's full size
+    Source: none; a light alternative to ``encoders/unet``, which works at full resolution
     """
 
     fills = ("maps", "features")

@@ -26,10 +26,10 @@ class PartAppearance(nn.Module):
         features: channels of the pose encoder's first block, an input in addition to the maps; 0
             replaces them by the image, averaged to the size of the maps, as in the paper.
         out_channels: D.
-        first: width of the first block; 0 for twice the input channels.
+        stem_width: width of the first block; 0 for twice the input channels.
         widths: widths of the decoder stages.
-        downs: width of the downsampling module, for the U-Net of the paper's text; None for that
-            of the official code, set by ``first``.
+        down_widths: width of the downsampling module, for the U-Net of the paper's text; None for
+            that of the official code, set by ``stem_width``.
         reduction: ``mean`` over the map (official code) or ``sum`` (paper).
 
     Shapes:
@@ -47,18 +47,20 @@ class PartAppearance(nn.Module):
         num_landmarks: int,
         features: int = 24,
         out_channels: int = 32,
-        first: int = 0,
+        stem_width: int = 0,
         widths: Sequence[int] = (64,),
-        downs: Sequence[int] | None = None,
+        down_widths: Sequence[int] | None = None,
         reduction: Literal["sum", "mean"] = "mean",
     ) -> None:
         super().__init__()
         self.pixels = not features
         inputs = num_landmarks + (features or 3)
         self.net = (
-            AdditiveUNet(inputs=inputs, first=first, downs=1, widths=widths, outputs=out_channels)
-            if downs is None
-            else PlainUNet(inputs=inputs, downs=downs, widths=widths, outputs=out_channels)
+            AdditiveUNet(
+                inputs=inputs, first=stem_width, downs=1, widths=widths, outputs=out_channels
+            )
+            if down_widths is None
+            else PlainUNet(inputs=inputs, downs=down_widths, widths=widths, outputs=out_channels)
         )
         self.reduction = reduction
         init_xavier(self)

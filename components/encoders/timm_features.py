@@ -40,8 +40,7 @@ class TimmFeatures(nn.Module):
         features are those of the finest level
     Raises:
         ConfigError: the model or weights do not exist; random weights are never a fallback.
-    Source: factorized fig 1
-    Differs: replaces ``encoders/unet``; not in any of the papers
+    Source: none; an alternative to ``encoders/unet``
     """
 
     fills = ("maps", "features")

@@ -19,16 +19,16 @@ class UNet(nn.Module):
 
     Args:
         num_landmarks: K.
-        first: width of the first convolution, a quarter of its block's output; 6 in the official
-            code.
+        stem_width: width of the first convolution, a quarter of its block's output; 6 in the
+            official code.
         widths: widths of the decoder stages.
-        downs: widths of the downsampling modules of one convolution and a pooling, (64, 128, 256,
-            512), for the U-Net of the paper's text; None for that of the official code, set by
-            ``first``.
+        down_widths: widths of the downsampling modules of one convolution and a pooling, (64, 128,
+            256, 512), for the U-Net of the paper's text; None for that of the official code, set by
+            ``stem_width``.
 
     Shapes:
-        (B, 3, H, W) -> Encoding with maps (B, K, H/2, W/2), features (B, 4 first, H/2, W/2) of the
-        first block, or (B, downs[0], H, W) of the first module
+        (B, 3, H, W) -> Encoding with maps (B, K, H/2, W/2), features (B, 4 stem_width, H/2, W/2) of
+        the first block, or (B, down_widths[0], H, W) of the first module
     Range:
         input [0, 1], mapped to [-1, 1] inside; output logits
     Source: factorized eq 3; factorized sec A
@@ -40,15 +40,15 @@ class UNet(nn.Module):
         self,
         *,
         num_landmarks: int,
-        first: int = 6,
+        stem_width: int = 6,
         widths: Sequence[int] = (512, 256, 128),
-        downs: Sequence[int] | None = None,
+        down_widths: Sequence[int] | None = None,
     ) -> None:
         super().__init__()
         self.net = (
-            AdditiveUNet(inputs=3, first=first, downs=4, widths=widths, outputs=num_landmarks)
-            if downs is None
-            else PlainUNet(inputs=3, downs=downs, widths=widths, outputs=num_landmarks)
+            AdditiveUNet(inputs=3, first=stem_width, downs=4, widths=widths, outputs=num_landmarks)
+            if down_widths is None
+            else PlainUNet(inputs=3, downs=down_widths, widths=widths, outputs=num_landmarks)
         )
         init_xavier(self)
 

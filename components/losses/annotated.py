@@ -28,8 +28,7 @@ class Annotated(nn.Module):
     Shapes:
         outputs.landmarks.prob (B, K, h, w), batch.keypoints (B, K, 2), batch.visible (B, K)
         -> scalar
-    Source: keypointgan sec 3.2
-    Differs: ours; the paper learns from annotated poses of other images, here the images have them
+    Source: none
     """
 
     reads = ("landmarks.prob", "batch.keypoints", "batch.visible")

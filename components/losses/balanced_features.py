@@ -23,7 +23,7 @@ class BalancedFeatures(nn.Module):
         weights: of VGG19: ``torchvision`` (downloads once), a file, or ``random`` for runs and
             tests without a download, as in ``losses/perceptual``.
         taps: ``input`` and convolutions, after their ReLU.
-        usual: c, the usual error of each tap.
+        layer_scales: c, the typical error of each tap.
         width: channels of the first convolution, 64 in VGG; others only with random filters.
 
     Shapes:
@@ -47,7 +47,7 @@ class BalancedFeatures(nn.Module):
         *,
         weights: str,
         taps: Sequence[str] = ("input", "conv1_2", "conv2_2", "conv3_2", "conv4_2", "conv5_2"),
-        usual: Sequence[float] = (100.0, 1.6, 2.3, 1.8, 2.8, 100.0),
+        layer_scales: Sequence[float] = (100.0, 1.6, 2.3, 1.8, 2.8, 100.0),
         width: int = 64,
     ) -> None:
         super().__init__()
@@ -59,7 +59,7 @@ class BalancedFeatures(nn.Module):
             input_range="difference",
             width=width,
         )
-        self.register_buffer("usual", torch.tensor(usual), persistent=False)
+        self.register_buffer("usual", torch.tensor(layer_scales), persistent=False)
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         render = need(outputs, "render", "a pipeline with a decoder")

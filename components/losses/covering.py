@@ -14,28 +14,30 @@ from registry.roles import LOSSES
 
 @LOSSES.register_module("losses/covering")
 class Covering(nn.Module):
-    """weight * mean over pixels that have moved of min_k |z - p_k|^2, but at most ``far``.
+    """weight * mean over foreground pixels z of min(``max_sq_distance``, min_k |z - p_k|^2).
 
     That is the error of k-means whose centres are the landmarks. Rendering alone leaves several of
     them at one place, and none on ears and legs, as drawing what is small well gains little.
 
     Args:
         weight: factor.
-        soft: squared distances that differ by less count as equal, so that a landmark is drawn by
-            pixels that another one is just nearer to.
-        far: squared distance beyond which a pixel draws no landmark: a shadow, or another animal.
+        temperature: squared distances that differ by less count as equal, so that a landmark is
+            drawn by pixels that another one is just nearer to.
+        max_sq_distance: squared distance beyond which a pixel draws no landmark: a shadow, or
+            another animal.
 
     Shapes:
         outputs.landmarks.xy (B, K, 2), batch.target, batch.scene (B, 3, H, W) -> scalar
-    Source: zhang sec 3
-    Differs: ours; there, landmarks repel each other, wherever that drives them
+    Source: none
     """
 
     reads = ("landmarks", "batch.target", "batch.scene")
 
-    def __init__(self, *, weight: float = 3.0, soft: float = 0.003, far: float = 0.1) -> None:
+    def __init__(
+        self, *, weight: float = 3.0, temperature: float = 0.003, max_sq_distance: float = 0.1
+    ) -> None:
         super().__init__()
-        self.weight, self.soft, self.far = weight, soft, far
+        self.weight, self.temperature, self.max_sq_distance = weight, temperature, max_sq_distance
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         xy = at_least_float32(need(outputs, "landmarks", "a pipeline with landmarks").xy)
@@ -44,6 +46,6 @@ class Covering(nn.Module):
         places = plane(there.shape[-2], there.shape[-1], like=xy).flatten(0, 1)
         there = there.flatten(1)  # (B, P)
         apart = (places[:, None] - xy[:, None]).square().sum(dim=-1)  # (B, P, K)
-        apart = F.pad(apart, (0, 1), value=self.far)
-        nearest = -self.soft * torch.logsumexp(-apart / self.soft, dim=-1)
+        apart = F.pad(apart, (0, 1), value=self.max_sq_distance)
+        nearest = -self.temperature * torch.logsumexp(-apart / self.temperature, dim=-1)
         return self.weight * ((nearest * there).sum(dim=1) / (there.sum(dim=1) + 1)).mean()

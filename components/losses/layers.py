@@ -22,12 +22,11 @@ class Layers(nn.Module):
     Args:
         mask, foreground, background: weights of the three errors: cross-entropy, and two mean
             absolute differences of colours.
-        rare: weight of a moved pixel in the cross-entropy, where others have 1.
+        pos_weight: weight of a moved pixel in the cross-entropy, where others have 1.
 
     Shapes:
         outputs.layers, batch.target, batch.scene and the source's (B, 3, H, W) -> scalar
-    Source: bkind sec 3
-    Differs: ours; BKinD reconstructs where two frames differ, here a clip's median is one of them
+    Source: none
     """
 
     reads = ("layers.mask", "batch.target", "batch.scene", "batch.source", "batch.source_scene")
@@ -38,11 +37,11 @@ class Layers(nn.Module):
         mask: float = 1.0,
         foreground: float = 2.0,
         background: float = 1.0,
-        rare: float = 2.0,
+        pos_weight: float = 2.0,
     ) -> None:
         super().__init__()
         self.weights = (mask, foreground, background)
-        self.rare = rare
+        self.pos_weight = pos_weight
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         layers = need(outputs, "layers", "a pipeline with a compositor")
@@ -52,7 +51,7 @@ class Layers(nn.Module):
         ).detach()  # gradients are for the outputs only
         there = at_least_float32(there)
         mask = at_least_float32(need(layers, "mask", "compositors/opacity")).clamp(1e-6, 1 - 1e-6)
-        weight = 1 + (self.rare - 1) * there
+        weight = 1 + (self.pos_weight - 1) * there
         scene = need(batch, "source_scene")
         hidden = 1 + 9 * foreground_mask(need(batch, "source"), scene)
         errors = (

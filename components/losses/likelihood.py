@@ -18,8 +18,8 @@ class Likelihood(nn.Module):
 
     Args:
         weight: factor; 0.1 in the official code.
-        rises: training steps after which the factor is ten times as large, once for each; (100 000,
-            200 000) in the official code, where the learning rate falls to a tenth.
+        milestones: training steps after which the factor is ten times as large, once for each; (100
+            000, 200 000) in the official code, where the learning rate falls to a tenth.
 
     Shapes:
         render and batch.target (B, 3, H, W) -> scalar
@@ -30,16 +30,16 @@ class Likelihood(nn.Module):
     reads = ("render", "batch.target")
     done: Tensor
 
-    def __init__(self, *, weight: float = 0.1, rises: Sequence[int] = ()) -> None:
+    def __init__(self, *, weight: float = 0.1, milestones: Sequence[int] = ()) -> None:
         super().__init__()
-        self.weight, self.rises = weight, tuple(rises)
+        self.weight, self.milestones = weight, tuple(milestones)
         self.register_buffer("done", torch.tensor(0))  # saved, so that a resumed run goes on
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         render = at_least_float32(need(outputs, "render", "a pipeline with a decoder"))
         target = need(batch, "target", "the training dataset (data.train)")
         error = (render - target).square().sum(dim=(1, 2, 3)).mean() / 2
-        factor = 10.0 ** sum((self.done >= step).to(error) for step in self.rises)
+        factor = 10.0 ** sum((self.done >= step).to(error) for step in self.milestones)
         if self.training:
             self.done += 1
         return self.weight * factor * error

@@ -22,8 +22,7 @@ class MotionMask(nn.Module):
 
     Shapes:
         outputs.motion.weights (B, K + 1, h, w), batch.driving, batch.scene (B, 3, H, W) -> scalar
-    Source: fomm sec 3.2
-    Differs: ours
+    Source: none
     """
 
     reads = ("motion.weights", "batch.driving", "batch.scene")

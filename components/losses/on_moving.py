@@ -19,25 +19,24 @@ class OnMoving(nn.Module):
 
     Args:
         weight: factor.
-        reach: by which what moves is widened, in widths of the image.
+        radius: by which what moves is widened, in widths of the image.
 
     Shapes:
         outputs.landmarks.prob (B, K, h, w), batch.target, batch.scene (B, 3, H, W) -> scalar
-    Source: zhang sec 3
-    Differs: ours; in the video variant of Zhang et al., landmarks are drawn to strong optical flow
+    Source: none; ``losses/flow_strength`` has the same aim, with optical flow
     """
 
     reads = ("landmarks.prob", "batch.target", "batch.scene")
 
-    def __init__(self, *, weight: float = 0.05, reach: float = 0.1) -> None:
+    def __init__(self, *, weight: float = 0.05, radius: float = 0.1) -> None:
         super().__init__()
-        self.weight, self.reach = weight, reach
+        self.weight, self.radius = weight, radius
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         prob = at_least_float32(need(need(outputs, "landmarks"), "prob"))
         there = foreground_mask(need(batch, "target"), need(batch, "scene"))
         there = F.interpolate(there, prob.shape[-2:], mode="area")
-        reach = round(self.reach * prob.shape[-1])
+        reach = round(self.radius * prob.shape[-1])
         near = dilate(there, reach)
         share = (prob * near).sum(dim=(-2, -1))
         seen = near.amax(dim=(-2, -1)) > 0.5  # something moves in this image

@@ -51,7 +51,7 @@ class Perceptual(nn.Module):
             0..255.
         distance: ``l2`` squares the differences, ``l1`` (FOMM) takes absolute values.
         scales: scales of the pyramid; 1 is the image itself, 0.5 half its size.
-        side: resize images to this side first, 224 in AutoLink; None keeps their size.
+        input_size: resize images to this side first, 224 in AutoLink; None keeps their size.
         weight: factor; 10 in KeypointGAN, 6000 in IMM (its sum of six taps times 1000).
         width: channels of the first convolution, 64 in VGG; others only with random filters.
 
@@ -87,7 +87,7 @@ class Perceptual(nn.Module):
         input_range: Literal["imagenet", "caffe", "signed", "difference", "grey"] = "imagenet",
         distance: Literal["l2", "l1"] = "l2",
         scales: Sequence[float] = (1,),
-        side: int | None = None,
+        input_size: int | None = None,
         weight: float = 1.0,
         width: int = 64,
     ) -> None:
@@ -105,7 +105,7 @@ class Perceptual(nn.Module):
         self.factors = [round(1 / scale) for scale in scales]
         if any(scale * factor != 1 for scale, factor in zip(scales, self.factors)):
             raise ValueError(f"scales must be 1, 1/2, 1/3, 1/4 and so on, not {tuple(scales)}.")
-        self.taps, self.distance, self.side = list(taps), distance, side
+        self.taps, self.distance, self.input_size = list(taps), distance, input_size
         self.relu = relu
         self.weight = weight
         last = max((convs.index(tap) for tap in taps if tap != "input"), default=-1)
@@ -138,8 +138,10 @@ class Perceptual(nn.Module):
         Shapes:
             (B, 3, H, W), (B, 3, H, W), (B, 1, H, W) or None -> scalar
         """
-        if self.side is not None:
-            resized = partial(F.interpolate, size=self.side, mode="bilinear", align_corners=False)
+        if self.input_size is not None:
+            resized = partial(
+                F.interpolate, size=self.input_size, mode="bilinear", align_corners=False
+            )
             image, target = resized(image), resized(target)
         errors = torch.stack(
             [

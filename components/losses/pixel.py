@@ -16,7 +16,7 @@ class Pixel(nn.Module):
     """weight * mean |image - target|, or with ``l2`` weight * mean (image - target)^2.
 
     Args:
-        of: which image: the render, or the moved source before any repainting.
+        output_key: which image: the render, or the moved source before any repainting.
         weight: factor.
         distance: ``l2`` in DRNET.
 
@@ -26,16 +26,16 @@ class Pixel(nn.Module):
     def __init__(
         self,
         *,
-        of: Literal["render", "deformed"] = "render",
+        output_key: Literal["render", "deformed"] = "render",
         weight: float = 1.0,
         distance: Literal["l1", "l2"] = "l1",
     ) -> None:
         super().__init__()
         self.distance = distance
-        self.of, self.weight, self.reads = of, weight, (of, "batch.target")
+        self.output_key, self.weight, self.reads = output_key, weight, (output_key, "batch.target")
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        image = need(outputs, self.of, "a pipeline with a decoder")
+        image = need(outputs, self.output_key, "a pipeline with a decoder")
         target = need(batch, "target", "the training dataset (data.train)")
         error = at_least_float32(image) - target
         return self.weight * (error.abs() if self.distance == "l1" else error.square()).mean()

@@ -24,8 +24,7 @@ class Consistency:
     differ, so even a landmark that finds a body part has a little. If there is one clip, its frames
     are compared instead.
 
-    Source: factorized sec 4.2
-    Differs: ours; the paper shows pictures
+    Source: none
     """
 
     baseline = "still_landmarks"

@@ -32,7 +32,7 @@ class EmbeddingDistance(ImageScore):
             averaged over the image, codes of parts are concatenated. A network trained on another
             range or size must convert its input itself.
         weights: checkpoint of a run whose encoder is the judge; ``own`` if it has its own weights.
-        part: the judge's name in that run.
+        submodule: the judge's name in that run.
 
     Raises:
         ConfigError: the checkpoint does not fit.
@@ -46,10 +46,10 @@ class EmbeddingDistance(ImageScore):
         *,
         encoder: Encoder,
         weights: str,
-        part: Literal["encoder", "appearance_encoder"] = "encoder",
+        submodule: Literal["encoder", "appearance_encoder"] = "encoder",
     ) -> None:
         if weights != "own":
-            load_submodule(cast(nn.Module, encoder), load(weights), part, weights)
+            load_submodule(cast(nn.Module, encoder), load(weights), submodule, weights)
         super().__init__()
         self.encoder = encoder.eval()
         self.all: list[Moments] = [(0, 0.0, 0.0), (0, 0.0, 0.0)]  # of renders, of targets

@@ -32,9 +32,7 @@ class Equivariance:
     have those that mark a place of a still background, although they follow the warp. Also
     reported is the mean distance itself, in percent of the image.
 
-    Source: fomm sec 3.3; lorenz sec 3
-    Differs: there it is a loss; the measure is ours. For two series of points it is 1 minus Lin's
-        concordance coefficient
+    Source: none; for two series of points it is 1 minus Lin's concordance coefficient
     """
 
     baseline = "still_landmarks"

@@ -32,8 +32,7 @@ class Jitter:
 
     Raises:
         ValueError: no frame has both neighbours.
-    Source: lee sec 3
-    Differs: ours; the paper only shows pictures
+    Source: none
     """
 
     baseline = "still_landmarks"

@@ -21,8 +21,7 @@ class MaskIou:
     The baseline predicts the mean mask of ``data.fit``. Also reported are the mean of the predicted
     mask and its binarisation, the mean of ``|2 m - 1|``: 1 for a binary mask.
 
-    Source: factorized sec 4.2; factorized fig 3
-    Differs: ours; the paper shows masks and discusses how binary they are, without a number
+    Source: none
     """
 
     reads = ("layers.mask",)

@@ -24,8 +24,7 @@ class StateError:
     A figure per time step is also reported; the baseline keeps the landmarks of the last seen
     frame.
 
-    Source: factorized sec D
-    Differs: ours; the papers score only the rendered frames
+    Source: none
     """
 
     reads = ("states", "true_states")

@@ -34,9 +34,9 @@ class DenseMotion(nn.Module):
         dropout: probability of leaving a landmark's motion out of an image in training, so that
             each landmark must move its own part (TPSM).
         dropout_until: steps after which nothing is left out any more; None: never.
-        reach: distance within which a landmark turns as its neighbours move around it; 0: it turns
+        radius: distance within which a landmark turns as its neighbours move around it; 0: it turns
             as its own affine map or covariance does.
-        near: distance from a landmark at which its weight has fallen to exp(-1/2) before the
+        prior_std: distance from a landmark at which its weight has fallen to exp(-1/2) before the
             hourglass has learned anything; beyond twice that, the background wins. 0: all weights
             start equal.
         grid: coordinate convention; ``corners`` in the official code.
@@ -65,14 +65,14 @@ class DenseMotion(nn.Module):
         occlusion: bool = True,
         dropout: float = 0.0,
         dropout_until: int | None = None,
-        reach: float = 0.0,
-        near: float = 0.0,
+        radius: float = 0.0,
+        prior_std: float = 0.0,
         grid: Grid = "half_pixel",
         align_corners: bool = False,
     ) -> None:
         super().__init__()
         self.stride, self.variance = stride, variance
-        self.reach, self.near = reach, near
+        self.radius, self.prior_std = radius, prior_std
         self.grid, self.align_corners = grid, align_corners
         self.hourglass = AvgpoolHourglass(
             inputs=4 * (num_landmarks + 1), width=width, max_width=max_width, depth=depth
@@ -96,7 +96,7 @@ class DenseMotion(nn.Module):
         height, width = small.shape[-2:]
         drawn = self._draw(landmarks, small) - self._draw(source_landmarks, small)
         motions = local_motions(
-            landmarks, source_landmarks, height, width, self.grid, background, self.reach
+            landmarks, source_landmarks, height, width, self.grid, background, self.radius
         )
         # all moved copies in one tall image: the source itself is not copied
         moved = warp(small, motions.flatten(1, 2), align_corners=self.align_corners)
@@ -105,7 +105,7 @@ class DenseMotion(nn.Module):
         seen = torch.cat((shown[:, None], moved), dim=1).transpose(1, 2)
         features = self.hourglass(seen.flatten(1, 2))
         logits = at_least_float32(self.mask(features))
-        if self.near:
+        if self.prior_std:
             logits = logits + self._nearness(landmarks.xy, height, width)
         weights = self.share(logits)
         return Motion(
@@ -118,11 +118,11 @@ class DenseMotion(nn.Module):
         )
 
     def _nearness(self, xy: Tensor, height: int, width: int) -> Tensor:
-        """Return logits (B, K + 1, h, w): -d^2 / (2 near^2), and -2 for the background."""
+        """Return logits (B, K + 1, h, w): -d^2 / (2 prior_std^2), and -2 for the background."""
         places = plane(height, width, self.grid, xy)
         away = (places - at_least_float32(xy)[:, :, None, None]).square().sum(dim=-1)
         # exp(-20) is nothing; below exp(-87), a CPU needs up to 60 times as long
-        near = (-away / (2 * self.near**2)).clamp(min=-20.0)
+        near = (-away / (2 * self.prior_std**2)).clamp(min=-20.0)
         return F.pad(near, (0, 0, 0, 0, 1, 0), value=-2.0)
 
     def _draw(self, landmarks: Landmarks, like: Tensor) -> Tensor:

@@ -39,8 +39,8 @@ class ThinPlate(nn.Module):
         masks: how many visibilities it predicts: 1, of the size of the motion; or that of the image
             and each half as large as the one before.
         dropout: probability of leaving a set's motion out of an image in training.
-        dropout_first: the same in the first step; it rises to ``dropout``.
-        dropout_rise: over this many steps.
+        dropout_start: the same in the first step; it rises to ``dropout``.
+        dropout_warmup: over this many steps.
         dropout_until: steps after which nothing is left out any more; None: never.
         grid: coordinate convention; ``corners`` in the official code.
         align_corners: convention of the sampler; True in the official code.
@@ -69,8 +69,8 @@ class ThinPlate(nn.Module):
         variance: float = 0.01,
         masks: int = 4,
         dropout: float = 0.0,
-        dropout_first: float = 0.0,
-        dropout_rise: int = 0,
+        dropout_start: float = 0.0,
+        dropout_warmup: int = 0,
         dropout_until: int | None = None,
         grid: Grid = "half_pixel",
         align_corners: bool = False,
@@ -96,7 +96,7 @@ class ThinPlate(nn.Module):
         )
         self.mask = Conv2d(self.hourglass.channels, motions, 7, padding=3)
         self.share = MotionDropout(
-            first=dropout_first, last=dropout, rise=dropout_rise, until=dropout_until
+            first=dropout_start, last=dropout, rise=dropout_warmup, until=dropout_until
         )
         larger = [self.hourglass.channels // 2**i for i in range(ups + 1)]
         self.ups = nn.ModuleList(Up(a, b, "instance") for a, b in pairwise(larger))

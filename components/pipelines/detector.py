@@ -25,15 +25,15 @@ class Detector(nn.Module):
     Args:
         encoder: maps an image to maps of landmarks.
         bottleneck: maps these to landmarks.
-        turns: quarter turns of a (square) image whose maps ``predict`` averages: 4 for a model that
-            learned from pictures turned in any direction.
+        tta_rotations: quarter turns of a (square) image whose maps ``predict`` averages: 4 for a
+            model that learned from pictures turned in any direction.
 
     Source: thewlis sec 3
     """
 
-    def __init__(self, *, encoder: Encoder, bottleneck: Bottleneck, turns: int = 1) -> None:
+    def __init__(self, *, encoder: Encoder, bottleneck: Bottleneck, tta_rotations: int = 1) -> None:
         super().__init__()
-        self.encoder, self.bottleneck, self.turns = encoder, bottleneck, turns
+        self.encoder, self.bottleneck, self.tta_rotations = encoder, bottleneck, tta_rotations
         read = (f"landmarks.{name}" for name in bottleneck.fills)
         self.infers = frozenset({"landmarks", *read})
         self.fills = self.infers | {"warped_landmarks"}
@@ -75,10 +75,10 @@ class Detector(nn.Module):
             (B, 3, H, W) in [0, 1] -> Outputs with landmarks
         """
         maps = self._maps(images)
-        for turn in range(1, self.turns):
+        for turn in range(1, self.tta_rotations):
             turned = self._maps(torch.rot90(images, turn, (-2, -1)))
             maps = maps + torch.rot90(turned, -turn, (-2, -1))
-        return Outputs(landmarks=self.bottleneck(maps / self.turns))
+        return Outputs(landmarks=self.bottleneck(maps / self.tta_rotations))
 
     def infer(self, batch: Batch) -> Outputs:
         """Return what metrics read: driving's landmarks.

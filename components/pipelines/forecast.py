@@ -36,9 +36,9 @@ class Forecast(nn.Module):
             other landmarks.
         predictor: maps states and a number of steps to predictions; its ``state`` is the kind of
             state (components/ops/landmark_states.py).
-        seen: number of true states that the predictor sees in training.
+        train_context: number of true states that the predictor sees in training.
         steps: number of further states that it predicts from its own predictions in training.
-        given: number of frames that it sees at inference; None for as many as in training.
+        context: number of frames that it sees at inference; None for as many as in training.
 
     Source: factorized sec D; factorized fig 8; monkeynet sec 3.5
     """
@@ -52,15 +52,15 @@ class Forecast(nn.Module):
         *,
         image_pipeline: Pipeline,
         predictor: Predictor,
-        seen: int = 10,
+        train_context: int = 10,
         steps: int = 10,
-        given: int | None = None,
+        context: int | None = None,
     ) -> None:
         super().__init__()
         self.image_pipeline = image_pipeline.requires_grad_(False).eval()
         self.predictor = predictor
-        self.seen, self.steps = seen, steps
-        self.given = self.frames = given or seen
+        self.train_context, self.steps = train_context, steps
+        self.context = self.frames = context or train_context
         if predictor.latent:
             self.fills |= {"divergence"}
 
@@ -75,13 +75,14 @@ class Forecast(nn.Module):
         states = batch.states
         if states is None:
             states = self.read(need(batch, "frames", "a data set of clips (data.train)"))
-        wanted = self.seen + self.steps
+        wanted = self.train_context + self.steps
         if states.shape[1] < wanted:
             raise ValueError(
-                f"pipelines/forecast: clips of {states.shape[1]} frames are too short for seen="
-                f"{self.seen} and steps={self.steps}. Set data.train.length={wanted}."
+                f"pipelines/forecast: clips of {states.shape[1]} frames are too short for "
+                f"train_context={self.train_context} and steps={self.steps}. "
+                f"Set data.train.length={wanted}."
             )
-        predicted = self.predictor(states[:, : self.seen], self.steps)
+        predicted = self.predictor(states[:, : self.train_context], self.steps)
         return Outputs(
             states=predicted,
             true_states=states[:, 1:wanted],
@@ -156,11 +157,11 @@ class Forecast(nn.Module):
         return self.image_pipeline.predict(images)
 
     def infer(self, batch: Batch) -> Outputs:
-        """Return what metrics read: predictions for all frames after the ``given`` ones.
+        """Return what metrics read: predictions for all frames after the first ``context``.
 
         Shapes:
             Batch with frames (B, T, 3, H, W) -> Outputs with states, true_states, frames, each of
-            T - given steps
+            T - context steps
         """
         return self._played(batch, self.predictor)
 
@@ -181,30 +182,30 @@ class Forecast(nn.Module):
     def copy_last(self, batch: Batch) -> Outputs:
         """Predict that nothing moves: repeat the last given frame and its state."""
         last, states, steps = self._split(batch)
-        still = states[:, self.given - 1 : self.given].expand(-1, steps, -1, -1)
+        still = states[:, self.context - 1 : self.context].expand(-1, steps, -1, -1)
         frames = last[:, None].expand(-1, steps, -1, -1, -1)
-        return Outputs(states=still, true_states=states[:, self.given :], frames=frames)
+        return Outputs(states=still, true_states=states[:, self.context :], frames=frames)
 
     @torch.no_grad()
     def _played(self, batch: Batch, predictor: Callable[[Tensor, int], Tensor]) -> Outputs:
         last, states, steps = self._split(batch)
-        predicted = predictor(states[:, : self.given], steps)[:, -steps:]
+        predicted = predictor(states[:, : self.context], steps)[:, -steps:]
         return Outputs(
             states=predicted,
-            true_states=states[:, self.given :],
+            true_states=states[:, self.context :],
             frames=self.render(last, predicted),
         )
 
     def _split(self, batch: Batch) -> tuple[Tensor, Tensor, int]:
         """Return the last given frame, the states of all frames, and the number of steps ahead."""
         frames = need(batch, "frames", "a data set of clips (data.test)")
-        steps = frames.shape[1] - self.given
+        steps = frames.shape[1] - self.context
         if steps < 1:
             raise ValueError(
                 f"pipelines/forecast: nothing is left to predict in clips of {frames.shape[1]} "
-                f"frames, of which {self.given} are given. Increase data.test.length."
+                f"frames, of which {self.context} are given. Increase data.test.length."
             )
-        return frames[:, self.given - 1], self.read(frames), steps
+        return frames[:, self.context - 1], self.read(frames), steps
 
     def prepare(self, dataset: Any, cache: RunCache) -> StateClips:
         """Return the states of all frames of a data set, so that training no longer needs images.

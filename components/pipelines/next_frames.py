@@ -23,7 +23,7 @@ class NextFrames(nn.Module):
 
     Args:
         predictor: maps frames and a number of steps to predictions.
-        given: number of frames that it sees at inference.
+        context: number of frames that it sees at inference.
         samples: how many further futures metrics look at, besides the likeliest one.
         clip_critic: judges futures that are drawn as at inference, without their outcome.
 
@@ -37,7 +37,7 @@ class NextFrames(nn.Module):
         self,
         *,
         predictor: FramePredictor,
-        given: int = 10,
+        context: int = 10,
         samples: int = 0,
         clip_critic: Critic | None = None,
     ) -> None:
@@ -45,7 +45,7 @@ class NextFrames(nn.Module):
         if samples and not predictor.latent:
             raise ValueError(f"{type(predictor).__name__} knows one future only: set samples=0.")
         self.predictor, self.clip_critic = predictor, clip_critic
-        self.given = self.frames = given
+        self.context = self.frames = context
         self.samples = samples
         known = {"divergence"} if predictor.latent else set()
         self.fills = frozenset({"frames", *known, *(("image_critic",) if clip_critic else ())})
@@ -56,9 +56,9 @@ class NextFrames(nn.Module):
         predicted = self.predictor(clip, 0)
         outputs: dict[str, Any] = {"divergence": self.predictor.divergence}
         if self.clip_critic is not None:
-            steps = clip.shape[1] - self.given
-            drawn = self.predictor(clip[:, : self.given], steps)[:, -steps:]
-            true = clip[:, self.given :]
+            steps = clip.shape[1] - self.context
+            drawn = self.predictor(clip[:, : self.context], steps)[:, -steps:]
+            true = clip[:, self.context :]
             outputs["image_critic"] = critic_scores(self.clip_critic, drawn, true)
         return Outputs(frames=predicted, **outputs)
 
@@ -94,16 +94,16 @@ class NextFrames(nn.Module):
 
     @torch.no_grad()
     def infer(self, batch: Batch) -> Outputs:
-        """Return what metrics read: predictions for all frames after the ``given`` ones.
+        """Return what metrics read: predictions for all frames after the first ``context``.
 
         Shapes:
-            Batch with frames (B, T, 3, H, W) -> Outputs with frames of T - given steps and, in
-            extra, samples (B, N, T - given, 3, H, W)
+            Batch with frames (B, T, 3, H, W) -> Outputs with frames of T - context steps and, in
+            extra, samples (B, N, T - context, 3, H, W)
         """
         seen, steps = self._split(batch)
         extra = {}
         if self.samples:
-            shape = (len(seen), self.given - 1 + steps, self.predictor.latent)
+            shape = (len(seen), self.context - 1 + steps, self.predictor.latent)
             call: Any = self.predictor  # with noise
             drawn = [
                 call(seen, steps, n)[:, -steps:] for n in fixed_noise(self.samples, shape, seen)
@@ -123,10 +123,10 @@ class NextFrames(nn.Module):
     def _split(self, batch: Batch) -> tuple[Tensor, int]:
         """Return the given frames and the number of those that follow."""
         clip = need(batch, "frames", "a data set of clips (data.test)")
-        steps = clip.shape[1] - self.given
+        steps = clip.shape[1] - self.context
         if steps < 1:
             raise ValueError(
                 f"pipelines/next_frames: nothing is left to predict in clips of {clip.shape[1]} "
-                f"frames, of which {self.given} are given. Increase data.test.length."
+                f"frames, of which {self.context} are given. Increase data.test.length."
             )
-        return clip[:, : self.given], steps
+        return clip[:, : self.context], steps

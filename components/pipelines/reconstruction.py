@@ -55,20 +55,20 @@ class Reconstruction(nn.Module):
         prior_image_critic: judges images rendered from prior poses, given the source (D_X).
         prior_image_history: number of earlier ones, each with its source, kept to train that
             critic; 0 for none.
-        prior_image_side: side in pixels of the images in that pool.
+        prior_image_size: side in pixels of the images in that pool.
         image_critic: judges renders against their targets (the factorized model's on KTH).
         scene_critic: tells whether two drawn poses are of the same clip (DRNET's); training batches
             come from ``transforms/both_ways``.
         through_bottleneck: the decoder sees the drawn landmarks; if False, it sees the encoder's
             pose image itself and the bottleneck only reads points (the CycleGAN rows).
-        bottleneck_apart: the bottleneck's weights learn only from its own losses (the regressor
+        isolate_bottleneck: the bottleneck's weights learn only from its own losses (the regressor
             of KeypointGAN); gradients of reconstruction and prior pass through without changing it.
         prior_cycle: also encode the image rendered from a prior pose (CycleGAN's second cycle).
         reference_bottleneck: frozen copy of the pre-trained bottleneck that tells front from back
             at test time.
         flip_pairs: left and right landmarks that this correction exchanges.
-        mutual: training batches come from ``transforms/both_ways``: their second half is the first
-            with source and driving image exchanged, so every image is encoded once.
+        symmetric_pairs: training batches come from ``transforms/both_ways``: their second half is
+            the first with source and driving image exchanged, so every image is encoded once.
 
     Source: keypointgan eq 1; keypointgan eq 3; keypointgan eq 6; keypointgan fig 2
     Source: factorized fig 1
@@ -86,15 +86,15 @@ class Reconstruction(nn.Module):
         prior: Prior | None = None,
         prior_image_critic: Critic | None = None,
         prior_image_history: int = 0,
-        prior_image_side: int = 0,
+        prior_image_size: int = 0,
         image_critic: Critic | None = None,
         scene_critic: Critic | None = None,
         through_bottleneck: bool = True,
-        bottleneck_apart: bool = False,
+        isolate_bottleneck: bool = False,
         prior_cycle: bool = False,
         reference_bottleneck: Bottleneck | None = None,
         flip_pairs: Sequence[Sequence[int]] = (),
-        mutual: bool = False,
+        symmetric_pairs: bool = False,
     ) -> None:
         super().__init__()
         if decoder.out_channels != (3 if compositor is None else compositor.in_channels):
@@ -118,23 +118,23 @@ class Reconstruction(nn.Module):
         self.prior_image_critic = prior_image_critic
         self.prior_image_history = None
         if prior_image_critic is not None and prior_image_history:
-            if not prior_image_side:
-                raise ValueError("prior_image_history stores images: set prior_image_side.")
-            shape = (6, prior_image_side, prior_image_side)
+            if not prior_image_size:
+                raise ValueError("prior_image_history stores images: set prior_image_size.")
+            shape = (6, prior_image_size, prior_image_size)
             self.prior_image_history = ImagePool(size=prior_image_history, shape=shape)
         self.image_critic = image_critic
         self.scene_critic = scene_critic
         self.through_bottleneck = through_bottleneck
-        self.bottleneck_apart = bottleneck_apart
+        self.isolate_bottleneck = isolate_bottleneck
         self.prior_cycle = prior_cycle
         if reference_bottleneck is not None:
             reference_bottleneck.requires_grad_(False)
         self.reference_bottleneck = reference_bottleneck
         self.flip_pairs = [tuple(pair) for pair in flip_pairs]
-        self.mutual = mutual
+        self.symmetric_pairs = symmetric_pairs
         self.blank = rasterizer.blank
         self.reads_prior = (
-            bottleneck_apart or prior_cycle or prior is not None or prior_image_critic is not None
+            isolate_bottleneck or prior_cycle or prior is not None or prior_image_critic is not None
         )
         # the source's pose is computed only if a part needs it
         self.needs_pose = appearance_encoder is not None and appearance_encoder.needs_pose
@@ -165,7 +165,7 @@ class Reconstruction(nn.Module):
             yield from ("layers", *(f"layers.{name}" for name in self.compositor.fills))
         if self.reads_prior:
             yield "prior_drawn"
-        if self.bottleneck_apart:
+        if self.isolate_bottleneck:
             yield from ("redrawn", "prior_landmarks")
         if self.prior_cycle:
             yield "prior_cycle"
@@ -180,7 +180,7 @@ class Reconstruction(nn.Module):
         driving, source = need(batch, "driving", data), need(batch, "source", data)
 
         pose = self._pose(driving)  # y = Phi(x), p = eta(y), y* = beta(p)
-        mutual = self.mutual and self.training
+        mutual = self.symmetric_pairs and self.training
         source_pose = swap_halves(pose) if mutual else self._source_pose(source)
         appearance = self._appearance(source, source_pose)
         render, layers = self._render(
@@ -223,7 +223,7 @@ class Reconstruction(nn.Module):
         terms: dict[str, Any] = {"prior_drawn": prior_drawn}
         if self.prior is not None:
             terms["pose_critic"] = self.prior(pose_image, prior_drawn)
-        if self.bottleneck_apart:
+        if self.isolate_bottleneck:
             terms["redrawn"] = self.rasterizer(self.bottleneck(pose_image.detach()))
             terms["prior_landmarks"] = self.bottleneck(prior_drawn)
         if self.prior_image_critic is not None or self.prior_cycle:
@@ -243,7 +243,7 @@ class Reconstruction(nn.Module):
     def _pose(self, image: Tensor) -> Pose:
         encoding = as_encoding(self.encoder(image))
         maps = need(encoding, "maps")
-        read = partial(frozen_call, self.bottleneck) if self.bottleneck_apart else self.bottleneck
+        read = partial(frozen_call, self.bottleneck) if self.isolate_bottleneck else self.bottleneck
         landmarks = read(maps)
         drawn = self.rasterizer(landmarks) if self.through_bottleneck else maps
         return Pose(encoding=encoding, landmarks=landmarks, drawn=drawn)
@@ -271,7 +271,7 @@ class Reconstruction(nn.Module):
         """Return the trained parameters, one group per player; clipping is per group."""
         names = ("prior", "prior_image_critic", "image_critic", "scene_critic")
         apart = {name: getattr(self, name) for name in names}
-        if self.bottleneck_apart:
+        if self.isolate_bottleneck:
             apart["bottleneck"] = self.bottleneck
         groups = {k: list(m.parameters()) for k, m in apart.items() if m is not None}
         taken = {id(p) for group in groups.values() for p in group}

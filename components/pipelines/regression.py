@@ -12,7 +12,7 @@ from registry.roles import PIPELINES
 
 @PIPELINES.register_module("pipelines/regression")
 class Regression(nn.Module):
-    """image_pipeline -> linear layer, which ``keypoint-zoo name --model`` fits to a few labels.
+    """image_pipeline -> linear layer, which ``keypoint-zoo fit --model`` fits to a few labels.
 
     Args:
         image_pipeline: trained and frozen; finds K landmarks in an image.

@@ -38,7 +38,7 @@ class Savp(nn.Module):
         latent: numbers of the vector; 32 for KTH, 8 for BAIR. 0 for the deterministic variant.
         width: channels of the largest map; 32 in the official code.
         posterior_width: the same of the network that reads the vector; 64 in the official code.
-        seen: frames that it sees in training before it goes on from its own.
+        train_context: frames that it sees in training before it goes on from its own.
 
     Shapes:
         frames (B, T, 3, H, W), steps, noise (B, T - 1 + steps, latent)
@@ -57,10 +57,10 @@ class Savp(nn.Module):
         latent: int = 8,
         width: int = 32,
         posterior_width: int = 64,
-        seen: int = 10,
+        train_context: int = 10,
     ) -> None:
         super().__init__()
-        self.latent, self.seen = latent, seen
+        self.latent, self.train_context = latent, train_context
         self.divergence: Tensor | None = None
         w, z = width, latent
         shrinking = ((6, w, 5), (w, 2 * w, 3), (2 * w, 4 * w, 3))
@@ -92,7 +92,7 @@ class Savp(nn.Module):
         memory: Memory = [None] * len(self.memories)
         found: list[Tensor] = []
         for t, vector in enumerate(vectors.unbind(dim=1)):
-            known = t < (min(self.seen, len(true)) if self.training else len(true))
+            known = t < (min(self.train_context, len(true)) if self.training else len(true))
             image = true[t] if known else found[-1]
             found.append(self._next(image, true[0], vector, memory))
         return torch.stack(found, dim=1)

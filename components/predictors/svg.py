@@ -25,8 +25,8 @@ class Svg(nn.Module):
         encoder: a frame to a vector and larger maps: ``encoders/embedding``.
         predictor: continues the vectors, taken as points: ``predictors/learned_prior``.
         decoder: ``decoders/embedding``.
-        seen: whose maps it sees: in the official code those of the frame before, but at most of
-            this one.
+        train_context: whose maps it sees: in the official code those of the frame before, but at
+            most of this one.
 
     Shapes:
         frames (B, T, 3, H, W), steps, noise -> (B, T - 1 + steps, 3, H, W)
@@ -36,16 +36,16 @@ class Svg(nn.Module):
     """
 
     def __init__(
-        self, *, encoder: Encoder, predictor: Predictor, decoder: Decoder, seen: int = 10
+        self, *, encoder: Encoder, predictor: Predictor, decoder: Decoder, train_context: int = 10
     ) -> None:
         super().__init__()
         self.encoder, self.predictor, self.decoder = encoder, predictor, decoder
-        self.seen, self.latent = seen, predictor.latent
+        self.train_context, self.latent = train_context, predictor.latent
         self.divergence: Tensor | None = None
 
     def forward(self, frames: Tensor, steps: int, noise: Tensor | None = None) -> Tensor:
         states, levels = self._read(frames)
-        last = min(self.seen, frames.shape[1]) - 1
+        last = min(self.train_context, frames.shape[1]) - 1
         joined = [level[:, last : last + 1] for level in levels]
         drawn: list[Tensor] = []
 

@@ -22,10 +22,10 @@ class MaskPatches:
     renders from a whole source mostly copies it.
 
     Args:
-        of: ``driving`` makes the source of the driving image, as in AutoLink, whatever the pairs of
-            the data set; ``source`` masks the source that is there.
+        input_key: ``driving`` makes the source of the driving image, as in AutoLink, whatever the
+            pairs of the data set; ``source`` masks the source that is there.
         cells: the image is cut into cells x cells patches.
-        missing: probability that a patch is painted.
+        mask_ratio: probability that a patch is painted.
 
     Shapes:
         Batch, seeds (B,) -> Batch
@@ -35,15 +35,15 @@ class MaskPatches:
     def __init__(
         self,
         *,
-        of: Literal["source", "driving"] = "source",
+        input_key: Literal["source", "driving"] = "source",
         cells: int = 16,
-        missing: float = 0.8,
+        mask_ratio: float = 0.8,
     ) -> None:
-        self.of, self.cells, self.missing = of, cells, missing
+        self.input_key, self.cells, self.mask_ratio = input_key, cells, mask_ratio
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
-        source = need(batch, self.of, "the training dataset (data.train)")
+        source = need(batch, self.input_key, "the training dataset (data.train)")
         draws = ItemRandom(seeds, 9, source.device).uniform(0, 1, 1, self.cells, self.cells)
-        kept = F.interpolate((draws > self.missing).to(source), size=source.shape[-2:])
+        kept = F.interpolate((draws > self.mask_ratio).to(source), size=source.shape[-2:])
         # grey is 0 for a network that maps images to [-1, 1]
         return replace(batch, source=torch.where(kept > 0, source, 0.5))

@@ -23,8 +23,7 @@ class Similarity:
 
     Shapes:
         seeds (B,) -> Spline of B
-    Source: bkind sec 3
-    Differs: ours; BKinD turns by quarters of a circle
+    Source: none
     """
 
     def __init__(self, *, rotation: float = 10.0, scale: float = 0.1, shift: float = 0.1) -> None:

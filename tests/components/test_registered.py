@@ -58,19 +58,19 @@ EXAMPLES = {
     "bottlenecks/coordinates": dict(num_landmarks=3, in_channels=8),
     "bottlenecks/direction": {},
     "bottlenecks/gaussian": {},
-    "bottlenecks/keypoint_rcnn": dict(weights="random", side=64),
+    "bottlenecks/keypoint_rcnn": dict(weights="random", input_size=64),
     "bottlenecks/monkeynet": {},
     "bottlenecks/peak": {},
     "bottlenecks/pictorial": {"num_landmarks": 5},
     "bottlenecks/references": dict(num_landmarks=3, in_channels=5),
     "bottlenecks/separable": {},
     "bottlenecks/skeleton_regressor": dict(encoder=LOGITS),
-    "compositors/add": dict(first=2, background_widths=(4, 4, 4)),
+    "compositors/add": dict(stem_width=2, background_widths=(4, 4, 4)),
     "motions/background": dict(encoder=dict(type="encoders/resnet", width=2, in_channels=6)),
     "motions/dense_motion": dict(num_landmarks=3, width=4, max_width=8, depth=2, dropout=0.3),
     "compositors/opacity": dict(num_landmarks=3, width=4),
     "compositors/mask_blend": dict(
-        num_landmarks=3, first=2, mask_widths=(4,), background_widths=(4, 4, 4)
+        num_landmarks=3, stem_width=2, mask_widths=(4,), background_widths=(4, 4, 4)
     ),
     "motions/fabnet": dict(num_landmarks=3, image_size=32, width=2),
     "motions/x2face": dict(num_landmarks=3, image_size=32, width=2),
@@ -104,7 +104,7 @@ EXAMPLES = {
     "decoders/conditional": dict(pose_encoder=POSE, appearance_channels=8, width=4),
     "decoders/imm": dict(num_landmarks=3, appearance_channels=8, width=4),
     "decoders/inpainting_unet": dict(width=4),
-    "decoders/inpainting": dict(width=4, max_width=8, downs=2),
+    "decoders/inpainting": dict(width=4, max_width=8, num_down_blocks=2),
     "decoders/light_unet": dict(num_landmarks=3, appearance_channels=5, width=4),
     "decoders/monkeynet": dict(num_landmarks=3, width=4, max_width=8, depth=2, blocks=1),
     "decoders/embedding": dict(pose_channels=6, appearance_channels=5, image_size=32, width=2),
@@ -144,7 +144,7 @@ EXAMPLES = {
     "encoders/timm_pyramid": dict(
         num_landmarks=3, name="mobilenetv3_small_050", weights="random", width=8
     ),
-    "encoders/unet": dict(num_landmarks=3, first=2, widths=(8, 8, 4)),
+    "encoders/unet": dict(num_landmarks=3, stem_width=2, widths=(8, 8, 4)),
     "encoders/thewlis": dict(num_landmarks=3),
     "encoders/zhang": dict(num_landmarks=3, width=4),
     "hooks/panels": dict(every=1),
@@ -177,13 +177,13 @@ EXAMPLES = {
     "losses/flow_strength": {},
     "losses/landmark_features": dict(weights="random", width=4, taps=("conv1_1", "conv2_1")),
     "losses/layers": {},
-    "losses/likelihood": dict(rises=(1, 2)),
+    "losses/likelihood": dict(milestones=(1, 2)),
     "losses/motion_mask": {},
     "losses/moved_features": {},
     "losses/on_moving": {},
     "losses/part_window": {},
     "losses/perceptual": dict(weights="random", width=4, taps=("input", "conv1_2", "conv2_2")),
-    "losses/pixel": dict(of="deformed"),
+    "losses/pixel": dict(output_key="deformed"),
     "losses/prior_cycle": {},
     "losses/prior_points": {},
     "losses/redraw": {},
@@ -199,7 +199,7 @@ EXAMPLES = {
     "metrics/health": {},
     "metrics/jitter": {},
     "metrics/keypoint_distance": dict(
-        encoder=dict(type="encoders/unet", num_landmarks=3, first=2, widths=(8, 8, 4)),
+        encoder=dict(type="encoders/unet", num_landmarks=3, stem_width=2, widths=(8, 8, 4)),
         bottleneck=dict(type="bottlenecks/gaussian"),
         weights="judge.pth",
     ),
@@ -213,13 +213,13 @@ EXAMPLES = {
     "metrics/ssim": {},
     "metrics/state_error": {},
     "pipelines/detector": dict(
-        encoder=dict(type="encoders/unet", num_landmarks=3, first=2, widths=(8, 8, 4)),
+        encoder=dict(type="encoders/unet", num_landmarks=3, stem_width=2, widths=(8, 8, 4)),
         bottleneck=dict(type="bottlenecks/gaussian"),
     ),
     "pipelines/forecast": dict(
         image_pipeline=dict(
             type="pipelines/reconstruction",
-            encoder=dict(type="encoders/unet", num_landmarks=3, first=2, widths=(8, 8, 4)),
+            encoder=dict(type="encoders/unet", num_landmarks=3, stem_width=2, widths=(8, 8, 4)),
             bottleneck=dict(type="bottlenecks/gaussian"),
             rasterizer=dict(type="rasterizers/gaussian", image_size=32),
             appearance_encoder=dict(
@@ -232,7 +232,7 @@ EXAMPLES = {
             decoder=dict(type="decoders/spade", num_landmarks=3, appearance_channels=5, width=2),
         ),
         predictor=dict(type="predictors/lstm", num_landmarks=3, width=4, depth=2),
-        seen=2,
+        train_context=2,
         steps=1,
     ),
     "pipelines/motion_transfer": dict(
@@ -248,7 +248,7 @@ EXAMPLES = {
     "pipelines/regression": dict(
         image_pipeline=dict(
             type="pipelines/detector",
-            encoder=dict(type="encoders/unet", num_landmarks=3, first=2, widths=(8, 8, 4)),
+            encoder=dict(type="encoders/unet", num_landmarks=3, stem_width=2, widths=(8, 8, 4)),
             bottleneck=dict(type="bottlenecks/gaussian"),
         ),
         num_landmarks=3,
@@ -256,7 +256,7 @@ EXAMPLES = {
     ),
     "pipelines/next_frames": dict(
         predictor=dict(type="predictors/svg", **SVG),
-        given=2,
+        context=2,
         samples=2,
         clip_critic=dict(type="critics/clip", width=2),
     ),
@@ -264,7 +264,7 @@ EXAMPLES = {
     "pipelines/reconstruction": dict(
         encoder=dict(type="encoders/image_to_skeleton", width=4),
         bottleneck=REGRESSOR,
-        bottleneck_apart=True,
+        isolate_bottleneck=True,
         rasterizer=SKELETON,
         appearance_encoder=dict(type="encoders/stem", width=4, out_channels=8),
         decoder=dict(
@@ -274,7 +274,7 @@ EXAMPLES = {
     ),
     "predictors/gru": dict(num_landmarks=3, width=4, state="covariance", delay=1),
     "predictors/learned_prior": dict(num_landmarks=3, latent=2, width=4),
-    "predictors/savp": dict(image_size=32, latent=2, width=2, posterior_width=2, seen=2),
+    "predictors/savp": dict(image_size=32, latent=2, width=2, posterior_width=2, train_context=2),
     "predictors/svg": SVG,
     "predictors/lstm": dict(num_landmarks=3, width=4, depth=2),
     "priors/unpaired_poses": dict(critic=PATCH, image_size=32, history=4),
@@ -285,7 +285,7 @@ EXAMPLES = {
     "rasterizers/gaussian_pyramid": dict(image_size=32),
     "rasterizers/skeleton": dict(edges=EDGES, image_size=32),
     "readers/images": dict(raw="frames"),
-    "readers/video": dict(raw="frames", annotations="points.csv", follow=False),
+    "readers/video": dict(raw="frames", annotations="points.csv", autocrop=False),
     **{f"readers/{name}": dict(raw=f"release{FILE.get(name, '')}") for name in RELEASES},
     "transforms/appearance_pair": {},
     "transforms/both_ways": {},

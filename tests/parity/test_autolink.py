@@ -53,7 +53,7 @@ def make(golden: Golden, num_landmarks: int, width: int = 4) -> nn.Module:
 def perceptual_of(golden: Golden) -> nn.Module:
     """Build the loss with the small random network of the file."""
     sizes = dict(weights="random", backbone="vgg16", width=4, taps=TAPS, tap_weights=(1.0,) * 4)
-    loss = build(dict(type="losses/perceptual", relu=True, distance="l1", side=224, **sizes))
+    loss = build(dict(type="losses/perceptual", relu=True, distance="l1", input_size=224, **sizes))
     stored = golden.weights("model/vgg_loss", ".")
     assert torch.allclose(stored["mean"], loss.mean)
     assert torch.allclose(stored["std"], loss.std)
@@ -71,7 +71,7 @@ def masked(
     draws = SimpleNamespace(uniform=lambda *_: uniform)
     monkeypatch.setattr("components.transforms.mask_patches.ItemRandom", lambda *_: draws)
     cells = uniform.shape[-1]
-    transform = build(dict(type="transforms/mask_patches", cells=cells, missing=missing), "t")
+    transform = build(dict(type="transforms/mask_patches", cells=cells, mask_ratio=missing), "t")
     batch = Batch(source=image, driving=image, target=image)
     return transform(batch, torch.zeros(len(image), dtype=torch.long))
 

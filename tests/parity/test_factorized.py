@@ -41,7 +41,7 @@ def model_of(
     first, size = sizes.get("first", 2), sizes.get("size", 64)
     return dict(
         type="pipelines/reconstruction",
-        encoder=dict(type="encoders/unet", num_landmarks=k, first=first, widths=sizes["pose"]),
+        encoder=dict(type="encoders/unet", num_landmarks=k, stem_width=first, widths=sizes["pose"]),
         bottleneck=dict(
             type="bottlenecks/gaussian", grid="left_edge", **sizes.get("covariance", {})
         ),
@@ -51,7 +51,7 @@ def model_of(
             num_landmarks=k,
             features=4 * first,
             out_channels=d,
-            first=sizes.get("appearance_first", 0),
+            stem_width=sizes.get("appearance_first", 0),
             widths=(sizes.get("appearance", 16),),
         ),
         decoder=dict(
@@ -60,7 +60,7 @@ def model_of(
         compositor=dict(
             type="compositors/mask_blend",
             num_landmarks=k,
-            first=32 // divide,
+            stem_width=32 // divide,
             mask_widths=[32 // divide] * sizes.get("mask_stages", 3),
             background_widths=[w // divide for w in (32, 64, 128)],
         ),

@@ -47,7 +47,7 @@ def model_of(width: int, reference: bool = True) -> dict:
         encoder=dict(type="encoders/image_to_skeleton", width=width),
         bottleneck=regressor(),
         reference_bottleneck=regressor() if reference else None,
-        bottleneck_apart=True,
+        isolate_bottleneck=True,
         rasterizer=dict(type="rasterizers/skeleton", edges=EDGES, image_size=128, grid="corners"),
         appearance_encoder=dict(type="encoders/stem", width=width, out_channels=8 * width),
         decoder=dict(

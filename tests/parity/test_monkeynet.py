@@ -250,7 +250,8 @@ def test_moments(operators):
     logits = 0.1 * operators["input/maps"].transpose(1, 2).flatten(0, 1).log()
 
     def read(floor: float) -> Landmarks:
-        return build(dict(type="bottlenecks/monkeynet", grid="corners", floor=floor))(logits)
+        node = dict(type="bottlenecks/monkeynet", grid="corners", min_eigenvalue=floor)
+        return build(node)(logits)
 
     found, free = read(0.001), read(0.0)
     operators.check("gaussian2kp/mean", found.xy)

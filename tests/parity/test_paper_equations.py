@@ -141,8 +141,8 @@ def test_a_list_names_every_known_difference(name):
 
 def test_what_is_said_of_the_code_and_of_the_text_is_so():
     code, text = (load_config(CONFIGS[f"factorized_bbc{end}"]) for end in ("", "_text"))
-    assert code["model"]["encoder"]["first"] == 6
-    assert text["model"]["encoder"]["downs"] == [64, 128, 256, 512]
+    assert code["model"]["encoder"]["stem_width"] == 6
+    assert text["model"]["encoder"]["down_widths"] == [64, 128, 256, 512]
     reductions = [cfg["model"]["appearance_encoder"]["reduction"] for cfg in (code, text)]
     assert reductions == ["mean", "sum"]
     vgg, plain = (cfg["losses"]["perceptual"] for cfg in (code, text))
@@ -276,18 +276,18 @@ LOGITS = dict(type="encoders/stem", takes="pose_image", out_channels=4, width=4)
 @pytest.mark.parametrize(
     ("name", "arguments"),
     [
-        ("encoders/unet", dict(num_landmarks=3, downs=(4, 6, 8, 10), widths=(10, 6, 4))),
+        ("encoders/unet", dict(num_landmarks=3, down_widths=(4, 6, 8, 10), widths=(10, 6, 4))),
         (
             "encoders/part_appearance",
-            dict(num_landmarks=3, features=0, out_channels=5, downs=(4,), widths=(4,)),
+            dict(num_landmarks=3, features=0, out_channels=5, down_widths=(4,), widths=(4,)),
         ),
         (
             "compositors/mask_blend",
             dict(
                 num_landmarks=3,
-                mask_downs=(4, 4, 4),
+                mask_down_widths=(4, 4, 4),
                 mask_widths=(4, 4, 4),
-                background_downs=(2, 4, 8),
+                background_down_widths=(2, 4, 8),
                 background_widths=(2, 4, 8),
             ),
         ),
@@ -338,7 +338,7 @@ def test_the_texts_appearance_net_sees_the_image_and_not_the_pose_features():
 
     torch.manual_seed(0)
     node = dict(
-        type="encoders/part_appearance", num_landmarks=2, features=0, downs=(4,), widths=(4,)
+        type="encoders/part_appearance", num_landmarks=2, features=0, down_widths=(4,), widths=(4,)
     )
     net = build(node, "e", "encoders")
     prob = torch.rand(1, 2, 8, 8).flatten(2).softmax(dim=-1).view(1, 2, 8, 8)

@@ -33,7 +33,7 @@ SIZES = {
     "tpsm_forward": (4, 4, dict(width=8, max_width=32, depth=3), dict(width=8, max_width=32)),
     "tpsm_single_mask": (
         *(3, 4, dict(width=8, max_width=16, depth=3, stride=2, masks=1)),
-        dict(width=8, max_width=16, downs=2),
+        dict(width=8, max_width=16, num_down_blocks=2),
     ),
     "tpsm_published_width": (10, 64, {}, {}),
     "tpsm_train": (3, 2, dict(width=8, max_width=24, depth=3), dict(width=8, max_width=24)),

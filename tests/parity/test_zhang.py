@@ -145,7 +145,7 @@ def test_reconstruction(golden):
 
 
 def test_reconstruction_rises_with_training():
-    value = loss("likelihood", weight=1.0, rises=(1, 2))
+    value = loss("likelihood", weight=1.0, milestones=(1, 2))
     outputs, batch = Outputs(render=torch.ones(1, 3, 1, 1)), Batch(target=torch.zeros(1, 3, 1, 1))
     assert [value(outputs, batch).item() for _ in range(4)] == [1.5, 15, 150, 150]
     assert value.eval()(outputs, batch).item() == 150

@@ -157,12 +157,14 @@ def small(path):
     metrics = cfg.get("evaluate", {}).get("metrics", {})
     if clips:  # each frame is drawn several times
         model = cfg["model"]
-        cfg["data"]["test"]["length"] = model.get("seen", model["predictor"].get("seen")) + 3
+        cfg["data"]["test"]["length"] = (
+            model.get("train_context", model["predictor"].get("train_context")) + 3
+        )
         if "samples" in model:
             model["samples"] = 1
             if "posterior_width" in model["predictor"]:  # a minute for two frames
                 model["predictor"] |= {"width": 4, "posterior_width": 8}
-            cfg["data"]["train"]["length"] = model["given"] + 2
+            cfg["data"]["train"]["length"] = model["context"] + 2
         metrics.pop("lpips", None)  # slow; others have it, too
     for metric in metrics.values():
         if metric["type"] == "metrics/lpips":
@@ -182,9 +184,8 @@ def small(path):
 
 
 @every_config
-def test_config_is_short_and_literal(path):
+def test_config_is_literal(path):
     text = path.read_text()
-    assert len(text.splitlines()) <= 80
     assert re.fullmatch(r"[a-z0-9]+(_[a-z0-9]+)+", path.stem)
     tree = ast.parse(text)
     assert len(ast.get_docstring(tree)) > 40

@@ -22,7 +22,7 @@ model = dict(
         type="bottlenecks/skeleton_regressor",
         encoder=dict(type="encoders/stem", takes="pose_image", width=2, norm="instance",
                      out_channels=15)),
-    bottleneck_apart=True,
+    isolate_bottleneck=True,
     rasterizer=dict(type="rasterizers/skeleton", edges=edges, image_size=image_size),
     appearance_encoder=dict(type="encoders/stem", width=stem, out_channels=8),
     decoder=dict(

@@ -33,7 +33,7 @@ def poses(count=8):
 def test_a_landmark_is_the_mean_near_the_peak_also_at_the_edge(reach):
     maps = 3 * torch.randn(4, 5, 12, 20, generator=torch.Generator().manual_seed(0)).double()
     maps[0, 0, 0, 0] = maps[1, 2, 11, 19] = maps[2, 3, 5, 0] = 12
-    found = Peak(reach=reach)(maps)
+    found = Peak(radius=reach)(maps)
     x, y = np.meshgrid((2 * np.arange(20) + 1) / 20 - 1, (2 * np.arange(12) + 1) / 12 - 1)
     for place in np.ndindex(4, 5):
         weights = np.exp(maps[place].numpy())
@@ -64,7 +64,7 @@ def test_a_surer_landmark_decides_between_two_peaks():
     assert torch.equal(found.xy[0, [0, 2]], plain.xy[0, [0, 2]])  # the third lies anywhere
     assert found.score[0, 1] < 0.5 < plain.score[0, 1]  # and the map is not sure of it
     assert torch.equal(found.prob, plain.prob)
-    alone = Pictorial(num_landmarks=3, most=0)
+    alone = Pictorial(num_landmarks=3, max_penalty=0)
     alone.learn(poses())
     assert torch.equal(alone(maps).xy, plain.xy)
 
@@ -73,7 +73,7 @@ def test_what_it_learns_are_mean_and_variance_of_the_distances():
     known = poses()
     known[0, 1] = NAN
     known[3:, 2] = NAN  # three poses have it: too few
-    joined = Pictorial(num_landmarks=3, least_deviation=0.1)
+    joined = Pictorial(num_landmarks=3, min_std=0.1)
     joined.learn(known)
     apart = known[1:, 1].numpy() - known[1:, 0].numpy()
     np.testing.assert_allclose(joined.offset[:, 1, 0], apart.mean(axis=0), rtol=1e-5)
@@ -88,9 +88,9 @@ def test_it_is_the_highest_sum_of_map_and_partners(seed):
     """Against loops over landmarks, partners and pixels."""
     rng = torch.Generator().manual_seed(seed)
     maps = 6 * torch.randn(2, 3, 8, 8, generator=rng)
-    joined = Pictorial(num_landmarks=3, reach=0.01, most=4.0)
+    joined = Pictorial(num_landmarks=3, radius=0.01, max_penalty=4.0)
     joined.learn(poses())
-    first, found, grid = Peak(reach=0.01)(maps), joined(maps), axis(8, like=maps)
+    first, found, grid = Peak(radius=0.01)(maps), joined(maps), axis(8, like=maps)
     for b in range(2):
         for k in range(3):
             total = maps[b, k].clone()

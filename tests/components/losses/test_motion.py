@@ -200,7 +200,9 @@ def test_a_pyramid_has_whole_steps():
 def test_pixels_by_hand(of, expected):
     outputs = Outputs(render=torch.full((1, 3, 2, 2), 0.9), deformed=torch.full((1, 3, 2, 2), 0.4))
     batch = Batch(target=torch.full((1, 3, 2, 2), 0.5))
-    assert loss("pixel", of=of, weight=5.0)(outputs, batch).item() == pytest.approx(expected)
+    assert loss("pixel", output_key=of, weight=5.0)(outputs, batch).item() == pytest.approx(
+        expected
+    )
 
 
 def near_landmarks(error: Tensor, **more) -> tuple[Outputs, Batch]:

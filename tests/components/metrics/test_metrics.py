@@ -641,7 +641,7 @@ def test_the_best_checkpoint_is_the_lowest_or_the_highest(
 CONFIG = dict(
     model=dict(
         type="pipelines/reconstruction",
-        encoder=dict(type="encoders/unet", num_landmarks=3, first=2, widths=(8, 8, 4)),
+        encoder=dict(type="encoders/unet", num_landmarks=3, stem_width=2, widths=(8, 8, 4)),
         bottleneck=dict(type="bottlenecks/gaussian"),
         rasterizer=dict(type="rasterizers/gaussian", image_size=32),
         appearance_encoder=dict(
@@ -655,7 +655,7 @@ CONFIG = dict(
         compositor=dict(
             type="compositors/mask_blend",
             num_landmarks=3,
-            first=2,
+            stem_width=2,
             mask_widths=(4, 4, 4),
             background_widths=(4, 4, 4),
         ),

@@ -129,7 +129,7 @@ def test_a_render_without_any_points_has_no_distance():
 
 
 def test_a_trained_pipeline_is_a_judge(tmp_path):
-    encoder = dict(type="encoders/unet", num_landmarks=3, first=2, widths=(8, 8, 4))
+    encoder = dict(type="encoders/unet", num_landmarks=3, stem_width=2, widths=(8, 8, 4))
     bottleneck = dict(type="bottlenecks/gaussian")
     torch.manual_seed(3)
     parts = build(encoder).eval(), build(bottleneck)
@@ -213,7 +213,7 @@ def test_the_appearance_encoder_of_a_run_is_a_judge(tmp_path):
     weights = {f"pipeline.appearance_encoder.{k}": v for k, v in trained.state_dict().items()}
     checkpoint.save({"model": weights}, tmp_path / "last.pth")
     options = dict(encoder=judge, weights=str(tmp_path / "last.pth"))
-    m = metric("embedding_distance", **options, part="appearance_encoder")
+    m = metric("embedding_distance", **options, submodule="appearance_encoder")
     images = torch.rand(4, 3, 32, 32, generator=torch.Generator().manual_seed(0))
     m.update(Outputs(render=images[:2]), pair(images[:2], images[2:]))
     with torch.no_grad():
@@ -303,7 +303,9 @@ def test_evaluation_names_every_baseline(tmp_path):
             encoder=judge,
             bottleneck=bottleneck,
             motion=dict(type="motions/dense_motion", **small),
-            decoder=dict(type="decoders/occlusion_aware", width=4, max_width=8, downs=1, blocks=1),
+            decoder=dict(
+                type="decoders/occlusion_aware", width=4, max_width=8, num_down_blocks=1, blocks=1
+            ),
         ),
         data=dict(test=frames),
         train=dict(iterations=1, batch_size=2, lr=1e-3),
@@ -349,7 +351,7 @@ def test_evaluation_names_every_baseline(tmp_path):
 def test_torchvision_s_detector_as_a_judge(tmp_path):
     """Weights from a file of its format; points of the first person in contract coordinates."""
     torch.manual_seed(0)
-    there = build({"type": "bottlenecks/keypoint_rcnn", "weights": "random", "side": 32})
+    there = build({"type": "bottlenecks/keypoint_rcnn", "weights": "random", "input_size": 32})
     torch.save(there.detector.state_dict(), tmp_path / "coco.pth")
     judge = build({"type": "bottlenecks/keypoint_rcnn", "weights": str(tmp_path / "coco.pth")})
     key = "roi_heads.keypoint_predictor.kps_score_lowres.weight"

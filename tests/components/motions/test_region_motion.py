@@ -148,7 +148,7 @@ MODEL = dict(
     background=dict(
         type="motions/background", encoder=dict(type="encoders/resnet", width=2, in_channels=6)
     ),
-    decoder=dict(type="decoders/occlusion_aware", width=4, downs=1, blocks=1, blend=True),
+    decoder=dict(type="decoders/occlusion_aware", width=4, num_down_blocks=1, blocks=1, blend=True),
 )  # fmt: skip
 
 

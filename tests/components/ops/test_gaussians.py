@@ -49,7 +49,9 @@ def test_nothing_is_so_small_that_a_cpu_slows_down():
     """Numbers below 1e-38 take up to 60 times as long, in every convolution that reads them."""
     xy = torch.tensor([[[-1.0, -1.0], [0.9, 0.9]]])
     cov = 0.0025 * torch.eye(2).expand(1, 2, 2, 2)
-    near = build(dict(type="motions/dense_motion", num_landmarks=2, width=4, depth=1, near=0.05))
+    near = build(
+        dict(type="motions/dense_motion", num_landmarks=2, width=4, depth=1, prior_std=0.05)
+    )
     image = torch.zeros(1, 3, 128, 128)
     with torch.no_grad():
         motion = near(image, Landmarks(xy=xy), Landmarks(xy=xy))

@@ -33,7 +33,7 @@ image_size = 32
 num_landmarks = 3
 model = dict(
     type="pipelines/reconstruction",
-    encoder=dict(type="encoders/unet", num_landmarks=num_landmarks, first=2, widths=(8, 8, 4)),
+    encoder=dict(type="encoders/unet", num_landmarks=num_landmarks, stem_width=2, widths=(8, 8, 4)),
     bottleneck=dict(type="bottlenecks/gaussian"),
     rasterizer=dict(type="rasterizers/gaussian", image_size=image_size),
     appearance_encoder=dict(type="encoders/part_appearance", num_landmarks=num_landmarks,
@@ -56,7 +56,7 @@ model = dict(
     type="pipelines/forecast",
     image_pipeline={MODEL},
     predictor=dict(type="predictors/lstm", num_landmarks=num_landmarks, width=8, depth=2),
-    seen=3, steps=2,
+    train_context=3, steps=2,
 )
 losses = dict(state=dict(type="losses/state"))
 data = dict(
@@ -323,7 +323,9 @@ def test_loss_compares_every_prediction_with_the_state_it_is_of(tmp_path):
 
 def test_a_clip_too_short_is_refused(tmp_path):
     _, pipeline = tiny(tmp_path)
-    with pytest.raises(ValueError, match="clips of 4 frames are too short for seen=3 and steps=2"):
+    with pytest.raises(
+        ValueError, match="clips of 4 frames are too short for train_context=3 and steps=2"
+    ):
         pipeline(Batch(states=some_states(2, 4, 3)))
     with pytest.raises(ValueError, match="nothing is left to predict in clips of 3 frames"):
         pipeline.infer(Batch(frames=torch.rand(1, 3, 3, 32, 32)))
@@ -363,7 +365,7 @@ def test_forecast_draws_the_last_seen_frame_in_the_predicted_states(tmp_path):
 
 def test_given_frames_may_be_fewer_than_in_training(tmp_path):
     cfg = read(tmp_path)
-    pipeline = build({**cfg["model"], "given": 1, "steps": 0}, "model", "pipelines").eval()
+    pipeline = build({**cfg["model"], "context": 1, "steps": 0}, "model", "pipelines").eval()
     assert pipeline(Batch(states=some_states(2, 3, 3))).states.shape == (2, 2, 3, 5)
     assert pipeline.infer(Batch(frames=torch.rand(2, 6, 3, 32, 32))).frames.shape[1] == 5
 

@@ -75,7 +75,7 @@ def test_maps_may_be_divided_by_their_sum():
 
 def test_covariance_is_as_the_sum_over_pixels_says():
     logits = noise(1, 1, 5, 7).double()
-    found = part("bottlenecks/monkeynet", floor=0.0, grid="corners")(logits)
+    found = part("bottlenecks/monkeynet", min_eigenvalue=0.0, grid="corners")(logits)
     prob = (logits / 0.1).exp()
     prob = prob / prob.sum() + 1e-7
     z = plane(5, 7, "corners", logits)
@@ -91,8 +91,8 @@ def test_a_thin_covariance_grows_as_a_whole():
     logits = torch.full((1, 2, 16, 16), -100.0)
     logits[0, 0, 3, [4, 12]] = 0.0
     logits[0, 1] = 0.0  # spread over the whole image: wide enough
-    thin = part("bottlenecks/monkeynet", floor=0.0)(logits).cov[0]
-    found = part("bottlenecks/monkeynet", floor=0.001)(logits).cov[0]
+    thin = part("bottlenecks/monkeynet", min_eigenvalue=0.0)(logits).cov[0]
+    found = part("bottlenecks/monkeynet", min_eigenvalue=0.001)(logits).cov[0]
     least = torch.linalg.eigvalsh(thin)[:, 0]
     assert least[0] < 1e-4 < 0.1 < least[1]
     torch.testing.assert_close(found[0], thin[0] * 0.001 / least[0], rtol=1e-3, atol=0)
@@ -304,7 +304,7 @@ def test_state_error_reads_the_points_of_any_state():
 def forecast(state: str, **image_pipeline: object) -> nn.Module:
     model = transfer(image_critic=None, rasterizer=None, **image_pipeline)
     predictor = part("predictors/gru", num_landmarks=3, width=4, state=state, delay=1)
-    built = dict(image_pipeline=model, predictor=predictor, seen=1, steps=3)
+    built = dict(image_pipeline=model, predictor=predictor, train_context=1, steps=3)
     return build(dict(type="pipelines/forecast", **built), "model", "pipelines").eval()
 
 
@@ -312,7 +312,7 @@ AFFINE = dict(
     encoder=dict(type="encoders/keypoint_hourglass", num_landmarks=3, stride=1, padding=3, **SIZES),
     bottleneck=dict(type="bottlenecks/affine", num_landmarks=3),
     motion=dict(type="motions/dense_motion", num_landmarks=3, stride=1, **SIZES),
-    decoder=dict(type="decoders/occlusion_aware", width=4, downs=1, blocks=1),
+    decoder=dict(type="decoders/occlusion_aware", width=4, num_down_blocks=1, blocks=1),
 )
 
 

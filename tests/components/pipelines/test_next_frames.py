@@ -87,7 +87,7 @@ def test_savp_mixes_the_frames_it_knows():
 
 
 def test_svg_joins_the_maps_of_the_frame_before_but_of_none_after_the_last_seen():
-    cfg = load_config("svg_puppets", {"width": 2, "image_size": 16, "vector": 4, "given": 3})
+    cfg = load_config("svg_puppets", {"width": 2, "image_size": 16, "vector": 4, "context": 3})
     predictor = build(cfg["model"]["predictor"], "model", "predictors").eval()
     frames = torch.rand(1, 5, 3, 16, 16)
     joined = []
@@ -98,7 +98,7 @@ def test_svg_joins_the_maps_of_the_frame_before_but_of_none_after_the_last_seen(
 
 
 def test_svg_reads_the_frames_that_it_has_drawn():
-    cfg = load_config("svg_puppets", {"width": 2, "image_size": 16, "vector": 4, "given": 3})
+    cfg = load_config("svg_puppets", {"width": 2, "image_size": 16, "vector": 4, "context": 3})
     predictor = build(cfg["model"]["predictor"], "model", "predictors").eval()
     frames, read = torch.rand(2, 3, 3, 16, 16), []
     predictor.encoder.register_forward_pre_hook(lambda _, given: read.append(given[0]))
@@ -113,7 +113,7 @@ def test_svg_reads_the_frames_that_it_has_drawn():
 def test_the_pipeline_s_futures_are_repeatable_and_its_baseline_stands_still():
     torch.manual_seed(0)
     predictor = Savp(image_size=16, latent=2, width=2, posterior_width=2)
-    pipeline = NextFrames(predictor=predictor, given=2, samples=3).eval()
+    pipeline = NextFrames(predictor=predictor, context=2, samples=3).eval()
     batch = Batch(frames=torch.rand(2, 5, 3, 16, 16))
     one, two = pipeline.infer(batch), pipeline.infer(batch)
     assert one.frames.shape == (2, 3, 3, 16, 16)

@@ -131,7 +131,7 @@ def factorized(**changes: object) -> torch.nn.Module:
 
 FACTORIZED = dict(
     type="pipelines/reconstruction",
-    encoder=dict(type="encoders/unet", num_landmarks=3, first=2, widths=(8, 8, 4)),
+    encoder=dict(type="encoders/unet", num_landmarks=3, stem_width=2, widths=(8, 8, 4)),
     bottleneck=dict(type="bottlenecks/gaussian"),
     rasterizer=dict(type="rasterizers/gaussian", image_size=32),
     appearance_encoder=dict(
@@ -146,12 +146,12 @@ FACTORIZED = dict(
     compositor=dict(
         type="compositors/mask_blend",
         num_landmarks=3,
-        first=2,
+        stem_width=2,
         mask_widths=(4, 4, 4),
         background_widths=(4, 4, 4),
     ),
 )
-ADDED = dict(type="compositors/add", first=2, background_widths=(4, 4, 4))
+ADDED = dict(type="compositors/add", stem_width=2, background_widths=(4, 4, 4))
 
 
 @pytest.mark.parametrize("compositor", [FACTORIZED["compositor"], ADDED, None])

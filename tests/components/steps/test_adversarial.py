@@ -107,7 +107,7 @@ def test_reconstruction_leaves_an_apart_bottleneck_alone():
         type="pipelines/reconstruction",
         encoder=dict(type="encoders/image_to_skeleton", width=2),
         bottleneck=dict(type="bottlenecks/skeleton_regressor", encoder=dict(stem, norm="instance")),
-        bottleneck_apart=True,
+        isolate_bottleneck=True,
         rasterizer=dict(type="rasterizers/skeleton", edges=((0, 1), (2, 3)), image_size=32),
         appearance_encoder=dict(type="encoders/stem", width=2, out_channels=16),
         decoder=dict(
@@ -210,7 +210,7 @@ def test_the_image_critic_of_prior_poses_has_a_pool():
     image, poses = torch.rand(2, 3, 64, 64, generator=random), torch.rand(2, 4, 2, generator=random)
     batch = Batch(source=image, driving=image, target=image, poses=poses)
     outputs = []
-    for extra in ({}, {"prior_image_history": 4, "prior_image_side": 64}):
+    for extra in ({}, {"prior_image_history": 4, "prior_image_size": 64}):
         torch.manual_seed(0)
         pipeline = build({**node, **extra})
         outputs.append([pipeline(batch).image_critic.fake[0] for _ in range(4)])
@@ -221,6 +221,6 @@ def test_the_image_critic_of_prior_poses_has_a_pool():
     assert all(map(torch.equal, outputs[0][:2], outputs[1][:2]))
     assert build(node).prior_image_history is None
     with pytest.raises(
-        ConfigError, match="prior_image_history stores images: set prior_image_side"
+        ConfigError, match="prior_image_history stores images: set prior_image_size"
     ):
         build({**node, "prior_image_history": 4})

@@ -55,7 +55,7 @@ model = dict(
         type="bottlenecks/skeleton_regressor",
         encoder=dict(type="encoders/stem", takes="pose_image", width=width, norm="instance",
                      out_channels=15)),
-    bottleneck_apart=True,
+    isolate_bottleneck=True,
     rasterizer=dict(type="rasterizers/skeleton", edges=edges, image_size=image_size),
     appearance_encoder=dict(type="encoders/stem", width=width, out_channels=8),
     decoder=dict(

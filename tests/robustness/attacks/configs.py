@@ -86,7 +86,7 @@ MODEL = {
     "encoder.type": ["encoders/nosuch", "decoders/spade", "os.getcwd", "5", "unet"],
     "encoder.num_landmarks": ["0", "-1", "x", "1.5", "none", "17"],
     "encoder.widths": ["x", "[]", "[0,0,0]", "['a','b','c']", "5", "[8,-8,8]"],
-    "encoder.first": ["0", "-1", "x"],
+    "encoder.stem_width": ["0", "-1", "x"],
     "encoder.widths.9": ["1"],
     "encoder.widths.x": ["1"],
     "bottleneck.covariance": ["nosuch", "5"],
@@ -112,7 +112,11 @@ LOSSES = {
     "perceptual.weights": ["nosuch", "5"],
     "perceptual.width": ["0", "x"],
     "perceptual.foo": ["1"],
-    "more": ["none", "{'type':'losses/adversarial'}", "{'type':'losses/pixel','of':'nosuch'}"],
+    "more": [
+        "none",
+        "{'type':'losses/adversarial'}",
+        "{'type':'losses/pixel','output_key':'nosuch'}",
+    ],
 }
 EVALUATE = {
     "metrics": ["{'a':5}", "5", "[]", "x", "{'a':None}", "{'a':{}}", "none",
@@ -151,8 +155,8 @@ OTHERS = [
     ("keypointgan_puppets", "losses.critic", "none"),
     ("fomm_puppets", "model.motion", "none"),
     ("fomm_puppets", "model.motion.num_landmarks", "11"),
-    ("fomm_puppets", "model.decoder.downs", "9"),
-    ("fomm_puppets", "losses.deformed.of", "nosuch"),
+    ("fomm_puppets", "model.decoder.num_down_blocks", "9"),
+    ("fomm_puppets", "losses.deformed.output_key", "nosuch"),
     ("fomm_puppets", "data.transforms", "[]"),
     ("fomm_puppets", "losses.perceptual.scales", "[0]"),
     ("fomm_puppets", "losses.perceptual.tap_weights", "[1]"),
@@ -163,7 +167,7 @@ OTHERS = [
     ("monkeynet_puppets", "model.motion.num_landmarks", "0"),
     ("i2v_puppets", "data.train.pair_range", "[9]"),
     ("forecast_puppets", "data.train.length", "0"),
-    ("forecast_puppets", "model.seen", "0"),
+    ("forecast_puppets", "model.train_context", "0"),
     ("forecast_puppets", "train.init", "{'image_pipeline':'nosuch:pipeline'}"),
 ]
 # words that cannot be options

@@ -45,7 +45,7 @@ model = dict(
     appearance_encoder=dict(type="encoders/imm", width=width),
     decoder=dict(
         type="decoders/imm", num_landmarks=num_landmarks, appearance_channels=8 * width,
-        width=width, white=1.0),
+        width=width, white_level=1.0),
 )
 losses = dict(
     perceptual=dict(type="losses/perceptual", weights="random", width=4, taps=("input", "conv1_2")),
