@@ -1,4 +1,4 @@
-"""Accept the command lines of earlier releases; their words appear in no help text."""
+"""Accept the command lines of earlier releases; their old names appear in no help text."""
 
 from __future__ import annotations
 
@@ -14,17 +14,17 @@ def translate_words(words: Sequence[str]) -> list[str]:
     """Return a command line with the current names of its command and flags."""
     if not words:
         return []
-    command, rest = tables.COMMANDS.get(words[0], words[0]), list(words[1:])
-    with_subcommand = " ".join([command, *rest[:1]])
+    command, args = tables.COMMANDS.get(words[0], words[0]), list(words[1:])
+    with_subcommand = " ".join([command, *args[:1]])
     renamed = {**tables.FLAGS.get(command, {}), **tables.FLAGS.get(with_subcommand, {})}
-    end = rest.index("--") if "--" in rest else len(rest)  # no flags follow it
-    current = []
-    for word in rest[:end]:
-        flag, equals, value = word.partition("=")
-        current.append(renamed.get(flag, flag) + equals + value)
-    if command == "animate" and "--best-frame" in current:  # which implies --relative
-        current = [word for word in current if word != "--relative"]
-    return [command, *current, *rest[end:]]
+    end = args.index("--") if "--" in args else len(args)  # no flags follow it
+    translated = []
+    for arg in args[:end]:
+        flag, equals, value = arg.partition("=")
+        translated.append(renamed.get(flag, flag) + equals + value)
+    if command == "animate" and "--best-frame" in translated:  # which implies --relative
+        translated = [arg for arg in translated if arg != "--relative"]
+    return [command, *translated, *args[end:]]
 
 
 def add_retired_flags(

@@ -10,7 +10,26 @@ from typing import Any
 COMMANDS: dict[str, str] = {"check": "check-data", "name": "fit"}
 
 # By command; "prepare video" is for one subcommand, "prepare" for all of them.
-FLAGS: dict[str, dict[str, str]] = {}
+FLAGS: dict[str, dict[str, str]] = {
+    "compare": {"--set": "--grid"},
+    "evaluate": {"--frames": "--predictions", "--landmarks": "--landmark-cache"},
+    "predict": {"--sure": "--min-score"},
+    "publish": {"--picture": "--image"},
+}
+
+# Fields of the result of zoo.fit. The old names are also the keys of `keypoint-zoo fit --json`.
+FIT_RESULT_FIELDS = {
+    "folder": "folder",
+    "methods": "method_errors",
+    "names": "keypoint_names",
+    "frames": "num_labelled_frames",
+    "error": "keypoint_errors_px",
+    "share": "expected_error",
+    "measured": "cross_validation_error",
+    "interval": "confidence_interval",
+    "with_more": "error_with_more_labels",
+    "simple": "best_baseline",
+}
 
 # Entries -> the entry that replaces one, and further options of its config.
 ENTRIES: dict[str, tuple[str, dict[str, Any]]] = {

@@ -1,9 +1,9 @@
-"""The command ``keypoint-zoo``: every answer as text, or with --json as one JSON document.
+"""The command ``keypoint-zoo``: results as text, or with --json as one JSON document.
 
 Each command is a module of ``zoo.commands``: its docstring is its help, ``arguments`` declares its
-arguments, ``run`` returns its answer. Answers go to stdout; progress, notices and errors to stderr.
-Only here does an error become a line and an exit status. Nothing heavy is imported before a command
-needs it.
+arguments, ``run`` returns its result. Results go to stdout; progress, notices and errors to stderr.
+This is the only place that turns an exception into a message and an exit status. Heavy libraries
+are imported only when a command needs them.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ COMMANDS = {
     "train": ("prepare", "check-data", "train", "compare", "evaluate", "leaderboard"),
     "use": ("annotate", "fit", "predict", "animate", "edit", "swap", "forecast"),
     "share": ("publish", "push", "pull", "convert", "export", "card"),
-    "look": ("report", "list", "info", "components", "where"),
+    "inspect": ("report", "list", "info", "components", "where"),
     "maintain": ("verify", "doctor", "benchmark", "new-plugin"),
 }
 EXIT_CODES = """\
@@ -46,14 +46,14 @@ exit status:
 
 
 NAMES = tuple(name for names in COMMANDS.values() for name in names)
-# Of OpenCV and FFmpeg, which read them when they are imported: our own lines say what is wrong with
-# a file, and a small file must not become a huge picture.
+# Environment of OpenCV and FFmpeg, which read it on import. Their logs are silenced because our
+# errors name the problem, and a small file must not decode to a huge image.
 DECODERS = {
     "OPENCV_FFMPEG_LOGLEVEL": "-8",
     "OPENCV_LOG_LEVEL": "SILENT",
     "OPENCV_IO_MAX_IMAGE_PIXELS": str(1 << 28),
 }
-LOOK: dict[str, Any] = {
+PARSER_OPTIONS: dict[str, Any] = {
     "formatter_class": argparse.RawDescriptionHelpFormatter,
     "epilog": EXIT_CODES,
     "allow_abbrev": False,
@@ -65,131 +65,135 @@ def main(argv: Sequence[str] | None = None) -> int:
     """Run one command and return its exit status.
 
     Args:
-        argv: its words; None for those of the process.
+        argv: the command and its arguments; None for ``sys.argv[1:]``.
     """
-    words = translate_words(sys.argv[1:] if argv is None else argv)
+    args = translate_words(sys.argv[1:] if argv is None else argv)
     for name, value in DECODERS.items():
         os.environ.setdefault(name, value)
-    with _stoppable() as stops:
+    with _handle_signals() as received:
         try:
-            return _answered(words, stops)
-        except KeyboardInterrupt:  # while the answer was written
-            return 128 + stops[-1] if stops else INTERRUPTED
+            return _run_command(args, received)
+        except KeyboardInterrupt:  # while the result was being written
+            return 128 + received[-1] if received else INTERRUPTED
 
 
 @contextlib.contextmanager
-def _stoppable() -> Iterator[list[int]]:
-    """Let Ctrl-C and SIGTERM end the command by a KeyboardInterrupt, so that it cleans up.
+def _handle_signals() -> Iterator[list[int]]:
+    """Turn Ctrl-C and SIGTERM into a KeyboardInterrupt, so that the command cleans up.
 
     Yields:
-        The signals that came. While one is being obeyed, further ones are ignored.
+        The signals received. While one is being handled, further ones are ignored.
     """
-    came: list[int] = []
+    received: list[int] = []
 
-    def stop(number: int, _: Any) -> None:
+    def on_signal(number: int, _: Any) -> None:
         error = sys.exc_info()[1]
         while error is not None:
             if isinstance(error, KeyboardInterrupt):
-                return  # on the way out
+                return  # already shutting down
             error = error.__context__
-        came.append(number)
+        received.append(number)
         raise KeyboardInterrupt
 
-    def unraised(found: Any) -> None:
-        if issubclass(found.exc_type, KeyboardInterrupt):  # in __del__ or a callback: come again
-            again = threading.Timer(0.1, signal.raise_signal, [came[-1] if came else signal.SIGINT])
-            again.daemon = True
-            again.start()
+    def on_unraisable(unraisable: Any) -> None:
+        if issubclass(unraisable.exc_type, KeyboardInterrupt):
+            # it was swallowed in __del__ or a callback, so send the signal again
+            number = received[-1] if received else signal.SIGINT
+            timer = threading.Timer(0.1, signal.raise_signal, [number])
+            timer.daemon = True
+            timer.start()
         else:
-            hook(found)
+            previous_hook(unraisable)
 
-    usual: dict[int, Any] = {
+    default_handlers: dict[int, Any] = {
         signal.SIGINT: signal.default_int_handler,
         signal.SIGTERM: signal.SIG_DFL,
     }
-    main = threading.current_thread() is threading.main_thread()
-    found = [s for s in usual if main and signal.getsignal(s) is usual[s]]
-    hook, sys.unraisablehook = sys.unraisablehook, unraised
-    for number in found:
-        signal.signal(number, stop)
+    is_main_thread = threading.current_thread() is threading.main_thread()
+    handled = [
+        s for s in default_handlers if is_main_thread and signal.getsignal(s) is default_handlers[s]
+    ]
+    previous_hook, sys.unraisablehook = sys.unraisablehook, on_unraisable
+    for number in handled:
+        signal.signal(number, on_signal)
     try:
-        yield came
+        yield received
     finally:
-        sys.unraisablehook = hook
-        for number in found:
-            signal.signal(number, usual[number])
-        if came and found:  # another Ctrl-C must not disturb Python's own end
+        sys.unraisablehook = previous_hook
+        for number in handled:
+            signal.signal(number, default_handlers[number])
+        if received and handled:  # another Ctrl-C must not disturb the interpreter's shutdown
             atexit.register(signal.signal, signal.SIGINT, signal.SIG_IGN)
 
 
-def _answered(words: Sequence[str], stops: Sequence[int]) -> int:
-    """Run one command and return its exit status; ``stops`` are the signals that have come."""
+def _run_command(args: Sequence[str], received: Sequence[int]) -> int:
+    """Run one command and return its exit status; ``received`` collects the signals."""
     json_file = None
     try:
         with warnings.catch_warnings(), contextlib.ExitStack() as stack:
             warnings.showwarning = lambda message, *_, **__: notice(f"warning: {message}")
-            # a former name: by default Python shows this warning to developers only
+            # warns of an old name; by default Python hides DeprecationWarning from users
             warnings.filterwarnings("default", "'.*' is now called", DeprecationWarning)
-            # of registry/data/out_of_distribution.py: said of each input, not once
+            # the out-of-distribution warning applies to each input, so show it every time
             warnings.filterwarnings("always", ".* unlike those that the model was trained on")
-            options = _parsed(words)
+            options = _parsed(args)
             run, json_file = options.pop("run"), options.pop("json")
             if json_file:  # progress is not part of the document
                 stack.enter_context(contextlib.redirect_stdout(sys.stderr))
-            answer: CommandResult = run(**options)
-    except BaseException if stops else KeyboardInterrupt as error:  # noqa: B030
-        # once a signal has come: a library may have turned it into an error of its own
-        said = str(error) if isinstance(error, KeyboardInterrupt) else ""
-        code = 128 + stops[-1] if stops else INTERRUPTED
-        usual = "interrupted" if code == INTERRUPTED else "stopped by SIGTERM"
-        answer = _failed(error, said or usual, code)
+            result: CommandResult = run(**options)
+    except BaseException if received else KeyboardInterrupt as error:  # noqa: B030
+        # after a signal, a library may have wrapped the interrupt in an error of its own
+        message = str(error) if isinstance(error, KeyboardInterrupt) else ""
+        code = 128 + received[-1] if received else INTERRUPTED
+        default_message = "interrupted" if code == INTERRUPTED else "stopped by SIGTERM"
+        result = _report_error(error, message or default_message, code)
     except ParserExit:  # --help and --version
-        return _written("", OK)
-    except SystemExit as error:  # of a plugin, or a library: the command has not done its work
-        answer = _failed(error, f"something called exit({error.code!r:.200})", USAGE)
+        return _write_stdout("", OK)
+    except SystemExit as error:  # from a plugin or a library: the command has not finished
+        result = _report_error(error, f"something called exit({error.code!r:.200})", USAGE)
     except ZooError as error:
-        answer = _failed(error, str(error), error.exit_code)
+        result = _report_error(error, str(error), error.exit_code)
     except (OSError, ValueError, FloatingPointError) as error:
-        answer = _failed(error, str(error), USAGE)
+        result = _report_error(error, str(error), USAGE)
     except AttributeError as error:
-        from registry.contract import MissingFieldError  # not sooner: this imports torch
+        from registry.contract import MissingFieldError  # lazy: this imports torch
 
         if not isinstance(error, MissingFieldError):
             raise
-        answer = _failed(error, str(error), USAGE)
+        result = _report_error(error, str(error), USAGE)
     except Exception as error:
         from registry.errors import as_run_error
 
-        if (told := _lost(error) or as_run_error(error)) is None:
+        if (run_error := _find_peer_failure(error) or as_run_error(error)) is None:
             raise
-        answer = _failed(told, str(told), FAILED)
-    notice("", passing=True)  # what stands there
-    text = "\n".join(map(escape_control_characters, answer.lines))
-    document = json.dumps(to_json(answer.document), indent=2, allow_nan=False)
-    if answer.document is None:
-        pass  # nothing for programs
+        result = _report_error(run_error, str(run_error), FAILED)
+    notice("", passing=True)  # clear the progress line
+    text = "\n".join(map(escape_control_characters, result.lines))
+    document = json.dumps(to_json(result.document), indent=2, allow_nan=False)
+    if result.document is None:
+        pass  # no JSON output
     elif isinstance(json_file, str):
         from registry.io.atomic import atomic_write
 
         try:
             with atomic_write(json_file) as temporary:
                 temporary.write_text(f"{document}\n", encoding="utf-8")
-        except OSError as error:  # the answer itself is still printed
-            answer = _failed(error, str(error), USAGE)
-    elif "--json" in words:  # even if the other words are wrong
+        except OSError as error:  # the text is still printed
+            result = _report_error(error, str(error), USAGE)
+    elif "--json" in args:  # even if the other arguments are wrong
         text = document
-    return _left(_written(f"{text}\n" if text else "", answer.code))
+    return _exit_if_distributed(_write_stdout(f"{text}\n" if text else "", result.code))
 
 
-def _lost(error: Exception) -> Exception | None:
-    """Return an error that names the process of a distributed run whose end caused this one."""
-    launch = sys.modules.get("registry.runtime.distributed")
-    watch = launch.watch() if launch is not None else None
-    said = watch.lost(error) if watch is not None else ""
-    return launch.RunError(f"{said}.") if launch is not None and said else None
+def _find_peer_failure(error: Exception) -> Exception | None:
+    """Return an error naming the dead process of a distributed run that caused ``error``."""
+    distributed = sys.modules.get("registry.runtime.distributed")
+    heartbeat = distributed.get_heartbeat() if distributed is not None else None
+    reason = heartbeat.lost(error) if heartbeat is not None else ""
+    return distributed.RunError(f"{reason}.") if distributed is not None and reason else None
 
 
-def _failed(error: BaseException, message: str, code: int) -> CommandResult:
+def _report_error(error: BaseException, message: str, code: int) -> CommandResult:
     if message.startswith("Caught "):  # a loader process's traceback, which ends with the error
         message = message.strip().splitlines()[-1].partition(": ")[2]
     if not isinstance(error, NoWeightsError):  # which lists the ways to get weights, one per line
@@ -197,22 +201,22 @@ def _failed(error: BaseException, message: str, code: int) -> CommandResult:
     message = message if len(message) <= 2000 else f"{message[:2000]} ..."
     for line in (message if code > 128 else f"error: {message}").split("\n"):
         notice(line)
-    what = {"class": type(error).__name__, "message": message, "exit_code": code}
-    return CommandResult({"error": what}, (), code)
+    details = {"class": type(error).__name__, "message": message, "exit_code": code}
+    return CommandResult({"error": details}, (), code)
 
 
-def _written(text: str, code: int) -> int:
-    """Write the answer; return its status, or that of a failed write."""
-    out = sys.stdout
-    if out is None:  # closed from the start
+def _write_stdout(text: str, code: int) -> int:
+    """Write to stdout; return ``code``, or the status of a failed write."""
+    stdout = sys.stdout
+    if stdout is None:  # closed from the start
         return code
     try:
-        encoding = out.encoding or "utf-8"
-        out.write(text.encode(encoding, "backslashreplace").decode(encoding))
-        out.flush()
+        encoding = stdout.encoding or "utf-8"
+        stdout.write(text.encode(encoding, "backslashreplace").decode(encoding))
+        stdout.flush()
     except OSError as error:
         # do not try to write the rest of the buffer again at exit
-        os.dup2(os.open(os.devnull, os.O_WRONLY), out.fileno())
+        os.dup2(os.open(os.devnull, os.O_WRONLY), stdout.fileno())
         if isinstance(error, BrokenPipeError):
             return BROKEN_PIPE
         notice(f"error: the answer cannot be written: {error}")
@@ -220,8 +224,8 @@ def _written(text: str, code: int) -> int:
     return code
 
 
-def _left(code: int) -> int:
-    """End a process of a distributed run: gloo sometimes aborts when the interpreter exits."""
+def _exit_if_distributed(code: int) -> int:
+    """Return ``code``; a distributed process exits here, as gloo may abort during shutdown."""
     distributed = sys.modules.get("torch.distributed")
     if distributed is None or not distributed.is_available() or not distributed.is_initialized():
         return code
@@ -234,21 +238,23 @@ def _left(code: int) -> int:
     os._exit(code)
 
 
-def _parsed(words: Sequence[str]) -> dict[str, Any]:
+def _parsed(args: Sequence[str]) -> dict[str, Any]:
     """Return the options of the command named first, and its ``run``.
 
     Raises:
-        UsageError: the command does not exist, or does not take these words.
+        UsageError: the command does not exist, or does not take these arguments.
     """
-    if words and words[0] in NAMES:
-        module = _module(words[0])
-        parser = Parser(prog=f"keypoint-zoo {words[0]}", description=_help(module), **LOOK)
-        parser.add_argument("--json", action="store_true", help="answer with one JSON document")
+    if args and args[0] in NAMES:
+        module = _module(args[0])
+        parser = Parser(prog=f"keypoint-zoo {args[0]}", description=_help(module), **PARSER_OPTIONS)
+        parser.add_argument(
+            "--json", action="store_true", help="print the result as one JSON document"
+        )
         module.arguments(parser)
-        run = add_retired_flags(words[0], parser, module.run)
-        nested = parser._subparsers is not None  # argparse cannot mix options with these
-        parse = parser.parse_args if nested else parser.parse_intermixed_args
-        return {**vars(parse(words[1:])), "run": run}
+        run = add_retired_flags(args[0], parser, module.run)
+        has_subcommands = parser._subparsers is not None  # argparse cannot mix options with these
+        parse = parser.parse_args if has_subcommands else parser.parse_intermixed_args
+        return {**vars(parse(args[1:])), "run": run}
     from zoo.package.schema import LIBRARY
 
     lines = ["Unsupervised keypoints: train, use and share models."]
@@ -257,10 +263,10 @@ def _parsed(words: Sequence[str]) -> dict[str, Any]:
         for name in names:
             lines.append(f"  {name:12}{_help(_module(name)).splitlines()[0]}")
     lines += ["", "For more see `keypoint-zoo COMMAND --help`."]
-    parser = Parser(prog="keypoint-zoo", description="\n".join(lines), **LOOK)
+    parser = Parser(prog="keypoint-zoo", description="\n".join(lines), **PARSER_OPTIONS)
     parser.add_argument("--version", action="version", version=LIBRARY)
     parser.add_argument("command", metavar="COMMAND", choices=NAMES)
-    parser.parse_args([word for word in words[:1] if word != "--json"])
+    parser.parse_args([arg for arg in args[:1] if arg != "--json"])
     raise UsageError("no command. See `keypoint-zoo --help`.")
 
 
@@ -269,9 +275,9 @@ def _module(name: str) -> Any:
 
 
 def _help(module: Any) -> str:
-    """Return a command's docstring; ``python -OO`` has removed it, but not from the source."""
+    """Return a command's docstring; under ``python -OO`` it is read from the source."""
     if module.__doc__ is None:
-        from registry.docstrings import get_docstring  # not sooner: it imports mmengine
+        from registry.docstrings import get_docstring  # lazy: it imports mmengine
 
         return get_docstring(module)
     return str(module.__doc__).strip()

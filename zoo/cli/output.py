@@ -1,4 +1,4 @@
-"""The output of a command: its answer on stdout, progress and notices on stderr."""
+"""The output of a command: its result on stdout, progress and notices on stderr."""
 
 from __future__ import annotations
 
@@ -15,11 +15,22 @@ INTERRUPTED, BROKEN_PIPE = 130, 141  # the statuses that shells report for SIGIN
 LAUNCHER: dict[str, Any] = {
     "choices": ("none", "pytorch", "slurm", "mpi"),
     "default": "none",
-    "help": "share the work between its processes; torchrun is detected",
+    "help": "how the processes of a distributed job were started; torchrun is detected",
 }
 DEVICE: dict[str, Any] = {
     "metavar": "DEVICE",
     "help": "cpu, cuda, cuda:N or mps; default: cuda if available, else cpu",
+}
+CFG_OPTIONS: dict[str, Any] = {
+    "action": "extend",
+    "nargs": "+",
+    "default": [],
+    "metavar": "KEY=VALUE",
+    "help": "override settings of the config, such as train.iterations=1000",
+}
+NAMESPACE_OPTION: dict[str, Any] = {
+    "metavar": "OWNER",
+    "help": "Hub user or organisation with weights for entries; default: KEYPOINT_ZOO_NAMESPACE",
 }
 REF = (
     "the name of a zoo entry, hf:owner/name[@revision], the folder of a run or package, or a "
@@ -28,7 +39,7 @@ REF = (
 
 
 class CommandResult(NamedTuple):
-    """The answer of a command: for programs (None: nothing), for people, and its exit status."""
+    """A command's JSON document (None for no JSON output), its text lines and its exit status."""
 
     document: Any
     lines: Sequence[str]
@@ -36,23 +47,23 @@ class CommandResult(NamedTuple):
 
 
 class UsageError(ValueError):
-    """The words of the command line are not a valid command."""
+    """The command line is not valid."""
 
 
 def notice(text: str, *, passing: bool = False) -> None:
-    """Write a line to stderr; a passing one only on terminals, where the next line replaces it."""
-    err = sys.stderr
-    if err is None:
+    """Write a line to stderr; a transient one only to a terminal, where the next replaces it."""
+    stderr = sys.stderr
+    if stderr is None:
         return
     with contextlib.suppress(OSError):
-        terminal = err.isatty()
-        if terminal or not passing:
-            err.write(
-                ("\r\x1b[K" if terminal else "")
+        is_terminal = stderr.isatty()
+        if is_terminal or not passing:
+            stderr.write(
+                ("\r\x1b[K" if is_terminal else "")
                 + escape_control_characters(text)
                 + "\n" * (not passing)
             )
-            err.flush()
+            stderr.flush()
 
 
 def format_table(rows: Sequence[Sequence[str]], *, indent: int = 0, cut: bool = True) -> list[str]:

@@ -1,4 +1,4 @@
-"""Pages on this machine; nothing that they show leaves it."""
+"""A local HTTP server for the browser pages; it accepts only requests from this machine."""
 
 from __future__ import annotations
 
@@ -14,20 +14,20 @@ from typing import Any
 
 from zoo.cli.output import notice
 
-PNG = b"\x89PNG"
+PNG_SIGNATURE = b"\x89PNG"
 
 
 def create_server(
-    page: Path, answer: Callable[[str, Any], Any], port: int = 0
+    page: Path, handler: Callable[[str, Any], Any], port: int = 0
 ) -> ThreadingHTTPServer:
-    """Return a server of a page on this machine, not yet running.
+    """Return a server for a page, bound to localhost but not yet running.
 
     Args:
         page: the HTML file.
-        answer: called with a path and the JSON value that was sent with it, None if there is none.
-            Returns a picture's bytes, or a JSON value. A LookupError says that there is no such
-            thing, a ValueError, TypeError or OSError what is wrong with the value.
-        port: 0 for any free one; then in ``server_port``.
+        handler: called with a request's path and its JSON body, or None without a body. Returns
+            an encoded image or a JSON value. A LookupError becomes status 404; a ValueError,
+            TypeError or OSError becomes status 400 with its message.
+        port: 0 for any free port, which ``server_port`` then holds.
 
     Raises:
         OSError: the port is taken.
@@ -38,33 +38,33 @@ def create_server(
             if self.path == "/":
                 self._send("text/html; charset=utf-8", page.read_bytes())
             else:
-                self._answer(None)
+                self._dispatch(None)
 
         def do_POST(self) -> None:
-            # a page of another site cannot send this type without being asked first
+            # prevents CSRF: another site cannot send this type without a CORS preflight
             if self.headers["Content-Type"] != "application/json":
                 self.send_error(HTTPStatus.NOT_FOUND)
                 return
-            self._answer(self.rfile.read(int(self.headers["Content-Length"] or 0)))
+            self._dispatch(self.rfile.read(int(self.headers["Content-Length"] or 0)))
 
-        def _answer(self, body: bytes | None) -> None:
+        def _dispatch(self, body: bytes | None) -> None:
             try:
-                found = answer(self.path, None if body is None else json.loads(body))
+                result = handler(self.path, None if body is None else json.loads(body))
             except LookupError:
                 self.send_error(HTTPStatus.NOT_FOUND)
             except (ValueError, TypeError, OSError) as error:
-                said = json.dumps({"error": str(error)}).encode()
-                self._send("application/json", said, HTTPStatus.BAD_REQUEST)
+                payload = json.dumps({"error": str(error)}).encode()
+                self._send("application/json", payload, HTTPStatus.BAD_REQUEST)
             else:
-                if isinstance(found, bytes):
-                    kind = "image/png" if found.startswith(PNG) else "image/jpeg"
-                    self._send(kind, found)
+                if isinstance(result, bytes):
+                    content_type = "image/png" if result.startswith(PNG_SIGNATURE) else "image/jpeg"
+                    self._send(content_type, result)
                 else:
-                    self._send("application/json", json.dumps(found).encode())
+                    self._send("application/json", json.dumps(result).encode())
 
-        def _send(self, kind: str, data: bytes, status: int = HTTPStatus.OK) -> None:
+        def _send(self, content_type: str, data: bytes, status: int = HTTPStatus.OK) -> None:
             self.send_response(status)
-            self.send_header("Content-Type", kind)
+            self.send_header("Content-Type", content_type)
             self.send_header("Content-Length", str(len(data)))
             self.send_header("Cache-Control", "no-store")
             self.end_headers()
@@ -73,7 +73,7 @@ def create_server(
         def parse_request(self) -> bool:
             if not super().parse_request():
                 return False
-            # a name of another site that leads here would let its page read the pictures
+            # prevents DNS rebinding, by which another site could read the images
             if (self.headers["Host"] or "").rpartition(":")[0] in ("127.0.0.1", "localhost"):
                 return True
             self.send_error(HTTPStatus.FORBIDDEN)
@@ -89,7 +89,7 @@ def create_server(
 
 
 def run_server(server: ThreadingHTTPServer, *, browser: bool) -> None:
-    """Run a server until Ctrl-C; tell its address, and open it in the browser if wanted."""
+    """Run a server until Ctrl-C; print its address, and open it in the browser if wanted."""
     with server:
         address = f"http://127.0.0.1:{server.server_port}/"
         notice(f"{address}  (Ctrl-C when you have finished)")

@@ -1,13 +1,12 @@
-"""Place keypoints on frames of a prepared set, in your browser.
+"""Place keypoints on frames of a prepared dataset, in your browser.
 
   keypoint-zoo annotate data/mouse --points nose,left_ear,right_ear,tail
 
-The page proposes frames that differ. What you place is written after every
-click to DATA/points.csv, in DeepLabCut's layout and in pixels of the recording.
-Near a frame that has points, those of the others are guessed; with --model, by
-a model that `keypoint-zoo name` made. A model without names shows the landmarks
-that it has discovered, to click on. Nothing leaves this machine. Press Ctrl-C
-when you have finished.
+The page proposes diverse frames. After every click, the points are saved to
+DATA/points.csv, in DeepLabCut's layout and in pixels of the recording. Near a
+labelled frame, points are suggested by tracking; with --model, by a model from
+`keypoint-zoo fit`. A model trained without labels shows its landmarks, to click
+on. Nothing leaves this machine. Press Ctrl-C when you have finished.
 """
 
 from __future__ import annotations
@@ -18,23 +17,33 @@ from zoo.cli.output import DEVICE, CommandResult
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what follows the command."""
-    parser.add_argument("data", metavar="DATA", help="set made by `keypoint-zoo prepare`")
+    """Add the command's arguments."""
+    parser.add_argument("data", metavar="DATA", help="dataset made by `keypoint-zoo prepare`")
     parser.add_argument(
         "--points",
         default="",
         metavar="A,B,...",
-        help="their names; not needed if some are already placed",
+        help="names of the keypoints; not needed if some are already placed",
     )
     parser.add_argument(
         "--labels",
         metavar="FILE",
-        help="start from these: DeepLabCut, SLEAP, COCO or CSV; frames that have points keep them",
+        help="import labels from DeepLabCut, SLEAP, COCO or CSV; labelled frames are not changed",
     )
-    parser.add_argument("--model", metavar="REF", help="show what it finds; see above")
-    parser.add_argument("--frames", type=int, default=10, metavar="N", help="to propose (10)")
-    parser.add_argument("--port", type=int, default=0, help="of the page; default: any free one")
-    parser.add_argument("--no-browser", action="store_true", help="only print its address")
+    parser.add_argument("--model", metavar="REF", help="show the predictions of this model")
+    parser.add_argument(
+        "--frames",
+        type=int,
+        default=10,
+        metavar="N",
+        help="number of frames to propose (default: 10)",
+    )
+    parser.add_argument(
+        "--port", type=int, default=0, help="port of the page; default: any free port"
+    )
+    parser.add_argument(
+        "--no-browser", action="store_true", help="only print the address of the page"
+    )
     parser.add_argument("--device", **DEVICE)
 
 
@@ -48,15 +57,15 @@ def run(
     no_browser: bool,
     device: str | None = None,
 ) -> CommandResult:
-    """Answer the command."""
+    """Run the command."""
     from registry.runtime.device import use_device
     from zoo.cli.web_server import create_server, run_server
     from zoo.fewshot.annotate import PAGE, AnnotationSession
 
     names = [name.strip() for name in points.split(",") if name.strip()]
     with use_device(device):
-        sheet = AnnotationSession(data, names, frames, model, labels)
-    run_server(create_server(PAGE, sheet.answer, port), browser=not no_browser)
-    count = len(sheet.points)
-    lines = [f"{sheet.file}: {count} frames have points", f"next: keypoint-zoo name {data}"]
-    return CommandResult({"file": sheet.file, "frames": count, "points": sheet.names}, lines)
+        session = AnnotationSession(data, names, frames, model, labels)
+    run_server(create_server(PAGE, session.handle_request, port), browser=not no_browser)
+    count = len(session.points)
+    lines = [f"{session.file}: {count} frames have points", f"next: keypoint-zoo fit {data}"]
+    return CommandResult({"file": session.file, "frames": count, "points": session.names}, lines)

@@ -1,13 +1,13 @@
 """Measure speed side by side in one run.
 
-Every variant runs once per round, so that a machine whose speed drifts affects
-them alike. Prints medians and ratios to the first variant of each group; only
-those of one run are comparable. Parts: ops (the papers' special operations),
+Every variant runs once per round, so drift in the machine's speed affects all
+alike. Prints medians and ratios to the first variant of each group; only
+numbers of the same run are comparable. Suites: ops (the papers' special operations),
 train (steps of the published networks), infer (landmarks, animation), zoo
-(until the first prediction), data (pairs of frames from sets, files, videos).
+(time to the first prediction), data (pairs of frames from sets, files, videos).
 
-`benchmark serve CONFIG` trains a config step by step as it is asked to, so that
-another program can be timed in turns with it. It reads lines: info, time N,
+`benchmark serve CONFIG` trains a config step by step on request, so that
+another program can be timed alternately with it. It reads the lines info, time N,
 flops, peak, quit; and answers each with a line of JSON.
 """
 
@@ -20,37 +20,43 @@ from collections.abc import Sequence
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
-from zoo.cli.output import DEVICE, CommandResult, UsageError, format_table, notice
+from zoo.cli.output import CFG_OPTIONS, DEVICE, CommandResult, UsageError, format_table, notice
 
 if TYPE_CHECKING:
     from zoo.benchmark.suites import Setup
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what follows the command."""
-    parts = ("all", "ops", "train", "infer", "zoo", "data", "serve")
-    parser.add_argument("what", nargs="?", choices=parts, default="all")
+    """Add the command's arguments."""
+    suites = ("all", "ops", "train", "infer", "zoo", "data", "serve")
+    parser.add_argument(
+        "suite", nargs="?", choices=suites, default="all", help="what to measure (default: all)"
+    )
     parser.add_argument("config", nargs="?", metavar="CONFIG", help="for serve: a name or a file")
-    parser.add_argument("--rounds", type=int, default=7, metavar="N")
+    parser.add_argument(
+        "--rounds", type=int, default=7, metavar="N", help="repetitions (default: 7)"
+    )
     parser.add_argument("--device", **DEVICE)
-    parser.add_argument("--threads", type=int, metavar="N", help="default: torch's own choice")
-    parser.add_argument("--batch", type=int, metavar="B", help="default: 4 to train, 8 to infer")
+    parser.add_argument(
+        "--threads", type=int, metavar="N", help="CPU threads; default: torch's choice"
+    )
+    parser.add_argument(
+        "--batch", type=int, metavar="B", help="batch size; default: 4 to train, 8 to infer"
+    )
     parser.add_argument(
         "--dtype",
         choices=("float32", "bfloat16"),
-        help="the lowest precision; default: bfloat16 if the device computes in it",
+        help="the lowest precision; default: bfloat16 if the device supports it natively",
     )
     parser.add_argument("--compile", action="store_true", help="also time torch.compile")
     parser.add_argument(
         "--json", nargs="?", const=True, metavar="FILE", help="print JSON, or write it to FILE"
     )
-    parser.add_argument(
-        "--cfg-options", action="extend", nargs="+", default=[], metavar="KEY=VALUE"
-    )
+    parser.add_argument("--cfg-options", **CFG_OPTIONS)
 
 
 def run(
-    what: str,
+    suite: str,
     config: str | None,
     rounds: int,
     device: str | None,
@@ -60,10 +66,10 @@ def run(
     compile: bool,
     cfg_options: Sequence[str],
 ) -> CommandResult:
-    """Answer the command."""
+    """Run the command."""
     if any(count is not None and count < 1 for count in (rounds, threads, batch)):
         raise ValueError("--rounds, --threads and --batch must be at least 1.")
-    if (what == "serve") is (config is None) or (cfg_options and config is None):
+    if (suite == "serve") is (config is None) or (cfg_options and config is None):
         raise UsageError("CONFIG and --cfg-options belong to `benchmark serve CONFIG`.")
     notice("importing torch ...", passing=True)
     import torch
@@ -75,8 +81,8 @@ def run(
         from registry.config.loader import load_config, parse_options
         from zoo.benchmark.step_server import StepServer, handle_requests
 
-        given = {"train.batch_size": batch, "train.amp": dtype and dtype == "bfloat16"}
-        options = {k: v for k, v in given.items() if v is not None} | parse_options(cfg_options)
+        flags = {"train.batch_size": batch, "train.amp": dtype and dtype == "bfloat16"}
+        options = {k: v for k, v in flags.items() if v is not None} | parse_options(cfg_options)
         with use_device(device):
             for reply in handle_requests(StepServer(load_config(config, options)), sys.stdin):
                 sys.stdout.write(json.dumps(reply) + "\n")
@@ -86,39 +92,39 @@ def run(
 
     with use_device(device) as selected:
         amp = dtype == "bfloat16" if dtype else fast_bfloat16(selected.type)
-        return _measure(what, rounds, Setup(selected.type, batch, amp, compile))
+        return _measure(suite, rounds, Setup(selected.type, batch, amp, compile))
 
 
-def _measure(what: str, rounds: int, setup: Setup) -> CommandResult:
+def _measure(suite: str, rounds: int, setup: Setup) -> CommandResult:
     import torch
 
     from zoo.benchmark.suites import measure
     from zoo.benchmark.timing import convolution_peak, copy_peak
 
     device = setup.device
-    peak, copied = convolution_peak(device), copy_peak(device)
+    peak, copy_rate = convolution_peak(device), copy_peak(device)
     lines = [
         f"torch {torch.__version__}, {device}, {torch.get_num_threads()} threads, {rounds} rounds; "
-        f"a large convolution: {peak:.0f} GFLOP/s; a copy: {copied:.1f} GB/s"
+        f"a large convolution: {peak:.0f} GFLOP/s; a copy: {copy_rate:.1f} GB/s"
     ]
-    document: dict[str, Any] = {"convolution_gflops": peak, "copy_gb_per_second": copied}
-    for group, found in measure(what, rounds, setup):
+    document: dict[str, Any] = {"convolution_gflops": peak, "copy_gb_per_second": copy_rate}
+    for group, costs in measure(suite, rounds, setup):
         notice(f"measured: {group}", passing=True)
-        first = next(iter(found.values()))
-        rows = [(group, "time", "", "processor", "tensors", "of convolution", "difference")]
-        for name, cost in found.items():
-            used = cost.speed(device) / peak
+        reference = next(iter(costs.values()))
+        rows = [(group, "time", "", "CPU time", "tensors", "of convolution", "difference")]
+        for name, cost in costs.items():
+            utilisation = cost.speed(device) / peak
             rows.append(
                 (
                     name,
                     f"{1000 * cost.seconds:.1f} ms",
-                    f"{first.seconds / cost.seconds:.2f} x",
+                    f"{reference.seconds / cost.seconds:.2f} x",
                     f"{1000 * cost.processor:.1f} ms",
                     f"{cost.mib:.0f} MiB" if cost.mib else "",
-                    f"{100 * used:.0f} %" if used > 0.01 else "",
+                    f"{100 * utilisation:.0f} %" if utilisation > 0.01 else "",
                     "" if cost.difference is None else f"{cost.difference:.1g}",
                 )
             )
         lines += ["", *format_table(rows)]
-        document[group] = {name: asdict(cost) for name, cost in found.items()}
+        document[group] = {name: asdict(cost) for name, cost in costs.items()}
     return CommandResult(document, lines)

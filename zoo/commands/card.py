@@ -1,4 +1,4 @@
-"""Generate a package's card; nothing is sent."""
+"""Generate a package's model card, without uploading it."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from zoo.cli.output import CommandResult
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what follows the command."""
+    """Add the command's arguments."""
     parser.add_argument("folder", metavar="DIR", help="the package")
     parser.add_argument(
         "--write", action="store_true", help="write it into the package, keeping edited notes"
@@ -17,26 +17,26 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(folder: str, write: bool) -> CommandResult:
-    """Answer the command."""
+    """Run the command."""
     from zoo.models import model_card
     from zoo.package import reader as package_reader
     from zoo.package import schema
     from zoo.package.writer import write_package
 
-    found = package_reader.open_package(
+    package = package_reader.open_package(
         folder.removeprefix("dir:"), weights=write, edited="README.md"
     )
-    old = (found.root / "README.md").read_text("utf-8", "replace")
+    old_card = (package.root / "README.md").read_text("utf-8", "replace")
     text = model_card.render_card(
-        found.config,
-        found.evaluation,
-        license=schema.get_license(old) or "",
-        repo_id=model_card.get_repo_id(old),
-        human=model_card.get_user_notes(old),
-        pictures=sorted(file for file in found.manifest["files"] if file.startswith("assets/")),
-        folder=found.root,
+        package.config,
+        package.evaluation,
+        license=schema.get_license(old_card) or "",
+        repo_id=model_card.get_repo_id(old_card),
+        human=model_card.get_user_notes(old_card),
+        pictures=sorted(file for file in package.manifest["files"] if file.startswith("assets/")),
+        folder=package.root,
     )
     if write:
-        files: dict[str, Any] = {path: found.root / path for path in found.manifest["files"]}
-        write_package(found.root, {**files, "README.md": text.encode()}, overwrite=True)
+        files: dict[str, Any] = {path: package.root / path for path in package.manifest["files"]}
+        write_package(package.root, {**files, "README.md": text.encode()}, overwrite=True)
     return CommandResult({"card": text}, text.splitlines())

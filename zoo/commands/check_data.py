@@ -1,7 +1,7 @@
-"""Look for faults in data that `keypoint-zoo prepare` made.
+"""Check a dataset made by `keypoint-zoo prepare` for errors.
 
-It counts clips, frames and labels, decodes every image, compares checksums,
-and says what is missing of the release, and which configs that affects.
+Counts clips, frames and labels, decodes every image and compares checksums.
+Lists what is missing from the official release, and the configs this affects.
 """
 
 from __future__ import annotations
@@ -13,40 +13,40 @@ from zoo.errors import FAILED, OK
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what follows the command."""
-    parser.add_argument("folder", metavar="DIR", help="the prepared set")
+    """Add the command's arguments."""
+    parser.add_argument("folder", metavar="DIR", help="the prepared dataset")
 
 
 def run(folder: str) -> CommandResult:
-    """Answer the command."""
+    """Run the command."""
     from components.data.sources.native_datasets import check_native_dataset, is_native_dataset
     from components.data.store.reader import is_prepared, prepare_hint
     from components.data.store.validate import validate_store
-    from zoo.commands.prepare import configs_of
+    from zoo.commands.prepare import find_configs_using
 
     if is_native_dataset(folder):
         parts = check_native_dataset(folder)
         return CommandResult({"parts": parts}, [f"{folder}: {text}" for text in parts])
     if not is_prepared(folder):
-        how = prepare_hint(folder) or "Make one with `keypoint-zoo prepare`."
-        raise FileNotFoundError(f"'{folder}' is not a prepared set. {how}")
-    found = validate_store(folder)
+        hint = prepare_hint(folder) or "Make one with `keypoint-zoo prepare`."
+        raise FileNotFoundError(f"'{folder}' is not a prepared set. {hint}")
+    report = validate_store(folder)
     rows = [("SPLIT", "CLIPS", "FRAMES", "LABELLED")]
     rows += [
-        (split or "all", str(part.clips), str(part.frames), str(part.labelled))
-        for split, part in found.parts.items()
+        (split or "all", str(counts.clips), str(counts.frames), str(counts.labelled))
+        for split, counts in report.parts.items()
     ]
-    title, size = found.about.get("title", folder), found.about.get("image_size")
+    title, size = report.about.get("title", folder), report.about.get("image_size")
     lines = [f"{folder}: {title}, images of {size} pixels", *format_table(rows)]
-    lines += [f"fault: {text}" for text in found.faults]
-    lines += [f"note: {text}" for text in found.remarks]
-    if found.skipped:
-        lines.append(f"left out: {len(found.skipped)}, such as {': '.join(found.skipped[0])}")
-    configs = configs_of(str(found.about.get("reader")))
-    lacking = found.faults or any("of the release" in text for text in found.remarks)
+    lines += [f"error: {text}" for text in report.faults]
+    lines += [f"note: {text}" for text in report.remarks]
+    if report.skipped:
+        lines.append(f"left out: {len(report.skipped)}, such as {': '.join(report.skipped[0])}")
+    configs = find_configs_using(str(report.about.get("reader")))
+    incomplete = report.faults or any("of the release" in text for text in report.remarks)
     if configs:
-        lines.append(f"{'affects' if lacking else 'used by'} {', '.join(configs)}")
-    if not found.faults:
-        lines.append("no faults")
-    document = {**found._asdict(), "configs": configs}
-    return CommandResult(document, lines, FAILED if found.faults else OK)
+        lines.append(f"{'affects' if incomplete else 'used by'} {', '.join(configs)}")
+    if not report.faults:
+        lines.append("no errors")
+    document = {**report._asdict(), "configs": configs}
+    return CommandResult(document, lines, FAILED if report.faults else OK)

@@ -15,142 +15,153 @@ from typing import Any
 
 from zoo.cli.output import CommandResult, UsageError
 
-# where a new line begins in these sections; all other text is wrapped
-STARTS = {"Shapes": r"\n(?=\()", "Raises": r"\n(?=\w+: )", "Example": r"\n"}
+# patterns of the line breaks to keep in these sections; all other text is wrapped
+LINE_BREAKS = {"Shapes": r"\n(?=\()", "Raises": r"\n(?=\w+: )", "Example": r"\n"}
 
 EXAMPLES = ("encoders", "encoders/unet")
-LETTERS = {
+SHAPE_SYMBOLS = {
     **{"B": "batch", "T": "time", "K": "landmarks", "J": "annotated keypoints"},
-    **{"D": "appearance channels", "C": "feature channels", "S": "numbers of a state"},
+    **{"D": "appearance channels", "C": "feature channels", "S": "state size"},
     **{"H": "image height", "W": "image width", "h": "map height", "w": "map width"},
 }
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what follows the command."""
+    """Add the command's arguments."""
     parser.add_argument(
-        "what",
+        "name",
         nargs="?",
         metavar="ROLE|NAME",
-        help="encoders, encoders/unet; default: all roles",
+        help="a role (encoders) or a component (encoders/unet); default: all roles",
     )
 
 
-def run(what: str | None = None) -> CommandResult:
-    """Answer the command without importing any component."""
+def run(name: str | None = None) -> CommandResult:
+    """Run the command without importing any component."""
     from registry.errors import did_you_mean
     from registry.roles import ROLES
 
-    if what is None:
-        return _roles()
-    if what in ROLES:
-        return _names(what)
-    role = what.partition("/")[0]
-    if role in ROLES and what in ROLES[role].names():
-        return _one(what)
+    if name is None:
+        return _list_roles()
+    if name in ROLES:
+        return _list_components(name)
+    role = name.partition("/")[0]
+    if role in ROLES and name in ROLES[role].names():
+        return _describe_component(name)
     if role in ROLES:
-        raise UsageError(
-            f"there is no {ROLES[role].singular} '{what}'.{did_you_mean(what, _known(role))}"
-        )
-    known = [name for role in ROLES for name in _known(role)]
-    same = [name for name in known if name.endswith(f"/{what}")]
-    hint = f" Did you mean '{same[0]}'?" if same else did_you_mean(what, ROLES)
-    raise UsageError(f"there is no role or component '{what}'.{hint}")
+        hint = did_you_mean(name, _component_names(role))
+        raise UsageError(f"there is no {ROLES[role].singular} '{name}'.{hint}")
+    known = [full for role in ROLES for full in _component_names(role)]
+    matches = [full for full in known if full.endswith(f"/{name}")]
+    hint = f" Did you mean '{matches[0]}'?" if matches else did_you_mean(name, ROLES)
+    raise UsageError(f"there is no role or component '{name}'.{hint}")
 
 
-def _roles() -> CommandResult:
+def _list_roles() -> CommandResult:
     from registry import plugins
     from registry.roles import ROLES
 
     rows, lines, problems = [], [], plugins.ignored_entry_points(ROLES)
     for role in ROLES:
-        own, others = [], []
-        for name in _known(role):
+        builtin, from_plugins = [], []
+        for name in _component_names(role):
             entries = plugins.find_entry_points(name)
             if not entries:
-                own.append(name.partition("/")[2])
+                builtin.append(name.partition("/")[2])
                 continue
-            others.append(f"{name.partition('/')[2]} ({plugins.distribution_name(entries[0])})")
-            if isinstance(found := _sheet(name), str):
-                problems.append(found)
-        rows.append({"role": role, "meaning": _meaning(role), "names": _known(role)})
-        lines += [*_filled(f"{role}: {_meaning(role)}", "", "    "), *_filled(", ".join(own), "  ")]
-        lines += [line for other in others for line in _filled(other, "  ", "    ")]
+            from_plugins.append(
+                f"{name.partition('/')[2]} ({plugins.distribution_name(entries[0])})"
+            )
+            if isinstance(doc := _read_doc(name), str):
+                problems.append(doc)
+        rows.append(
+            {"role": role, "meaning": _describe_role(role), "names": _component_names(role)}
+        )
+        lines += [
+            *_wrap(f"{role}: {_describe_role(role)}", "", "    "),
+            *_wrap(", ".join(builtin), "  "),
+        ]
+        lines += [line for other in from_plugins for line in _wrap(other, "  ", "    ")]
         lines.append("")
-    lines += [line for problem in problems for line in _filled(f"broken: {problem}", "", "    ")]
-    lines += ["For details:", *(f"  keypoint-zoo components {what}" for what in EXAMPLES)]
+    lines += [line for problem in problems for line in _wrap(f"broken: {problem}", "", "    ")]
+    lines += ["For details:", *(f"  keypoint-zoo components {example}" for example in EXAMPLES)]
     return CommandResult({"roles": rows, "problems": problems}, lines)
 
 
-def _names(role: str) -> CommandResult:
-    rows, lines = [], _filled(f"{role}: {_meaning(role)}", "", "    ")
-    for name in _known(role):
-        found, by = _sheet(name), _provider(name)
-        summary = f"broken: {found}" if isinstance(found, str) else found.summary
-        rows.append({"name": name, "provider": by, "summary": summary})
-        lines += ["", name + (f"  ({by})" if by != "keypoint-zoo" else "")]
-        lines += _filled(summary, "    ")
-    return CommandResult({"role": role, "meaning": _meaning(role), "components": rows}, lines)
+def _list_components(role: str) -> CommandResult:
+    rows, lines = [], _wrap(f"{role}: {_describe_role(role)}", "", "    ")
+    for name in _component_names(role):
+        doc, provider = _read_doc(name), _find_provider(name)
+        summary = f"broken: {doc}" if isinstance(doc, str) else doc.summary
+        rows.append({"name": name, "provider": provider, "summary": summary})
+        lines += ["", name + (f"  ({provider})" if provider != "keypoint-zoo" else "")]
+        lines += _wrap(summary, "    ")
+    return CommandResult({"role": role, "meaning": _describe_role(role), "components": rows}, lines)
 
 
-def _one(name: str) -> CommandResult:
+def _describe_component(name: str) -> CommandResult:
     from registry.docstrings import read_component_doc
 
-    found, by, configs = read_component_doc(name), _provider(name), _configs(name)
-    papers = _papers(found.sections.get("Source", ""))
-    lines = [name + (f"  ({by})" if by != "keypoint-zoo" else ""), *_filled(found.summary, "  ")]
-    for paragraph in found.text.split("\n\n") if found.text else ():
-        lines += ["", *_filled(paragraph, "  ")]
-    lines += ["", "Arguments:" if found.arguments else "Arguments: none"]
-    for one in found.arguments:
-        default = "required" if one.default is None else f"default {one.default}"
-        lines += _filled(f"{one.name}: {one.kind}, {default}".replace(": ,", ":"), "  ", "    ")
-        lines += _filled(one.meaning, "      ")
-    for title, text in found.sections.items():
+    doc, provider, configs = read_component_doc(name), _find_provider(name), _find_configs(name)
+    papers = _find_citations(doc.sections.get("Source", ""))
+    lines = [
+        name + (f"  ({provider})" if provider != "keypoint-zoo" else ""),
+        *_wrap(doc.summary, "  "),
+    ]
+    for paragraph in doc.text.split("\n\n") if doc.text else ():
+        lines += ["", *_wrap(paragraph, "  ")]
+    lines += ["", "Arguments:" if doc.arguments else "Arguments: none"]
+    for argument in doc.arguments:
+        default = "required" if argument.default is None else f"default {argument.default}"
+        lines += _wrap(
+            f"{argument.name}: {argument.kind}, {default}".replace(": ,", ":"), "  ", "    "
+        )
+        lines += _wrap(argument.meaning, "      ")
+    for title, text in doc.sections.items():
         lines += ["", f"{title}:"]
-        for part in re.split(STARTS[title], text) if title in STARTS else [text]:
-            lines += _filled(part, "  ", "      ")
+        for part in re.split(LINE_BREAKS[title], text) if title in LINE_BREAKS else [text]:
+            lines += _wrap(part, "  ", "      ")
         if title == "Shapes":
-            used = [key for key in LETTERS if re.search(rf"\b{key}\b", text)]
-            legend = ", ".join(f"{key} {LETTERS[key]}" for key in used)
-            lines += _filled(legend, "  ", "      ")
+            symbols = [key for key in SHAPE_SYMBOLS if re.search(rf"\b{key}\b", text)]
+            legend = ", ".join(f"{key} {SHAPE_SYMBOLS[key]}" for key in symbols)
+            lines += _wrap(legend, "  ", "      ")
         if title == "Source":
             for key, paper in papers.items():
-                lines += _filled(f"{key}: {paper}", "  ", "      ")
+                lines += _wrap(f"{key}: {paper}", "  ", "      ")
     lines += ["", f"Used by {len(configs)} shipped configs{':' if configs else ''}"]
-    lines += _filled(", ".join(configs), "  ")
-    lines += ["", "File:", f"  {found.file}:{found.line}"]
+    lines += _wrap(", ".join(configs), "  ")
+    lines += ["", "File:", f"  {doc.file}:{doc.line}"]
     document = {
         "name": name,
-        "provider": by,
-        "summary": found.summary,
-        "text": found.text,
-        "arguments": [one._asdict() for one in found.arguments],
-        **{title.lower(): text for title, text in found.sections.items()},
+        "provider": provider,
+        "summary": doc.summary,
+        "text": doc.text,
+        "arguments": [argument._asdict() for argument in doc.arguments],
+        **{title.lower(): text for title, text in doc.sections.items()},
         "papers": papers,
         "configs": configs,
-        "file": str(found.file),
-        "line": found.line,
+        "file": str(doc.file),
+        "line": doc.line,
     }
     return CommandResult(document, lines)
 
 
-def _known(role: str) -> list[str]:
+def _component_names(role: str) -> list[str]:
     from registry.roles import ROLES
 
     return ROLES[role].names()
 
 
-def _meaning(role: str) -> str:
+def _describe_role(role: str) -> str:
     """Return what the components of a role do: the first line of its protocol."""
     from registry.docstrings import get_docstring
     from registry.protocols import PROTOCOLS
 
-    return _plain(get_docstring(PROTOCOLS[role][0]).splitlines()[0])
+    return _strip_markup(get_docstring(PROTOCOLS[role][0]).splitlines()[0])
 
 
-def _sheet(name: str) -> Any:
-    """Return the sheet of a name; if it is broken, the reason as text."""
+def _read_doc(name: str) -> Any:
+    """Return a component's documentation or, if the component is broken, the error message."""
     from registry.docstrings import read_component_doc
     from registry.errors import ConfigError
 
@@ -160,7 +171,7 @@ def _sheet(name: str) -> Any:
         return str(error)
 
 
-def _provider(name: str) -> str:
+def _find_provider(name: str) -> str:
     from registry import plugins
 
     return (
@@ -168,43 +179,43 @@ def _provider(name: str) -> str:
     )
 
 
-def _configs(name: str) -> list[str]:
+def _find_configs(name: str) -> list[str]:
     """Return the names of the zoo's configs, including those of plugins, that use ``name``."""
     from zoo.catalog.index import all_entries
 
     folders = {entry.config.parent for entry in all_entries().values() if entry.config}
     files = sorted(file for folder in folders for file in folder.glob("*.py"))
-    written = re.compile(rf"""["']{re.escape(name)}["']""")
-    return [file.stem for file in files if written.search(file.read_text(encoding="utf-8"))]
+    pattern = re.compile(rf"""["']{re.escape(name)}["']""")
+    return [file.stem for file in files if pattern.search(file.read_text(encoding="utf-8"))]
 
 
-def _papers(source: str) -> dict[str, str]:
+def _find_citations(source: str) -> dict[str, str]:
     """Return the citation of each paper in a ``Source``, if an entry has it."""
     from zoo.catalog.index import all_entries
 
     keys = dict.fromkeys(part.split()[0] for part in source.split(";") if part.split())
-    found = {}
+    citations = {}
     for key in keys:
         for entry in all_entries().values():
             cited = f"{key}-" in entry.name or entry.paper.lower().startswith(f"{key} ")
             if cited and entry.paper and ";" not in entry.paper:
-                found[key] = entry.paper
+                citations[key] = entry.paper
                 break
-    return found
+    return citations
 
 
-def _plain(text: str) -> str:
+def _strip_markup(text: str) -> str:
     """Return a docstring's text without its markup."""
     return " ".join(re.sub(r":\w+:`~?(?:[\w.]*\.)?(\w+)`", r"\1", text).replace("``", "").split())
 
 
-def _filled(text: str, first: str, further: str | None = None) -> list[str]:
+def _wrap(text: str, indent: str, hanging_indent: str | None = None) -> list[str]:
     """Return a text as lines no wider than the terminal, at most 100 columns."""
     return textwrap.wrap(
-        _plain(text),
+        _strip_markup(text),
         min(shutil.get_terminal_size().columns, 100),
-        initial_indent=first,
-        subsequent_indent=first if further is None else further,
+        initial_indent=indent,
+        subsequent_indent=indent if hanging_indent is None else hanging_indent,
         break_long_words=False,
         break_on_hyphens=False,
     )

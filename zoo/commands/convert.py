@@ -15,14 +15,14 @@ from zoo.cli.output import CommandResult, UsageError
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what follows the command."""
+    """Add the command's arguments."""
     parser.add_argument("source", metavar="SOURCE", help="the official code that wrote the file")
     parser.add_argument("file", metavar="FILE", help="the official checkpoint")
     parser.add_argument("--out", metavar="DIR", help="the package to write")
     text = "install it as the weights of this entry; default: the entry of --config"
     parser.add_argument("--install", nargs="?", const=True, metavar="NAME", help=text)
     parser.add_argument("--config", help="config file or zoo entry of the same model")
-    parser.add_argument("--license", help="of the weights: apache-2.0, other ...")
+    parser.add_argument("--license", help="licence of the weights: apache-2.0, other ...")
     parser.add_argument("--license-text", metavar="FILE", help="the text of the licence")
 
 
@@ -34,7 +34,7 @@ def run(
     install: str | bool | None = None,
     **options: Any,
 ) -> CommandResult:
-    """Answer the command."""
+    """Run the command."""
     from zoo.convert import VGG, convert
     from zoo.models import installed
     from zoo.package.reader import open_package
@@ -47,8 +47,8 @@ def run(
         options["license"] = "other" if license_text else installed.UNKNOWN_LICENSE
     text = Path(license_text).read_text("utf-8") if license_text else None
     if out is not None and not install:
-        made = convert(source, file, out, license_text=text, **options)
-        return CommandResult({"path": made}, [str(made)])
+        package_dir = convert(source, file, out, license_text=text, **options)
+        return CommandResult({"path": package_dir}, [str(package_dir)])
     if source == VGG:
         raise UsageError(f"{VGG} is a loss's network, not an entry. Give --out without --install.")
     if not isinstance(install, str):
@@ -58,7 +58,11 @@ def run(
     name = installed.installable(install).name
     options["config"] = options["config"] or name
     with tempfile.TemporaryDirectory() as temporary:
-        made = convert(source, file, out or Path(temporary, name), license_text=text, **options)
-        root = installed.install(open_package(made), name, f"checkpoint {Path(file).absolute()}")
-    lines = [*([str(made)] if out else []), installed.confirmation(name)]
-    return CommandResult({"path": made if out else root, "installed": name}, lines)
+        package_dir = convert(
+            source, file, out or Path(temporary, name), license_text=text, **options
+        )
+        root = installed.install(
+            open_package(package_dir), name, f"checkpoint {Path(file).absolute()}"
+        )
+    lines = [*([str(package_dir)] if out else []), installed.confirmation(name)]
+    return CommandResult({"path": package_dir if out else root, "installed": name}, lines)

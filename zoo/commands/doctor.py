@@ -9,20 +9,20 @@ from zoo.errors import FAILED, OK
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what follows the command."""
-    text = "also look for what killed commands left below it"
-    parser.add_argument("below", metavar="DIR", nargs="?", help=text)
-    parser.add_argument("--fix", action="store_true", help="remove what is left over")
+    """Add the command's arguments."""
+    text = "also search this folder for temporary files of killed commands"
+    parser.add_argument("folder", metavar="DIR", nargs="?", help=text)
+    parser.add_argument("--fix", action="store_true", help="remove the leftover files")
 
 
-def run(below: str | None, fix: bool) -> CommandResult:
-    """Answer the command."""
+def run(folder: str | None, fix: bool) -> CommandResult:
+    """Run the command."""
     from zoo.models.locate import doctor
 
-    found = doctor(below, fix=fix)
-    left = doctor(below) if fix and found else found
-    lines = [line if line in left else f"{line} (removed)" for line in found]
-    answer = {"findings": found, "left": left}
+    findings = doctor(folder, fix=fix)
+    remaining = doctor(folder) if fix and findings else findings
+    lines = [line if line in remaining else f"{line} (removed)" for line in findings]
+    document = {"findings": findings, "left": remaining}
     return CommandResult(
-        answer, lines or ["nothing is broken or left over"], FAILED if left else OK
+        document, lines or ["nothing is broken or left over"], FAILED if remaining else OK
     )

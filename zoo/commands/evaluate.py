@@ -1,4 +1,4 @@
-"""Score a model beside its baselines.
+"""Score a model against its baselines.
 
 REF alone is scored on the test data of its own config; with --data on those of
 another config. A config with --checkpoint REF must be of the same model.
@@ -6,10 +6,10 @@ another config. A config with --checkpoint REF must be of the same model.
 or, with "all", in every way that the shipped configs score such data.
 --table keypointgan:1 puts the scores below those that the paper prints; without
 REF it shows the table and the configs of its rows.
---landmarks DIR keeps what is found in each image: the same command continues
-after an interruption, and other scores take no second look.
---frames scores pictures that another program drew: CONFIG --frames DIR makes
-DIR with what that program may see, and scores what it put there.
+--landmark-cache DIR stores the landmarks of each image: the same command resumes
+after an interruption, and other metrics reuse them.
+--predictions scores images that another program generated: CONFIG --predictions
+DIR first writes that program's inputs to DIR, then scores its outputs there.
 """
 
 from __future__ import annotations
@@ -19,13 +19,22 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from zoo.cli.output import DEVICE, LAUNCHER, REF, CommandResult, UsageError, notice
-from zoo.cli.output import format_table as aligned
+from zoo.cli.output import (
+    CFG_OPTIONS,
+    DEVICE,
+    LAUNCHER,
+    REF,
+    CommandResult,
+    UsageError,
+    format_table,
+    notice,
+)
 from zoo.experiments.paper_tables import paper_tables
+from zoo.relocation import relocated_paths
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what follows the command."""
+    """Add the command's arguments."""
     parser.add_argument(
         "ref", nargs="?", metavar="REF", help=f"{REF}; or a config, with --checkpoint"
     )
@@ -36,7 +45,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--without-labels",
         action="store_true",
-        help="scores that need no annotation, also on training images",
+        help="compute label-free scores, which also work on training images",
     )
     parser.add_argument(
         "--protocol",
@@ -44,16 +53,16 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         nargs="+",
         default=[],
         metavar="CONFIG[:METRIC]",
-        help="score as this config does, or in all ways (all)",
+        help="score as this config does, or with every applicable protocol (all)",
     )
     parser.add_argument(
-        "--landmarks", metavar="DIR", help="keep landmarks there, and go on with what is there"
+        "--landmark-cache", metavar="DIR", help="store landmarks here, and reuse those stored"
     )
-    parser.add_argument("--frames", metavar="DIR", help="score the pictures there; REF is a config")
+    parser.add_argument(
+        "--predictions", metavar="DIR", help="score the generated images here; REF is a config"
+    )
     parser.add_argument("--table", metavar="PAPER:N", help="also print this table of a paper")
-    parser.add_argument(
-        "--cfg-options", action="extend", nargs="+", default=[], metavar="KEY=VALUE"
-    )
+    parser.add_argument("--cfg-options", **CFG_OPTIONS)
     parser.add_argument(
         "--json",
         nargs="?",
@@ -71,56 +80,77 @@ def run(
     data: str | None,
     without_labels: bool,
     protocol: Sequence[str],
-    landmarks: str | None,
-    frames: str | None,
+    landmark_cache: str | None,
+    predictions: str | None,
     table: str | None,
     cfg_options: Sequence[str],
     launcher: str,
     device: str | None = None,
 ) -> CommandResult:
-    """Answer the command."""
+    """Run the command."""
     from registry.config.loader import parse_options
 
     if ref is None:
         if table is None:
             raise UsageError("Give a model, or a table of a paper: --table keypointgan:1.")
-        return CommandResult(paper_tables(table, {}), _lines(table, {}))
+        return CommandResult(paper_tables(table, {}), _format_paper_table(table, {}))
     notice("importing torch ...", passing=True)
-    from registry.evaluation.evaluator import format_results as written
+    from registry.evaluation.evaluator import format_results
     from registry.runtime.device import use_device
     from zoo.experiments.evaluate import score
 
     config, model = (ref, checkpoint) if checkpoint else (None, ref)
     options = parse_options(cfg_options)
-    if frames:
-        if checkpoint or data or without_labels or protocol or landmarks:
-            raise UsageError("--frames takes a config, with --cfg-options and --table alone.")
+    if predictions:
+        if checkpoint or data or without_labels or protocol or landmark_cache:
+            raise UsageError("--predictions takes a config, with --cfg-options and --table alone.")
         from zoo.experiments.external_frames import score_frames
 
         with use_device(device):
-            model, rows = frames, score_frames(ref, Path(frames), options)
+            model, rows = predictions, score_frames(ref, Path(predictions), options)
         if not rows:
-            text = f"{frames} has a folder for each test item. From the images in its 'seen', draw "
-            return CommandResult([], [f"{text}those in 'drawn'; then repeat this command."])
-    elif landmarks and without_labels:
-        raise UsageError("--landmarks serves scores of keypoints, not --without-labels.")
+            text = (
+                f"{predictions} has a folder for each test item. From the images in its 'seen', "
+                "generate those in 'drawn'; then repeat this command."
+            )
+            return CommandResult([], [text])
+    elif landmark_cache and without_labels:
+        raise UsageError("--landmark-cache is for keypoint metrics, not --without-labels.")
     else:
+        if config is None and data is None:
+            options = _find_moved_data(model) | options
         with use_device(device):
             rows = score(
-                model, config, data=data, options=options, without_labels=without_labels,
-                protocols=protocol, landmarks=landmarks, launcher=launcher,
-            )  # fmt: skip
+                model,
+                config,
+                data=data,
+                options=options,
+                without_labels=without_labels,
+                protocols=protocol,
+                landmarks=landmark_cache,
+                launcher=launcher,
+            )
         if not rows:  # one of several processes
             notice("The first process has the scores.")
             return CommandResult(None, [])
-    lines = _lines(table, {model: rows}) if table else []
-    return CommandResult(rows, [*written(rows).splitlines(), *lines])
+    lines = _format_paper_table(table, {model: rows}) if table else []
+    return CommandResult(rows, [*format_results(rows).splitlines(), *lines])
 
 
-def _lines(name: str, scores: Mapping[str, Any]) -> list[str]:
+def _find_moved_data(ref: str) -> dict[str, Any]:
+    """Return the options that point a moved run to its data."""
+    from registry.config.loader import load_config
+
+    file = Path(ref, "config.json")
+    if not file.is_file() or not Path(ref, "last.pth").is_file():
+        return {}
+    return relocated_paths(load_config(file), ref)
+
+
+def _format_paper_table(name: str, scores: Mapping[str, Any]) -> list[str]:
     lines = []
     for title, rows in paper_tables(name, scores).items():
-        lines += ["", title, *aligned(rows)]
+        lines += ["", title, *format_table(rows)]
     if scores:
         lines.append("The last row belongs there only if its data are those of the table.")
     return lines

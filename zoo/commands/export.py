@@ -10,21 +10,30 @@ from zoo.cli.output import REF, CommandResult
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what follows the command."""
+    """Add the command's arguments."""
     parser.add_argument("ref", metavar="REF", help=REF)
     parser.add_argument(
         "--format",
         required=True,
         choices=("onnx", "torch_export", "torchscript"),
-        help="torchscript needs torch before 2.16",
+        help="file format; torchscript needs torch before 2.16",
     )
-    parser.add_argument("--out", required=True, metavar="FILE", help=".onnx, .pt2 or .pt")
-    parser.add_argument("--part", choices=("detector", "renderer"), default="detector")
-    parser.add_argument("--images", nargs="+", metavar="FILE", help="compare on these images too")
+    parser.add_argument(
+        "--out", required=True, metavar="FILE", help="the file to write: .onnx, .pt2 or .pt"
+    )
+    parser.add_argument(
+        "--part",
+        choices=("detector", "renderer"),
+        default="detector",
+        help="the part of the model to export (default: detector)",
+    )
+    parser.add_argument(
+        "--images", nargs="+", metavar="FILE", help="also verify the export on these images"
+    )
 
 
 def run(ref: str, out: str, format: Any, images: Sequence[str], **options: Any) -> CommandResult:
-    """Answer the command."""
+    """Run the command."""
     from components.data.media.video import read_image
     from zoo.models.export import export
     from zoo.models.load import load
@@ -34,7 +43,7 @@ def run(ref: str, out: str, format: Any, images: Sequence[str], **options: Any) 
         if getattr(model, "preprocess", None) is None:
             raise ValueError(f"{ref} does not take images. Leave out --images.")
         batch = model.preprocess([read_image(file) for file in images]).images
-    done = export(model, out, format, images=batch, **options)
-    apart = ", ".join(f"{name} {value:.2g}" for name, value in done.differences.items())
-    line = f"{done.path}: {', '.join(done.inputs)} -> {', '.join(done.outputs)}"
-    return CommandResult(done, [line, f"maximum difference from the model: {apart}"])
+    exported = export(model, out, format, images=batch, **options)
+    differences = ", ".join(f"{name} {value:.2g}" for name, value in exported.differences.items())
+    line = f"{exported.path}: {', '.join(exported.inputs)} -> {', '.join(exported.outputs)}"
+    return CommandResult(exported, [line, f"maximum difference from the model: {differences}"])

@@ -7,7 +7,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from zoo.catalog.index import convert_command
-from zoo.cli.output import REF, CommandResult, format_score, format_size, format_table
+from zoo.cli.output import (
+    NAMESPACE_OPTION,
+    REF,
+    CommandResult,
+    format_score,
+    format_size,
+    format_table,
+)
 from zoo.formatting import format_number, to_json
 from zoo.models.model_card import ORIGINS
 
@@ -16,37 +23,36 @@ if TYPE_CHECKING:
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what follows the command."""
+    """Add the command's arguments."""
     parser.add_argument("ref", metavar="REF", help=REF)
-    text = "Hub user or organisation with weights for entries; default: KEYPOINT_ZOO_NAMESPACE"
-    parser.add_argument("--namespace", metavar="OWNER", help=text)
+    parser.add_argument("--namespace", **NAMESPACE_OPTION)
 
 
 def run(ref: str, namespace: str | None = None) -> CommandResult:
-    """Answer the command."""
+    """Run the command."""
     from zoo.models.locate import info
     from zoo.package.schema import read_json
 
-    found = info(ref, namespace=namespace)
-    results = list(found.entry.results)
-    if found.path is not None:  # including those reported by the paper or others
-        results = read_json(found.path / "evaluation.json", ref)["results"]
-    lines = [f"{found.entry.name}: {found.entry.summary}".removesuffix(": "), ""]
-    lines += format_table([(key, value) for key, value in _facts(found) if value], cut=False)
+    details = info(ref, namespace=namespace)
+    results = list(details.entry.results)
+    if details.path is not None:  # including those reported by the paper or others
+        results = read_json(details.path / "evaluation.json", ref)["results"]
+    lines = [f"{details.entry.name}: {details.entry.summary}".removesuffix(": "), ""]
+    lines += format_table([(key, value) for key, value in _iter_facts(details) if value], cut=False)
     for origin, title in ORIGINS.items():
         rows = format_table(
             _score_rows([row for row in results if row["origin"] == origin]), indent=2
         )
         if origin == "reported-by-paper":
-            rows += format_table(_paper_rows(found.entry.paper_results), indent=2)
+            rows += format_table(_paper_rows(details.entry.paper_results), indent=2)
         if rows:
             lines += ["", f"{title}:", *(f"  {line}" for line in rows)]
-    return CommandResult({**to_json(found), "results": results}, lines)
+    return CommandResult({**to_json(details), "results": results}, lines)
 
 
-def _facts(found: ModelInfo) -> Iterator[tuple[str, str]]:
+def _iter_facts(details: ModelInfo) -> Iterator[tuple[str, str]]:
     """Yield what is known about an entry besides its results, as name and value."""
-    entry, config = found.entry, found.config
+    entry, config = details.entry, details.config
     licence = f" ({entry.data_licence})" if entry.data_licence else ""
     yield "task", entry.task
     yield "architecture", entry.architecture
@@ -63,21 +69,25 @@ def _facts(found: ModelInfo) -> Iterator[tuple[str, str]]:
     yield "config", f"{entry.config or ''}{f' with {options}' if options else ''}"
     if config is None:
         return
-    stated, size = config["weights"]["model.safetensors"], config["preprocess"]["image_size"]
+    weights, size = config["weights"]["model.safetensors"], config["preprocess"]["image_size"]
     keypoints = config["keypoints"]
-    yield "parameters", f"{stated['parameters']:,} ({stated['dtype']})"
-    at = f" at {size} x {size} pixels" if size else ""
-    flops = f"{found.flops:,} per prediction{at}" if found.flops is not None else "not counted"
+    yield "parameters", f"{weights['parameters']:,} ({weights['dtype']})"
+    resolution = f" at {size} x {size} pixels" if size else ""
+    flops = (
+        f"{details.flops:,} per prediction{resolution}"
+        if details.flops is not None
+        else "not counted"
+    )
     yield "FLOPs", flops
     yield "landmarks", f"{keypoints['count']} {keypoints['semantics']}"
-    at = f"hf:{entry.repo_id}@{found.commit}, " if found.commit else ""
-    yield "where", f"{at}{found.path}"
-    yield "digest", str(found.digest)
-    yield "size", format_size(sum(found.files.values()))
-    yield from ((f"  {file}", format_size(size)) for file, size in found.files.items())
-    claimed = {origin["component"]: origin["distribution"] for origin in config["plugins"]}
-    for name in found.missing:
-        yield "missing", f"{name}, which is in '{claimed[name]}' according to the entry"
+    revision = f"hf:{entry.repo_id}@{details.commit}, " if details.commit else ""
+    yield "where", f"{revision}{details.path}"
+    yield "digest", str(details.digest)
+    yield "size", format_size(sum(details.files.values()))
+    yield from ((f"  {file}", format_size(size)) for file, size in details.files.items())
+    distributions = {origin["component"]: origin["distribution"] for origin in config["plugins"]}
+    for name in details.missing:
+        yield "missing", f"{name}, which is in '{distributions[name]}' according to the entry"
 
 
 def _score_rows(results: Sequence[Mapping[str, Any]]) -> list[list[str]]:
@@ -85,20 +95,22 @@ def _score_rows(results: Sequence[Mapping[str, Any]]) -> list[list[str]]:
     if not results:
         return []
     baselines = list(dict.fromkeys(name for row in results for name in row["baselines"]))
-    shown = [name.replace("_", " ") for name in baselines]
-    rows = [["protocol", "metric", "value", "interval", *shown, "n", "data"]]
+    headings = [name.replace("_", " ") for name in baselines]
+    rows = [["protocol", "metric", "value", "interval", *headings, "n", "data"]]
     for row in results:
-        own = [row["protocol"], row["metric"], format_score(row)]
-        own.append(" to ".join(map(format_number, row["interval"] or ())))
-        own += [
+        cells = [row["protocol"], row["metric"], format_score(row)]
+        cells.append(" to ".join(map(format_number, row["interval"] or ())))
+        cells += [
             *(format_number(row["baselines"].get(name)) for name in baselines),
             format_number(row["n"]),
         ]
         data = row["dataset"]
-        rows.append([*own, " ".join(filter(None, (data["name"], data["split"])))])
+        rows.append([*cells, " ".join(filter(None, (data["name"], data["split"])))])
     return rows
 
 
 def _paper_rows(results: Sequence[Mapping[str, Any]]) -> list[list[str]]:
-    last = ("dataset", "setting", "source")
-    return [[row["metric"], format_score(row), *(row[key] for key in last)] for row in results]
+    trailing_keys = ("dataset", "setting", "source")
+    return [
+        [row["metric"], format_score(row), *(row[key] for key in trailing_keys)] for row in results
+    ]

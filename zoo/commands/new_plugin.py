@@ -26,17 +26,17 @@ FILES = (
     "keypoint_zoo_example/configs/example_convnext_regressor.py",
     "tests/test_component.py",
 )
-OWNED = ("package", "license")  # keys that only an entry with weights has
+WEIGHT_KEYS = ("package", "license")  # keys that only an entry with weights has
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what follows the command."""
+    """Add the command's arguments."""
     parser.add_argument("name", metavar="NAME", help="prefix of all its names, such as acme")
     parser.add_argument("--out", metavar="DIR", help="default: keypoint-zoo-NAME")
 
 
 def run(name: str, out: str | None = None) -> CommandResult:
-    """Answer the command: write the folder, atomically.
+    """Run the command: write the folder, atomically.
 
     Args:
         name: letters, digits and dashes, as in the name of a distribution.
@@ -46,30 +46,30 @@ def run(name: str, out: str | None = None) -> CommandResult:
         UsageError: the name is not valid.
         FileExistsError: the folder exists.
     """
-    dashed = checked(name)
-    plain = dashed.replace("-", "_")
+    dashed = normalize_name(name)
+    underscored = dashed.replace("-", "_")
     folder = Path(out or f"keypoint-zoo-{dashed}")
     if folder.is_symlink() or folder.exists():
         raise FileExistsError(f"{folder} already exists. Give another --out DIR.")
-    with staging_folder(folder.absolute()) as made, translate_disk_errors(folder):
-        files = write(made, dashed)
-        made.rename(folder)
-    config = f"keypoint_zoo_{plain}/configs/{plain}_convnext_regressor.py"
-    part = f"encoders/{plain}/convnext"
-    following = [
+    with staging_folder(folder.absolute()) as staging, translate_disk_errors(folder):
+        files = write_plugin(staging, dashed)
+        staging.rename(folder)
+    config = f"keypoint_zoo_{underscored}/configs/{underscored}_convnext_regressor.py"
+    component = f"encoders/{underscored}/convnext"
+    next_steps = [
         f"cd {folder}",
         "pip install -e '.[test]'",
         "pytest",
-        f"keypoint-zoo components {part}",
+        f"keypoint-zoo components {component}",
         f"keypoint-zoo train {config}",
     ]
     lines = [f"{folder}: a plugin of {len(files)} files; README.md says how to make it yours."]
-    lines += ["Next:", *(f"  {line}" for line in following)]
-    document = {"path": folder, "files": files, "component": part, "config": config}
-    return CommandResult({**document, "next": following}, lines)
+    lines += ["Next:", *(f"  {line}" for line in next_steps)]
+    document = {"path": folder, "files": files, "component": component, "config": config}
+    return CommandResult({**document, "next": next_steps}, lines)
 
 
-def checked(name: str) -> str:
+def normalize_name(name: str) -> str:
     """Return the name of a plugin in lower case, its parts joined by dashes.
 
     Raises:
@@ -84,32 +84,32 @@ def checked(name: str) -> str:
     return dashed
 
 
-def write(folder: Path, dashed: str) -> list[str]:
+def write_plugin(folder: Path, dashed: str) -> list[str]:
     """Write the template under another name; return the paths of its files."""
-    home = template()
+    root = find_template()
     written = []
     for path in FILES:
-        text = (home / path).read_text(encoding="utf-8")
+        text = (root / path).read_text(encoding="utf-8")
         if path.endswith("index.json"):
             index = json.loads(text)
             for row in index["entries"].values():
-                for key in OWNED:
+                for key in WEIGHT_KEYS:
                     del row[key]
             text = json.dumps(index, indent=2) + "\n"
-        file = folder / renamed(path, dashed)
+        file = folder / replace_template_name(path, dashed)
         file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_text(renamed(text, dashed), encoding="utf-8")
+        file.write_text(replace_template_name(text, dashed), encoding="utf-8")
         written.append(file.relative_to(folder).as_posix())
     return written
 
 
-def renamed(text: str, dashed: str) -> str:
+def replace_template_name(text: str, dashed: str) -> str:
     """Replace the template's name: with dashes next to dashes, otherwise with underscores."""
     text = re.sub(r"(?<=-)example|example(?=-)", dashed, text)
     return text.replace("example", dashed.replace("-", "_"))
 
 
-def template() -> Path:
+def find_template() -> Path:
     """Return the folder of the template: beside this module in a wheel, else in the checkout."""
-    home = Path(__file__).resolve().parents[1]
-    return home / "template" if (home / "template").is_dir() else home.parent / "examples/plugin"
+    root = Path(__file__).resolve().parents[1]
+    return root / "template" if (root / "template").is_dir() else root.parent / "examples/plugin"

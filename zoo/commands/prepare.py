@@ -1,4 +1,4 @@
-"""Turn downloaded data or your own videos into a set to train on.
+"""Turn downloaded data or your own videos into a training dataset.
 
   keypoint-zoo prepare --list [NAME]
   keypoint-zoo prepare video clip.mp4 more/*.mov --out data/mine
@@ -6,8 +6,8 @@
   keypoint-zoo prepare flow CONFIG
 
 An interrupted run continues when the same command is given again. See what
-is in a set, and what is missing, with `keypoint-zoo check`. `flow` computes
-the optical flow from every frame of a config's data.train to its partners.
+a dataset holds, and what is missing, with `keypoint-zoo check-data`. `flow`
+precomputes the optical flow of the frame pairs in a config's data.train.
 """
 
 from __future__ import annotations
@@ -20,36 +20,62 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from zoo.cli.output import DEVICE, LAUNCHER, CommandResult, UsageError, format_table, notice
+from zoo.cli.output import (
+    CFG_OPTIONS,
+    DEVICE,
+    LAUNCHER,
+    CommandResult,
+    UsageError,
+    format_table,
+    notice,
+)
 
-AS_RELEASED = ("bbc_pose", "celeba", "deepfashion", "simple_h36m")  # read without conversion
-OF_SETS = ("raw", "size", "fit", "workers", "set", "launcher")
-OF_FLOW = ("estimator", "weights", "device", "data", "cfg_options")
+NATIVE_DATASETS = ("bbc_pose", "celeba", "deepfashion", "simple_h36m")  # read without conversion
+MAX_LISTED_SKIPS = 5
+DATASET_FLAGS = ("raw", "size", "fit", "workers", "set", "launcher")
+FLOW_FLAGS = ("estimator", "weights", "device", "data", "cfg_options")
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what follows the command."""
-    parser.add_argument("--list", action="store_true", help="what can be prepared, and its origin")
+    """Add the command's arguments."""
     parser.add_argument(
-        "name", nargs="?", metavar="NAME", choices=[*_names(), "flow"], help="see --list; or flow"
+        "--list",
+        action="store_true",
+        help="list the datasets that can be prepared, and their sources",
+    )
+    parser.add_argument(
+        "name",
+        nargs="?",
+        metavar="NAME",
+        choices=[*_dataset_names(), "flow"],
+        help="a dataset from --list, video, or flow",
     )
     parser.add_argument("paths", nargs="*", metavar="PATH", help="same as --raw; for flow: CONFIG")
-    parser.add_argument("--out", metavar="DIR", help="default: data/NAME")
-    sets = parser.add_argument_group("data sets and videos")
-    sets.add_argument(
-        "--raw", action="extend", nargs="+", metavar="PATH", help="what was downloaded"
+    parser.add_argument("--out", metavar="DIR", help="output folder; default: data/NAME")
+    datasets = parser.add_argument_group("datasets and videos")
+    datasets.add_argument(
+        "--raw", action="extend", nargs="+", metavar="PATH", help="the downloaded files or folder"
     )
-    sets.add_argument("--size", type=int, metavar="N", help="side of the images that are kept")
-    sets.add_argument("--fit", choices=("stretch", "pad", "crop"), help="default: stretch")
-    sets.add_argument("--workers", type=int, metavar="N", help="default: one for each core")
-    sets.add_argument(
+    datasets.add_argument(
+        "--size", type=int, metavar="N", help="side of the stored images, in pixels"
+    )
+    datasets.add_argument(
+        "--fit",
+        choices=("stretch", "pad", "crop"),
+        help="how images are made square; default: stretch",
+    )
+    datasets.add_argument(
+        "--workers", type=int, metavar="N", help="worker processes; default: one per core"
+    )
+    datasets.add_argument(
         "--set",
         action="extend",
         nargs="+",
         metavar="KEY=VALUE",
-        help="options of the data set, lists as a,b or a,: `keypoint-zoo components readers/NAME`",
+        help="options of the reader (see `keypoint-zoo components readers/NAME`); write a list "
+        "as a,b or a,",
     )
-    sets.add_argument("--launcher", **LAUNCHER).default = None
+    datasets.add_argument("--launcher", **LAUNCHER).default = None
     flow = parser.add_argument_group("flow")
     flow.add_argument(
         "--estimator",
@@ -60,33 +86,37 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     flow.add_argument("--weights", help="for RAFT: torchvision (downloads once), or a file")
     flow.add_argument("--device", **DEVICE | {"help": f"for RAFT: {DEVICE['help']}"})
     flow.add_argument("--data", metavar="FILE", help="use the data of this config")
-    flow.add_argument("--cfg-options", action="extend", nargs="+", metavar="KEY=VALUE")
+    flow.add_argument("--cfg-options", **CFG_OPTIONS | {"default": None})
 
 
 def run(name: str | None, list: bool, paths: Sequence[str], **options: Any) -> CommandResult:
-    """Answer the command."""
+    """Run the command."""
     if list:
-        return _list(name)
+        return _list_datasets(name)
     if name is None:
         raise UsageError("no data set is named. See `keypoint-zoo prepare --list`.")
-    others = OF_SETS if name == "flow" else OF_FLOW
-    if given := [option for option in others if options.pop(option) is not None]:
+    inapplicable = DATASET_FLAGS if name == "flow" else FLOW_FLAGS
+    if given := [option for option in inapplicable if options.pop(option) is not None]:
         raise UsageError(f"prepare {name} takes no --{given[0].replace('_', '-')}.")
-    stated = {option: value for option, value in options.items() if value is not None}
-    return _flow(paths, **stated) if name == "flow" else _prepare(name, paths, **stated)
+    provided = {option: value for option, value in options.items() if value is not None}
+    return (
+        _prepare_flow(paths, **provided)
+        if name == "flow"
+        else _prepare_dataset(name, paths, **provided)
+    )
 
 
 @contextlib.contextmanager
-def _kept() -> Iterator[None]:
-    """Say, if the work is interrupted, that it is not lost."""
+def _explain_resuming() -> Iterator[None]:
+    """Add to a KeyboardInterrupt that the command can be resumed."""
     try:
         yield
     except KeyboardInterrupt:
-        said = "interrupted; complete clips are kept. Run the same command again to continue."
-        raise KeyboardInterrupt(said) from None
+        message = "interrupted; complete clips are kept. Run the same command again to continue."
+        raise KeyboardInterrupt(message) from None
 
 
-def _flow(
+def _prepare_flow(
     paths: Sequence[str], data: str | None = None, cfg_options: Sequence[str] = (), **options: Any
 ) -> CommandResult:
     from components.data.motion.precompute_flow import prepare_flow
@@ -95,7 +125,7 @@ def _flow(
     if len(paths) != 1:
         raise UsageError("prepare flow takes one config, such as fomm_vox_flow.")
     cfg = load_config(paths[0], parse_options(cfg_options), data=data)
-    with _kept():
+    with _explain_resuming():
         folder, clips = prepare_flow(cfg, **options, say=notice)
     return CommandResult(
         {"folder": folder, "clips": clips},
@@ -103,7 +133,7 @@ def _flow(
     )
 
 
-def _prepare(
+def _prepare_dataset(
     name: str,
     paths: Sequence[str],
     raw: Sequence[str] = (),
@@ -118,27 +148,31 @@ def _prepare(
     from registry.build import build
     from registry.config.loader import parse_options
 
-    found = [*paths, *raw]
-    if not found:
+    inputs = [*paths, *raw]
+    if not inputs:
         raise UsageError(f"prepare {name} needs --raw: the folder with what you downloaded.")
-    if name in AS_RELEASED:
+    if name in NATIVE_DATASETS:
         from components.data.sources.native_datasets import link_native_dataset
 
         folder = Path(out or f"data/{name}")
-        lines = link_native_dataset(name, found[0], folder)
+        lines = link_native_dataset(name, inputs[0], folder)
         return CommandResult(
             {"folder": folder, "parts": lines}, [f"{folder}: {text}" for text in lines]
         )
-    given = parse_options(set, "--set")
+    reader_options = parse_options(set, "--set")
     reader = build(
-        {"type": f"readers/{name}", "raw": found[0] if len(found) == 1 else found, **given},
+        {
+            "type": f"readers/{name}",
+            "raw": inputs[0] if len(inputs) == 1 else inputs,
+            **reader_options,
+        },
         name,
         "readers",
     )
     folder = Path(out or f"data/{name}")
-    origin = {"reader": name, "options": given}
-    with _kept():
-        done = prepare(
+    origin = {"reader": name, "options": reader_options}
+    with _explain_resuming():
+        result = prepare(
             reader,
             folder,
             origin=origin,
@@ -147,47 +181,50 @@ def _prepare(
             workers=(os.cpu_count() or 1) if workers is None else workers,
             launcher=launcher,
         )
-    if not done.clips:  # one of several processes
+    if not result.clips:  # one of several processes
         return CommandResult(None, [])
-    document = {"folder": folder, **done._asdict()}
-    clips = f"{done.clips} clip{'s' if done.clips != 1 else ''}, {done.new} new"
-    lines = [f"{folder}: {done.frames} frames in {clips}"]
-    if done.skipped:
-        named = [f"  {what}: {why}" for what, why in done.skipped[:5]]
-        lines += [f"{len(done.skipped)} left out, such as", *named]
+    document = {"folder": folder, **result._asdict()}
+    clips = f"{result.clips} clip{'s' if result.clips != 1 else ''}, {result.new} new"
+    lines = [f"{folder}: {result.frames} frames in {clips}"]
+    if result.skipped:
+        # a public dataset may lack thousands of clips; the user's own files are all named
+        listed = result.skipped if reader.own_recordings else result.skipped[:MAX_LISTED_SKIPS]
+        ending = ":" if len(listed) == len(result.skipped) else ", such as"
+        lines.append(f"{len(result.skipped)} left out{ending}")
+        lines += [f"  {file}: {reason}" for file, reason in listed]
     lines += reader.notes
-    if reader.own_recordings and done.new:
+    if reader.own_recordings and result.new:
         from components.data.store.contact_sheets import write_contact_sheets
 
         sheets = write_contact_sheets(folder)
         more = f" and {len(sheets) - 1} more" if len(sheets) > 1 else ""
         lines.append(f"look at what is learned from: {sheets[0]}{more}")
         if reader.keypoint_names:
-            lines.append(f"next: keypoint-zoo name {folder} --out work_dirs/{folder.name}")
+            lines.append(f"next: keypoint-zoo fit {folder} --out work_dirs/{folder.name}")
         else:
             lines += [
                 f"next: keypoint-zoo train factorized_video --cfg-options data.train.root={folder}",
-                "If the camera looks from above, so that the animal may point anywhere, add "
-                "rotation=180",
+                "If the camera looks from above, so that the animal may face any direction, "
+                "add rotation=180",
             ]
     return CommandResult(document, lines)
 
 
-def _list(name: str | None) -> CommandResult:
-    """List the data sets, or tell all about one."""
+def _list_datasets(name: str | None) -> CommandResult:
+    """List the datasets, or describe one."""
     from components.data.sources.native_datasets import ABOUT
     from registry.roles import READERS
 
     rows = []
-    for one in _names():
-        if name in (None, one):
-            about = ABOUT.get(one) or READERS.get(f"readers/{one}").about
-            rows.append({"name": one, **vars(about), "configs": configs_of(one)})
+    for dataset in _dataset_names():
+        if name in (None, dataset):
+            about = ABOUT.get(dataset) or READERS.get(f"readers/{dataset}").about
+            rows.append({"name": dataset, **vars(about), "configs": find_configs_using(dataset)})
     if name is None:
-        lines = format_table([("NAME", "DATA", "SIZE", "CONFIGS"), *map(_row, rows)])
+        lines = format_table([("NAME", "DATA", "SIZE", "CONFIGS"), *map(_format_row, rows)])
         return CommandResult({"sets": rows}, [*lines, "", "More: keypoint-zoo prepare --list NAME"])
     [row] = rows
-    told = {
+    facts = {
         "from": row["origin"],
         "licence": row["licence"],
         "size": row["size"],
@@ -196,25 +233,25 @@ def _list(name: str | None) -> CommandResult:
         "then": f"keypoint-zoo prepare {name} --raw FOLDER --out data/{name}",
     }
     lines = [row["title"]]
-    for key, text in told.items():
+    for key, text in facts.items():
         if text:
             wrapped = textwrap.wrap(text, 68, break_long_words=False, break_on_hyphens=False)
             lines += [f"  {label:9}{line}" for label, line in zip([key, *[""] * 99], wrapped)]
     return CommandResult(row, lines)
 
 
-def _names() -> list[str]:
-    """Return what can be prepared."""
+def _dataset_names() -> list[str]:
+    """Return the names of the datasets that can be prepared."""
     from registry.roles import READERS
 
-    return sorted([*AS_RELEASED, *(name.partition("/")[2] for name in READERS.names())])
+    return sorted([*NATIVE_DATASETS, *(name.partition("/")[2] for name in READERS.names())])
 
 
-def _row(row: Mapping[str, Any]) -> tuple[str, ...]:
+def _format_row(row: Mapping[str, Any]) -> tuple[str, ...]:
     return row["name"], row["title"], row["size"] or "-", str(len(row["configs"]))
 
 
-def configs_of(name: str) -> list[str]:
+def find_configs_using(name: str) -> list[str]:
     """Return the shipped configs that read ``data/<name>``."""
     from registry.config.loader import SHIPPED
 

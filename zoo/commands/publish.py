@@ -1,6 +1,6 @@
 """Package a finished run and publish it on the Hub, or install it.
 
-Writes WORK_DIR/package, says what goes where, and sends it as one commit to a
+Writes WORK_DIR/package, lists its files, and uploads it as one commit to a
 repository that is private unless --public is given. Without OWNER/NAME or with
 --dry-run nothing is sent. With --half or --best the model is scored again.
 
@@ -20,25 +20,37 @@ from zoo.cli.output import DEVICE, CommandResult, UsageError, format_size, forma
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what follows the command."""
+    """Add the command's arguments."""
     parser.add_argument("work_dir", metavar="WORK_DIR", type=Path, help="folder of a run")
-    parser.add_argument("repo", metavar="OWNER/NAME", nargs="?", help="created if missing")
-    parser.add_argument("--license", help="of the weights: apache-2.0, other ...")
+    parser.add_argument(
+        "repo", metavar="OWNER/NAME", nargs="?", help="Hub repository; created if missing"
+    )
+    parser.add_argument("--license", help="licence of the weights: apache-2.0, other ...")
     parser.add_argument("--license-text", metavar="FILE", type=Path, help="the text of the licence")
-    parser.add_argument("--name", help="of the entry; default: that of the folder")
+    parser.add_argument("--name", help="name of the entry; default: that of the folder")
     parser.add_argument("--out", metavar="DIR", help="the package; default: WORK_DIR/package")
     text = "install it as the weights of this entry; default: the entry of the run's config"
     parser.add_argument("--install", nargs="?", const=True, metavar="NAME", help=text)
-    parser.add_argument("--best", action="store_true", help="best.pth instead of last.pth")
-    parser.add_argument("--half", action="store_true", help="store numbers as float16")
+    parser.add_argument("--best", action="store_true", help="use best.pth instead of last.pth")
+    parser.add_argument("--half", action="store_true", help="store the weights as float16")
     parser.add_argument(
         "--metrics", metavar="FILE", help="scores of these weights; default: metrics.json"
     )
-    parser.add_argument("--picture", metavar="FILE", help="for the card; made small")
-    parser.add_argument("--hardware", help="what it was trained on; default: this machine")
-    seen = parser.add_mutually_exclusive_group()
-    seen.add_argument("--private", action="store_true", default=None, help="the default")
-    seen.add_argument("--public", action="store_false", dest="private", default=None)
+    parser.add_argument(
+        "--image", metavar="FILE", help="an image for the model card; it is downscaled"
+    )
+    parser.add_argument("--hardware", help="hardware it was trained on; default: this machine")
+    visibility = parser.add_mutually_exclusive_group()
+    visibility.add_argument(
+        "--private", action="store_true", default=None, help="create a private repository (default)"
+    )
+    visibility.add_argument(
+        "--public",
+        action="store_false",
+        dest="private",
+        default=None,
+        help="create a public repository",
+    )
     parser.add_argument("--tag", help="tag the commit")
     parser.add_argument("--dry-run", action="store_true", help="only show what would be sent")
     parser.add_argument("--device", **DEVICE)
@@ -56,22 +68,23 @@ def run(
     dry_run: bool,
     install: str | bool | None = None,
     device: str | None = None,
-    **about: Any,
+    image: str | None = None,
+    **metadata: Any,
 ) -> CommandResult:
-    """Answer the command."""
+    """Run the command."""
     from zoo.models import installed
     from zoo.package.schema import is_repo_id
 
     if repo is not None and not is_repo_id(repo):
         raise ValueError(f"'{repo}' is not the name of a Hub repository. Write owner/name.")
     install_only = bool(install) and repo is None and out is None
-    if about["license"] is None:
+    if metadata["license"] is None:
         if not install_only:
             raise UsageError(
                 "--license is required: that of the weights, apache-2.0, other ... Only --install "
                 "without OWNER/NAME and --out needs none."
             )
-        about["license"] = "other" if license_text else installed.UNKNOWN_LICENSE
+        metadata["license"] = "other" if license_text else installed.UNKNOWN_LICENSE
     notice("importing torch ...", passing=True)
     import torch
 
@@ -90,7 +103,7 @@ def run(
         entry = installed.installable(install)
         installed.check_config(cfg, entry, origin)  # before scoring, which may take long
         name = entry.name
-        about["name"] = about["name"] or name
+        metadata["name"] = metadata["name"] or name
     with use_device(device), tempfile.TemporaryDirectory() as temporary:
         folder = package_run(
             work_dir,
@@ -100,7 +113,8 @@ def run(
             dtype=torch.float16 if half else None,
             repo_id=repo,
             overwrite=True,
-            **about,
+            picture=image,
+            **metadata,
         )
         files = info(folder).files
         if name is not None:
@@ -116,6 +130,6 @@ def run(
         document["installed"] = None if dry_run else name
     if repo is None:
         return CommandResult(document, lines)
-    done = push(folder, repo, private=private, tag=tag, dry_run=dry_run, announce=notice)
-    lines.append(f"{done.url}: nothing was sent" if dry_run else done.url)
-    return CommandResult({**document, "push": done}, lines)
+    pushed = push(folder, repo, private=private, tag=tag, dry_run=dry_run, announce=notice)
+    lines.append(f"{pushed.url}: nothing was sent" if dry_run else pushed.url)
+    return CommandResult({**document, "push": pushed}, lines)

@@ -1,4 +1,4 @@
-"""Train a config, evaluate it and draw what it learned.
+"""Train a config, evaluate it and visualise the result.
 
 CONFIG is the name of a shipped config (factorized_video), a .py file, or the
 config.json of a run. The work dir gets the resolved config, checkpoints, log,
@@ -13,13 +13,15 @@ import argparse
 from collections.abc import Sequence
 from pathlib import Path
 
-from zoo.cli.output import DEVICE, LAUNCHER, CommandResult, notice
+from zoo.cli.output import CFG_OPTIONS, DEVICE, LAUNCHER, CommandResult, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what follows the command."""
+    """Add the command's arguments."""
     parser.add_argument("config", metavar="CONFIG", help="name of a shipped config, or a file")
-    parser.add_argument("--work-dir", metavar="DIR", help="default: work_dirs/CONFIG")
+    parser.add_argument(
+        "--work-dir", metavar="DIR", help="folder of the run; default: work_dirs/CONFIG"
+    )
     parser.add_argument(
         "--data", metavar="FILE", help="use the data of this config (a file or a name) instead"
     )
@@ -32,9 +34,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--amp", action="store_true", help="autocast to bfloat16")
     parser.add_argument("--launcher", **LAUNCHER)
-    parser.add_argument(
-        "--cfg-options", action="extend", nargs="+", default=[], metavar="KEY=VALUE"
-    )
+    parser.add_argument("--cfg-options", **CFG_OPTIONS)
     parser.add_argument("--device", **DEVICE)
 
 
@@ -48,25 +48,31 @@ def run(
     cfg_options: Sequence[str],
     device: str | None = None,
 ) -> CommandResult:
-    """Answer the command."""
+    """Run the command."""
     from registry.config.loader import load_config, parse_options
 
     options = parse_options([*cfg_options, *(["train.amp=true"] if amp else [])])
     cfg = load_config(config, options, data=data)
     notice("importing torch ...", passing=True)
-    from registry.training.runner import Interrupted, default_work_dir, resume_command
-    from registry.training.runner import train_and_evaluate as train
+    from registry.training.runner import (
+        Interrupted,
+        default_work_dir,
+        resume_command,
+        train_and_evaluate,
+    )
     from zoo.models.installed import install_hint
 
     folder = Path(work_dir or default_work_dir(config))
     try:
-        job = train(cfg, folder, resume=resume, launcher=launcher, device=device)
+        job = train_and_evaluate(cfg, folder, resume=resume, launcher=launcher, device=device)
     except Interrupted as stop:
         flags = [*(["--data", data] if data else []), *(["--amp"] if amp else [])]
         flags += ["--device", device] if device else []
-        again = resume_command(config, folder, *flags, options=cfg_options)
-        said = f"Stopped; {stop.checkpoint} is complete. Resume with:"
-        return CommandResult({"checkpoint": stop.checkpoint}, ["", said, again], 128 + stop.signal)
+        command = resume_command(config, folder, *flags, options=cfg_options)
+        message = f"Stopped; {stop.checkpoint} is complete. Resume with:"
+        return CommandResult(
+            {"checkpoint": stop.checkpoint}, ["", message, command], 128 + stop.signal
+        )
     lines = job.summary.splitlines()
     if lines:  # only the first of several processes has a summary
         lines += install_hint(cfg, config, folder)

@@ -1,4 +1,4 @@
-"""Check every byte of an entry."""
+"""Verify the checksums of an entry's files."""
 
 from __future__ import annotations
 
@@ -10,14 +10,21 @@ from zoo.errors import FAILED, OK
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what follows the command."""
+    """Add the command's arguments."""
     parser.add_argument("ref", metavar="REF", help=REF)
-    parser.add_argument("--deep", action="store_true", help="also check what it computes")
-    parser.add_argument("--against", choices=("manifest", "hub"), default="manifest")
+    parser.add_argument(
+        "--deep", action="store_true", help="also compare the model's outputs with the stored ones"
+    )
+    parser.add_argument(
+        "--against",
+        choices=("manifest", "hub"),
+        default="manifest",
+        help="where the expected checksums come from (default: manifest)",
+    )
 
 
 def run(ref: str, **options: Any) -> CommandResult:
-    """Answer the command."""
+    """Run the command."""
     from zoo.models.verify import verify
 
     report = verify(ref, **options)

@@ -17,7 +17,7 @@ from zoo.cli.output import CommandResult
 
 ROOT = Path(__file__).resolve().parents[2]
 KINDS = ("eq", "sec", "fig", "table")
-ENTRY = re.compile(rf"([a-z]\w*) ({'|'.join(KINDS)}) (\w+(?:\.\w+)*)")
+CITATION_PATTERN = re.compile(rf"([a-z]\w*) ({'|'.join(KINDS)}) (\w+(?:\.\w+)*)")
 
 
 class Place(NamedTuple):
@@ -35,8 +35,10 @@ class Place(NamedTuple):
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what follows the command."""
-    parser.add_argument("paper", metavar="PAPER", help="keypointgan, factorized, fomm ...")
+    """Add the command's arguments."""
+    parser.add_argument(
+        "paper", metavar="PAPER", help="short name of a paper: keypointgan, factorized, fomm ..."
+    )
     parser.add_argument(
         "place",
         metavar="PLACE",
@@ -46,21 +48,23 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(paper: str, place: Sequence[str]) -> CommandResult:
-    """Answer the command."""
-    known = places(ROOT)
-    found = sorted((p for p in known if p.paper == paper), key=Place.order)
-    if not found:
-        papers = sorted({place.paper for place in known})
+    """Run the command."""
+    citations = places(ROOT)
+    in_paper = sorted((p for p in citations if p.paper == paper), key=Place.order)
+    if not in_paper:
+        papers = sorted({place.paper for place in citations})
         raise ValueError(f"there is no paper '{paper}'. Known: {', '.join(papers)}.")
-    chosen = found
+    selected = in_paper
     if place:
         kind, number = ["eq", *place][-2:]
-        chosen = [p for p in found if p.kind == kind and f"{p.number}.".startswith(f"{number}.")]
-    if not chosen:
-        there = ", ".join(dict.fromkeys(f"{p.kind} {p.number}" for p in found))
-        raise ValueError(f"no docstring names {paper} {' '.join(place)}. Known: {there}.")
-    lines = [f"{place.kind} {place.number:<4} {place.code}" for place in chosen]
-    return CommandResult([place._asdict() for place in chosen], lines)
+        selected = [
+            p for p in in_paper if p.kind == kind and f"{p.number}.".startswith(f"{number}.")
+        ]
+    if not selected:
+        available = ", ".join(dict.fromkeys(f"{p.kind} {p.number}" for p in in_paper))
+        raise ValueError(f"no docstring names {paper} {' '.join(place)}. Known: {available}.")
+    lines = [f"{place.kind} {place.number:<4} {place.code}" for place in selected]
+    return CommandResult([place._asdict() for place in selected], lines)
 
 
 def places(root: Path) -> list[Place]:
@@ -69,5 +73,5 @@ def places(root: Path) -> list[Place]:
     return [
         Place(match[1], match[2], match[3], f"{file.relative_to(root).as_posix()}:{line} {name}")
         for entry, file, line, name in iter_citations(*files)
-        if (match := ENTRY.fullmatch(entry))
+        if (match := CITATION_PATTERN.fullmatch(entry))
     ]

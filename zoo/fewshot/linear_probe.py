@@ -1,4 +1,4 @@
-"""Name the landmarks of a trained model by ridge regression onto a few labelled frames.
+"""Map a trained model's landmarks to named keypoints by ridge regression on a few labels.
 
 Legend: F labelled frames, K landmarks, J keypoints.
 """
@@ -21,22 +21,22 @@ from registry.data import out_of_distribution
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.io.atomic import atomic_write
-from zoo.fewshot.annotate import locate_frames
+from zoo.fewshot.labels import locate_frames
 from zoo.models.load import best_device, get_architecture, load, open_run
 
 Array = NDArray[Any]
 
 
 class LinearProbe:
-    """The landmarks that a model finds in labelled frames, beside the labels.
+    """A ridge regression from a frozen model's landmarks to the labelled keypoints.
 
     Args:
         ref: the model, as for ``zoo.load``.
-        labelled: a ``datasets/frames`` of a config, with ``root`` and ``annotations``.
+        labelled: the config of a ``datasets/frames``, with ``root`` and ``annotations``.
 
     Attributes:
         landmarks, keypoints: (F, K, 2), (F, J, 2) in [-1, 1]; NaN where there is no label.
-        frames: their names (F,), in the order of time.
+        frame_names: (F,), in temporal order.
 
     Raises:
         ConfigError: the model does not find landmarks in single images.
@@ -50,68 +50,73 @@ class LinearProbe:
                 f"'{ref}' has no landmarks of its own in images. Give a model such as "
                 "factorized_video, or leave out --model."
             )
-        self.labelled = {**labelled, "image_size": size}
-        data = FrameStore(labelled["root"], size, annotations=labelled["annotations"])
-        self.names, where = data.keypoint_names, locate_frames(data, data.labelled)
-        self.frames = np.array([f"{data.name(c)}/{data.frame_name(c, t)}" for c, t in where])
-        self.keypoints = np.stack([data.points(*at)[0] for at in where]).astype(np.float64)
-        images = torch.from_numpy(np.stack([data.image(*at) for at in where])).permute(0, 3, 1, 2)
+        self.dataset_cfg = {**labelled, "image_size": size}
+        store = FrameStore(labelled["root"], size, annotations=labelled["annotations"])
+        self.names = store.keypoint_names
+        frames = locate_frames(store, store.labelled)
+        self.frame_names = np.array(
+            [f"{store.name(c)}/{store.frame_name(c, t)}" for c, t in frames]
+        )
+        self.keypoints = np.stack([store.points(*frame)[0] for frame in frames]).astype(np.float64)
+        images = torch.from_numpy(np.stack([store.image(*frame) for frame in frames])).permute(
+            0, 3, 1, 2
+        )
         batches = (batch.to(best_device()) / 255 for batch in torch.split(images, 16))
-        found = [self.model.predict(batch).landmarks.xy.cpu() for batch in batches]
-        self.landmarks = torch.cat(found).double().numpy()
+        landmarks = [self.model.predict(batch).landmarks.xy.cpu() for batch in batches]
+        self.landmarks = torch.cat(landmarks).double().numpy()
 
-    def predict(self, landmarks: Array, known: Array | slice = slice(None)) -> Array:
-        """Return keypoints (N, J, 2) for landmarks (N, K, 2), fitted on the ``known`` frames."""
-        x, frames = self.landmarks[known], self.frames[known]
+    def predict(self, landmarks: Array, train_rows: Array | slice = slice(None)) -> Array:
+        """Return keypoints (N, J, 2) for landmarks (N, K, 2), fitted on ``train_rows``."""
+        x, frame_names = self.landmarks[train_rows], self.frame_names[train_rows]
 
-        def fitted(rows: Array, y: Array) -> Array:
+        def fit_rows(rows: Array, y: Array) -> Array:
             return ridge_on_points(
-                x[rows], y, landmarks, cross_validation_groups(frames[rows].tolist())
+                x[rows], y, landmarks, cross_validation_groups(frame_names[rows].tolist())
             )
 
-        return fit_by_visibility(self.keypoints[known], len(landmarks), fitted)
+        return fit_by_visibility(self.keypoints[train_rows], len(landmarks), fit_rows)
 
-    def left_out(self, part: Array) -> Array:
-        """Return the keypoints (F, J, 2) of each part, numbered in (F,), fitted on the others."""
-        found = np.empty_like(self.keypoints)
-        for number in np.unique(part):
-            own = part == number
-            found[own] = self.predict(self.landmarks[own], ~own)
-        return found
+    def cross_predict(self, folds: Array) -> Array:
+        """Predict the keypoints (F, J, 2) of each fold from the others; ``folds`` is (F,)."""
+        predicted = np.empty_like(self.keypoints)
+        for fold in np.unique(folds):
+            held_out = folds == fold
+            predicted[held_out] = self.predict(self.landmarks[held_out], ~held_out)
+        return predicted
 
     def save(self, folder: Path) -> None:
-        """Write the model, followed by the regression on all frames, as a finished run."""
-        cfg, count = self._config(), self.landmarks.shape[1]
-        # an affine function is known by its values at zero and at the unit vectors
-        probes = np.eye(2 * count + 1, 2 * count, -1).reshape(-1, count, 2)
-        values = torch.from_numpy(self.predict(probes)).flatten(1)
-        named: Any = build_model(cfg, to_fill=True)
-        named.image_pipeline.load_state_dict(self.model.state_dict())
-        named.linear.load_state_dict({"weight": (values[1:] - values[0]).T, "bias": values[0]})
-        weights = {f"pipeline.{key}": value for key, value in named.state_dict().items()}
+        """Save the model and the regression, fitted on all frames, as a finished run."""
+        cfg, num_landmarks = self._build_config(), self.landmarks.shape[1]
+        # an affine function is determined by its values at zero and at the unit vectors
+        basis = np.eye(2 * num_landmarks + 1, 2 * num_landmarks, -1).reshape(-1, num_landmarks, 2)
+        values = torch.from_numpy(self.predict(basis)).flatten(1)
+        pipeline: Any = build_model(cfg, to_fill=True)
+        pipeline.image_pipeline.load_state_dict(self.model.state_dict())
+        pipeline.linear.load_state_dict({"weight": (values[1:] - values[0]).T, "bias": values[0]})
+        weights = {f"pipeline.{key}": value for key, value in pipeline.state_dict().items()}
         text = json.dumps(cfg, indent=2)
         folder.mkdir(parents=True, exist_ok=True)
         checkpoint.save({"iteration": 1, "config": text, "model": weights}, folder / "last.pth")
         out_of_distribution.save_ood_detector(
-            out_of_distribution.fit_ood_detector(named, cfg), folder
+            out_of_distribution.fit_ood_detector(pipeline, cfg), folder
         )
         with atomic_write(folder / "config.json") as temporary:
             temporary.write_text(text + "\n", encoding="utf-8")
 
-    def _config(self) -> dict[str, Any]:
+    def _build_config(self) -> dict[str, Any]:
         package = self.model.package
-        trained = {} if package else open_run(str(self.ref).removeprefix("dir:")).config
-        inner = package.config["architecture"] if package else get_architecture(trained)
+        run_cfg = {} if package else open_run(str(self.ref).removeprefix("dir:")).config
+        architecture = package.config["architecture"] if package else get_architecture(run_cfg)
         return {
-            "plugins": trained.get("plugins", []),
+            "plugins": run_cfg.get("plugins", []),
             "keypoint_names": self.names,
             "model": {
                 "type": "pipelines/regression",
-                "image_pipeline": {"type": inner["type"], **inner["args"]},
+                "image_pipeline": {"type": architecture["type"], **architecture["args"]},
                 "num_landmarks": self.landmarks.shape[1],
                 "num_keypoints": len(self.names),
             },
-            "data": {"train": self.labelled, "annotated": True},
-            "train": {"iterations": 1, "batch_size": len(self.frames), "lr": 1.0},  # one solve
+            "data": {"train": self.dataset_cfg, "annotated": True},
+            "train": {"iterations": 1, "batch_size": len(self.frame_names), "lr": 1.0},  # one solve
             "evaluate": {"metrics": {"error": {"type": "metrics/keypoint_error"}}},
         }

@@ -123,4 +123,4 @@ def test_a_name_that_makes_no_module(name, tmp_path, monkeypatch):
     [("acme", "acme"), ("Acme_Lab", "acme-lab"), ("a.b", "a-b"), ("keypoint-zoo-x2", "x2")],
 )
 def test_a_name_is_written_as_distributions_are(name, dashed):
-    assert new_plugin.checked(name) == dashed
+    assert new_plugin.normalize_name(name) == dashed

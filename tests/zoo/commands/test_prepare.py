@@ -28,7 +28,7 @@ def test_a_data_set_is_prepared_and_checked(release, tmp_path, monkeypatch, caps
     assert (code, out) == (0, "data/kth: 176 frames in 7 clips, 7 new\n")
     code, out, _ = told(capsys, *words)
     assert (code, out) == (0, "data/kth: 176 frames in 7 clips, 0 new\n")
-    code, out, _ = told(capsys, "check", "data/kth")
+    code, out, _ = told(capsys, "check-data", "data/kth")
     assert code == 0
     assert "train  4      85      0\n" in out
     assert "note: the set has 7 of the 2391 clips of the release." in out
@@ -36,7 +36,7 @@ def test_a_data_set_is_prepared_and_checked(release, tmp_path, monkeypatch, caps
         "affects drnet_kth, drnet_kth_forecast, factorized_kth, forecast_kth, savp_kth, svg_kth\n"
         in out
     )
-    assert out.endswith("no faults\n")
+    assert out.endswith("no errors\n")
 
 
 def test_check_finds_damage_and_points_outside(prepared, tmp_path, capsys):
@@ -46,20 +46,20 @@ def test_check_finds_damage_and_points_outside(prepared, tmp_path, capsys):
         broken = image[:200] + b"\0" + image[201:]
         database.execute("UPDATE frames SET image = ? WHERE number = 5", (broken,))
         database.execute("UPDATE frames SET points = replace(points, '[20', '[2000')")
-    code, out, _ = told(capsys, "check", tmp_path / "set")
+    code, out, _ = told(capsys, "check-data", tmp_path / "set")
     assert code == 1
-    assert "fault: 1 images are damaged, such as frame 1 of 'squat/0002'." in out
+    assert "error: 1 images are damaged, such as frame 1 of 'squat/0002'." in out
     assert "keypoints lie outside what is shown" in out
-    assert "no faults" not in out
+    assert "no errors" not in out
 
 
 def test_an_interrupted_set_is_called_incomplete(prepared, tmp_path, capsys):
     shutil.copytree(prepared("mgif"), tmp_path / "set")
     with sqlite3.connect(tmp_path / "set" / FILE) as database:
         database.execute("DELETE FROM about WHERE key = 'complete'")
-    code, out, _ = told(capsys, "check", tmp_path / "set")
+    code, out, _ = told(capsys, "check-data", tmp_path / "set")
     assert code == 1
-    assert "fault: it is not complete" in out
+    assert "error: it is not complete" in out
 
 
 def test_data_read_as_released_are_tried_and_linked(release, tmp_path, monkeypatch, capsys):
@@ -68,7 +68,7 @@ def test_data_read_as_released_are_tried_and_linked(release, tmp_path, monkeypat
     assert code == 0
     assert "data/celeba: mafl_test has 2 items" in out
     assert (tmp_path / "data/celeba").resolve() == release("celeba").resolve()
-    assert told(capsys, "check", "data/celeba")[0] == 0
+    assert told(capsys, "check-data", "data/celeba")[0] == 0
     code, _, err = told(capsys, "prepare", "celeba", "--raw", release("kth"), "--out", "other")
     assert code == 2
     assert "Download CelebA's aligned images" in err
@@ -107,7 +107,7 @@ def test_a_config_without_its_data_names_the_command(config, name, tmp_path, mon
         (("prepare", "flow", "x", "--size", "3"), "prepare flow takes no --size"),
         (("prepare", "kth", "--raw", ".", "--set", "persons=3"), "persons"),
         (("prepare", "kth", "--raw", ".", "--set", "test_persons=3"), "test_persons"),
-        (("check", "."), "'.' is not a prepared set. Make one with `keypoint-zoo prepare`."),
+        (("check-data", "."), "'.' is not a prepared set. Make one with `keypoint-zoo prepare`."),
     ],
 )
 def test_wrong_words(words, said, tmp_path, monkeypatch, capsys):

@@ -1,5 +1,6 @@
-"""Own keypoints: placed on a page, learned from few frames, with an error from frames left out."""
+"""Named keypoints: placed on a page, learned from few frames, with a cross-validated error."""
 
+import csv
 import json
 import shutil
 import subprocess
@@ -22,23 +23,21 @@ from components.losses.annotated import Annotated
 from registry.build import build, build_model
 from registry.config.loader import load_config
 from registry.contract import Batch, Landmarks, Outputs
+from registry.errors import ConfigError
+from registry.io import checkpoint
 from tests.components.data.motion.test_autocrop import animal, floor, walk
 from tests.support.browser import opened
 from tests.support.zoo_packages import loadable_package
 from zoo.cli import main
 from zoo.cli.web_server import create_server
 from zoo.experiments.label_free_scores import score_without_labels
+from zoo.fewshot import self_training
 from zoo.fewshot.annotate import PAGE, AnnotationSession
-from zoo.fewshot.fit import (
-    _failed,
-    _labelled,
-    _learnable,
-    _others,
-    _tracked,
-    _turned,
-    default_options,
-)
+from zoo.fewshot.config_options import default_options, rotation_spread
+from zoo.fewshot.cross_validation import find_failed_trials, mask_unlearnable, mean_baseline_errors
+from zoo.fewshot.labels import open_labelled
 from zoo.fewshot.linear_probe import LinearProbe
+from zoo.fewshot.self_training import track_labels
 
 NAMES = ("body", "tail")
 
@@ -55,8 +54,8 @@ def prepared(tmp_path_factory):
     folder = tmp_path_factory.mktemp("naming")
     scene = floor()
     write_video(folder / "clip.mp4", [animal(scene, *walk(t)) for t in range(60)], 25)
-    words = ["prepare", "video", str(folder / "clip.mp4"), "--out", str(folder / "set")]
-    assert main([*words, "--workers", "0"]) == 0
+    args = ["prepare", "video", str(folder / "clip.mp4"), "--out", str(folder / "set")]
+    assert main([*args, "--workers", "0"]) == 0
     return folder / "set"
 
 
@@ -65,43 +64,43 @@ def data(prepared, tmp_path):
     return shutil.copytree(prepared, tmp_path / "set")
 
 
-def shares(sheet, clip, t):
+def page_points(session, clip, t):
     """The true points of a frame as the page sends them: shares of the crop's sides."""
-    left, top, width, height = sheet.data.window(clip, t)
+    left, top, width, height = session.data.window(clip, t)
     return [[(x + 0.5 - left) / width, (y + 0.5 - top) / height] for x, y in truth(t)]
 
 
 def annotated(data, frames=8):
-    sheet = AnnotationSession(data, NAMES, frames)
-    for clip, t in sheet.proposed:
-        sheet.place(clip, t, shares(sheet, clip, t))
-    return sheet
+    session = AnnotationSession(data, NAMES, frames)
+    for clip, t in session.proposed:
+        session.set_points(clip, t, page_points(session, clip, t))
+    return session
 
 
 def test_points_are_written_in_pixels_of_the_recording_and_found_again(data):
-    sheet = annotated(data)
-    assert len(sheet.proposed) == 8
-    lines = sheet.file.read_text().splitlines()
+    session = annotated(data)
+    assert len(session.proposed) == 8
+    lines = session.file.read_text().splitlines()
     assert lines[1] == "bodyparts,body,body,tail,tail"
-    read = read_annotations(sheet.file)
+    read = read_annotations(session.file)
     for file, xy in zip(read.files, read.xy):
         np.testing.assert_allclose(xy, truth(int(file[-6:])), atol=0.01)
     again = AnnotationSession(data)
     assert again.names == NAMES
-    assert sorted(again.points) == sheet.proposed
-    clip, t = sheet.proposed[0]
-    sheet.place(clip, t, [None, None])  # all taken away
-    assert len(read_annotations(sheet.file).files) == 7
+    assert sorted(again.points) == session.proposed
+    clip, t = session.proposed[0]
+    session.set_points(clip, t, [None, None])  # all taken away
+    assert len(read_annotations(session.file).files) == 7
 
 
 @pytest.mark.parametrize("rate", ["N/25", "if(lt(N,150),N/30,N/20-2.5)"])  # a phone varies it
 def test_frames_are_shown_with_the_detail_of_their_recording(rate, tmp_path):
     clip, even, scene = tmp_path / "clip.mp4", tmp_path / "even.mp4", floor()
     write_video(even, [animal(scene, *walk(t)) for t in range(300)], 25)
-    words = [get_ffmpeg_exe(), "-i", even, "-vf", f"setpts='({rate})/TB'", "-fps_mode", "vfr"]
-    subprocess.run([*words, "-enc_time_base", "1/9000", clip], check=True, capture_output=True)
-    words = ["prepare", "video", str(clip), "--out", str(tmp_path / "set"), "--size", "64"]
-    assert main([*words, "--set", "follow=false"]) == 0
+    args = [get_ffmpeg_exe(), "-i", even, "-vf", f"setpts='({rate})/TB'", "-fps_mode", "vfr"]
+    subprocess.run([*args, "-enc_time_base", "1/9000", clip], check=True, capture_output=True)
+    args = ["prepare", "video", str(clip), "--out", str(tmp_path / "set"), "--size", "64"]
+    assert main([*args, "--set", "autocrop=false"]) == 0
     data, frames = FrameStore(tmp_path / "set", 64), list(VideoReader(clip))
     for t in (0, 161, 299):
         np.testing.assert_array_equal(data.detailed(0, t), fit_image(frames[t], 240)[0])
@@ -112,51 +111,51 @@ def test_frames_are_shown_with_the_detail_of_their_recording(rate, tmp_path):
 
 
 def test_the_last_point_can_be_taken_away(data):
-    sheet = AnnotationSession(data, NAMES)
-    sheet.place(0, 3, [[0.5, 0.5], None])
-    assert sheet.place(0, 3, [None, None]) == 0
+    session = AnnotationSession(data, NAMES)
+    session.set_points(0, 3, [[0.5, 0.5], None])
+    assert session.set_points(0, 3, [None, None]) == 0
     assert AnnotationSession(data, NAMES).points == {}
 
 
 def test_labels_are_imported_by_name_and_points_that_were_placed_stay(data, tmp_path):
-    sheet, file = AnnotationSession(data, NAMES), tmp_path / "labels.csv"
-    sheet.place(0, 3, shares(sheet, 0, 3))
+    session, file = AnnotationSession(data, NAMES), tmp_path / "labels.csv"
+    session.set_points(0, 3, page_points(session, 0, 3))
     file.write_text(
         "file,tail_x,tail_y,body_x,body_y\nclip/000003,1,2,3,4\nclip/000007,90,80,70,60\n"
     )
     assert sorted(AnnotationSession(data, labels=str(file)).points) == [(0, 3), (0, 7)]
-    read = read_annotations(sheet.file)
+    read = read_annotations(session.file)
     np.testing.assert_allclose(read.xy, [truth(3), [[70, 60], [90, 80]]], atol=0.01)
     file.write_text("file,ear_x,ear_y\nclip/000009,1,2\n")
     with pytest.raises(ValueError, match="has the points ear, not body, tail"):
         AnnotationSession(data, labels=str(file))
-    assert read_annotations(sheet.file).files == read.files
+    assert read_annotations(session.file).files == read.files
 
 
 def test_points_that_are_added_to_a_labelled_set_are_learned(prepared, tmp_path):
     file, data = tmp_path / "labels.csv", tmp_path / "set"
     rows = [f"clip/{t:06d},{','.join(map(str, np.ravel(truth(t))))}" for t in range(0, 50, 10)]
     file.write_text("\n".join(["file,body_x,body_y,tail_x,tail_y", *rows]))
-    words = ["prepare", "video", str(prepared.with_name("clip.mp4")), "--out", str(data)]
-    assert main([*words, "--workers", "0", "--set", f"annotations={file}"]) == 0
-    assert len(_labelled(data, None)[1].labelled) == 5
-    sheet = AnnotationSession(data)
-    sheet.place(0, 55, shares(sheet, 0, 55))
-    assert _labelled(data, None)[1].labelled.tolist() == [0, 10, 20, 30, 40, 55]
+    args = ["prepare", "video", str(prepared.with_name("clip.mp4")), "--out", str(data)]
+    assert main([*args, "--workers", "0", "--set", f"annotations={file}"]) == 0
+    assert len(open_labelled(data, None)[1].labelled) == 5
+    session = AnnotationSession(data)
+    session.set_points(0, 55, page_points(session, 0, 55))
+    assert open_labelled(data, None)[1].labelled.tolist() == [0, 10, 20, 30, 40, 55]
 
 
 def test_points_of_a_near_frame_are_followed(data):
-    sheet = AnnotationSession(data, NAMES)
-    sheet.place(0, 20, shares(sheet, 0, 20))
-    found = sheet.placed(0, 26)
-    assert found["guess"]
-    np.testing.assert_allclose(found["points"][0], shares(sheet, 0, 26)[0], atol=0.05)
-    assert not sheet.placed(0, 20)["guess"]
+    session = AnnotationSession(data, NAMES)
+    session.set_points(0, 20, page_points(session, 0, 20))
+    result = session.get_points(0, 26)
+    assert result["guess"]
+    np.testing.assert_allclose(result["points"][0], page_points(session, 0, 26)[0], atol=0.05)
+    assert not session.get_points(0, 20)["guess"]
 
 
 def test_the_page_answers_only_itself(data):
-    sheet = AnnotationSession(data, NAMES)
-    with create_server(PAGE, sheet.answer) as server:
+    session = AnnotationSession(data, NAMES)
+    with create_server(PAGE, session.handle_request) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
 
         def ask(method, path, body=None, **headers):
@@ -167,30 +166,30 @@ def test_the_page_answers_only_itself(data):
 
         assert b"Place keypoints" in ask("GET", "/")[1]
         assert json.loads(ask("GET", "/state")[1])["names"] == list(NAMES)
-        picture = np.frombuffer(ask("GET", "/image/0/3")[1], np.uint8)
-        assert cv2.imdecode(picture, 1).shape == (512, 512, 3)
+        encoded = np.frombuffer(ask("GET", "/image/0/3")[1], np.uint8)
+        assert cv2.imdecode(encoded, 1).shape == (512, 512, 3)
         assert ask("GET", "/state", Host="evil.example")[0] == 403
-        own = {"Content-Type": "application/json"}
+        headers_json = {"Content-Type": "application/json"}
         assert ask("POST", "/points/0/3", "[[0.5, 0.5], null]")[0] == 404  # a form of another site
-        assert ask("POST", "/points/0/3", "[[0.5, 0.5], null]", **own)[0] == 200
+        assert ask("POST", "/points/0/3", "[[0.5, 0.5], null]", **headers_json)[0] == 200
         for path, body in (
             ("/points/0/99", "[[0, 0], null]"),
             ("/points/0/3", "[[0, 0]]"),
             ("/points/0/3", "nonsense"),
         ):
-            status, said = ask("POST", path, body, **own)
+            status, error_text = ask("POST", path, body, **headers_json)
             assert status == 400
-            assert json.loads(said)["error"]
+            assert json.loads(error_text)["error"]
         server.shutdown()
-    assert list(sheet.points) == [(0, 3)]
+    assert list(session.points) == [(0, 3)]
 
 
 def test_the_page_in_a_browser(data):
     """Clicks, then keys alone; at the width of a phone nothing is cut off."""
-    sheet = AnnotationSession(data, NAMES)
-    with opened(create_server(PAGE, sheet.answer)) as page:
+    session = AnnotationSession(data, NAMES)
+    with opened(create_server(PAGE, session.handle_request)) as page:
         page.wait_for_selector("#names button")
-        page.wait_for_function("picture.src.includes('/detail/')")
+        page.wait_for_function("image.src.includes('/detail/')")
         box = page.locator("canvas").bounding_box()
         place = box["x"] + box["width"] / 4, box["y"] + box["height"] / 2
         page.mouse.move(*place)
@@ -198,109 +197,109 @@ def test_the_page_in_a_browser(data):
         page.wait_for_function("zoom > 2")
         with page.expect_response("**/points/*/*"):
             page.mouse.click(*place)
-        [(clip, t)] = sheet.points
-        np.testing.assert_allclose(sheet.points[clip, t][0], [-0.5, 0], atol=0.02)
+        [(clip, t)] = session.points
+        np.testing.assert_allclose(session.points[clip, t][0], [-0.5, 0], atol=0.02)
         with page.expect_response("**/points/*/*"):
-            for start in (50, 100):  # the picture is dragged, then the point, which came along
+            for start in (50, 100):  # the image is dragged, then the point, which came along
                 page.mouse.move(place[0] + start, place[1])
                 page.mouse.down()
                 page.mouse.move(place[0] + start + 100, place[1], steps=4)
                 page.mouse.up()
         farther = 2 * 100 / box["width"] / page.evaluate("zoom")
-        np.testing.assert_allclose(sheet.points[clip, t][0], [farther - 0.5, 0], atol=0.02)
-        assert np.isnan(sheet.points[clip, t][1]).all()
+        np.testing.assert_allclose(session.points[clip, t][0], [farther - 0.5, 0], atol=0.02)
+        assert np.isnan(session.points[clip, t][1]).all()
         with page.expect_response("**/image/*/*"):
             page.keyboard.press("n")
         page.wait_for_function(f"t !== {t}")
         page.keyboard.press("ArrowRight")
         with page.expect_response("**/points/*/*"):
             page.keyboard.press("Enter")
-        assert len(sheet.points) == 2
+        assert len(session.points) == 2
 
 
 def test_a_slow_save_undoes_no_later_click(data):
-    sheet, held = AnnotationSession(data, NAMES), []
-    with opened(create_server(PAGE, sheet.answer)) as page:
+    session, held = AnnotationSession(data, NAMES), []
+    with opened(create_server(PAGE, session.handle_request)) as page:
         page.wait_for_selector("#names button")
-        first = sheet.proposed[0]
+        first = session.proposed[0]
         page.route("**/points/*/*", lambda route: held.append(route), times=1)
         for key in ("Enter", "ArrowRight", "Enter", "n"):
             page.keyboard.press(key)
-        page.evaluate("ask('/state')")  # what was sent before has arrived
+        page.evaluate("request('/state')")  # what was sent before has arrived
         held[0].continue_()
         page.wait_for_function(f"t !== {first[1]}")
-        assert np.isfinite(sheet.points[first]).all()
-        assert page.evaluate("[...done]") == [f"0/{first[1]}"]
+        assert np.isfinite(session.points[first]).all()
+        assert page.evaluate("[...labelled]") == [f"0/{first[1]}"]
 
 
 def test_landmarks_that_a_model_has_discovered_are_there_to_click_on(data, tmp_path):
     package = loadable_package(tmp_path / "tiny")
-    model, sheet = zoo.load(package), AnnotationSession(data, NAMES, 5, str(package))
-    assert len(sheet.proposed) == 5
-    clip, t = sheet.proposed[0]
-    with opened(create_server(PAGE, sheet.answer)) as page:
-        page.wait_for_selector("#found:not([hidden])")
-        xy = model.predict(model.preprocess(sheet.data.image(clip, t)).images).landmarks.xy[0]
+    model, session = zoo.load(package), AnnotationSession(data, NAMES, 5, str(package))
+    assert len(session.proposed) == 5
+    clip, t = session.proposed[0]
+    with opened(create_server(PAGE, session.handle_request)) as page:
+        page.wait_for_selector("#landmark-help:not([hidden])")
+        xy = model.predict(model.preprocess(session.data.image(clip, t)).images).landmarks.xy[0]
         for _ in range(2):  # to the second landmark
             page.keyboard.press("l")
         with page.expect_response("**/points/*/*"):
             page.keyboard.press("Enter")
-        assert list(sheet.points) == [(clip, t)]
-        np.testing.assert_allclose(sheet.points[clip, t][0], xy[1], atol=1e-5)
+        assert list(session.points) == [(clip, t)]
+        np.testing.assert_allclose(session.points[clip, t][0], xy[1], atol=1e-5)
 
 
 def test_a_named_model_comes_with_its_error(data, tmp_path, capsys, monkeypatch):
     # two processes, as without a GPU on two cores
     monkeypatch.setattr("zoo.experiments.process_pool.torch.get_num_threads", lambda: 2)
     # after two iterations it is chance which trials agree, so all of them count
-    monkeypatch.setattr("zoo.fewshot.fit.FAILED", np.inf)
+    monkeypatch.setattr("zoo.fewshot.cross_validation.MAX_DISAGREEMENT_RATIO", np.inf)
     annotated(data)
     out = tmp_path / "named"
     monkeypatch.chdir(data.parent)
-    words = ["name", data.name, "--out", str(out), "--cfg-options", "train.iterations=2", "width=4"]
-    assert main([*words, "--json"]) == 0
+    args = ["fit", data.name, "--out", str(out), "--cfg-options", "train.iterations=2", "width=4"]
+    assert main([*args, "--json"]) == 0
     monkeypatch.chdir("/")  # a model keeps its names wherever it is used
-    found = json.loads(capsys.readouterr().out)
-    assert (found["names"], found["frames"]) == (list(NAMES), 8)
+    result = json.loads(capsys.readouterr().out)
+    assert (result["names"], result["frames"]) == (list(NAMES), 8)
     model = zoo.load(out)
     assert model.keypoints["names"] == list(NAMES)
     assert model.keypoints["semantics"] == "annotated"
     [row] = json.loads((out / "metrics.json").read_text())
-    assert found["measured"] == row["value"]
+    assert result["measured"] == row["value"]
     gain = 1.5**-0.3  # from half as many labels again
-    assert found["interval"] == pytest.approx([gain * end for end in row["interval"]])
-    assert 0 < found["with_more"] < found["share"]
+    assert result["interval"] == pytest.approx([gain * end for end in row["interval"]])
+    assert 0 < result["with_more"] < result["share"]
     # how far the models are off in the frames that they do not know, by hand
-    seen, off = FrameStore(data, 128), {}
+    store, off = FrameStore(data, 128), {}
     labelled = {t: xy for (_, t), xy in AnnotationSession(data).points.items()}
     for trial in sorted((out / "trials").glob("w*")):
-        part = load_config(trial / "config.json")["data"]["test"]["part"]
+        part = load_config(trial / "config.json")["data"]["test"]["fold"]
         unknown, guesser = np.array_split(sorted(labelled), part[1])[part[0]], zoo.load(trial)
         for t in unknown.tolist():
-            xy = guesser.predict(guesser.preprocess(seen.image(0, t)).images).landmarks.xy[0]
+            xy = guesser.predict(guesser.preprocess(store.image(0, t)).images).landmarks.xy[0]
             inside = np.abs(labelled[t]).max(axis=-1) <= 1
-            apart = 50 * np.linalg.norm(xy.numpy() - labelled[t], axis=-1)
-            off[t] = np.where(inside, apart, np.nan)
+            distances = 50 * np.linalg.norm(xy.numpy() - labelled[t], axis=-1)
+            off[t] = np.where(inside, distances, np.nan)
     assert off.keys() == labelled.keys()
     errors = np.stack(list(off.values()))
-    usual, each = np.nanmean(errors, axis=1).mean(), np.nanmean(errors, axis=0)
-    assert found["share"] == pytest.approx(gain * usual, rel=1e-4)
-    side = seen.window(0, 0)[2]  # of all crops, in pixels of the recording
-    shrunk = gain * np.sqrt(usual * each)
-    np.testing.assert_allclose(found["error"], shrunk / 100 * side, rtol=1e-4)
-    assert row["baselines"]["ridge_pixels"] >= found["simple"][1] > 0
-    learned = (tmp_path / "first_named" / "learned.csv").read_text()
+    mean_error, each = np.nanmean(errors, axis=1).mean(), np.nanmean(errors, axis=0)
+    assert result["share"] == pytest.approx(gain * mean_error, rel=1e-4)
+    side = store.window(0, 0)[2]  # of all crops, in pixels of the recording
+    shrunk = gain * np.sqrt(mean_error * each)
+    np.testing.assert_allclose(result["error"], shrunk / 100 * side, rtol=1e-4)
+    assert row["baselines"]["ridge_pixels"] >= result["simple"][1] > 0
+    learned = (out / "trials" / "first_all" / "learned.csv").read_text()
     assert {*(data / "points.csv").read_text().splitlines()} < {*learned.splitlines()}  # and tracks
     more = AnnotationSession(data, NAMES, 4, str(out))  # its guesses, to be corrected
     new = next(at for at in more.proposed if at not in more.points)
-    guess = more.placed(*new)
+    guess = more.get_points(*new)
     assert guess["guess"]
     images = model.preprocess(more.data.image(*new)).images  # tensors are taken without a warning
     xy = (model.predict(images).landmarks.xy[0] + 1) / 2
     np.testing.assert_allclose(guess["points"], xy, atol=1e-5)
-    more.place(*new, guess["points"])
+    more.set_points(*new, guess["points"])
     monkeypatch.chdir(data.parent)
-    assert main(words) == 2
+    assert main(args) == 2
     assert "has learned from other labels" in capsys.readouterr().err
     data.rename(tmp_path / "away")  # as on another computer
     assert zoo.load(out).keypoints["names"] == list(NAMES)
@@ -310,35 +309,35 @@ def test_a_named_model_comes_with_its_error(data, tmp_path, capsys, monkeypatch)
 
 
 def test_ridge_is_chosen_for_points_that_lie_between_discovered_landmarks(data, tmp_path, capsys):
-    model, sheet, out = (
+    model, session, out = (
         zoo.load("factorized-puppets"),
         AnnotationSession(data, NAMES),
         tmp_path / "named",
     )
-    seen = FrameStore(data, model.preprocess.image_size)
-    images = torch.from_numpy(np.stack([seen.image(0, t) for t in range(60)]))
+    store = FrameStore(data, model.preprocess.image_size)
+    images = torch.from_numpy(np.stack([store.image(0, t) for t in range(60)]))
     images = images.permute(0, 3, 1, 2) / 255
     xy = model.predict(images).landmarks.xy
     true = torch.stack((xy[:, 3], (xy[:, 0] + xy[:, 5]) / 2), dim=1)
     for t in range(0, 60, 2):
-        sheet.place(0, t, ((true[t] + 1) / 2).tolist())
-    words = ["name", str(data), "--out", str(out), "--cfg-options", "train.iterations=2", "width=4"]
-    assert main([*words, "--model", "forecast-puppets"]) == 2
+        session.set_points(0, t, ((true[t] + 1) / 2).tolist())
+    args = ["fit", str(data), "--out", str(out), "--cfg-options", "train.iterations=2", "width=4"]
+    assert main([*args, "--model", "forecast-puppets"]) == 2
     assert "has no landmarks of its own" in capsys.readouterr().err
     assert not out.exists()
-    assert main([*words, "--model", "factorized-puppets", "--json"]) == 0
-    found = json.loads(capsys.readouterr().out)
-    assert found["folder"] == str(out / "ridge")
-    assert found["share"] == found["methods"]["ridge"] < 0.5 < found["methods"]["heatmaps"]
-    assert main([*words, "--model", "factorized-puppets"]) == 0  # again, in words
+    assert main([*args, "--model", "factorized-puppets", "--json"]) == 0
+    result = json.loads(capsys.readouterr().out)
+    assert result["folder"] == str(out / "ridge")
+    assert result["share"] == result["methods"]["ridge"] < 0.5 < result["methods"]["heatmaps"]
+    assert main([*args, "--model", "factorized-puppets"]) == 0  # again, in words
     assert f"predict {out / 'ridge'} YOUR_VIDEO --crop --out" in capsys.readouterr().out
-    assert main(["publish", found["folder"], "--license", "mit"]) == 0
+    assert main(["publish", result["folder"], "--license", "mit"]) == 0
     package, file = out / "ridge" / "package", tmp_path / "ridge.pt2"
     assert main(["export", str(package), "--format", "torch_export", "--out", str(file)]) == 0
     assert (
         "ridge regression on discovered landmarks, from 30" in (package / "README.md").read_text()
     )
-    for named in map(zoo.load, (found["folder"], package)):
+    for named in map(zoo.load, (result["folder"], package)):
         assert named.keypoints["names"] == list(NAMES)
         torch.testing.assert_close(named.predict(images).landmarks.xy, true, atol=0.01, rtol=0)
 
@@ -347,9 +346,9 @@ def test_ridge_does_not_see_the_labels_that_it_is_tested_on(data):
     labels = annotated(data, 9).file
     ridge = LinearProbe("factorized-puppets", {"root": str(data), "annotations": str(labels)})
     part = np.repeat([0, 1, 2], 3)
-    before = ridge.left_out(part)
+    before = ridge.cross_predict(part)
     ridge.keypoints[:3] += 0.5
-    assert (ridge.left_out(part) != before).any(axis=(1, 2)).tolist() == (part > 0).tolist()
+    assert (ridge.cross_predict(part) != before).any(axis=(1, 2)).tolist() == (part > 0).tolist()
 
 
 @pytest.mark.parametrize("parts", [2, 4])
@@ -361,22 +360,22 @@ def test_parts_of_the_labelled_frames_are_stretches_of_time(data, parts):
     )  # fmt: skip
 
     def names(**chosen):
-        made = build({**shared, **chosen}, "data", "datasets")
-        return [made.sample(i, np.random.default_rng(0))["name"] for i in range(len(made))]
+        dataset = build({**shared, **chosen}, "data", "datasets")
+        return [dataset.sample(i, np.random.default_rng(0))["name"] for i in range(len(dataset))]
 
     every = names()
-    cut = [names(part=(k, parts)) for k in range(parts)]
+    cut = [names(fold=(k, parts)) for k in range(parts)]
     assert [name for part in cut for name in part] == every == sorted(every)
     for k, part in enumerate(cut):
-        assert names(without=(k, parts)) == [name for name in every if name not in part]
+        assert names(exclude_fold=(k, parts)) == [name for name in every if name not in part]
 
 
 def test_jitter_is_measured_on_neighbouring_frames_with_or_without_labels(data):
-    sheet = AnnotationSession(data, NAMES)
+    session = AnnotationSession(data, NAMES)
     for t in range(0, 60, 10):
-        sheet.place(0, t, shares(sheet, 0, t))
+        session.set_points(0, t, page_points(session, 0, t))
     cfg = load_config(
-        "named_frames", default_options(data, sheet.file, ["width=4", "image_size=32"])
+        "named_frames", default_options(data, session.file, ["width=4", "image_size=32"])
     )
     cfg["data"]["test"] = None
     [jitter] = [
@@ -385,22 +384,24 @@ def test_jitter_is_measured_on_neighbouring_frames_with_or_without_labels(data):
     assert jitter["n"] == 58  # all but the first and the last
 
 
-def test_what_is_missing_is_said(data, tmp_path, capsys):
-    def said(*words):
-        assert main(list(words)) == 2
+def test_what_is_missing_is_reported(data, tmp_path, capsys):
+    def error_text(*args):
+        assert main(list(args)) == 2
         return capsys.readouterr().err
 
-    assert "keypoint-zoo annotate" in said("name", str(data), "--out", str(tmp_path / "a"))
-    assert "--points nose" in said("annotate", str(data), "--no-browser")
-    sheet = annotated(data, 2)
-    assert "Label at least 4" in said("name", str(data), "--out", str(tmp_path / "a"))
+    assert "keypoint-zoo annotate" in error_text("fit", str(data), "--out", str(tmp_path / "a"))
+    assert "--points nose" in error_text("annotate", str(data), "--no-browser")
+    session = annotated(data, 2)
+    assert "Label at least 4" in error_text("fit", str(data), "--out", str(tmp_path / "a"))
     for clip, t in AnnotationSession(data, NAMES, 5).proposed:
-        sheet.place(clip, t, [[0.5, 0.5], None])
-    assert "no frame has the point tail" in said("name", str(data), "--out", str(tmp_path / "a"))
-    other = said("annotate", str(data), "--points", "ear", "--no-browser")
+        session.set_points(clip, t, [[0.5, 0.5], None])
+    assert "no frame has the point tail" in error_text(
+        "fit", str(data), "--out", str(tmp_path / "a")
+    )
+    other = error_text("annotate", str(data), "--points", "ear", "--no-browser")
     assert "already has other points: body, tail" in other
-    assert "is not a prepared set" in said("name", str(tmp_path), "--out", str(tmp_path / "a"))
-    assert sheet.file.is_file()
+    assert "is not a prepared set" in error_text("fit", str(tmp_path), "--out", str(tmp_path / "a"))
+    assert session.file.is_file()
     assert not (tmp_path / "a").exists()
 
 
@@ -411,19 +412,19 @@ def test_how_far_poses_are_turned_is_seen_whatever_they_lack():
         turn = np.radians(degrees)
         matrix = [[np.cos(turn), -np.sin(turn)], [np.sin(turn), np.cos(turn)]]
         poses.append(0.3 + pose @ np.transpose(matrix))
-    assert _turned(np.stack(poses)) == pytest.approx(31, abs=1)
+    assert rotation_spread(np.stack(poses)) == pytest.approx(31, abs=1)
     poses[0][2] = np.nan
     poses[1][:2] = np.nan  # a single point has no direction
-    assert _turned(np.stack(poses)) == pytest.approx(25)
-    assert _turned(np.stack(poses)[:, :1]) == 180
+    assert rotation_spread(np.stack(poses)) == pytest.approx(25)
+    assert rotation_spread(np.stack(poses)[:, :1]) == 180
 
 
 def test_a_trial_that_has_not_learned_is_seen_by_its_points():
     points = np.random.default_rng(0).uniform(-0.5, 0.5, (1, 20, 3, 2)).repeat(4, axis=0)
     points[1:] += np.reshape([0.02, 0.03, 0.05], (3, 1, 1, 1))
-    assert not _failed(points).any()
+    assert not find_failed_trials(points).any()
     points[2] = points[2].mean(axis=0)  # the same in all frames
-    assert _failed(points).tolist() == [False, True, False]
+    assert find_failed_trials(points).tolist() == [False, True, False]
 
 
 def test_a_trial_is_not_tested_on_points_that_it_could_hardly_learn():
@@ -431,11 +432,11 @@ def test_a_trial_is_not_tested_on_points_that_it_could_hardly_learn():
     points[3:, 1] = np.nan  # the first has all labels of the second point
     points[1:, 2] = np.nan
     points[0, :2] = np.nan  # its first frame shows the third one only
-    told = np.isfinite(_learnable(points)).all(axis=2)
-    assert told.tolist() == [[False, False, True]] + 8 * [[True, False, False]]
+    tested = np.isfinite(mask_unlearnable(points)).all(axis=2)
+    assert tested.tolist() == [[False, False, True]] + 8 * [[True, False, False]]
 
 
-def test_a_turned_picture_has_turned_points():
+def test_a_rotated_image_has_rotated_points():
     """Exactly, for quarter turns, if their maps are averaged."""
     cfg = load_config("named_frames", {"width": 4})
     model = build_model(cfg).eval()
@@ -443,7 +444,7 @@ def test_a_turned_picture_has_turned_points():
     x, y = model.predict(images).landmarks.xy.unbind(dim=-1)
     turned = model.predict(torch.rot90(images, 1, (-2, -1))).landmarks.xy  # to the left
     torch.testing.assert_close(turned, torch.stack((y, -x), dim=-1), atol=1e-4, rtol=0)
-    assert load_config("named_frames", {"rotation": 15})["model"]["turns"] == 1
+    assert load_config("named_frames", {"rotation": 15})["model"]["tta_rotations"] == 1
 
 
 def test_a_point_that_only_some_of_the_labels_have(tmp_path):
@@ -453,18 +454,18 @@ def test_a_point_that_only_some_of_the_labels_have(tmp_path):
         row = {"n": n, "baselines": {"tracking": error, "ridge_blob": None}}
         files.append(tmp_path / f"{name}.json")
         files[-1].write_text(json.dumps([row]))
-    assert _others(files) == {"tracking": 8.0, "ridge_blob": None}
+    assert mean_baseline_errors(files) == {"tracking": 8.0, "ridge_blob": None}
 
 
 def test_labels_are_tracked_to_both_sides_within_their_clip(tmp_path):
     scene = floor()  # moves to the left by a pixel per frame
     write_video(tmp_path / "clip.mp4", [scene[:128, t : t + 128].copy() for t in range(33)], 25)
-    words = ["prepare", "video", str(tmp_path / "clip.mp4"), "--out", str(tmp_path / "set")]
-    assert main([*words, "--workers", "0", "--set", "follow=false"]) == 0
+    args = ["prepare", "video", str(tmp_path / "clip.mp4"), "--out", str(tmp_path / "set")]
+    assert main([*args, "--workers", "0", "--set", "autocrop=false"]) == 0
     true = {t: np.array([[0.5 - t / 64, 0.2], [-t / 64, -0.4]]) for t in range(33)}
-    found = _tracked(FrameStore(tmp_path / "set", 128), {(0, 1): true[1], (0, 30): true[30]})
-    assert {t for _, t in found} == {0, 2, 3, 4, 27, 28, 29, 31, 32}
-    for (_, t), xy in found.items():
+    result = track_labels(FrameStore(tmp_path / "set", 128), {(0, 1): true[1], (0, 30): true[30]})
+    assert {t for _, t in result} == {0, 2, 3, 4, 27, 28, 29, 31, 32}
+    for (_, t), xy in result.items():
         np.testing.assert_allclose(xy, true[t], atol=0.5 / 64)
 
 
@@ -472,8 +473,8 @@ def test_a_track_ends_at_a_cut():
     noise = np.random.default_rng(0).integers(0, 256, (2, 16, 16, 3), np.uint8)
     one, other = (cv2.resize(each, (64, 64), interpolation=cv2.INTER_CUBIC) for each in noise)
     images = [one, np.roll(one, 2, axis=1), np.zeros_like(other), other]
-    (found,) = track_forward_backward(images, np.array([[0.0, 0.1], [np.nan, np.nan]]))
-    np.testing.assert_allclose(found, [[2 / 32, 0.1], [np.nan, np.nan]], atol=1e-3)
+    (result,) = track_forward_backward(images, np.array([[0.0, 0.1], [np.nan, np.nan]]))
+    np.testing.assert_allclose(result, [[2 / 32, 0.1], [np.nan, np.nan]], atol=1e-3)
 
 
 @pytest.mark.parametrize("deviation", [0.03, 0.05, 0.5])
@@ -487,10 +488,133 @@ def test_the_loss_is_the_cross_entropy_of_whole_maps(deviation):
     spots = (-torch.cdist(xy[0, :4], pixels).square() / (2 * deviation**2)).softmax(dim=-1)
     expected = torch.nn.functional.cross_entropy(logits[0, :4].flatten(1), spots)
     prob = logits.flatten(2).softmax(dim=-1).view_as(logits)
-    found = Annotated(deviation=deviation)(
+    result = Annotated(deviation=deviation)(
         Outputs(landmarks=Landmarks(xy=torch.zeros_like(xy), prob=prob)),
         Batch(keypoints=xy, visible=xy[..., 0].isfinite().double()),
     )
-    assert found.item() == pytest.approx(expected.item(), abs=1e-5)
-    gradients = (torch.autograd.grad(each, logits)[0] for each in (found, expected))
+    assert result.item() == pytest.approx(expected.item(), abs=1e-5)
+    gradients = (torch.autograd.grad(each, logits)[0] for each in (result, expected))
     torch.testing.assert_close(*gradients, atol=1e-6, rtol=0)
+
+
+def test_wide_frames_keep_their_aspect_ratio_and_clicks_hit_their_pixels(tmp_path):
+    frame = np.full((96, 288, 3), 90, np.uint8)
+    cv2.circle(frame, (216, 24), 12, (255, 0, 0), -1)
+    write_video(tmp_path / "clip.mp4", [frame] * 4, 25)
+    args = ["prepare", "video", str(tmp_path / "clip.mp4"), "--out", str(tmp_path / "set")]
+    assert main([*args, "--workers", "0", "--set", "autocrop=false"]) == 0
+    session = AnnotationSession(tmp_path / "set", ["disc"])
+    with opened(create_server(PAGE, session.handle_request)) as page:
+        page.wait_for_selector("#names button")
+        canvas = page.locator("canvas")
+        box = canvas.bounding_box()
+        screenshot = cv2.imdecode(np.frombuffer(canvas.screenshot(), np.uint8), 1)
+        rows, columns = np.nonzero((screenshot[..., 2] > 170) & (screenshot[..., 1] < 60))
+        assert np.ptp(columns) == pytest.approx(np.ptp(rows), rel=0.1)  # the disc is round
+        assert box["width"] / box["height"] == pytest.approx(3, rel=0.01)
+        with page.expect_response("**/points/*/*"):
+            page.mouse.click(box["x"] + columns.mean() + 0.5, box["y"] + rows.mean() + 0.5)
+    np.testing.assert_allclose(read_annotations(session.file).xy, [[[216, 24]]], atol=1)
+
+
+def test_names_do_not_become_spreadsheet_formulas(prepared, tmp_path):
+    clip, data = shutil.copy(prepared.with_name("clip.mp4"), tmp_path / "=1+1.mp4"), tmp_path / "d"
+    args = ["prepare", "video", str(clip), "--out", str(data), "--size", "32"]
+    assert main([*args, "--workers", "0", "--set", "autocrop=false"]) == 0
+    session = AnnotationSession(data, ["@nose", "-tail"])
+    session.set_points(0, 3, [[0.25, 0.5], [0.75, 0.5]])
+    rows = list(csv.reader(session.file.read_text().splitlines()))
+    assert rows[1][1::2] == ["'@nose", "'-tail"]
+    assert rows[3][0] == "'=1+1/000003"
+    reopened = AnnotationSession(data)
+    assert reopened.names == ("@nose", "-tail")
+    np.testing.assert_allclose(reopened.points[0, 3], [[-0.5, 0], [0.5, 0]], atol=1e-3)
+
+
+TINY = {"image_size": 32, "width": 4, "model.encoder.levels": 2, "train.iterations": 2}
+
+
+@pytest.fixture(scope="module")
+def fitted(prepared, tmp_path_factory):
+    """The result of `zoo.fit` in a project folder that holds set/ and named/."""
+    project = tmp_path_factory.mktemp("project")
+    annotated(shutil.copytree(prepared, project / "set"))
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("zoo.fewshot.fit.run_in_processes", lambda work, jobs: work(jobs))
+        yield zoo.fit(project / "set", out=project / "named", options=TINY)
+
+
+def assert_same_weights(run, other):
+    torch.testing.assert_close(
+        zoo.load(run).state_dict(), zoo.load(other).state_dict(), atol=0, rtol=0
+    )
+
+
+def test_the_result_of_fit_has_arrays_and_leads_to_the_model(fitted):
+    assert sorted(path.name for path in fitted.folder.parent.iterdir()) == ["named", "set"]
+    assert fitted.keypoint_names.tolist() == fitted.load().keypoints["names"] == list(NAMES)
+    assert fitted.keypoint_errors_px.shape == (2,)
+    assert fitted.num_labelled_frames == 8
+    # the fields of release 0.2.0, with their types
+    assert (fitted.names, fitted.frames, fitted.share) == (NAMES, 8, fitted.expected_error)
+    assert json.loads(json.dumps(fitted.error)) == fitted.keypoint_errors_px.tolist()
+
+
+def test_a_moved_project_is_used_and_resumed(fitted, tmp_path, monkeypatch, capsys):
+    old, new = tmp_path / "old", tmp_path / "new"
+    shutil.copytree(fitted.folder.with_name("set"), old / "set")
+    train_and_evaluate = self_training.train_and_evaluate
+
+    def stop_before_the_last_stage(cfg, work_dir, **options):
+        if cfg["data"]["test"] is None:
+            raise KeyboardInterrupt
+        return train_and_evaluate(cfg, work_dir, **options)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(self_training, "train_and_evaluate", stop_before_the_last_stage)
+        with pytest.raises(KeyboardInterrupt):
+            zoo.fit(old / "set", old / "named", options=TINY)
+    (old / "named/trials/first_all/learned.csv").unlink()  # as if the first stage had been stopped
+    old.rename(new)
+    resumed = zoo.fit(new / "set", new / "named", options=TINY)
+    assert_same_weights(resumed.folder, fitted.folder)
+    assert resumed.expected_error == fitted.expected_error
+
+    run = new.rename(tmp_path / "newer") / "named"
+    capsys.readouterr()
+    assert main(["evaluate", str(run), "--without-labels", "--json"]) == 0
+    assert "jitter" in [row["protocol"] for row in json.loads(capsys.readouterr().out)]
+    assert main(["evaluate", str(run / "trials" / "without_1"), "--json"]) == 0
+    saved = json.loads((run / "trials" / "without_1" / "metrics.json").read_text())
+    assert json.loads(capsys.readouterr().out)[0]["value"] == pytest.approx(saved[0]["value"])
+    assert main(["report", str(run)]) == 0
+    assert main(["publish", str(run), "--license", "mit"]) == 0
+    assert_same_weights(run / "package", fitted.folder)
+
+
+def test_a_project_with_the_first_stage_beside_the_run_continues(fitted, tmp_path, monkeypatch):
+    """Release 0.2.0 wrote first_NAME/ beside NAME/; here, on another machine."""
+    project = shutil.copytree(fitted.folder.parent, tmp_path / "project")
+    run = project / "named"
+    (run / "trials" / "first_all").rename(project / "first_named")
+    cfg = load_config(run / "config.json")
+    cfg["train"]["init"] = {"encoder": "first_named"}
+    cfg["data"]["train"] |= {"root": "/gone/set", "annotations": "/gone/first_named/learned.csv"}
+    (run / "config.json").write_text(json.dumps(cfg))
+    state = checkpoint.load(run / "last.pth")
+    checkpoint.save({**state, "config": json.dumps(cfg)}, run / "last.pth")
+    assert main(["evaluate", str(run), "--without-labels"]) == 0
+    monkeypatch.setattr(self_training, "train", lambda *_, **__: pytest.fail("trained again"))
+    result = zoo.fit(project / "set", run, options=TINY)
+    assert result.expected_error == fitted.expected_error
+    assert_same_weights(run, fitted.folder)
+    assert (run / "trials" / "first_all" / "learned.csv").is_file()
+
+
+def test_other_images_with_the_same_labels_do_not_pass_for_a_move(fitted, prepared, tmp_path):
+    args = ["prepare", "video", str(prepared.with_name("clip.mp4")), "--out", str(tmp_path / "set")]
+    assert main([*args, "--workers", "0", "--size", "48"]) == 0
+    shutil.copy(fitted.folder.with_name("set") / "points.csv", tmp_path / "set")
+    run = shutil.copytree(fitted.folder, tmp_path / "named")
+    with pytest.raises(ConfigError, match=r"different data\.train"):
+        zoo.fit(tmp_path / "set", run, options=TINY)

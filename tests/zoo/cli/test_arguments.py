@@ -1,0 +1,43 @@
+"""Every argument is documented, and former command lines keep their meaning."""
+
+import argparse
+
+import pytest
+
+from zoo._compat.command_line import translate_words
+from zoo.cli import main
+from zoo.cli.app import NAMES, _module, _parsed
+from zoo.errors import NoWeightsError
+
+
+@pytest.mark.parametrize("command", NAMES)
+def test_every_argument_has_a_help_text(command):
+    parser = argparse.ArgumentParser()
+    _module(command).arguments(parser)
+    assert [action.dest for action in parser._actions if not action.help] == []
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [
+        ("name set", "fit set"),
+        ("check set", "check-data set"),
+        ("compare a --set x=1,2", "compare a --grid x=1,2"),
+        ("evaluate a --landmarks b --frames=c", "evaluate a --landmark-cache b --predictions c"),
+        ("publish a --picture b", "publish a --image b"),
+        ("predict a b --out c --sure 0.5", "predict a b --out c --min-score 0.5"),
+        ("prepare video a --set x=1", "prepare video a --set x=1"),
+    ],
+)
+def test_former_names_are_aliases(old, new):
+    translated, current = _parsed(translate_words(old.split())), _parsed(new.split())
+    assert {**translated, "run": None} == {**current, "run": None}
+
+
+def test_the_ways_to_get_weights_are_separate_lines(monkeypatch, capsys):
+    def run(**_):
+        raise NoWeightsError("no weights:\n  1. train\n  2. convert")
+
+    monkeypatch.setattr("zoo.commands.verify.run", run)
+    assert main(["verify", "entry"]) == 3
+    assert capsys.readouterr().err == "error: no weights:\n  1. train\n  2. convert\n"

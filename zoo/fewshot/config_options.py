@@ -1,0 +1,72 @@
+"""Derive the options of the training config from the labels: keypoints, flips and rotation."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+
+from components.data.formats.flip_pairs import infer_flip_pairs
+from components.data.store.reader import FrameStore
+from registry.config.loader import parse_options
+from registry.runtime.progress import write_line
+from zoo.fewshot.labels import Array, labelled_points
+from zoo.relocation import SPLITS
+
+BASE_CONFIG = "named_frames"
+MAX_UPRIGHT_SPREAD_DEG = 25  # poses that differ less in direction count as upright
+MIN_FRAMES_FOR_UPRIGHT = 8  # fewer labelled frames may agree in direction by chance
+UPRIGHT_ROTATION_DEG = 15  # rotation augmentation for upright poses
+
+
+def default_options(
+    data: str | Path, labels: str | Path | None, options: Sequence[str] | Mapping[str, Any] = ()
+) -> dict[str, Any]:
+    """Return the options of ``named_frames`` that suit the labels; arguments as in ``zoo.fit``."""
+    # absolute, so that the run can be resumed and reported on from any working directory
+    root = str(Path(data).absolute())
+    annotations = str(Path(labels).absolute()) if labels else None
+    store = FrameStore(data, annotations=annotations)
+    poses = np.stack(list(labelled_points(store).values()))
+    resolved = {
+        "num_landmarks": len(store.keypoint_names),
+        "keypoint_names": tuple(store.keypoint_names),
+        "flip_pairs": infer_flip_pairs(store.flip_pairs, poses),
+        **{f"data.{split}.root": root for split in SPLITS},
+        **{f"data.{split}.annotations": annotations for split in SPLITS},
+        **(options if isinstance(options, Mapping) else parse_options(options)),
+    }
+    if "rotation" in resolved or rotation_spread(poses) >= MAX_UPRIGHT_SPREAD_DEG:
+        return resolved
+    if len(poses) < MIN_FRAMES_FOR_UPRIGHT:
+        write_line(
+            f"if the subject is always upright, add --cfg-options rotation={UPRIGHT_ROTATION_DEG}"
+        )
+        return resolved
+    write_line(
+        f"the labelled poses are upright, so images are rotated by at most {UPRIGHT_ROTATION_DEG} "
+        "degrees; if the animal may face any direction, add --cfg-options rotation=180"
+    )
+    return {**resolved, "rotation": UPRIGHT_ROTATION_DEG}
+
+
+def rotation_spread(poses: Array) -> float:
+    """Return the largest angle, in degrees, between a pose of (F, J, 2) and the mean direction.
+
+    The result is 180 if the poses have no direction, as with a single keypoint.
+    """
+    points = poses[..., 0] + 1j * poses[..., 1]
+    most_complete = points[int(np.argmax(np.isfinite(points).sum(axis=1)))]
+    shared = np.isfinite(points) & np.isfinite(most_complete)
+    points = np.where(shared, points, 0)
+    reference = np.where(shared, most_complete, 0).conj()
+    # Procrustes: the phase of the centred cross-covariance is the least-squares rotation
+    centring = points.sum(axis=1) * reference.sum(axis=1) / shared.sum(axis=1).clip(1)
+    rotations = (points * reference).sum(axis=1) - centring
+    rotations = rotations[np.abs(rotations) > 1e-9]
+    if not len(rotations):
+        return 180.0
+    rotations = rotations / np.abs(rotations)
+    return float(np.degrees(np.abs(np.angle(rotations / rotations.mean()))).max())

@@ -1,0 +1,114 @@
+"""Read and write the table of hand-placed keypoints of a prepared dataset."""
+
+from __future__ import annotations
+
+import csv
+import io
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+from numpy.typing import NDArray
+
+from components.data.formats.csv_tables import escape_cell, unescape_cell
+from components.data.media.resize import fit_affine, to_pixels
+from components.data.store.reader import FrameStore, is_prepared
+from registry.errors import ConfigError
+from registry.io.atomic import atomic_write
+
+LABELS_FILE = "points.csv"  # in the folder of a dataset
+SCORER = "annotated"  # first header row of DeepLabCut's layout
+MIN_LABELLED_FRAMES = 4
+
+Array = NDArray[Any]
+FrameId = tuple[int, int]  # index of the clip, and of the frame within it
+
+
+def locate_frames(data: FrameStore, frames: Iterable[int]) -> list[FrameId]:
+    """Convert frame indices that count through the whole dataset to (clip, frame) pairs."""
+    indices = np.asarray(frames, int)
+    ends = np.cumsum(data.lengths)
+    clips = np.searchsorted(ends, indices, side="right")
+    starts = ends - data.lengths
+    return list(zip(clips.tolist(), (indices - starts[clips]).tolist()))
+
+
+def labelled_points(store: FrameStore) -> dict[FrameId, Array]:
+    """Return each labelled frame's keypoints (J, 2) in [-1, 1], NaN where one is missing."""
+    return {frame: store.points(*frame)[0] for frame in locate_frames(store, store.labelled)}
+
+
+def open_labelled(
+    data: str | Path, labels: str | Path | None
+) -> tuple[str | Path | None, FrameStore]:
+    """Return the label file (None if the dataset holds the labels) and the labelled dataset.
+
+    Raises:
+        ConfigError: ``data`` is not a prepared dataset, or the labels are too few to train on.
+    """
+    if not is_prepared(data):
+        raise ConfigError(
+            f"'{data}' is not a prepared set. Make one with keypoint-zoo prepare video."
+        )
+    if labels is None and Path(data, LABELS_FILE).is_file():
+        labels = Path(data, LABELS_FILE)  # annotate has copied the dataset's own labels into it
+    store = FrameStore(data, annotations=None if labels is None else str(labels))
+    if labels is None and not len(store.labelled):
+        raise ConfigError(
+            f"'{data}' has no labelled frames. Place points with keypoint-zoo annotate {data}, "
+            "or give a file of them with --labels."
+        )
+    poses = list(labelled_points(store).values())
+    if len(poses) < MIN_LABELLED_FRAMES:
+        raise ConfigError(
+            f"'{data}' has points in {len(poses)} of its frames. Label at least "
+            f"{MIN_LABELLED_FRAMES}."
+        )
+    never_labelled = np.isnan(poses).all(axis=(0, 2))
+    if never_labelled.any():
+        missing = ", ".join(np.array(store.keypoint_names)[never_labelled])
+        raise ConfigError(
+            f"no frame has the point {missing}. Place it with keypoint-zoo annotate, or remove it "
+            "from the labels."
+        )
+    return labels, store
+
+
+def format_label_table(
+    data: FrameStore, names: Sequence[str], points: Mapping[FrameId, Array]
+) -> str:
+    """Return keypoints as CSV in DeepLabCut's layout, in pixels of the recording.
+
+    Names that a spreadsheet would run as formulas are escaped.
+
+    Args:
+        data: the dataset.
+        names: of the J keypoints.
+        points: (clip, frame) -> (J, 2) in [-1, 1], NaN where a keypoint is missing.
+    """
+    text = io.StringIO()
+    writer = csv.writer(text, lineterminator="\n")
+    writer.writerow(["scorer", *[SCORER] * 2 * len(names)])
+    writer.writerow(["bodyparts", *(escape_cell(name) for name in names for _ in "xy")])
+    writer.writerow(["coords", *"xy" * len(names)])
+    for (clip, t), xy in sorted(points.items()):
+        pixels = to_pixels(xy, fit_affine((0, 0), crop=data.window(clip, t)))
+        cells = ["" if np.isnan(value) else f"{value:.2f}" for value in pixels.ravel()]
+        writer.writerow([escape_cell(f"{data.name(clip)}/{data.frame_name(clip, t)}"), *cells])
+    return text.getvalue()
+
+
+def write_label_table(file: Path, text: str) -> None:
+    """Write a table atomically; it may contain file names that are not UTF-8."""
+    with atomic_write(file) as temporary:
+        temporary.write_text(text, encoding="utf-8", errors="surrogateescape")
+
+
+def matches_label_table(file: Path, text: str) -> bool:
+    """Return whether a file holds the same table as ``text``, with or without escaped names."""
+
+    def parse(table: str) -> list[list[str]]:
+        return [[unescape_cell(cell) for cell in row] for row in csv.reader(io.StringIO(table))]
+
+    return parse(file.read_text("utf-8", "surrogateescape")) == parse(text)

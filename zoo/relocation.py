@@ -1,0 +1,67 @@
+"""Find the data of a run of ``keypoint-zoo fit`` after its project folder has been moved."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Mapping
+from pathlib import Path, PurePath, PurePosixPath, PureWindowsPath
+from typing import Any
+
+SPLITS = ("train", "fit", "test")
+PATH_KEYS = ("root", "annotations")
+
+
+def relocated_paths(cfg: Mapping[str, Any], run_dir: str | Path) -> dict[str, str]:
+    """Return config options that replace the data paths that moved together with a run.
+
+    A missing path is replaced if it exists at the same position relative to the run as before.
+
+    Args:
+        cfg: the run's saved config.
+        run_dir: where the run is now.
+
+    Returns:
+        Dotted key -> path; empty if nothing has moved, or if the run was not made by ``fit``.
+    """
+    run_dir = Path(run_dir).resolve()
+    old_dir = _original_dir(cfg, run_dir)
+    if old_dir is None:
+        return {}
+    options = {}
+    for split in SPLITS:
+        dataset = cfg["data"].get(split) or {}
+        for key in PATH_KEYS:
+            if not dataset.get(key) or Path(dataset[key]).exists():
+                continue
+            old_path = _parse_path(dataset[key])
+            for levels, ancestor in enumerate((old_dir, *old_dir.parents)):
+                if old_path.is_relative_to(ancestor):
+                    parts = [*[os.pardir] * levels, *old_path.relative_to(ancestor).parts]
+                    new_path = run_dir.joinpath(*parts).resolve()
+                    if new_path.exists():
+                        options[f"data.{split}.{key}"] = str(new_path)
+                    break
+    return options
+
+
+def _original_dir(cfg: Mapping[str, Any], run_dir: Path) -> PurePath | None:
+    """Return where a run was trained, which the path of its pseudo-labels reveals."""
+    parent_config = run_dir.parent / "config.json"
+    if run_dir.name == "ridge" and "init" not in cfg["train"] and parent_config.is_file():
+        parent = _original_dir(json.loads(parent_config.read_text("utf-8")), run_dir.parent)
+        return None if parent is None else parent / run_dir.name
+    annotations = (cfg.get("data", {}).get("train") or {}).get("annotations")
+    if not isinstance(annotations, str):
+        return None
+    first_stage = _parse_path(annotations).parent
+    if first_stage.name != (cfg["train"].get("init") or {}).get("encoder"):
+        return None
+    if (run_dir / first_stage.parent.name / first_stage.name).is_dir():
+        return first_stage.parent.parent
+    return first_stage.parent / run_dir.name  # the first stage is beside the run
+
+
+def _parse_path(text: str) -> PurePath:
+    """Parse an absolute path, which another operating system may have written."""
+    return PurePosixPath(text) if text.startswith("/") else PureWindowsPath(text)
