@@ -128,10 +128,9 @@ def test_ops_know_no_registry_and_no_layers():
 
 
 def test_one_file_makes_coordinate_grids():
-    makers = {"linspace", "meshgrid", "mgrid", "ogrid", "affine_grid", "indices"}
+    makers = {"linspace", "meshgrid", "mgrid", "ogrid", "affine_grid"}
     allowed = {
         "components/ops/grid.py",
-        "components/ops/backend/sparse_matrix.py",  # an attribute of scipy's matrices
         "components/datasets/puppets.py",  # angles of a circle
         "components/data/motion/background.py",  # evenly spaced frames
         "components/data/store/contact_sheets.py",  # evenly spaced frames
@@ -139,6 +138,7 @@ def test_one_file_makes_coordinate_grids():
         "registry/testing/example_inputs.py",  # what a spline would give
     }
     assert files_that(lambda tree: makers & set(names(tree))) <= allowed
+    assert not files_that(lambda tree: "np.indices" in {name for name, _ in calls(tree)})
 
 
 def test_one_file_counts_pixels_with_torch():
