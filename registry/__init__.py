@@ -1,4 +1,4 @@
-"""The SDK: what a plugin, a tool or a notebook imports. Importing it does not load torch."""
+"""The public API for plugins, tools and notebooks. Importing it does not load torch."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from registry.build import build
-from registry.config.loader import load_config
+from registry.config import load_config
 from registry.errors import ConfigError
 from registry.roles import (
     BOTTLENECKS,
@@ -68,7 +68,9 @@ def train(
     launcher: str = "none",
     device: str | None = None,
 ) -> Job:
-    """Train, evaluate, draw and print the summary; see :func:`registry.training.runner.train_and_evaluate`.
+    """Train a config, evaluate it, write its figures and print the summary.
+
+    See :func:`registry.training.runner.train_and_evaluate` for the arguments.
 
     Example:
         >>> job = train("keypointgan_puppets")  # doctest: +SKIP
@@ -84,10 +86,10 @@ def train(
 
 
 def check(name: str, /, **arguments: Any) -> Any:
-    """Run the component tests on one registered name and return those that it passed.
+    """Run the component tests on one registered name and return a report of those that passed.
 
     See :func:`registry.testing.checks.check`.
     """
-    from registry.testing.checks import check as run
+    from registry.testing.checks import check as check_component
 
-    return run(name, **arguments)
+    return check_component(name, **arguments)

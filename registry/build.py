@@ -1,4 +1,4 @@
-"""Build a tree of components from a tree of dicts, children first; every error names its place."""
+"""Build components from nested config dicts, children first; errors name the config path."""
 
 from __future__ import annotations
 
@@ -40,23 +40,25 @@ def build(cfg: Any, path: str = "model", slot: Any = None) -> Any:
         except ConfigError as error:
             raise ConfigError(f"{path}: {error}") from error
         cls = resolve(cfg["type"], path, slot)
-        given = {key: value for key, value in cfg.items() if key != "type"}
-        check_arguments(cls, given, path, cfg["type"])
+        arguments = {key: value for key, value in cfg.items() if key != "type"}
+        check_arguments(cls, arguments, path, cfg["type"])
         slots = get_slots(cls)
-        built = {
+        kwargs = {
             key: build(value, f"{path}.{key}", slots.get(key, PlainSlot))
-            for key, value in given.items()
+            for key, value in arguments.items()
         }
         try:
-            return cls(**built)
+            return cls(**kwargs)
         except KeyboardInterrupt:
             raise
         except BaseException as error:  # a plugin's constructor may even call exit()
-            said = format_error(error)
-            kind, named, text = said.partition(f"{cfg['type']}: ")
-            # the message may already name the part
-            text = text if named and kind in ("", f"{type(error).__name__}: ") else said
-            raise ConfigError(f"{path}: {cfg['type']}: {text}") from error
+            message = format_error(error)
+            prefix, separator, detail = message.partition(f"{cfg['type']}: ")
+            # the message may already name the component
+            detail = (
+                detail if separator and prefix in ("", f"{type(error).__name__}: ") else message
+            )
+            raise ConfigError(f"{path}: {cfg['type']}: {detail}") from error
     if isinstance(cfg, Mapping):
         return {key: build(value, f"{path}.{key}", slot) for key, value in cfg.items()}
     if isinstance(cfg, (list, tuple)):
@@ -65,49 +67,49 @@ def build(cfg: Any, path: str = "model", slot: Any = None) -> Any:
 
 
 def build_model(cfg: Mapping[str, Any], *, to_fill: bool = False) -> Any:
-    """Build the pipeline of a resolved config with fresh weights.
+    """Build the pipeline of a resolved config with newly initialised weights.
 
     Args:
         cfg: resolved config.
-        to_fill: weights will be loaded afterwards, so parts that normally start from pretrained
+        to_fill: weights will be loaded afterwards, so components that start from pretrained
             weights (``fetches_weights``) are built without them.
 
     Raises:
-        ConfigError: as of :func:`build`; or its weights would take more than half the memory.
+        ConfigError: see :func:`build`; or its weights would take more than half the memory.
     """
     from torch.overrides import TorchFunctionMode  # a dispatch mode imports torch.compile: 2 s
 
-    class Bounded(TorchFunctionMode):
-        """Refuses what does not fit before it is allocated: the system would kill the process."""
+    class MemoryLimit(TorchFunctionMode):
+        """Raises before too much is allocated, since the system would kill the process."""
 
-        left = _memory() // 8  # numbers of 4 bytes
+        remaining_elements = _total_memory_bytes() // 8  # half the memory, in float32
 
         def __torch_function__(
             self, func: Any, types: Any, args: Any = (), kwargs: Any = None
         ) -> Any:
             sizes = args[0] if args and isinstance(args[0], (list, tuple)) else args
-            if sizes and all(isinstance(side, int) for side in sizes):  # makes a tensor
-                self.left -= math.prod(sizes)
-            if self.left < 0:
+            if sizes and all(isinstance(size, int) for size in sizes):  # allocates a tensor
+                self.remaining_elements -= math.prod(sizes)
+            if self.remaining_elements < 0:
                 raise ConfigError("its weights take more than half the memory. Make it smaller")
             return func(*args, **(kwargs or {}))
 
-    with Bounded():
+    with MemoryLimit():
         return build(
             without_pretrained(cfg["model"]) if to_fill else cfg["model"], "model", "pipelines"
         )
 
 
-def _memory() -> int:
-    """Return the bytes of memory of this machine."""
+def _total_memory_bytes() -> int:
+    """Return the size of this machine's physical memory."""
     try:
         return os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
-    except (AttributeError, ValueError, OSError):  # not on this system
+    except (AttributeError, ValueError, OSError):  # no sysconf on Windows
         return 2**36
 
 
 def without_pretrained(node: Any, path: str = "model") -> Any:
-    """Return a config node whose parts start from random weights, not from fetched ones."""
+    """Return a copy of a config node whose components do not download pretrained weights."""
     if isinstance(node, Sequence) and not isinstance(node, str):
         return [without_pretrained(value, f"{path}[{i}]") for i, value in enumerate(node)]
     if not isinstance(node, Mapping):
@@ -128,18 +130,18 @@ def get_slots(cls: Any) -> dict[str, tuple[type, ...]]:
 
     ``Encoder | None``, ``Sequence[Transform]`` and ``Mapping[str, Loss]`` are understood.
     """
-    found = {key: tuple(_protocols(hint)) for key, hint in get_constructor_hints(cls).items()}
-    return {key: protocols for key, protocols in found.items() if protocols}
+    slots = {key: tuple(_find_protocols(hint)) for key, hint in get_constructor_hints(cls).items()}
+    return {key: protocols for key, protocols in slots.items() if protocols}
 
 
-def _protocols(hint: Any) -> list[type]:
+def _find_protocols(hint: Any) -> list[type]:
     from registry.protocols import get_role
 
     if get_role(hint):
         return [hint]
     if get_origin(hint) is Literal:
         return []
-    return [found for part in get_args(hint) for found in _protocols(part)]
+    return [protocol for argument in get_args(hint) for protocol in _find_protocols(argument)]
 
 
 @accepts_old_names
@@ -159,29 +161,31 @@ def resolve(name: Any, path: str, slot: Any = None) -> Any:
             f"{path}: this argument does not take a component. To take one, annotate it with a "
             "protocol from registry.protocols, as in 'encoder: Encoder'."
         )
-    wanted, name = _wanted(_current_slot(name, slot)), component_name(name)
+    accepted, name = _accepted_roles(_current_slot(name, slot)), component_name(name)
     if not isinstance(name, str) or "/" not in name:
         raise ConfigError(
             f"{path}: type {name!r} is not a registered name. Names look like "
-            f"'{wanted[0][0] if wanted else 'encoders'}/...'; import paths are not accepted."
+            f"'{accepted[0][0] if accepted else 'encoders'}/...'; import paths are not accepted."
         )
-    own = name.split("/")[0]
-    if own not in ROLES:
-        raise ConfigError(f"{path}: unknown role '{own}' in '{name}'.{did_you_mean(own, ROLES)}")
-    roles = list(dict.fromkeys(role for role, _ in wanted))
-    if roles and own not in roles:
+    prefix = name.split("/")[0]
+    if prefix not in ROLES:
         raise ConfigError(
-            f"{path}: must be one of {' or '.join(roles)}, but '{name}' is one of {own}."
+            f"{path}: unknown role '{prefix}' in '{name}'.{did_you_mean(prefix, ROLES)}"
+        )
+    roles = list(dict.fromkeys(role for role, _ in accepted))
+    if roles and prefix not in roles:
+        raise ConfigError(
+            f"{path}: must be one of {' or '.join(roles)}, but '{name}' is one of {prefix}."
         )
     try:
-        cls = ROLES[own].get(name)
+        cls = ROLES[prefix].get(name)
     except ConfigError as error:
         raise ConfigError(f"{path}: {error}") from error
-    protocols = [protocol for _, protocol in wanted if protocol is not None]
-    faults = [protocol_mismatch(cls, protocol) for protocol in protocols]
-    if protocols and all(faults):
+    protocols = [protocol for _, protocol in accepted if protocol is not None]
+    mismatches = [protocol_mismatch(cls, protocol) for protocol in protocols]
+    if protocols and all(mismatches):
         names = " or ".join(protocol.__name__ for protocol in protocols)
-        raise ConfigError(f"{path}: '{name}' does not fit {names}: {faults[0]}.")
+        raise ConfigError(f"{path}: '{name}' does not fit {names}: {mismatches[0]}.")
     return cls
 
 
@@ -192,7 +196,7 @@ def _current_slot(name: Any, slot: Any) -> Any:
     return slot
 
 
-def _wanted(slot: Any) -> list[tuple[str, Any]]:
+def _accepted_roles(slot: Any) -> list[tuple[str, Any]]:
     """Return the roles that a slot accepts, each with its protocol if it names one."""
     if slot is None:
         return []
@@ -205,7 +209,7 @@ def _wanted(slot: Any) -> list[tuple[str, Any]]:
 
 
 def protocol_mismatch(cls: Any, protocol: Any) -> str:
-    """Return how ``cls`` departs from ``protocol``; '' if it conforms.
+    """Describe how ``cls`` violates ``protocol``; return '' if it conforms.
 
     It must have the protocol's methods, with arguments of the same names in the same order; extra
     arguments need a default. Networks are called by position, so those of ``forward`` may have
@@ -217,24 +221,31 @@ def protocol_mismatch(cls: Any, protocol: Any) -> str:
 
     for name, method in required_methods(protocol).items():
         # calling a network calls its forward
-        own_name = "forward" if name == "__call__" and issubclass(cls, nn.Module) else name
-        own = getattr(cls, own_name, None)
-        wanted = list(inspect.signature(method).parameters)[1:]
-        shown = f"{own_name}({', '.join(wanted)})"
-        if own is None:
-            return f"it has no {shown}"
-        if name in ("__len__",):
+        method_name = "forward" if name == "__call__" and issubclass(cls, nn.Module) else name
+        implementation = getattr(cls, method_name, None)
+        expected = list(inspect.signature(method).parameters)[1:]
+        expected_call = f"{method_name}({', '.join(expected)})"
+        if implementation is None:
+            return f"it has no {expected_call}"
+        if name == "__len__":
             continue
-        parameters = list(inspect.signature(own).parameters.values())[1:]
-        given = [p.name for p in parameters if p.kind is not p.VAR_KEYWORD]
-        extra = [p.name for p in parameters[len(wanted) :] if p.default is p.empty and p.kind < 2]
-        fits = given[: len(wanted)] == wanted
-        if own_name == "forward" and len(given) >= len(wanted):
-            calls = (required_methods(other)[name] for other in PROTOCOLS[str(get_role(protocol))])
-            reserved = {word for call in calls for word in inspect.signature(call).parameters}
-            fits = all(a == b or a not in reserved for a, b in zip(given, wanted))
-        if not fits or extra:
-            return f"its {own_name}({', '.join(given)}) must be {shown}"
+        parameters = list(inspect.signature(implementation).parameters.values())[1:]
+        actual = [p.name for p in parameters if p.kind is not p.VAR_KEYWORD]
+        positional = [p for p in parameters[len(expected) :] if p.kind < p.VAR_POSITIONAL]
+        extra_required = [p.name for p in positional if p.default is p.empty]
+        matches = actual[: len(expected)] == expected
+        if method_name == "forward" and len(actual) >= len(expected):
+            role_methods = (
+                required_methods(other)[name] for other in PROTOCOLS[str(get_role(protocol))]
+            )
+            reserved = {
+                argument
+                for role_method in role_methods
+                for argument in inspect.signature(role_method).parameters
+            }
+            matches = all(a == b or a not in reserved for a, b in zip(actual, expected))
+        if not matches or extra_required:
+            return f"its {method_name}({', '.join(actual)}) must be {expected_call}"
     return ""
 
 

@@ -1,13 +1,13 @@
-"""What flows between components: frozen dataclasses whose shapes are checked at construction.
+"""The data that components exchange: frozen dataclasses that check their tensors' shapes.
 
-Letters, here and in every docstring: B batch, T time, K landmarks, J annotated keypoints, D
+Dimensions, here and in every docstring: B batch, T time, K landmarks, J annotated keypoints, D
 appearance channels, C feature channels, H W image size, h w map size.
 
 Images are (B, 3, H, W) RGB in [0, 1]. Points are (x, y) in [-1, 1]; the centre of pixel i of a side
 with S pixels is at (2 i + 1) / S - 1 (``align_corners=False``).
 
-Each field is declared once. Its metadata hold its shape, its meaning and what produces it; the
-docstrings of the classes and the errors are made from them. ``extra`` holds tensors of plugins.
+Each field is declared once, with its shape, description and producer as metadata. The classes'
+docstrings and error messages are generated from these. ``extra`` holds plugins' tensors.
 """
 
 from __future__ import annotations
@@ -20,18 +20,19 @@ import numpy as np
 import torch
 from torch import Tensor
 
+from registry._compat.import_paths import keep_old_names
 from registry._compat.signatures import accepts_old_names
 
 T = TypeVar("T")
-DATA = "the data set (data.train, data.test)"
+DATA = "the dataset (data.train, data.test)"
 WARPED = "transforms/second_view"
 PRIOR = "a pipeline given data.prior"
 FORECAST = "pipelines/forecast"
-LATENT = "a predictor that draws the future, such as predictors/learned_prior"
+LATENT = "a stochastic predictor, such as predictors/learned_prior"
 
 
 class MissingFieldError(AttributeError):
-    """A component asked for something that nothing upstream produced."""
+    """A component needs a field that no earlier component produced."""
 
 
 def tensor(shape: str, about: str, by: str = "", *, required: bool = False) -> Any:
@@ -40,8 +41,8 @@ def tensor(shape: str, about: str, by: str = "", *, required: bool = False) -> A
     Args:
         shape: letters for its dimensions; equal letters in one object mean equal sizes, and digits
             are sizes.
-        about: what it is.
-        by: what produces it, for errors.
+        about: description of the field.
+        by: the component that produces it, for error messages.
         required: the field has no default.
     """
     metadata = {"shape": shape, "about": about, "by": by}
@@ -49,7 +50,7 @@ def tensor(shape: str, about: str, by: str = "", *, required: bool = False) -> A
 
 
 def extras(about: str) -> Any:
-    """Declare ``extra``: name -> tensor, whatever plugins pass to each other."""
+    """Declare the field ``extra``: a dict of tensors that plugins pass to each other."""
     return field(default_factory=dict, metadata={"about": about})
 
 
@@ -67,75 +68,75 @@ def brief(obj: Any) -> str:
           xy: (1, 2, 2) float32, -1 to 0.5, cpu
     """
     lines = [type(obj).__name__]
-    for each in fields(obj):
-        value = getattr(obj, each.name)
+    for spec in fields(obj):
+        value = getattr(obj, spec.name)
         if value is not None and not (isinstance(value, (Mapping, tuple)) and not value):
-            space = "" if isinstance(value, Mapping) else " "
-            lines.append(f"{each.name}:{space}{_brief(value)}".replace("\n", "\n  "))
+            separator = "" if isinstance(value, Mapping) else " "
+            lines.append(f"{spec.name}:{separator}{_format_value(value)}".replace("\n", "\n  "))
     return "\n  ".join(lines)
 
 
-def _brief(value: Any) -> str:
+def _format_value(value: Any) -> str:
     if isinstance(value, (Tensor, np.ndarray)):
-        return _numbers(value)
+        return _format_array(value)
     if isinstance(value, Mapping):
-        return "".join(f"\n  {key}: {_brief(inner)}" for key, inner in value.items())
+        return "".join(f"\n  {key}: {_format_value(item)}" for key, item in value.items())
     if isinstance(value, (list, tuple)):
-        shown = ", ".join(map(_brief, value[:3]))
-        return f"{shown}, ... {len(value)} in all" if len(value) > 3 else shown
-    plain = isinstance(value, str) or hasattr(value, "__dataclass_fields__")
-    return repr(value) if plain else type(value).__name__
+        text = ", ".join(map(_format_value, value[:3]))
+        return f"{text}, ... {len(value)} in all" if len(value) > 3 else text
+    has_short_repr = isinstance(value, str) or hasattr(value, "__dataclass_fields__")
+    return repr(value) if has_short_repr else type(value).__name__
 
 
-def _numbers(value: Any) -> str:
+def _format_array(value: Any) -> str:
     """Return shape, dtype, range and device of a tensor or an array."""
-    shown = f"{tuple(value.shape)} {str(value.dtype).removeprefix('torch.')}"
+    text = f"{tuple(value.shape)} {str(value.dtype).removeprefix('torch.')}"
     device = f", {value.device}" if isinstance(value, Tensor) else ""
     if device == ", meta" or 0 in value.shape:
-        return shown + device
-    numbers = torch.as_tensor(value).detach()
-    numbers = numbers.byte() if numbers.dtype == torch.bool else numbers
-    finite = numbers[numbers.isfinite()]
+        return text + device
+    values = torch.as_tensor(value).detach()
+    values = values.byte() if values.dtype == torch.bool else values
+    finite = values[values.isfinite()]
     if len(finite):
-        low, high = (end.item() for end in finite.aminmax())
-        shown += f", {low:.3g} to {high:.3g}"
-    if bad := numbers.numel() - len(finite):
-        shown += f", {bad} not finite"
-    return shown + device
+        low, high = (bound.item() for bound in finite.aminmax())
+        text += f", {low:.3g} to {high:.3g}"
+    if num_nonfinite := values.numel() - len(finite):
+        text += f", {num_nonfinite} not finite"
+    return text + device
 
 
-def _documented(cls: type[T]) -> type[T]:
-    """Append the fields to the docstring, and print objects briefly."""
+def _document_fields(cls: type[T]) -> type[T]:
+    """Append the fields to the class's docstring, and give it a compact ``repr``."""
     cls.__repr__ = brief  # type: ignore[method-assign]
     lines = []
-    for each in fields(cls):  # type: ignore[arg-type]
-        shape, about = each.metadata.get("shape"), each.metadata.get("about", "")
-        shown = f"({', '.join(shape.split())}) " if shape else ""
-        lines.append(f"    {each.name}: {shown}{about}")
+    for spec in fields(cls):  # type: ignore[arg-type]
+        shape, description = spec.metadata.get("shape"), spec.metadata.get("about", "")
+        prefix = f"({', '.join(shape.split())}) " if shape else ""
+        lines.append(f"    {spec.name}: {prefix}{description}")
     cls.__doc__ = f"{cls.__doc__ or ''}\n\nAttributes:\n" + "\n".join(lines)
     return cls
 
 
-def _check(obj: Any) -> None:
-    """Check the ranks and the shared letters of the tensor fields of ``obj``."""
+def _check_shapes(obj: Any) -> None:
+    """Check the ranks of the tensor fields of ``obj``, and that equal letters have equal sizes."""
     sizes: dict[str, int] = {}
-    for each in fields(obj):
-        value, letters = getattr(obj, each.name), each.metadata.get("shape")
-        if value is None or letters is None:
+    for spec in fields(obj):
+        value, shape = getattr(obj, spec.name), spec.metadata.get("shape")
+        if value is None or shape is None:
             continue
-        dims = letters.split()
-        wanted = f"{type(obj).__name__}.{each.name} must be ({', '.join(dims)})"
+        dims = shape.split()
+        requirement = f"{type(obj).__name__}.{spec.name} must be ({', '.join(dims)})"
         if value.ndim != len(dims):
-            raise ValueError(f"{wanted}, got {tuple(value.shape)}.")
+            raise ValueError(f"{requirement}, got {tuple(value.shape)}.")
         for letter, size in zip(dims, value.shape):
-            right = int(letter) if letter.isdigit() else sizes.setdefault(letter, size)
-            if size != right:
-                known = "" if letter.isdigit() else f" with {letter} = {right}"
-                raise ValueError(f"{wanted}{known}, got {tuple(value.shape)}.")
+            expected = int(letter) if letter.isdigit() else sizes.setdefault(letter, size)
+            if size != expected:
+                binding = "" if letter.isdigit() else f" with {letter} = {expected}"
+                raise ValueError(f"{requirement}{binding}, got {tuple(value.shape)}.")
 
 
 def need(obj: Any, name: str, produced_by: str = "") -> Any:
-    """Return ``obj.name``.
+    """Return the field ``name`` of ``obj``, which must not be None.
 
     Args:
         obj: one of the dataclasses below, or None if that is missing too.
@@ -145,35 +146,35 @@ def need(obj: Any, name: str, produced_by: str = "") -> Any:
     Raises:
         MissingFieldError: the field is None.
     """
-    own, _, key = name.partition(".")
-    value = None if obj is None else getattr(obj, own)
+    field_name, _, key = name.partition(".")
+    value = None if obj is None else getattr(obj, field_name)
     if key:
         value = (value or {}).get(key)
     if value is None:
-        place = "" if obj is None else f"{type(obj).__name__}."
-        by = produced_by or producer(type(obj), own) or "a part of the pipeline"
+        prefix = "" if obj is None else f"{type(obj).__name__}."
+        source = produced_by or producer(type(obj), field_name) or "a part of the pipeline"
         raise MissingFieldError(
-            f"{place}{name} is missing; it is produced by {by}. "
+            f"{prefix}{name} is missing; it is produced by {source}. "
             "Add that component to the config, or remove what needs it."
         )
     return value
 
 
 def producer(cls: Any, name: str) -> str:
-    """Return what produces a field of a contract class, from its metadata; '' if unknown."""
-    found = {each.name: each.metadata.get("by", "") for each in fields(cls)}
-    return str(found.get(name, ""))
+    """Return which component produces a field of a contract class; '' if unknown."""
+    producers = {spec.name: spec.metadata.get("by", "") for spec in fields(cls)}
+    return str(producers.get(name, ""))
 
 
-@_documented
+@_document_fields
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Batch:
     """One batch of data."""
 
-    source: Tensor | None = tensor("B 3 H W", "image that gives appearance.", DATA)
-    driving: Tensor | None = tensor("B 3 H W", "image that gives pose.", DATA)
+    source: Tensor | None = tensor("B 3 H W", "image that provides the appearance.", DATA)
+    driving: Tensor | None = tensor("B 3 H W", "image that provides the pose.", DATA)
     target: Tensor | None = tensor(
-        "B 3 H W", "pixels to reproduce; same as ``driving`` unless that was perturbed.", DATA
+        "B 3 H W", "image to reconstruct; same as ``driving`` unless that was perturbed.", DATA
     )
     warped: Tensor | None = tensor(
         "B 3 H W", "another view of ``driving``: the image under a known warp.", WARPED
@@ -181,8 +182,8 @@ class Batch:
     warp: Any = field(
         default=None,
         metadata={
-            "about": "that warp: called with points (B, P, 2) of ``warped``, it returns where they "
-            "come from in ``driving``; see ``components.ops.tps.Spline`` for grid and slope.",
+            "about": "that warp: maps points (B, P, 2) of ``warped`` to their positions in "
+            "``driving``; see ``components.ops.tps.Spline`` for its other methods.",
             "by": WARPED,
         },
     )
@@ -191,18 +192,18 @@ class Batch:
     )
     scene: Tensor | None = tensor(
         "B 3 H W",
-        "what lies behind the thing that moves in ``target``, as far as the clip shows it.",
-        "a data set of clips with scene=True (data.train)",
+        "the static background of ``target``, as far as its clip reveals it.",
+        "a dataset of clips with scene=True (data.train)",
     )
     source_scene: Tensor | None = tensor(
-        "B 3 H W", "the same for ``source``.", "a data set of clips with scene=True (data.train)"
+        "B 3 H W", "the same for ``source``.", "a dataset of clips with scene=True (data.train)"
     )
     frames: Tensor | None = tensor(
-        "B T 3 H W", "a clip instead of single images.", "a data set of clips (data.train)"
+        "B T 3 H W", "a clip instead of single images.", "a dataset of clips (data.train)"
     )
     states: Tensor | None = tensor(
         "B T K S",
-        "landmarks of a clip, S numbers each: 5 for mean and Cholesky factor (l11, l21, l22) of "
+        "landmarks of a clip, S values each: 5 for mean and Cholesky factor (l11, l21, l22) of "
         "the covariance; or 6 for mean and affine map (or covariance) row by row.",
         FORECAST,
     )
@@ -212,13 +213,13 @@ class Batch:
     keypoints: Tensor | None = tensor(
         "B J 2",
         "annotation of ``driving``, NaN if missing; in training, only with data.annotated.",
-        "a data set with annotations",
+        "a dataset with annotations",
     )
     visible: Tensor | None = tensor(
-        "B J", "1 where ``keypoints`` is annotated and visible.", "a data set with annotations"
+        "B J", "1 where ``keypoints`` is annotated and visible.", "a dataset with annotations"
     )
     mask: Tensor | None = tensor(
-        "B 1 H W", "1 = foreground of ``driving``.", "a data set with foreground masks (data.test)"
+        "B 1 H W", "1 = foreground of ``driving``.", "a dataset with foreground masks (data.test)"
     )
     flow: Tensor | None = tensor(
         "B 2 h w",
@@ -232,13 +233,13 @@ class Batch:
     name: tuple[str, ...] | None = field(
         default=None, metadata={"about": "B names ``<clip>/<frame>``.", "by": DATA}
     )
-    extra: Mapping[str, Tensor] = extras("anything else that a data set or a transform passes on.")
+    extra: Mapping[str, Tensor] = extras("anything else that a dataset or a transform passes on.")
 
     def __post_init__(self) -> None:
-        _check(self)
+        _check_shapes(self)
 
 
-@_documented
+@_document_fields
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Landmarks:
     """Discovered or predicted points."""
@@ -252,31 +253,31 @@ class Landmarks:
     )
     score: Tensor | None = tensor(
         "B K",
-        "confidence in each, in (0, 1]; not calibrated; its producer documents what it measures.",
+        "confidence in (0, 1]; not calibrated; its producer documents what it measures.",
         "a bottleneck with scores, or a pipeline that predicts",
     )
     prob: Tensor | None = tensor(
         "B K h w",
-        "the maps they were read from, each summing to 1.",
+        "the heatmaps that they were extracted from, each summing to 1.",
         "a bottleneck that reads probability maps",
     )
     descriptors: Tensor | None = tensor(
-        "B C h w", "what each place of the image looks like.", "bottlenecks/references"
+        "B C h w", "dense descriptors of the image.", "bottlenecks/references"
     )
     references: Tensor | None = tensor(
-        "B K C", "what each landmark looks like.", "bottlenecks/references"
+        "B K C", "one reference descriptor per landmark.", "bottlenecks/references"
     )
     extra: Mapping[str, Tensor] = extras("anything else that a bottleneck passes on, batch first.")
 
     def __post_init__(self) -> None:
-        _check(self)
+        _check_shapes(self)
 
 
 @accepts_old_names
-@_documented
+@_document_fields
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Encoding:
-    """What an encoder read from an image; the encoder's ``fills`` names the fields it sets."""
+    """The output of an encoder; the encoder's ``fills`` names the fields that are set."""
 
     maps: Tensor | None = tensor(
         "B C h w", "logits of landmarks, a pose image, or an appearance.", "an encoder of maps"
@@ -288,87 +289,88 @@ class Encoding:
     )
     codes: Tensor | None = tensor("B K D", "one appearance vector per part.", "an encoder of parts")
     earlier: tuple[Tensor, ...] | None = field(
-        default=None, metadata={"about": "the maps of earlier stages, which also learn."}
+        default=None,
+        metadata={"about": "the maps of earlier stages, for intermediate supervision."},
     )
     levels: tuple[Tensor, ...] | None = field(
         default=None,
         metadata={
-            "about": "maps from before ``maps``, largest first, for a decoder to join.",
+            "about": "intermediate feature maps, largest first, for skip connections.",
             "by": "encoders/embedding",
         },
     )
 
     def __post_init__(self) -> None:
-        _check(self)
+        _check_shapes(self)
 
 
-@_documented
+@_document_fields
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Pose:
-    """The pose of one image in all its forms."""
+    """The pose of one image: its encoding, its landmarks and their rasterization."""
 
     encoding: Encoding = field(metadata={"about": "from the encoder."})
     landmarks: Landmarks = field(metadata={"about": "from the bottleneck."})
     drawn: Tensor = tensor("B C H W", "from the rasterizer.", required=True)
 
     def __post_init__(self) -> None:
-        _check(self)
+        _check_shapes(self)
 
 
-@_documented
+@_document_fields
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Appearance:
-    """What the source looks like."""
+    """The encoded appearance of the source image."""
 
     codes: Tensor | None = tensor("B K D", "one vector per part.", "an encoder of parts")
-    image: Tensor | None = tensor("B D h w", "one map.", "an encoder of maps")
+    image: Tensor | None = tensor("B D h w", "one feature map.", "an encoder of maps")
     levels: tuple[Tensor, ...] | None = field(
         default=None,
-        metadata={"about": "larger maps, largest first.", "by": "encoders/embedding"},
+        metadata={"about": "skip features, largest first.", "by": "encoders/embedding"},
     )
     drawn: Tensor | None = tensor(
-        "B C H W", "the source's drawn pose.", "an appearance encoder that needs the pose"
+        "B C H W", "the source's rasterized pose.", "an appearance encoder that needs the pose"
     )
 
     def __post_init__(self) -> None:
-        _check(self)
+        _check_shapes(self)
 
 
-@_documented
+@_document_fields
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Layers:
-    """The parts of a composed image."""
+    """The layers of a composited image."""
 
-    foreground: Tensor = tensor("B 3 H W", "what was decoded.", required=True)
-    background: Tensor = tensor("B 3 H W", "what lies behind it.", required=True)
+    foreground: Tensor = tensor("B 3 H W", "the decoder's output.", required=True)
+    background: Tensor = tensor("B 3 H W", "the image behind the foreground.", required=True)
     mask: Tensor | None = tensor("B 1 H W", "1 = foreground.", "compositors/mask_blend")
 
     def __post_init__(self) -> None:
-        _check(self)
+        _check_shapes(self)
 
 
-@_documented
+@_document_fields
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Motion:
-    """How the source moves to look like the driving image."""
+    """The dense motion that warps the source image into the driving image."""
 
     grid: Tensor = tensor(
-        "B h w 2", "where each pixel of the driving image comes from in the source.", required=True
+        "B h w 2", "sampling grid: the source position of each driving pixel.", required=True
     )
     weights: Tensor | None = tensor(
         "B M h w",
-        "share of each landmark's motion, M = K + 1, background first; they sum to 1.",
+        "weight of each landmark's motion, M = K + 1, background first; they sum to 1.",
         "motions/dense_motion",
     )
     visibility: Tensor | None = tensor(
         "B 1 h w",
-        "1 where the source shows the pixel, 0 where it must be painted.",
+        "1 where the source shows the pixel, 0 where it must be inpainted.",
         "motions/dense_motion with occlusion=True",
     )
     visibilities: tuple[Tensor, ...] | None = field(
         default=None,
         metadata={
-            "about": "``visibility`` at several sizes, smallest first, each predicted on its own.",
+            "about": "``visibility`` at several sizes, smallest first, each predicted separately.",
             "by": "motions/thin_plate",
         },
     )
@@ -379,12 +381,12 @@ class Motion:
     )
 
     def __post_init__(self) -> None:
-        _check(self)
+        _check_shapes(self)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Judgement:
-    """What a critic saw.
+    """The output of a critic (discriminator) for one sample.
 
     Attributes:
         scores: one tensor per scale.
@@ -413,7 +415,7 @@ def as_judgement(output: Judgement | tuple[Tensor, ...]) -> Judgement:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CriticScores:
-    """What a critic said; each tuple has one tensor per scale.
+    """A critic's scores of generated and real samples; each tuple has one tensor per scale.
 
     Attributes:
         generator: scores of the generated sample, with gradients for the sample, not the critic.
@@ -432,10 +434,10 @@ class CriticScores:
     __repr__ = brief
 
 
-@_documented
+@_document_fields
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Outputs:
-    """What a pipeline computed; losses and metrics read from it."""
+    """The outputs of a pipeline, which losses and metrics read."""
 
     landmarks: Landmarks | None = field(
         default=None, metadata={"about": "of ``driving``.", "by": "a pipeline with a bottleneck"}
@@ -473,12 +475,12 @@ class Outputs:
     )
     pose_image: Tensor | None = tensor(
         "B 1 H W",
-        "the encoder's picture of the pose, range [-1, 1].",
+        "the pose image that the encoder predicts, range [-1, 1].",
         "a pipeline whose encoder returns one map, such as encoders/image_to_skeleton",
     )
     drawn: Tensor | None = tensor(
         "B C h w",
-        "what the rasterizer drew from ``landmarks``, usually at image size.",
+        "the rasterized ``landmarks``, usually at image size.",
         "a pipeline with a rasterizer",
     )
     edges: Tensor | None = tensor(
@@ -488,7 +490,7 @@ class Outputs:
     )
     render: Tensor | None = tensor(
         "B 3 H W",
-        "the reconstruction of ``target``, in [0, 1] up to overshoot.",
+        "the reconstruction of ``target``, approximately in [0, 1].",
         "a pipeline with a decoder",
     )
     motion: Motion | None = field(
@@ -505,13 +507,13 @@ class Outputs:
     )
     deformed: Tensor | None = tensor(
         "B 3 H W",
-        "the source warped by ``motion``, with nothing painted in.",
+        "the source warped by ``motion``, without inpainting.",
         "pipelines/motion_transfer",
     )
     moved_features: tuple[Tensor, ...] | None = field(
         default=None,
         metadata={
-            "about": "the decoder's features of the source, moved, where the source is visible; "
+            "about": "the decoder's features of the source, warped, where it is visible; "
             "with gradients for the motion only.",
             "by": "pipelines/motion_transfer with match_features=True",
         },
@@ -525,25 +527,23 @@ class Outputs:
     )
     prior_landmarks: Landmarks | None = field(
         default=None,
-        metadata={"about": "what the bottleneck reads from the drawn prior poses.", "by": PRIOR},
+        metadata={"about": "extracted by the bottleneck from ``prior_drawn``.", "by": PRIOR},
     )
-    prior_drawn: Tensor | None = tensor(
-        "B C h w", "what the rasterizer drew from the prior poses.", PRIOR
-    )
+    prior_drawn: Tensor | None = tensor("B C h w", "the rasterized prior poses.", PRIOR)
     redrawn: Tensor | None = tensor(
         "B C h w",
-        "drawn from landmarks whose gradients reach the bottleneck's own weights only.",
-        "a reconstruction pipeline with bottleneck_apart=True",
+        "rasterized from landmarks whose gradients reach only the bottleneck's weights.",
+        "a reconstruction pipeline with isolate_bottleneck=True",
     )
     prior_cycle: Tensor | None = tensor(
         "B 1 H W",
-        "the pose image that the encoder reads from a render of the prior poses.",
+        "the pose image that the encoder predicts from a render of the prior poses.",
         "a reconstruction pipeline with prior_cycle=True",
     )
     pose_critic: CriticScores | None = field(
         default=None,
         metadata={
-            "about": "scores of ``pose_image`` against the drawn prior poses.",
+            "about": "scores of ``pose_image`` against ``prior_drawn``.",
             "by": "a pipeline with a prior, given data.prior",
         },
     )
@@ -562,15 +562,17 @@ class Outputs:
         },
     )
     states: Tensor | None = tensor("B T K S", "predicted landmarks, as ``Batch.states``.", FORECAST)
-    true_states: Tensor | None = tensor("B T K S", "the same, read from the true frames.", FORECAST)
+    true_states: Tensor | None = tensor(
+        "B T K S", "the same, detected in the true frames.", FORECAST
+    )
     frames: Tensor | None = tensor("B T 3 H W", "predicted frames.", FORECAST)
     divergence: Tensor | None = tensor(
-        "B T", "what a predictor learned from the frames that it had to predict.", LATENT
+        "B T", "KL divergence between posterior and prior of a predictor's latent.", LATENT
     )
     extra: Mapping[str, Tensor] = extras("anything else that a pipeline passes to losses.")
 
     def __post_init__(self) -> None:
-        _check(self)
+        _check_shapes(self)
 
 
 def each(one: Any, function: Callable[[Tensor], Tensor]) -> Any:
@@ -578,10 +580,13 @@ def each(one: Any, function: Callable[[Tensor], Tensor]) -> Any:
     if isinstance(one, Tensor):
         return function(one)
     if isinstance(one, (list, tuple)):
-        return type(one)(each(part, function) for part in one)
+        return type(one)(each(item, function) for item in one)
     if isinstance(one, Mapping):
-        return {name: each(part, function) for name, part in one.items()}
+        return {name: each(item, function) for name, item in one.items()}
     if is_dataclass(one) and not isinstance(one, type):
-        parts = {f.name: each(getattr(one, f.name), function) for f in fields(one)}
-        return type(one)(**parts)
+        values = {f.name: each(getattr(one, f.name), function) for f in fields(one)}
+        return type(one)(**values)
     return one
+
+
+keep_old_names(__name__)

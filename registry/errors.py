@@ -1,4 +1,4 @@
-"""The SDK's error classes, and the suggestions that their messages end with."""
+"""Exception classes, and helpers that format error messages."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ class ConfigError(ValueError):
 
 
 class RunError(RuntimeError):
-    """A run cannot go on though its config is right: memory ran out, or a process died or hangs."""
+    """A run with a valid config failed: memory ran out, or a process died or hangs."""
 
 
 OUT_OF_MEMORY = (
@@ -29,7 +29,7 @@ OUT_OF_MEMORY = (
 
 
 def as_run_error(error: BaseException) -> RunError | None:
-    """Return what to say instead of an error that the machine caused; None for any other.
+    """Translate an out-of-memory error or a dead loader worker; return None for other errors.
 
     Args:
         error: caught in a training step or in a command.
@@ -37,15 +37,15 @@ def as_run_error(error: BaseException) -> RunError | None:
     text = str(error)
     if isinstance(error, RunError):
         return error
-    if isinstance(error, RuntimeError) and (found := re.search(r"DataLoader worker \(pid.*", text)):
+    if isinstance(error, RuntimeError) and (match := re.search(r"DataLoader worker \(pid.*", text)):
         return RunError(
-            f"a loader process ended unexpectedly, as when memory runs out ({found[0].strip()}) "
+            f"a loader process ended unexpectedly, as when memory runs out ({match[0].strip()}) "
             "Lower data.workers or batch_size, or set data.workers=0."
         )
-    if isinstance(error, MemoryError) or any(words in text for words in OUT_OF_MEMORY):
-        first = next((line for line in reversed(text.strip().splitlines()) if line.strip()), "")
+    if isinstance(error, MemoryError) or any(message in text for message in OUT_OF_MEMORY):
+        last_line = next((line for line in reversed(text.strip().splitlines()) if line.strip()), "")
         if isinstance(error, (MemoryError, RuntimeError, OSError)) or "cv2" in repr(type(error)):
-            reason = f" ({first.strip()[:200]})" if first else ""
+            reason = f" ({last_line.strip()[:200]})" if last_line else ""
             return RunError(
                 f"memory ran out{reason}. Compute batches in parts (train.micro_batches=4), or "
                 "lower evaluate.batch_size, data.workers or the size of the images."
@@ -62,11 +62,11 @@ def did_you_mean(word: str, options: Iterable[str]) -> str:
     """
     known = sorted(set(options))
     # a shared role or folder does not make two names similar
-    shared = os.path.commonprefix([word, *known]).rfind("/") + 1  # noqa: RUF071
-    ends = [name[shared:] for name in known]
-    close = difflib.get_close_matches(word[shared:], ends, n=1, cutoff=0.6)
-    if close:
-        return f" Did you mean '{word[:shared]}{close[0]}'?"
+    prefix_length = os.path.commonprefix([word, *known]).rfind("/") + 1  # noqa: RUF071
+    suffixes = [name[prefix_length:] for name in known]
+    matches = difflib.get_close_matches(word[prefix_length:], suffixes, n=1, cutoff=0.6)
+    if matches:
+        return f" Did you mean '{word[:prefix_length]}{matches[0]}'?"
     return f" Known: {', '.join(known[:12])}{', ...' if len(known) > 12 else ''}." if known else ""
 
 
@@ -77,13 +77,17 @@ def format_error(error: BaseException) -> str:
         >>> format_error(KeyError("a\nb"))
         "KeyError: 'a\\nb'"
     """
-    kind = type(error).__name__
+    class_name = type(error).__name__
     try:
         text = str(error)
-    except Exception:  # of another library
+    except Exception:  # a third-party exception with a broken __str__
         text = ""
     text = " ".join("".join(c if c.isprintable() else " " for c in text).split())[:2000]
-    return text if isinstance(error, ConfigError) and text else f"{kind}: {text}".removesuffix(": ")
+    return (
+        text
+        if isinstance(error, ConfigError) and text
+        else f"{class_name}: {text}".removesuffix(": ")
+    )
 
 
 keep_old_names(__name__)

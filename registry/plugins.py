@@ -30,26 +30,27 @@ GROUP = "keypoint_zoo.components"
 
 @cache
 def _components() -> dict[str, list[EntryPoint]]:
-    found: dict[str, list[EntryPoint]] = {}
+    """Return the entry points of all installed plugins by component name."""
+    by_name: dict[str, list[EntryPoint]] = {}
     try:
         entries = list(entry_points(group=GROUP))
     except Exception as error:  # broken metadata of a distribution; our own names still work
         warnings.warn(f"plugins cannot be listed: {format_error(error)}", stacklevel=2)
-        return found
+        return by_name
     for entry in entries:
-        same = found.setdefault(entry.name, [])
+        providers = by_name.setdefault(entry.name, [])
         # one distribution seen twice on sys.path is one plugin
-        if all(distribution_name(entry) != distribution_name(other) for other in same):
-            same.append(entry)
-    return found
+        if all(distribution_name(entry) != distribution_name(other) for other in providers):
+            providers.append(entry)
+    return by_name
 
 
 def distribution_name(entry: EntryPoint) -> str:
     """Return ``name version`` of the distribution an entry point belongs to."""
-    return " ".join(_origin(entry) or ("an unknown distribution",))
+    return " ".join(_distribution_info(entry) or ("an unknown distribution",))
 
 
-def _origin(entry: EntryPoint) -> tuple[str, str] | None:
+def _distribution_info(entry: EntryPoint) -> tuple[str, str] | None:
     try:
         return (
             (entry.dist.name, str(entry.dist.version)) if entry.dist and entry.dist.name else None
@@ -64,16 +65,16 @@ def entry_point_target(entry: EntryPoint) -> tuple[str, str]:
     Raises:
         ConfigError: it does not name any.
     """
-    found = EntryPoint.pattern.match(entry.value)
-    if found is None:
+    match = EntryPoint.pattern.match(entry.value)
+    if match is None:
         raise ConfigError(f"its entry point '{entry.value}' must have the form 'module:Class'.")
-    return found["module"], found["attr"] or ""
+    return match["module"], match["attr"] or ""
 
 
 def find_plugin(name: str) -> tuple[str, str] | None:
     """Return distribution and version of the plugin that provides ``name``, if any."""
-    found = _components().get(name, [])
-    return _origin(found[0]) if found else None
+    entries = _components().get(name, [])
+    return _distribution_info(entries[0]) if entries else None
 
 
 def find_entry_points(name: str) -> list[EntryPoint]:
@@ -82,11 +83,11 @@ def find_entry_points(name: str) -> list[EntryPoint]:
 
 
 def ignored_entry_points(roles: Iterable[str]) -> list[str]:
-    """Return a line for every plugin name that does not belong to a role."""
+    """Return a warning for every plugin name that does not belong to a role."""
     return [
-        f"'{name}' of the plugin {distribution_name(found[0])} is ignored: plugin names must be "
+        f"'{name}' of the plugin {distribution_name(entries[0])} is ignored: plugin names must be "
         "<role>/<prefix>/<name>, such as 'encoders/acme/convnext'."
-        for name, found in _components().items()
+        for name, entries in _components().items()
         if name.count("/") < 2 or name.split("/")[0] not in roles
     ]
 
@@ -121,23 +122,23 @@ def load_component(name: str) -> None:
 
 def find_module_file(module: str) -> Path | None:
     """Return the file of a module, without importing it or its parents; None if not found."""
-    first, *further = module.split(".")
-    spec = find_spec(first)
-    for part in further:
+    name, *submodules = module.split(".")
+    spec = find_spec(name)
+    for part in submodules:
         if spec is None or spec.submodule_search_locations is None:
             return None
-        first = f"{first}.{part}"
-        spec = PathFinder.find_spec(first, list(spec.submodule_search_locations))
+        name = f"{name}.{part}"
+        spec = PathFinder.find_spec(name, list(spec.submodule_search_locations))
     return Path(spec.origin) if spec is not None and spec.origin else None
 
 
-def import_local(modules: Sequence[str], saved: Iterable[Path] = ()) -> None:
+def import_local(modules: Sequence[str], saved_dirs: Iterable[Path] = ()) -> None:
     """Import the modules that a config names in ``plugins``.
 
     Args:
         modules: their names.
-        saved: folders of saved configs. A folder of a run may come from anywhere, so no code in it
-            is imported.
+        saved_dirs: folders of saved configs. A run folder is untrusted, so no code in it is
+            imported.
 
     Raises:
         ConfigError: one of them cannot be imported.
@@ -147,30 +148,31 @@ def import_local(modules: Sequence[str], saved: Iterable[Path] = ()) -> None:
     for module in modules:
         if module in sys.modules:
             continue
-        what = f"plugins: cannot import '{module}'"
+        prefix = f"plugins: cannot import '{module}'"
         advice = "Run from the folder that contains it, or add that folder to PYTHONPATH."
-        words = module.split(".")
-        with plugin_context(what, advice):
-            found = [find_module_file(".".join(words[:end])) for end in range(1, len(words) + 1)]
-        for file in filter(None, found):
+        parts = module.split(".")
+        with plugin_context(prefix, advice):
+            files = [find_module_file(".".join(parts[:end])) for end in range(1, len(parts) + 1)]
+        for file in filter(None, files):
             if any(
-                folder.resolve() in (*file.parents, *file.resolve().parents) for folder in saved
+                folder.resolve() in (*file.parents, *file.resolve().parents)
+                for folder in saved_dirs
             ):
                 raise ConfigError(
-                    f"{what}: {file} lies in the folder of a saved config, from which no code is "
+                    f"{prefix}: {file} lies in the folder of a saved config, from which no code is "
                     "imported. If you trust it, move it out of that folder."
                 )
-        with plugin_context(what, advice):
+        with plugin_context(prefix, advice):
             importlib.import_module(module)
 
 
 @contextmanager
-def plugin_context(what: str, advice: str = "") -> Iterator[None]:
-    """Run code of others; what it prints goes to stderr, and warning filters stay as they were.
+def plugin_context(prefix: str, advice: str = "") -> Iterator[None]:
+    """Run third-party code, with its stdout sent to stderr and warning filters restored.
 
     Args:
-        what: beginning of the message if it fails.
-        advice: end of the message.
+        prefix: beginning of the error message.
+        advice: end of the error message.
 
     Raises:
         ConfigError: it raised anything but a KeyboardInterrupt, which includes ``exit()``.
@@ -181,8 +183,8 @@ def plugin_context(what: str, advice: str = "") -> Iterator[None]:
     except KeyboardInterrupt:
         raise
     except BaseException as error:
-        end = f". {advice}" if advice else ""
-        raise ConfigError(f"{what}: {format_error(error)}{end}") from error
+        suffix = f". {advice}" if advice else ""
+        raise ConfigError(f"{prefix}: {format_error(error)}{suffix}") from error
 
 
 keep_old_names(__name__)

@@ -1,4 +1,4 @@
-"""What a reader of data as they are distributed yields, for ``keypoint-zoo prepare``."""
+"""The clips and metadata that dataset readers provide to ``keypoint-zoo prepare``."""
 
 from __future__ import annotations
 
@@ -15,26 +15,26 @@ Array = NDArray[Any]
 class RawClip:
     """T frames that belong together, with J keypoints each, before they are cropped and resized.
 
-    Shapes: boxes (T, 4) left, top, width and height, in original pixels, of what to show of each
-        frame; beyond the picture, its border is repeated;
+    Shapes: boxes (T, 4) left, top, width and height, in original pixels, of each frame's
+        crop; outside the image, its border is replicated;
         xy (T, J, 2) original pixels (x, y), centres at integers, NaN where missing;
         visible (T, J) COCO's flags: 0 missing, 1 placed but occluded, 2 visible.
 
     Args:
-        name: unique in the set; what patterns are compared with: ``S11/greeting/cam1``.
+        name: unique in the dataset, and matched by clip patterns: ``S11/greeting/cam1``.
         images: called in another process, so it must be picklable, such as a functools.partial;
-            yields for each frame the picture (H, W, 3) uint8 RGB or the error that occurred. None
+            yields for each frame the image (H, W, 3) uint8 RGB or the error that occurred. None
             for poses without images, which need ``boxes`` and ``xy``.
-        split: the part of the data set: "train", "test", "prior" ...
-        identity: who or what is seen, if known.
-        file: where the frames come from, to find the originals.
+        split: the dataset split: "train", "test", "prior" ...
+        identity: the person, animal or object shown, if known.
+        file: the original file or folder of the frames.
         frames: names of the frames; their numbers if empty. The number of frames is that of
             ``frames`` or of ``boxes`` if given, else of what ``images`` yields.
-        boxes: see Shapes; the whole picture if None.
+        boxes: see Shapes; the whole image if None.
         xy: see Shapes; None if nothing is annotated.
         visible: see Shapes; all visible if None.
-        scene: the empty scene behind what moves: a picture (h, w, 3) uint8 RGB, maybe smaller, of
-            all that the camera sees; None if it is not known.
+        scene: the static background of the whole camera view, (h, w, 3) uint8 RGB, possibly
+            downscaled; None if unknown.
     """
 
     name: str
@@ -51,11 +51,11 @@ class RawClip:
 
 @dataclass(frozen=True)
 class About:
-    """Facts about a data set, for ``keypoint-zoo prepare --list`` and ``keypoint-zoo check``.
+    """Metadata of a dataset, for ``keypoint-zoo prepare --list`` and ``keypoint-zoo check-data``.
 
     Args:
-        title: its usual name.
-        origin: where to ask for it, or to download it.
+        title: the dataset's common name.
+        origin: where to request or download it.
         licence: terms of use in a few words.
         size: of the download, such as "7 GB"; empty if unknown.
         layout: what the folder of ``--raw`` must contain.

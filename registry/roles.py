@@ -1,7 +1,7 @@
-"""One table of names per role; a name is the path of the file that defines it.
+"""One registry per role; a component's name is the path of the file that defines it.
 
 ``type="encoders/hourglass"`` is ``components/encoders/hourglass.py``. Looking up a name imports
-that file; names with a third part (``encoders/acme/convnext``) come from plugins. The tables are
+that file; names with a third part (``encoders/acme/convnext``) come from plugins. These are
 flat mmengine registries: no parents, no scope switching, no dotted import paths.
 """
 
@@ -32,10 +32,10 @@ def _check_components_package() -> None:
     spec = importlib.util.find_spec("components")
     if spec is None or not expected.is_file():
         raise ImportError(f"keypoint-zoo is incomplete: {expected} is missing. Reinstall it.")
-    found = Path(spec.origin or next(iter(spec.submodule_search_locations or ()))).resolve()
-    if found != expected:
+    actual = Path(spec.origin or next(iter(spec.submodule_search_locations or ()))).resolve()
+    if actual != expected:
         raise ImportError(
-            f"{found} shadows {expected} of keypoint-zoo: 'import components' finds it first. "
+            f"{actual} shadows {expected} of keypoint-zoo: 'import components' finds it first. "
             "Rename it, or run Python from another folder."
         )
 
@@ -44,7 +44,7 @@ _check_components_package()
 
 
 class Role(Registry):  # type: ignore[misc]
-    """The table of one role, filled lazily from ``components/<role>/`` and from plugins.
+    """The registry of one role, filled lazily from ``components/<role>/`` and from plugins.
 
     Args:
         folder: role name; also the folder below ``components`` and the first part of every name.
@@ -53,15 +53,17 @@ class Role(Registry):  # type: ignore[misc]
     def __init__(self, folder: str) -> None:
         # a fixed scope keeps mmengine's scope machinery out of every look-up; registry/build.py
         # sets the builder
-        super().__init__(folder, build_func=_unbuilt, scope="mmengine")
+        super().__init__(folder, build_func=_missing_builder, scope="mmengine")
 
     def names(self) -> list[str]:
         """Return all known names, sorted, without importing any component."""
-        plugged = plugins.component_names(self.name)
-        return sorted({*self.built_in(), *plugged, *self.module_dict} - set(RETIRED_COMPONENTS))
+        plugin_names = plugins.component_names(self.name)
+        return sorted(
+            {*self.built_in(), *plugin_names, *self.module_dict} - set(RETIRED_COMPONENTS)
+        )
 
     def built_in(self) -> list[str]:
-        """Return the names of this library."""
+        """Return the names of the built-in components."""
         package = importlib.util.find_spec(f"components.{self.name}")
         files = pkgutil.iter_modules(package.submodule_search_locations) if package else ()
         return [f"{self.name}/{file.name}" for file in files if file.name[0] != "_"]
@@ -78,9 +80,9 @@ class Role(Registry):  # type: ignore[misc]
             importlib.import_module(RETIRED_COMPONENTS[key])
         if key not in self.module_dict:
             if key not in self.names():
-                other = [role.name for role in ROLES.values() if key in role.names()]
-                if other:
-                    raise ConfigError(f"'{key}' is one of {other[0]}, not of {self.name}.")
+                other_roles = [role.name for role in ROLES.values() if key in role.names()]
+                if other_roles:
+                    raise ConfigError(f"'{key}' is one of {other_roles[0]}, not of {self.name}.")
                 raise ConfigError(
                     f"there is no {self.singular} '{key}'.{did_you_mean(key, self.names())}"
                 )
@@ -90,13 +92,13 @@ class Role(Registry):  # type: ignore[misc]
                 try:
                     plugins.load_component(key)
                 except ConfigError:
-                    self.module_dict.pop(key, None)  # it came so far before it failed
+                    self.module_dict.pop(key, None)  # it may have registered before failing
                     raise
         if key not in self.module_dict:
             owners = [plugins.distribution_name(entry) for entry in plugins.find_entry_points(key)]
-            whose = f" of the plugin {owners[0]}" if owners else ""
+            provider = f" of the plugin {owners[0]}" if owners else ""
             raise ConfigError(
-                f"the file of '{key}'{whose} does not register that name. Put it into the "
+                f"the file of '{key}'{provider} does not register that name. Put it into the "
                 "decorator."
             )
         if not isinstance(self.module_dict[key], type):
@@ -109,19 +111,19 @@ class Role(Registry):  # type: ignore[misc]
         """Register a class, and give it the optional attributes of its role that it lacks.
 
         Raises:
-            ConfigError: it is not a class, or takes the name of one of our components.
+            ConfigError: it is not a class, or takes the name of a built-in component.
         """
         from registry.protocols import role_defaults
 
         if not isinstance(module, type):
-            what = getattr(module, "__qualname__", repr(module))
-            raise ConfigError(f"'{what}' cannot be registered: it is not a class.")
+            label = getattr(module, "__qualname__", repr(module))
+            raise ConfigError(f"'{label}' cannot be registered: it is not a class.")
         names = [module_name] if isinstance(module_name, str) else module_name or ()
         for name in names:
-            own = f"components.{name.replace('/', '.')}"
-            if module.__module__ != own and name in self.built_in():
+            module_path = f"components.{name.replace('/', '.')}"
+            if module.__module__ != module_path and name in self.built_in():
                 raise ConfigError(
-                    f"'{name}' cannot be registered by {module.__module__}: it is {own}."
+                    f"'{name}' cannot be registered by {module.__module__}: it is {module_path}."
                 )
         super()._register_module(module, module_name, force)
         for name in names:
@@ -136,7 +138,7 @@ class Role(Registry):  # type: ignore[misc]
         return "loss" if self.name == "losses" else str(self.name).removesuffix("s")
 
 
-def _unbuilt(cfg: Any, *, registry: Role) -> Any:
+def _missing_builder(cfg: Any, *, registry: Role) -> Any:
     raise RuntimeError("import registry first; registry/build.py builds.")
 
 

@@ -1,6 +1,6 @@
-"""Whether values have the kinds that annotations ask for: sections of a config, and constructors.
+"""Check config values against the annotations of config sections and component constructors.
 
-This one place knows what a config may hold at a place: the annotation there, and ``LIMITS``.
+A value is valid if it matches its argument's annotation and lies within ``LIMITS``.
 """
 
 from __future__ import annotations
@@ -16,20 +16,23 @@ from registry.errors import ConfigError, did_you_mean
 
 Part: TypeAlias = Annotated[Mapping[str, Any], "component"]  # in a config: a dict with a type
 
-LARGEST = 2**62  # of any number in a config: beyond it, seeds and indices overflow
-DEEPEST = 50  # dicts and lists inside each other
-MANY = 2**16
+MAX_NUMBER = 2**62  # of any number in a config: beyond it, seeds and indices overflow
+MAX_NESTING = 50  # depth of nested dicts and lists
+MAX_COUNT = 2**16
 # Smallest and largest value of arguments of these names; counts of components may also be 0 if they
 # default to 0. The upper limits are beyond what fits into memory, and keep mistakes from hanging.
 LIMITS: dict[str, tuple[float, float]] = {
-    **dict.fromkeys(("num_landmarks", "width", "max_width", "in_channels"), (1, MANY)),
-    **dict.fromkeys(("out_channels", "hidden", "first", "stride", "seen", "length"), (1, MANY)),
-    **dict.fromkeys(("frames_per_clip", "batch_size", "micro_batches"), (1, MANY)),
+    **dict.fromkeys(("num_landmarks", "width", "max_width", "in_channels"), (1, MAX_COUNT)),
+    **dict.fromkeys(
+        ("out_channels", "hidden", "first", "stride", "seen", "length"), (1, MAX_COUNT)
+    ),
+    **dict.fromkeys(("frames_per_clip", "batch_size", "micro_batches"), (1, MAX_COUNT)),
     **dict.fromkeys(("depth", "blocks"), (1, 99)),
-    **dict.fromkeys(("downs", "scales", "group_blocks", "workers"), (0, 999)),
+    **dict.fromkeys(("num_down_blocks", "down_widths", "scales", "group_blocks"), (0, 999)),
+    "workers": (0, 999),
     **dict.fromkeys(("iterations", "clips", "prior_size", "max_items", "fit_items"), (1, 10**9)),
     "betas": (0, 0.999999),
-    **dict.fromkeys(("temperature", "variance"), (1e-6, LARGEST)),
+    **dict.fromkeys(("temperature", "variance"), (1e-6, MAX_NUMBER)),
     "ema": (0, 1),
     "image_size": (1, 8192),  # larger images fail in OpenCV or run out of memory
 }
@@ -51,125 +54,133 @@ def get_arguments(cls: Any) -> dict[str, Parameter] | None:
     return dict(parameters)
 
 
-def check_arguments(cls: Any, given: Mapping[str, Any], path: str, name: str = "") -> None:
+def check_arguments(cls: Any, arguments: Mapping[str, Any], path: str, name: str = "") -> None:
     """Check names and values of arguments against the signature of ``cls``; nothing is built.
 
     Args:
         cls: a component or, without a name, a section of the config.
-        given: the arguments.
+        arguments: name -> value.
         path: where they are in the config.
         name: registered name of a component.
 
     Raises:
         ConfigError: an argument is unknown, a required one is missing, or a value has the wrong
-            kind or is out of range.
+            type or is out of range.
     """
-    known, what = get_arguments(cls), name or f"the section '{path}'"
-    for key in given:
-        if known is not None and key not in known:
-            raise ConfigError(f"{path}: {what} has no argument '{key}'.{did_you_mean(key, known)}")
+    parameters, owner = get_arguments(cls), name or f"the section '{path}'"
+    for key in arguments:
+        if parameters is not None and key not in parameters:
+            raise ConfigError(
+                f"{path}: {owner} has no argument '{key}'.{did_you_mean(key, parameters)}"
+            )
     for key, hint in get_constructor_hints(cls).items():
-        if key not in given or (name and isinstance(given[key], Mapping) and "type" in given[key]):
+        if key not in arguments or (
+            name and isinstance(arguments[key], Mapping) and "type" in arguments[key]
+        ):
             continue  # a component is checked when it is built
-        low, high = LIMITS.get(key, (-LARGEST if name else 0, LARGEST))
+        low, high = LIMITS.get(key, (-MAX_NUMBER if name else 0, MAX_NUMBER))
         if name and low == 1 and current_signature(cls).parameters[key].default == 0:
             low = 0
-        place = f"{path}.{key}" if path else key
-        check_type(given[key], hint, place, f" of {name}" if name else "", (low, high))
-    missing = [k for k, p in (known or {}).items() if p.default is p.empty and k not in given]
+        argument_path = f"{path}.{key}" if path else key
+        check_type(arguments[key], hint, argument_path, f" of {name}" if name else "", (low, high))
+    missing = [
+        k for k, p in (parameters or {}).items() if p.default is p.empty and k not in arguments
+    ]
     if missing:
-        raise ConfigError(f"{path}: {what} needs {', '.join(repr(key) for key in missing)}.")
+        raise ConfigError(f"{path}: {owner} needs {', '.join(repr(key) for key in missing)}.")
 
 
-def check_type(value: Any, hint: Any, place: str, of: str, limits: tuple[float, float]) -> None:
-    """Check a value, and what is inside it, against an annotation.
+def check_type(value: Any, hint: Any, path: str, owner: str, limits: tuple[float, float]) -> None:
+    """Check a value recursively against an annotation.
 
     Args:
-        value: of a config, or a part that is already built.
+        value: a config value, or a component that is already built.
         hint: the annotation.
-        place: where the value is.
-        of: what has the argument: `` of encoders/unet``.
+        path: where the value is in the config.
+        owner: the component that has the argument, for messages: `` of encoders/unet``.
         limits: smallest and largest number.
 
     Raises:
-        ConfigError: it has another kind, or is a number out of range.
+        ConfigError: it has another type, or is a number out of range.
     """
 
-    def inside(value: Any, hint: Any, key: str) -> None:
-        check_type(value, hint, place + key, of, limits)
+    def check_item(value: Any, hint: Any, key: str) -> None:
+        check_type(value, hint, path + key, owner, limits)
 
-    outer, inner = get_origin(hint) or hint, get_args(hint)
+    origin, type_args = get_origin(hint) or hint, get_args(hint)
     low, high = limits
-    if outer in (Union, UnionType):
-        faults = []
-        for part in inner:
+    if origin in (Union, UnionType):
+        errors = []
+        for item in type_args:
             try:
-                return inside(value, part, "")
+                return check_item(value, item, "")
             except ConfigError as error:
-                if _has_form(value, part):
-                    faults.append(error)
-        if len(faults) == 1:  # of all that it may be, it is nearest to this
-            raise faults[0]
-    elif not _has_form(value, hint):
+                if _matches_outer_type(value, item):
+                    errors.append(error)
+        if len(errors) == 1:  # only one alternative has the right outer type
+            raise errors[0]
+    elif not _matches_outer_type(value, hint):
         pass
-    elif (kind := _section(hint)) is not None:
-        return check_arguments(kind, value, place)
-    elif outer is Mapping:
-        for key, part in value.items():
-            inside(part, inner[1], f".{key}")
+    elif (section := _section_class(hint)) is not None:
+        return check_arguments(section, value, path)
+    elif origin is Mapping:
+        for key, item in value.items():
+            check_item(item, type_args[1], f".{key}")
         return None
-    elif outer is tuple and inner[-1:] != (...,):
-        if len(value) == len(inner):
-            for i, part in enumerate(value):
-                inside(part, inner[i], f"[{i}]")
+    elif origin is tuple and type_args[-1:] != (...,):
+        if len(value) == len(type_args):
+            for i, item in enumerate(value):
+                check_item(item, type_args[i], f"[{i}]")
             return None
-    elif outer in (Sequence, tuple, list):
-        for i, part in enumerate(value):
-            inside(part, inner[0] if inner else Any, f"[{i}]")
+    elif origin in (Sequence, tuple, list):
+        for i, item in enumerate(value):
+            check_item(item, type_args[0] if type_args else Any, f"[{i}]")
         return None
-    elif outer not in (int, float) or low <= value <= high:
+    elif origin not in (int, float) or low <= value <= high:
         return None
     else:
-        limit = f"at least {low}" if value < low else f"at most {high}"
-        end = f" of {limit}, not {_shown(value)}."
-        raise ConfigError(f"{place}{of} must be {_words(hint)}{end}")
-    least = f" of at least {low}" if low in (0, 1) else ""
-    numbers = (_words(part) + least * (part is int) for part in _alternatives(hint))
-    wanted = " or ".join(dict.fromkeys(numbers))
-    values = [str(v) for part in _alternatives(hint) for v in _literals(part)]
-    meant = did_you_mean(value, values) if isinstance(value, str) and values else ""
-    meant = meant if "Did you mean" in meant else ""  # the others have been listed
-    raise ConfigError(f"{place}{of} must be {wanted}, not {_shown(value)}.{meant}")
+        bound = f"at least {low}" if value < low else f"at most {high}"
+        detail = f" of {bound}, not {_short_repr(value)}."
+        raise ConfigError(f"{path}{owner} must be {_describe_type(hint)}{detail}")
+    minimum = f" of at least {low}" if low in (0, 1) else ""
+    descriptions = (_describe_type(item) + minimum * (item is int) for item in _alternatives(hint))
+    expected = " or ".join(dict.fromkeys(descriptions))
+    choices = [str(v) for item in _alternatives(hint) for v in _literals(item)]
+    suggestion = did_you_mean(value, choices) if isinstance(value, str) and choices else ""
+    suggestion = (
+        suggestion if "Did you mean" in suggestion else ""
+    )  # the choices are already listed
+    raise ConfigError(f"{path}{owner} must be {expected}, not {_short_repr(value)}.{suggestion}")
 
 
-def _has_form(value: Any, hint: Any) -> bool:
-    """Return whether a value has the kind of an annotation, whatever is inside it."""
+def _matches_outer_type(value: Any, hint: Any) -> bool:
+    """Return whether a value has the type of an annotation, ignoring its items."""
     from registry.protocols import get_role
 
-    outer = get_origin(hint) or hint
-    if outer is Mapping or _section(hint):
+    origin = get_origin(hint) or hint
+    if origin is Mapping or _section_class(hint):
         return isinstance(value, Mapping)
-    if outer is Annotated or get_role(outer):
-        return "type" in value if isinstance(value, Mapping) else not _is_plain(value)
-    if outer is Literal:
-        return any(value == one and type(value) is type(one) for one in get_args(hint))
-    if outer in (Sequence, tuple, list):
+    if origin is Annotated or get_role(origin):
+        return "type" in value if isinstance(value, Mapping) else not _is_json_type(value)
+    if origin is Literal:
+        return any(value == choice and type(value) is type(choice) for choice in get_args(hint))
+    if origin in (Sequence, tuple, list):
         return isinstance(value, (list, tuple))
-    if outer in (int, float):
-        kinds = (int, float) if outer is float else int
-        return isinstance(value, kinds) and not isinstance(value, bool) and value == value
-    if outer in (bool, str, NoneType):
-        return isinstance(value, outer)
-    return True  # another annotation of a plugin: its constructor decides
+    if origin in (int, float):
+        types = (int, float) if origin is float else int
+        return isinstance(value, types) and not isinstance(value, bool) and value == value
+    if origin in (bool, str, NoneType):
+        return isinstance(value, origin)
+    return True  # any other annotation is left to the constructor
 
 
-def _section(hint: Any) -> Any:
+def _section_class(hint: Any) -> Any:
     """Return the dataclass that describes a section, also ``Annotated[..., dataclass]``."""
-    kind = hint.__metadata__[0] if get_origin(hint) is Annotated else hint
-    return kind if is_dataclass(kind) else None
+    candidate = hint.__metadata__[0] if get_origin(hint) is Annotated else hint
+    return candidate if is_dataclass(candidate) else None
 
 
-def _is_plain(value: Any) -> bool:
+def _is_json_type(value: Any) -> bool:
     return value is None or isinstance(value, (bool, int, float, str, list, tuple))
 
 
@@ -181,26 +192,26 @@ def _literals(hint: Any) -> tuple[Any, ...]:
     return get_args(hint) if get_origin(hint) is Literal else ()
 
 
-def _words(hint: Any) -> str:
-    """Return a kind in words: what a value must be."""
+def _describe_type(hint: Any) -> str:
+    """Describe an annotation in words, for error messages."""
     from registry.protocols import get_role
 
-    outer, inner = get_origin(hint) or hint, get_args(hint)
-    if outer is Mapping or _section(hint):
+    origin, type_args = get_origin(hint) or hint, get_args(hint)
+    if origin is Mapping or _section_class(hint):
         return "a dict"
-    if outer is Annotated or get_role(outer):
-        role = get_role(outer)
+    if origin is Annotated or get_role(origin):
+        role = get_role(origin)
         example = f" such as '{role}/...'" if role else ""
         return f"a component, a dict with a 'type'{example}"
-    if outer is Literal:
-        return f"{'one of ' if len(inner) > 1 else ''}{', '.join(map(repr, inner))}"
-    if outer is tuple and inner[-1:] != (...,):
-        return f"a list of {len(inner)}"
-    plain = {int: "an integer", float: "a number", bool: "true or false", str: "a string"}
-    return {**plain, NoneType: "none"}.get(outer, "a list")
+    if origin is Literal:
+        return f"{'one of ' if len(type_args) > 1 else ''}{', '.join(map(repr, type_args))}"
+    if origin is tuple and type_args[-1:] != (...,):
+        return f"a list of {len(type_args)}"
+    scalar_names = {int: "an integer", float: "a number", bool: "true or false", str: "a string"}
+    return {**scalar_names, NoneType: "none"}.get(origin, "a list")
 
 
-def _shown(value: Any) -> str:
+def _short_repr(value: Any) -> str:
     try:
         text = repr(value)
     except Exception:  # integers of thousands of digits
@@ -208,29 +219,29 @@ def _shown(value: Any) -> str:
     return text if len(text) <= 80 else f"{text[:77]}..."
 
 
-def check_json_types(node: Any, place: str = "", depth: int = 0) -> None:
+def check_json_types(node: Any, path: str = "", depth: int = 0) -> None:
     """Check that a config holds only what JSON can: finite numbers, strings, lists, dicts, none.
 
     Raises:
         ConfigError: something else is in it, or it is too deep.
     """
-    if depth > DEEPEST:
-        raise ConfigError(f"{place[:60]}...: more than {DEEPEST} dicts and lists in each other.")
+    if depth > MAX_NESTING:
+        raise ConfigError(f"{path[:60]}...: more than {MAX_NESTING} dicts and lists in each other.")
     if isinstance(node, Mapping):
         for key, value in node.items():
             if not isinstance(key, str):
-                what = place or "the config"
-                raise ConfigError(f"{what}: the key {_shown(key)} must be a string.")
-            check_json_types(value, f"{place}.{key}" if place else key, depth + 1)
+                owner = path or "the config"
+                raise ConfigError(f"{owner}: the key {_short_repr(key)} must be a string.")
+            check_json_types(value, f"{path}.{key}" if path else key, depth + 1)
     elif isinstance(node, (list, tuple)):
         for i, value in enumerate(node):
-            check_json_types(value, f"{place}[{i}]", depth + 1)
-    elif isinstance(node, (int, float)) and not -LARGEST <= node <= LARGEST:  # NaN too
-        raise ConfigError(f"{place} must be a number from -2**62 to 2**62, not {_shown(node)}.")
+            check_json_types(value, f"{path}[{i}]", depth + 1)
+    elif isinstance(node, (int, float)) and not -MAX_NUMBER <= node <= MAX_NUMBER:  # NaN too
+        raise ConfigError(f"{path} must be a number from -2**62 to 2**62, not {_short_repr(node)}.")
     elif isinstance(node, str):
         try:
             node.encode()
         except UnicodeEncodeError:
-            raise ConfigError(f"{place}: {_shown(node)} is not valid Unicode.") from None
-    elif not _is_plain(node):
-        raise ConfigError(f"{place} must not be a {type(node).__name__}: JSON cannot hold it.")
+            raise ConfigError(f"{path}: {_short_repr(node)} is not valid Unicode.") from None
+    elif not _is_json_type(node):
+        raise ConfigError(f"{path} must not be a {type(node).__name__}: JSON cannot hold it.")

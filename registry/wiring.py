@@ -1,4 +1,4 @@
-"""Checks before training that the parts of a config fit together; errors name the place."""
+"""Check before training that the pipeline produces every field that losses and metrics read."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from registry._compat.import_paths import keep_old_names
 from registry.contract import Batch, Landmarks, Layers, Motion, Outputs, producer
 from registry.errors import ConfigError
 
-# what a pipeline fills only if the batch has poses of the prior
+# fields that a pipeline fills only if the batch has poses of the prior
 NEEDS_PRIOR = {"prior_drawn", "prior_landmarks", "redrawn", "prior_cycle", "pose_critic"}
 
 
@@ -23,10 +23,10 @@ def check_losses(pipeline: Any, losses: Mapping[str, Any], batch: Set[str]) -> N
         batch: fields that the training batches have.
 
     Raises:
-        ConfigError: one is not; the text names the loss, the field and what produces it.
+        ConfigError: a field is not filled; the message names the loss, field and producer.
     """
     filled = pipeline.fills if "poses" in batch else pipeline.fills - NEEDS_PRIOR
-    _check("losses", losses, filled | _undeclared_fields(pipeline, filled), batch)
+    _check_reads("losses", losses, filled | _undeclared_fields(pipeline, filled), batch)
 
 
 def check_metrics(pipeline: Any, metrics: Mapping[str, Any]) -> None:
@@ -36,29 +36,29 @@ def check_metrics(pipeline: Any, metrics: Mapping[str, Any]) -> None:
         ConfigError: a metric reads what the pipeline does not infer.
     """
     inferred = pipeline.infers | _undeclared_fields(pipeline, pipeline.infers)
-    _check("evaluate.metrics", metrics, inferred, None)
+    _check_reads("evaluate.metrics", metrics, inferred, None)
 
 
 def find_missing_field(metric: Any, pipeline: Any) -> str:
     """Return a field that a metric reads and a pipeline does not infer; empty if there is none."""
-    needed = (field for field in metric.reads if not field.startswith("batch."))
-    return next((f for f in needed if pipeline.infers.isdisjoint(f.split("|"))), "")
+    required = (field for field in metric.reads if not field.startswith("batch."))
+    return next((f for f in required if pipeline.infers.isdisjoint(f.split("|"))), "")
 
 
 def training_fields(dataset: Any, transforms: Iterable[Any], prior: Any) -> set[str]:
-    """Return the fields that training batches will have, from the first item of the data set."""
-    found = {"poses"} if prior is not None else set()
+    """Return the fields that training batches will have, from the first item of the dataset."""
+    names = {"poses"} if prior is not None else set()
     if dataset is not None:
         import numpy as np
 
-        found |= set(dataset.sample(0, np.random.default_rng(0)))
-        if "target" in found:
-            found |= {"driving"}
-    return found.union(*(transform.fills for transform in transforms))
+        names |= set(dataset.sample(0, np.random.default_rng(0)))
+        if "target" in names:
+            names |= {"driving"}
+    return names.union(*(transform.fills for transform in transforms))
 
 
 def _undeclared_fields(pipeline: Any, filled: Set[str]) -> set[str]:
-    """Return the fields that parts of plugins may fill without having declared ``fills``.
+    """Return the fields that plugin components may fill without having declared ``fills``.
 
     If such a field stays empty, the component that reads it raises MissingFieldError.
     """
@@ -69,42 +69,49 @@ def _undeclared_fields(pipeline: Any, filled: Set[str]) -> set[str]:
     )
     undeclared = set()
     for attribute, output, cls in outputs:
-        part = getattr(pipeline, attribute, None)
-        if part is None or output not in filled or type(part).__module__.startswith("components."):
+        component = getattr(pipeline, attribute, None)
+        if (
+            component is None
+            or output not in filled
+            or type(component).__module__.startswith("components.")
+        ):
             continue
-        if not getattr(part, "fills", ()):
+        if not getattr(component, "fills", ()):
             undeclared |= {f"{output}.{field.name}" for field in fields(cls)}
     return undeclared
 
 
-def _check(
-    section: str, parts: Mapping[str, Any], filled: Set[str], batch: Set[str] | None
+def _check_reads(
+    section: str, components: Mapping[str, Any], filled: Set[str], batch: Set[str] | None
 ) -> None:
-    for name, part in parts.items():
-        for field in part.reads:
-            owner, _, own = field.partition(".")
+    for name, component in components.items():
+        for field in component.reads:
+            owner, _, subfield = field.partition(".")
             if owner == "batch":
-                if batch is None or own in batch:
+                if batch is None or subfield in batch:
                     continue
-                what, by = f"Batch.{own}", producer(Batch, own) or "a data set or a transform"
+                label, source = (
+                    f"Batch.{subfield}",
+                    producer(Batch, subfield) or "a dataset or a transform",
+                )
             else:
                 if not filled.isdisjoint(field.split("|")):
                     continue
-                what, by = f"Outputs.{field}", _producer_of(owner, own)
+                label, source = f"Outputs.{field}", _find_producer(owner, subfield)
             raise ConfigError(
-                f"{section}.{name}: {type(part).__name__} reads {what}, which this config does not "
-                f"fill; it is produced by {by}. Add that component to the config, or remove "
-                f"'{section}.{name}'."
+                f"{section}.{name}: {type(component).__name__} reads {label}, which this config "
+                f"does not fill; it is produced by {source}. Add that component to the config, "
+                f"or remove '{section}.{name}'."
             )
 
 
-def _producer_of(owner: str, own: str) -> str:
-    """Return what produces a field of Outputs, or a part of one."""
-    inner = {"landmarks": Landmarks, "layers": Layers, "motion": Motion}.get(owner)
-    if own == "features":
+def _find_producer(owner: str, subfield: str) -> str:
+    """Return which component produces a field of Outputs, or a nested field."""
+    cls = {"landmarks": Landmarks, "layers": Layers, "motion": Motion}.get(owner)
+    if subfield == "features":
         return "a critic that exposes its features, such as critics/feature_patch"
-    by = producer(inner, own) if inner is not None and own else producer(Outputs, owner)
-    return by or "another pipeline"
+    source = producer(cls, subfield) if cls is not None and subfield else producer(Outputs, owner)
+    return source or "another pipeline"
 
 
 keep_old_names(__name__)

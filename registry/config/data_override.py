@@ -1,4 +1,4 @@
-"""Using another data set with a method: ``--data FILE``, ``load_config(ref, data=FILE)``.
+"""Using another dataset with a method: ``--data FILE``, ``load_config(ref, data=FILE)``.
 
 The file is a config, literal Python like any other, that may hold nothing but data::
 
@@ -15,10 +15,10 @@ The file is a config, literal Python like any other, that may hold nothing but d
 Its ``data`` section replaces that of the method's config, and so does ``evaluate`` if it has one.
 The file may be the config of another method (``--data keypointgan_h36m``). The rules are:
 
-- A number that both files assign (``image_size``) has the value of the method's config.
+- A variable that both files assign (``image_size``) has the value of the method's config.
 - What belongs to the method stays: ``transforms``, unless a file without ``model`` has its own;
-  the prior, unless the file has one; and a data set that is built on another one, its
-  ``frame_dataset`` (clips for a forecast): the file's data set becomes the inner one.
+  the prior, unless the file has one; and a dataset that is built on another one, its
+  ``frame_dataset`` (clips for a forecast): the file's dataset becomes the inner one.
 - ``train`` and ``prior`` are used only by methods that learn from them; a file for evaluation
   needs neither.
 - Configs that ``train.init`` names are trained on the same data and are not scored.
@@ -36,74 +36,76 @@ LEARNED_FROM = ("train", "prior")
 
 
 def check_data_file(
-    file: Mapping[str, Any], sections: Collection[str], unread: Collection[str], where: str
+    data_cfg: Mapping[str, Any], sections: Collection[str], unused: Collection[str], path: str
 ) -> None:
     """Check that a file provides data, and that nothing in it is ignored.
 
     Args:
-        file: its content.
-        sections: those that a config may have.
-        unread: names that it assigns but does not use.
-        where: its path, for the messages.
+        data_cfg: content of the file.
+        sections: names of the sections that a config may have.
+        unused: variables that the file assigns but does not use.
+        path: path of the file, for error messages.
 
     Raises:
         ConfigError: it has no data, or holds something that would be ignored.
     """
-    if not isinstance(file.get("data"), Mapping):
-        raise ConfigError(f"--data: {where} has no section 'data'.")
-    for key, value in file.items():
+    if not isinstance(data_cfg.get("data"), Mapping):
+        raise ConfigError(f"--data: {path} has no section 'data'.")
+    for key, value in data_cfg.items():
         if isinstance(value, Mapping) and key not in sections:
-            raise ConfigError(f"{where}: unknown section '{key}'.{did_you_mean(key, sections)}")
-    if "model" in file:
+            raise ConfigError(f"{path}: unknown section '{key}'.{did_you_mean(key, sections)}")
+    if "model" in data_cfg:
         return
-    for key in file:
+    for key in data_cfg:
         if key in ("train", "losses"):
             raise ConfigError(
-                f"--data: {where}: '{key}' would be ignored: a file without 'model' provides only "
+                f"--data: {path}: '{key}' would be ignored: a file without 'model' provides only "
                 "'data' and 'evaluate'. Remove it, and change other settings with --cfg-options."
             )
-        if key in unread and key not in sections:
-            raise ConfigError(f"--data: {where}: '{key}' is assigned but never used. Remove it.")
+        if key in unused and key not in sections:
+            raise ConfigError(f"--data: {path}: '{key}' is assigned but never used. Remove it.")
 
 
-def with_data(cfg: Mapping[str, Any], file: Mapping[str, Any], *, origin: bool) -> dict[str, Any]:
+def with_data(
+    cfg: Mapping[str, Any], data_cfg: Mapping[str, Any], *, is_init_config: bool
+) -> dict[str, Any]:
     """Return a config with the data of a file that passed `check_data_file`.
 
     Args:
         cfg: config of the method, before options.
-        file: content of the file.
-        origin: whether ``train.init`` names this config.
+        data_cfg: content of the data file.
+        is_init_config: whether ``train.init`` names this config.
     """
-    old = cfg.get("data", {})
-    new = {
-        key: _inside(old.get(key), value, key)
-        for key, value in file["data"].items()
-        if key not in LEARNED_FROM or old.get(key)
+    method_data = cfg.get("data", {})
+    new_data = {
+        key: _nest_dataset(method_data.get(key), value, key)
+        for key, value in data_cfg["data"].items()
+        if key not in LEARNED_FROM or method_data.get(key)
     }
     for key in ("prior", "prior_size"):
-        if key in old and "prior" not in new:
-            new[key] = old[key]
-    if "transforms" in old and ("model" in file or "transforms" not in new):
-        new["transforms"] = old["transforms"]
-    found = dict(cfg) | {"data": new}
-    if origin:
+        if key in method_data and "prior" not in new_data:
+            new_data[key] = method_data[key]
+    if "transforms" in method_data and ("model" in data_cfg or "transforms" not in new_data):
+        new_data["transforms"] = method_data["transforms"]
+    merged = dict(cfg) | {"data": new_data}
+    if is_init_config:
         for key in ("fit", "val", "test", "optional"):
-            new.pop(key, None)
-        found.pop("evaluate", None)
-    elif "evaluate" in file:
-        found["evaluate"] = file["evaluate"]
-    modules = dict.fromkeys([*cfg.get("plugins", []), *file.get("plugins", [])])
+            new_data.pop(key, None)
+        merged.pop("evaluate", None)
+    elif "evaluate" in data_cfg:
+        merged["evaluate"] = data_cfg["evaluate"]
+    modules = dict.fromkeys([*cfg.get("plugins", []), *data_cfg.get("plugins", [])])
     if modules:
-        found["plugins"] = list(modules)
-    return deepcopy(found)
+        merged["plugins"] = list(modules)
+    return deepcopy(merged)
 
 
-def _inside(old: Any, new: Any, key: str) -> Any:
-    """Put a data set of frames inside the data set that the method builds on such frames."""
-    if not isinstance(old, Mapping) or not isinstance(new, Mapping):
-        return new
-    if key == "train" and new.get("type") != old.get("type"):
-        new = new.get("frame_dataset", new)
-    if "frame_dataset" in old and "frame_dataset" not in new:
-        return {**old, "frame_dataset": new}
-    return new
+def _nest_dataset(method_dataset: Any, dataset: Any, key: str) -> Any:
+    """Return ``dataset``, nested as ``frame_dataset`` if the method's dataset wraps one."""
+    if not isinstance(method_dataset, Mapping) or not isinstance(dataset, Mapping):
+        return dataset
+    if key == "train" and dataset.get("type") != method_dataset.get("type"):
+        dataset = dataset.get("frame_dataset", dataset)
+    if "frame_dataset" in method_dataset and "frame_dataset" not in dataset:
+        return {**method_dataset, "frame_dataset": dataset}
+    return dataset

@@ -1,23 +1,24 @@
-"""Which options of a run also apply to its origins, the configs whose weights it starts from.
+"""Propagate the options of a run to its init configs, whose trained weights it starts from.
 
-``train.init`` names the origins: part of the model -> config, or ``config:part`` if the part has
-another name there (``pipeline`` is the whole model). They are trained first, so an option for what
-both runs share must reach both. These options apply to both:
+``train.init`` maps a part of the model to an init config: ``config``, or ``config:part`` if the
+part has another name there (``pipeline`` is the whole model). Init configs are trained first, and a
+resolved config stores them under ``origins``. These options apply to both runs:
 
-- a plain number (``image_size``) that both files assign;
-- ``model.PART.x``, if PART starts from the origin: it changes the same part there, so
-  ``model.image_pipeline.decoder.width`` of a forecast is ``model.decoder.width`` of its origin. If
-  the origin refuses the option, it is refused;
-- any other ``model.x`` and ``data.prior.x`` in a component that both have at the same place and of
+- a top-level variable (``image_size``) that both files assign;
+- ``model.PART.x``, if PART is initialised from the init config. It changes the same part there, so
+  ``model.image_pipeline.decoder.width`` of a forecast is ``model.decoder.width`` of its init
+  config. An option that the init config rejects is an error;
+- any other ``model.x`` and ``data.prior.x`` in a component that both have at the same path and of
   the same type, such as the rasterizer of a skeleton regressor; ``data.prior_size``, if the prior
   is such a component;
-- the ``root`` of ``data.train``, or of the frames from which it cuts clips, if both have the same;
+- the ``root`` of ``data.train`` or of its ``frame_dataset``, if both have the same;
 - ``train.seed``.
 
 All other options (iterations, batch size, losses, training and test data, parts that only one of
-them has) apply to this run only. An option that leaves a shared place different is refused.
-``origins.NAME.KEY`` sets ``KEY`` in the origin NAME only, such as the weights of its perceptual
-loss.
+them has) apply to this run only. An option that makes a shared setting differ is an error.
+
+``origins.NAME.KEY`` sets ``KEY`` in the init config NAME only, such as the weights of its
+perceptual loss. It takes precedence over a propagated option.
 """
 
 from __future__ import annotations
@@ -28,132 +29,141 @@ from typing import Any
 
 from registry.errors import ConfigError
 
-ROOTS = ("data.train.root", "data.train.frame_dataset.root")
+OPTION_PREFIX = "origins."
+DATA_ROOT_KEYS = ("data.train.root", "data.train.frame_dataset.root")
 
 
 def init_config_names(cfg: Mapping[str, Any]) -> list[str]:
     """Return the names of the configs that a config starts from, without duplicates.
 
     Raises:
-        ConfigError: one is not a plain name, so its folder would not be beside that of the run.
+        ConfigError: a name is not a plain file name, which the folder of its run needs.
     """
-    found = list(dict.fromkeys(origin.partition(":")[0] for origin in _init(cfg).values()))
-    for name in found:
+    names = list(
+        dict.fromkeys(target.partition(":")[0] for target in _get_init_mapping(cfg).values())
+    )
+    for name in names:
         if not re.fullmatch(r"\w[\w.-]*", name):
             raise ConfigError(f"train.init: {name!r} is not the name of a config.")
-    return found
-
-
-def is_origin_option(key: str, cfg: Mapping[str, Any]) -> bool:
-    """Return whether an option has the form ``origins.NAME.KEY`` for an origin of this config."""
-    return any(key.startswith(f"origins.{name}.") for name in init_config_names(cfg))
+    return names
 
 
 def shared_options(
-    options: Mapping[str, Any], cfg: Mapping[str, Any], name: str, origin: Mapping[str, Any]
+    options: Mapping[str, Any], cfg: Mapping[str, Any], name: str, init_cfg: Mapping[str, Any]
 ) -> dict[str, Any]:
-    """Return the options that apply to an origin, under its own keys.
+    """Return the options that apply to an init config, under its keys.
 
     Args:
-        options: of the run that starts from it; dotted or plain key -> value.
+        options: of the run that starts from it; key -> value.
         cfg: config of that run, without the options.
-        name: of the origin in ``train.init``.
-        origin: its config, without the options.
+        name: of the init config in ``train.init``.
+        init_cfg: the init config, without the options.
     """
-    found: dict[str, Any] = {}
-    prefix = f"origins.{name}."
+    shared: dict[str, Any] = {}
+    explicit = {}
+    prefix = f"{OPTION_PREFIX}{name}."
     for key, value in options.items():
         if key.startswith(prefix):
-            places = [key.removeprefix(prefix)]
-        elif "." not in key:
-            places = [key] if key in origin and not isinstance(origin[key], Mapping) else []
+            explicit[key.removeprefix(prefix)] = value
+            continue
+        if "." not in key:
+            init_keys = [key] if key in init_cfg and not isinstance(init_cfg[key], Mapping) else []
         else:
-            places = [key] if key == "train.seed" else _places(key, cfg, name, origin)
-        found |= dict.fromkeys(places, value)
-    return found
+            init_keys = [key] if key == "train.seed" else _map_key(key, cfg, name, init_cfg)
+        shared |= dict.fromkeys(init_keys, value)
+    return shared | explicit
 
 
 def check_consistent_options(
-    before: Mapping[str, Any],
+    original: Mapping[str, Any],
     cfg: Mapping[str, Any],
     name: str,
-    origin_before: Mapping[str, Any],
-    origin: Mapping[str, Any],
+    init_original: Mapping[str, Any],
+    init_cfg: Mapping[str, Any],
 ) -> None:
-    """Check that what the options changed in a shared place is the same in the origin.
+    """Check that shared settings that the options changed are equal in the init config.
 
     Args:
-        before, cfg: config of the run without and with the options.
-        name: of the origin in ``train.init``.
-        origin_before, origin: its config without and with the options that apply to it.
+        original, cfg: config of the run without and with the options.
+        name: of the init config in ``train.init``.
+        init_original, init_cfg: the init config without and with the options that apply to it.
 
     Raises:
         ConfigError: they differ.
     """
-    nodes = (before, cfg, origin_before, origin)
-    old, new, first_old, first = (dict(_leaves(node)) for node in nodes)
+    nodes = (original, cfg, init_original, init_cfg)
+    old, new, init_old, init_new = (dict(_flatten(node)) for node in nodes)
     for key in {**old, **new}:
-        for place in _places(key, before, name, origin_before):
-            ours, theirs = new.get(key), first.get(place)
-            changed = ours != old.get(key) or theirs != first_old.get(place)
-            if changed and ours != theirs:
+        for init_key in _map_key(key, original, name, init_original):
+            value, init_value = new.get(key), init_new.get(init_key)
+            changed = value != old.get(key) or init_value != init_old.get(init_key)
+            if changed and value != init_value:
                 raise ConfigError(
-                    f"--cfg-options: {key} is {ours!r}, but in {name}, which train.init names, "
-                    f"{place} is {theirs!r}. Give both the same value."
+                    f"--cfg-options: {key} is {value!r}, but in {name}, which train.init names, "
+                    f"{init_key} is {init_value!r}. Give both the same value."
                 )
 
 
-def _init(cfg: Mapping[str, Any]) -> Mapping[str, str]:
-    found = cfg.get("train", {}).get("init")  # perhaps not yet checked
-    pairs = found.items() if isinstance(found, Mapping) else ()
-    return {part: origin for part, origin in pairs if isinstance(origin, str)}
+def _get_init_mapping(cfg: Mapping[str, Any]) -> Mapping[str, str]:
+    mapping = cfg.get("train", {}).get("init")  # may not be validated yet
+    pairs = mapping.items() if isinstance(mapping, Mapping) else ()
+    return {part: target for part, target in pairs if isinstance(target, str)}
 
 
-def _places(key: str, cfg: Mapping[str, Any], name: str, origin: Mapping[str, Any]) -> list[str]:
-    """Return where a dotted place of a run is in its origin; empty if they do not share it."""
-    found = []
-    for part, value in _init(cfg).items():
-        config, _, source = value.partition(":")
-        ours, theirs = (
-            "model" if word == "pipeline" else f"model.{word}" for word in (part, source or part)
+def _map_key(key: str, cfg: Mapping[str, Any], name: str, init_cfg: Mapping[str, Any]) -> list[str]:
+    """Return the keys of an init config that correspond to a key of the run; may be empty."""
+    init_keys = []
+    for part, value in _get_init_mapping(cfg).items():
+        config_name, _, source_part = value.partition(":")
+        prefix, init_prefix = (
+            "model" if part_name == "pipeline" else f"model.{part_name}"
+            for part_name in (part, source_part or part)
         )
-        if config == name and f"{key}.".startswith(f"{ours}."):
-            found.append(theirs + key.removeprefix(ours))
-    if found:
-        return found
-    if key in ROOTS:
-        return [place for place in ROOTS if _value(origin, place) == _value(cfg, key) is not None]
-    inside = "data.prior" if key == "data.prior_size" else key
-    if not f"{inside}.".startswith(("model.", "data.prior.")):
+        if config_name == name and f"{key}.".startswith(f"{prefix}."):
+            init_keys.append(init_prefix + key.removeprefix(prefix))
+    if init_keys:
+        return init_keys
+    if key in DATA_ROOT_KEYS:
+        return [
+            root_key
+            for root_key in DATA_ROOT_KEYS
+            if _get_value(init_cfg, root_key) == _get_value(cfg, key) is not None
+        ]
+    component_key = "data.prior" if key == "data.prior_size" else key
+    if not f"{component_key}.".startswith(("model.", "data.prior.")):
         return []
-    holder = _component(cfg, inside)
-    return [key] if holder is not None and holder == _component(origin, inside) else []
+    component = _enclosing_component(cfg, component_key)
+    return (
+        [key]
+        if component is not None and component == _enclosing_component(init_cfg, component_key)
+        else []
+    )
 
 
-def _value(cfg: Mapping[str, Any], key: str) -> Any:
-    return dict(_leaves(cfg)).get(key)
+def _get_value(cfg: Mapping[str, Any], key: str) -> Any:
+    return dict(_flatten(cfg)).get(key)
 
 
-def _component(cfg: Mapping[str, Any], key: str) -> tuple[str, str] | None:
-    """Return place and type of the innermost component at or around a dotted place."""
+def _enclosing_component(cfg: Mapping[str, Any], key: str) -> tuple[str, str] | None:
+    """Return path and type of the innermost component at or above a dotted key."""
     node: Any = cfg
-    found, place = None, ""
-    for word in key.split("."):
-        if isinstance(node, list) and word.isdigit() and int(word) < len(node):
-            node = node[int(word)]
-        elif isinstance(node, Mapping) and word in node:
-            node = node[word]
+    component, path = None, ""
+    for segment in key.split("."):
+        if isinstance(node, list) and segment.isdigit() and int(segment) < len(node):
+            node = node[int(segment)]
+        elif isinstance(node, Mapping) and segment in node:
+            node = node[segment]
         else:
             break
-        place += f".{word}"
+        path += f".{segment}"
         if isinstance(node, Mapping) and "type" in node:
-            found = (place, str(node["type"]))
-    return found
+            component = (path, str(node["type"]))
+    return component
 
 
-def _leaves(node: Mapping[str, Any], place: str = "") -> Iterator[tuple[str, Any]]:
+def _flatten(node: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
     for key, value in node.items():
         if isinstance(value, Mapping):
-            yield from _leaves(value, f"{place}{key}.")
+            yield from _flatten(value, f"{prefix}{key}.")
         else:
-            yield f"{place}{key}", value
+            yield f"{prefix}{key}", value

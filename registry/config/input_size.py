@@ -1,4 +1,4 @@
-"""The image size of a run, shared by its data sets and the parts that draw."""
+"""The image size of a run, shared by its datasets and the parts that draw."""
 
 from __future__ import annotations
 
@@ -10,14 +10,20 @@ from registry.build import resolve
 from registry.errors import ConfigError
 from registry.typecheck import get_arguments
 
-PLACES = ("model", "data.train", "data.fit", "data.val", "data.test")  # a prior has poses only
+IMAGE_SECTIONS = (
+    "model",
+    "data.train",
+    "data.fit",
+    "data.val",
+    "data.test",
+)  # a prior has poses only
 
 
 def get_image_size(cfg: Mapping[str, Any]) -> int | None:
     """Return the side, in pixels, of the images that a resolved config trains and scores on.
 
-    It is the ``image_size`` of data sets, rasterizers and all other parts that have one, explicit
-    or by default; the plain number at the top of a config only fills in these places.
+    It is the ``image_size`` of datasets, rasterizers and all other parts that have one, explicit
+    or by default; the top-level variable of a config only supplies these arguments.
 
     Returns:
         None if no part has one.
@@ -26,35 +32,35 @@ def get_image_size(cfg: Mapping[str, Any]) -> int | None:
         ConfigError: two of them differ.
     """
     sizes: dict[str, int] = {}
-    for place in PLACES:
+    for path in IMAGE_SECTIONS:
         node: Any = cfg
-        for key in place.split("."):
+        for key in path.split("."):
             node = node.get(key) or {}
-        sizes |= _sizes(node, place)
+        sizes |= _iter_sizes(node, path)
     if not sizes:
         return None
-    (first, size), *others = sizes.items()
-    for place, other in others:
-        if other != size:
+    (first_path, size), *others = sizes.items()
+    for path, other_size in others:
+        if other_size != size:
             raise ConfigError(
-                f"{place}.image_size is {other}, but {first}.image_size is {size}: a model needs "
-                f"images of one size. Set image_size={other} for the .py config, which "
-                "changes every place, or give each place the same number."
+                f"{path}.image_size is {other_size}, but {first_path}.image_size is {size}: "
+                f"a model needs images of one size. Set image_size={other_size} for the .py "
+                "config, which changes every place, or give each place the same number."
             )
     return size
 
 
-def _sizes(node: Any, place: str) -> Iterator[tuple[str, int]]:
+def _iter_sizes(node: Any, path: str) -> Iterator[tuple[str, int]]:
     if isinstance(node, (list, tuple)):
-        for i, inner in enumerate(node):
-            yield from _sizes(inner, f"{place}[{i}]")
+        for i, child in enumerate(node):
+            yield from _iter_sizes(child, f"{path}[{i}]")
     elif isinstance(node, Mapping):
         size = node.get("image_size")
         if "type" in node and "image_size" not in node:
             with suppress(ConfigError):  # not installed; building it will raise this error
-                known = (get_arguments(resolve(node["type"], place)) or {}).get("image_size")
-                size = known.default if known is not None else None
+                parameter = (get_arguments(resolve(node["type"], path)) or {}).get("image_size")
+                size = parameter.default if parameter is not None else None
         if isinstance(size, int) and not isinstance(size, bool):
-            yield place, size
-        for key, inner in node.items():
-            yield from _sizes(inner, f"{place}.{key}")
+            yield path, size
+        for key, child in node.items():
+            yield from _iter_sizes(child, f"{path}.{key}")

@@ -1,1 +1,1 @@
-"""Safe files: atomic writes, locks, checkpoints and the weights of other programs."""
+"""File handling: atomic writes, locks, checkpoints, and reading or downloading weights."""

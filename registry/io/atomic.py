@@ -1,4 +1,4 @@
-"""Atomic writes: a file is either the old one or the whole new one."""
+"""Atomic writes: readers see either the old file or the complete new one."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ ADVICE = {
     errno.EFBIG: "The file system or `ulimit -f` allows no larger file; write elsewhere.",
     errno.EIO: "The disk, or the connection to it, has a fault; write elsewhere.",
 }
-_writing: dict[Path, int] = {}  # temporary file -> descriptor that holds its lock
+_temporary_locks: dict[Path, int] = {}  # temporary file -> descriptor that holds its lock
 
 
 class WriteError(OSError):
-    """A file cannot be written: the disk is full, a quota is used up, or the disk has a fault."""
+    """A file cannot be written: the disk is full or failing, or a quota is exceeded."""
 
 
 @contextlib.contextmanager
@@ -39,45 +39,47 @@ def atomic_write(path: str | os.PathLike[str], *, sync: bool = False) -> Iterato
 
     A reader sees the old file or the whole new one, never a part of it. The temporary file is
     deleted if the block ends with an error, Ctrl-C, or a SIGTERM or SIGHUP without other handler;
-    what a killed writer leaves is found by :func:`find_stale_files`.
+    files left by a killed writer are found by :func:`find_stale_files`.
 
     Args:
         path: the file to write; its folder is created if needed.
-        sync: wait until the content is on the disk before renaming, for what took long to compute.
+        sync: call fsync before renaming; for results that are expensive to recompute.
 
     Raises:
         WriteError: the disk is full or fails, whatever the block raised because of that.
         OSError: the folder does not permit it, or the block wrote nothing.
     """
     path = Path(path)
-    # unique: process numbers are the same in several containers; the suffix decides the format
+    # Random, because PIDs repeat across containers. The suffix stays: libraries infer the format.
     temporary = path.with_name(f".{path.stem}.{os.urandom(4).hex()}.part{path.suffix}")
-    with _unwinding(), contextlib.ExitStack() as stack:
+    with _exit_on_signals(), contextlib.ExitStack() as stack:
         try:
             path.parent.mkdir(parents=True, exist_ok=True)
             if locks.WINDOWS:  # a lock on the file itself would keep the block from writing it
-                stack.enter_context(locks.exclusive_lock(_claim_of(temporary)))
+                stack.enter_context(locks.exclusive_lock(_lock_file_for(temporary)))
             else:
-                _begin(temporary)
+                _create_locked(temporary)
             yield temporary
-            if not temporary.exists() or (temporary in _writing and not temporary.stat().st_mtime):
+            if not temporary.exists() or (
+                temporary in _temporary_locks and not temporary.stat().st_mtime
+            ):
                 raise OSError(f"cannot write '{path}': nothing was written.")
             if sync:
                 with temporary.open("r+b") as file:
                     os.fsync(file.fileno())
             move(os.replace, temporary, path)
-            if path in _writing:  # itself the temporary file of a block around this one
-                locks.release(_writing[path])
-                _writing[path] = _writing.pop(temporary)
+            if path in _temporary_locks:  # the temporary file of an enclosing block
+                locks.release(_temporary_locks[path])
+                _temporary_locks[path] = _temporary_locks.pop(temporary)
         except Exception as error:
-            told = _explained(error, path, temporary)
-            if told is error:
+            translated = _translate_error(error, path, temporary)
+            if translated is error:
                 raise
-            raise told from error
+            raise translated from error
         finally:
             with contextlib.suppress(FileNotFoundError, PermissionError):  # Windows: still open
                 temporary.unlink()
-            locks.release(_writing.pop(temporary, -1))
+            locks.release(_temporary_locks.pop(temporary, -1))
 
 
 def move(rename: Callable[[Path, Path], None], source: Path, target: Path) -> None:
@@ -101,58 +103,58 @@ def move(rename: Callable[[Path, Path], None], source: Path, target: Path) -> No
     )
 
 
-def _claim_of(temporary: Path) -> Path:
-    """Return the file whose lock shows, on Windows, that the writer of a temporary file lives."""
+def _lock_file_for(temporary: Path) -> Path:
+    """Return the lock file that shows, on Windows, that a temporary file's writer is alive."""
     return temporary.with_name(f"{temporary.name}.claim")
 
 
-def _begin(temporary: Path) -> None:
-    """Create the file and lock it while it is written, which tells a living writer from a dead one.
+def _create_locked(temporary: Path) -> None:
+    """Create and lock a temporary file; the lock shows that its writer is alive.
 
-    Its time is set to 0, which changes as soon as the block writes.
+    Its mtime is set to 0, so that :func:`atomic_write` can tell whether anything was written.
     """
     while True:
-        descriptor = _writing[temporary] = locks.opened(temporary, os.O_RDWR | os.O_CREAT)
+        descriptor = _temporary_locks[temporary] = locks.opened(temporary, os.O_RDWR | os.O_CREAT)
         locks.lock(descriptor, wait=True)
         os.utime(descriptor, (0, 0))
         if locks.is_at(descriptor, temporary):
             return
-        locks.release(descriptor)  # removed as a leftover before it was locked
+        locks.release(descriptor)  # deleted as stale before it was locked
 
 
 @contextlib.contextmanager
 def translate_disk_errors(path: str | os.PathLike[str]) -> Iterator[None]:
-    """Turn what a full or failing disk causes while a file is appended to into a WriteError."""
+    """Raise WriteError for a full or failing disk, around code that appends to ``path``."""
     try:
         yield
     except OSError as error:
-        raise _explained(error, Path(path)) from error
+        raise _translate_error(error, Path(path)) from error
 
 
-def _explained(error: Exception, path: Path, temporary: Path | None = None) -> Exception:
-    """Return the WriteError that tells why ``path`` cannot be written, or else the error itself."""
+def _translate_error(error: Exception, path: Path, temporary: Path | None = None) -> Exception:
+    """Return a WriteError if the disk caused ``error``; otherwise ``error`` itself."""
     if isinstance(error, WriteError):
         return error
-    if inner := PART.fullmatch(path.name):  # of a block inside another one
-        path = path.with_name(inner[1] + (inner[2] or ""))
-    number = None
+    if nested := PART.fullmatch(path.name):  # a nested atomic_write: name the final file
+        path = path.with_name(nested[1] + (nested[2] or ""))
+    code = None
     if isinstance(error, OSError) and error.filename in (None, str(path), str(temporary)):
-        number = error.errno
-    elif found := re.search(r"\(os error (\d+)\)", str(error)):  # of a library in Rust
-        number = int(found[1])
-    if number not in ADVICE:
-        number = _probed(temporary) if temporary else None  # most libraries do not tell
-    if number is None:
+        code = error.errno
+    elif match := re.search(r"\(os error (\d+)\)", str(error)):  # from a Rust library
+        code = int(match[1])
+    if code not in ADVICE:
+        code = _probe_disk(temporary) if temporary else None  # most libraries hide errno
+    if code is None:
         if isinstance(error, OSError) and error.filename == str(temporary):
             error.filename = str(path)
         return error
-    told = WriteError(f"cannot write '{path}': {os.strerror(number)}. {ADVICE[number]}")
-    told.errno = number
-    return told
+    write_error = WriteError(f"cannot write '{path}': {os.strerror(code)}. {ADVICE[code]}")
+    write_error.errno = code
+    return write_error
 
 
-def _probed(file: Path) -> int | None:
-    """Try to make a file longer; return the error's number if the disk is full or fails."""
+def _probe_disk(file: Path) -> int | None:
+    """Try to append to a file; return the errno if the disk is full or failing."""
     try:
         with file.open("ab") as out:
             out.write(PROBE)
@@ -164,37 +166,41 @@ def _probed(file: Path) -> int | None:
 
 
 def find_stale_files(folder: str | os.PathLike[str], *, remove: bool = False) -> list[Path]:
-    """Return the temporary files and claims below a folder whose writers are gone.
+    """Return the temporary files and lock files below a folder whose writers have died.
 
     Args:
         folder: links in it are not followed.
         remove: also delete them.
     """
-    found = []
-    for at, _, names in os.walk(folder):
-        files = (Path(at, name) for name in sorted(names))
-        ours = (file for file in files if PART.fullmatch(file.name) or locks.is_lock_file(file))
-        for file in ours:
-            lock = _claim_of(file)
-            in_use = os.path.exists(lock) and not locks.is_stale(lock)
+    stale = []
+    for parent, _, names in os.walk(folder):
+        files = (Path(parent, name) for name in sorted(names))
+        candidates = (
+            file for file in files if PART.fullmatch(file.name) or locks.is_lock_file(file)
+        )
+        for file in candidates:
+            lock_file = _lock_file_for(file)
+            in_use = os.path.exists(lock_file) and not locks.is_stale(lock_file)
             if not in_use and locks.is_stale(file, remove=remove):
-                found.append(file)
-    return found
+                stale.append(file)
+    return stale
 
 
 @contextlib.contextmanager
-def _unwinding() -> Iterator[None]:
+def _exit_on_signals() -> Iterator[None]:
     """Turn signals that would kill the process into ``SystemExit``, so that it cleans up."""
-    main = threading.current_thread() is threading.main_thread()
-    found = [end for end in ENDS if main and signal.getsignal(end) is signal.SIG_DFL]
-    for end in found:
-        signal.signal(end, _leave)
+    is_main_thread = threading.current_thread() is threading.main_thread()
+    unhandled = [
+        signum for signum in ENDS if is_main_thread and signal.getsignal(signum) is signal.SIG_DFL
+    ]
+    for signum in unhandled:
+        signal.signal(signum, _exit_with_signal)
     try:
         yield
     finally:
-        for end in found:
-            signal.signal(end, signal.SIG_DFL)
+        for signum in unhandled:
+            signal.signal(signum, signal.SIG_DFL)
 
 
-def _leave(number: int, _: FrameType | None) -> None:
-    sys.exit(128 + number)  # the exit status that shells report for a signal
+def _exit_with_signal(signum: int, _: FrameType | None) -> None:
+    sys.exit(128 + signum)  # the exit status that shells report for a signal

@@ -1,7 +1,7 @@
 """Checkpoints of a training run: plain types, written atomically, read without running any code.
 
 The file is torch's zip file. Its comment holds a digest of all bytes before the comment, which
-every load checks. Files without a comment, written by earlier versions, have the zip's own sums.
+every load checks. Files without a comment, written by earlier versions, rely on the zip's CRCs.
 """
 
 from __future__ import annotations
@@ -27,13 +27,8 @@ from registry.runtime.device import select_device
 
 MARK = b"keypoint-zoo sha256 "  # followed by 64 hexadecimal digits
 LENGTH = len(MARK) + 64
-END = b"PK\x05\x06"  # of the zip file's last record: 22 bytes, then the comment
-RESUMED = (
-    "iteration",
-    "config",
-    "ranks",
-    "ema_count",
-)  # what a checkpoint with an optimizer also has
+END = b"PK\x05\x06"  # begins the zip's end record: 22 bytes, then the comment
+RESUMED = ("iteration", "config", "ranks", "ema_count")  # required along with "optimizer"
 COPY = "Use a copy, or another checkpoint"
 MOMENTS = ("exp_avg", "exp_avg_sq")  # of Adam, besides its "step"
 
@@ -44,12 +39,12 @@ def save(state: Mapping[str, Any], path: Path) -> None:
         torch.save({**state, "sealed": True}, file)
         file.seek(-2, 2)  # the length of the comment, so far 0
         file.write(LENGTH.to_bytes(2, "little"))
-        digest = _digest(file, file.tell())
+        digest = _hash_prefix(file, file.tell())
         file.write(MARK + digest)
 
 
 def load(path: str | Path) -> dict[str, Any]:
-    """Read a checkpoint written by :func:`save` onto the CPU, and check bytes, kinds and names.
+    """Read a checkpoint written by :func:`save` onto the CPU, and validate digest and structure.
 
     Returns:
         ``model``: name -> tensor; and, unless only weights were saved, what
@@ -65,57 +60,57 @@ def load(path: str | Path) -> dict[str, Any]:
             f"{path.parent}"
         )
     with path.open("rb") as file:
-        sealed = _end(file)[22:].startswith(MARK)
-        reason = _damage(file, sealed)
+        has_digest = _read_trailer(file)[22:].startswith(MARK)
+        reason = _find_corruption(file, has_digest)
         file.seek(0)
         try:
             if not reason:
-                with warnings.catch_warnings():  # of torch, on kinds of tensors refused below
+                with warnings.catch_warnings():  # torch warns of tensor types rejected below
                     warnings.simplefilter("ignore")
                     state = torch.load(file, map_location="cpu", weights_only=True)
         except Exception as error:
-            reason = _refusal(error)
+            reason = _describe_load_error(error)
     if reason:
         raise ConfigError(f"{path} cannot be read safely, so it is not loaded: {reason}.")
     if not isinstance(state, dict) or "model" not in state:
         raise ConfigError(f"{path} is not a checkpoint of keypoint-zoo: it has no 'model'.")
-    if state.pop("sealed", False) and not sealed:
+    if state.pop("sealed", False) and not has_digest:
         raise ConfigError(f"{path} was changed by another program: its digest is missing. {COPY}.")
-    for problem in _problems(state):
+    for problem in _iter_problems(state):
         raise ConfigError(
             f"{path} is not a checkpoint of keypoint-zoo: {problem}. Use another checkpoint."
         )
     return state
 
 
-def _digest(file: BinaryIO, size: int) -> bytes:
-    """Return the digest of the first ``size`` bytes, and leave the file there."""
+def _hash_prefix(file: BinaryIO, size: int) -> bytes:
+    """Return the SHA-256 of the first ``size`` bytes, and leave the position after them."""
     file.seek(0)
-    found = hashlib.sha256()
+    hasher = hashlib.sha256()
     while size:
         block = file.read(min(size, 1 << 20))
         if not block:
-            break  # somebody shortens the file; the digest will differ
-        found.update(block)
+            break  # the file was truncated meanwhile; the digest will differ
+        hasher.update(block)
         size -= len(block)
-    return found.hexdigest().encode()
+    return hasher.hexdigest().encode()
 
 
-def _end(file: BinaryIO) -> bytes:
-    """Return the last bytes of a file: those of a zip's last record with our comment."""
+def _read_trailer(file: BinaryIO) -> bytes:
+    """Return the last bytes of a file: the zip's end record and the digest comment."""
     file.seek(max(file.seek(0, 2) - LENGTH - 22, 0))
     return file.read()
 
 
-def _damage(file: BinaryIO, sealed: bool) -> str:
+def _find_corruption(file: BinaryIO, has_digest: bool) -> str:
     """Return what is wrong with the bytes of a checkpoint, or ''."""
-    end, size = _end(file), file.tell()
+    trailer, size = _read_trailer(file), file.tell()
     file.seek(0)
     if file.read(4) != b"PK\x03\x04":
         return "it is not a checkpoint"
-    if sealed and _digest(file, size - LENGTH) != end[22 + len(MARK) :]:
+    if has_digest and _hash_prefix(file, size - LENGTH) != trailer[22 + len(MARK) :]:
         return f"it is damaged: its bytes do not match its digest. {COPY}"
-    if not sealed and end[-22:-18] + end[-2:] != END + b"\0\0":
+    if not has_digest and trailer[-22:-18] + trailer[-2:] != END + b"\0\0":
         return f"it is damaged or incomplete. {COPY}"
     try:
         archive = zipfile.ZipFile(file)
@@ -124,28 +119,28 @@ def _damage(file: BinaryIO, sealed: bool) -> str:
             return "its records are compressed, which those of a checkpoint are not"
         if sum(record.file_size for record in records) > size:
             return "its records are stated to be larger than the file"
-        if not sealed and (bad := archive.testzip()) is not None:
-            return f"it is damaged: {bad} does not match its sum. {COPY}"
+        if not has_digest and (bad_record := archive.testzip()) is not None:
+            return f"it is damaged: {bad_record} does not match its sum. {COPY}"
     except (zipfile.BadZipFile, ValueError, NotImplementedError, EOFError, RuntimeError) as error:
         return f"it is damaged ({error}). {COPY}"
     return ""
 
 
-def _refusal(error: Exception) -> str:
-    """Say why torch does not load a file, without its advice on how to load it nevertheless."""
+def _describe_load_error(error: Exception) -> str:
+    """Say why torch.load failed, without torch's advice to load the file unsafely."""
     text = str(error) or type(error).__name__
-    if found := re.search(r"\bGLOBAL (\S+)", text):
-        return f"it asks for '{found[1][:80]}', but may hold plain data only"
+    if match := re.search(r"\bGLOBAL (\S+)", text):
+        return f"it asks for '{match[1][:80]}', but may hold plain data only"
     if "weights_only" in text or "Weights" in text:
         return "it holds more than plain data"
     return text.splitlines()[0].rstrip(".")
 
 
-def _problems(state: Mapping[Any, Any]) -> Iterator[str]:
-    """Yield what differs from the parts that :class:`registry.training.job.Job` writes."""
-    yield from _tensors(state["model"], "'model'")
+def _iter_problems(state: Mapping[Any, Any]) -> Iterator[str]:
+    """Yield each deviation from the structure that :class:`registry.training.job.Job` saves."""
+    yield from _iter_tensor_problems(state["model"], "'model'")
     if state.get("ema") is not None:
-        yield from _tensors(state["ema"], "'ema'")
+        yield from _iter_tensor_problems(state["ema"], "'ema'")
     for key in ("iteration", "ema_count", "batch"):
         if not _is_count(state.get(key, 0)):
             yield f"'{key}' must be a number of at least 0"
@@ -159,15 +154,15 @@ def _problems(state: Mapping[Any, Any]) -> Iterator[str]:
         return
     if missing := [key for key in RESUMED if key not in state]:
         yield f"it has no '{missing[0]}'"
-    yield from _optimizer(state["optimizer"])
+    yield from _iter_optimizer_problems(state["optimizer"])
     if not isinstance(state["ranks"], list) or not state["ranks"]:
         yield "'ranks' must be a list with an item for each process"
-    for rank, own in enumerate(state["ranks"]):
-        if not isinstance(own, dict) or not {"random", "buffers"} <= own.keys():
+    for rank, rank_state in enumerate(state["ranks"]):
+        if not isinstance(rank_state, dict) or not {"random", "buffers"} <= rank_state.keys():
             yield f"item {rank} of 'ranks' must have 'random' and 'buffers'"
-        yield from _tensors(own["buffers"], f"the buffers of process {rank}")
+        yield from _iter_tensor_problems(rank_state["buffers"], f"the buffers of process {rank}")
         try:
-            states = _unpacked(own["random"])
+            states = _unpack_rng_state(rank_state["random"])
             torch.Generator().set_state(states[0])
             np.random.RandomState().set_state(states[2])
             random.Random().setstate(states[3])
@@ -179,18 +174,18 @@ def _is_count(value: Any) -> bool:
     return isinstance(value, int) and not isinstance(value, bool) and value >= 0
 
 
-def _tensors(part: Any, what: str) -> Iterator[str]:
-    if not isinstance(part, dict):
-        yield f"{what} must be a dict of names and tensors"
+def _iter_tensor_problems(tensors: Any, label: str) -> Iterator[str]:
+    if not isinstance(tensors, dict):
+        yield f"{label} must be a dict of names and tensors"
         return
-    for name, value in part.items():
+    for name, value in tensors.items():
         if not isinstance(name, str):
-            yield f"{what} must have names as keys, but has {str(name)[:40]!r}"
-        if not _is_plain(value):
-            yield f"{what} must hold plain tensors, but '{str(name)[:80]}' is not one"
+            yield f"{label} must have names as keys, but has {str(name)[:40]!r}"
+        if not _is_dense_tensor(value):
+            yield f"{label} must hold plain tensors, but '{str(name)[:80]}' is not one"
 
 
-def _is_plain(value: Any) -> bool:
+def _is_dense_tensor(value: Any) -> bool:
     return (
         isinstance(value, Tensor)
         and value.layout is torch.strided
@@ -200,21 +195,21 @@ def _is_plain(value: Any) -> bool:
     )
 
 
-def _optimizer(part: Any) -> Iterator[str]:
-    if not isinstance(part, dict) or not {"state", "param_groups"} <= part.keys():
+def _iter_optimizer_problems(optimizer: Any) -> Iterator[str]:
+    if not isinstance(optimizer, dict) or not {"state", "param_groups"} <= optimizer.keys():
         yield "'optimizer' must have 'state' and 'param_groups'"
         return
-    state, groups = part["state"], part["param_groups"]
+    state, groups = optimizer["state"], optimizer["param_groups"]
     if not isinstance(groups, list) or not all(
         isinstance(group, dict) and isinstance(group.get("params"), list) for group in groups
     ):
         yield "the optimizer's 'param_groups' must be a list of dicts with 'params'"
     if not isinstance(state, dict) or not all(
         _is_count(key)
-        and isinstance(own, dict)
-        and own.keys() in ({"step", *MOMENTS}, {"step", "momentum"})  # Adam's, Muon's
-        and all(map(_is_plain, own.values()))
-        for key, own in state.items()
+        and isinstance(parameter_state, dict)
+        and parameter_state.keys() in ({"step", *MOMENTS}, {"step", "momentum"})  # Adam's, Muon's
+        and all(map(_is_dense_tensor, parameter_state.values()))
+        for key, parameter_state in state.items()
     ):
         yield f"the optimizer's 'state' must hold step, {', '.join(MOMENTS)} of each parameter"
 
@@ -227,65 +222,69 @@ def model_weights(state: Mapping[str, Any]) -> dict[str, Any]:
     return {k.removeprefix(prefix): v for k, v in state["model"].items() if k.startswith(prefix)}
 
 
-def load_submodule(module: nn.Module, state: Mapping[str, Any], part: str, where: str) -> None:
+def load_submodule(module: nn.Module, state: Mapping[str, Any], part: str, label: str) -> None:
     """Load the weights of one part of a trained pipeline, strictly.
 
     Args:
         module: the part to load into.
         state: a loaded checkpoint.
         part: its name in that checkpoint's pipeline; ``pipeline`` for all of it.
-        where: what errors call it.
+        label: prefix of error messages.
 
     Raises:
         ConfigError: names or shapes differ.
     """
     prefix = "" if part == "pipeline" else f"{part}."
-    own = {
+    weights = {
         k.removeprefix(prefix): v for k, v in model_weights(state).items() if k.startswith(prefix)
     }
-    check_state_dict(own, module.state_dict(), where)
-    module.load_state_dict(own)
+    check_state_dict(weights, module.state_dict(), label)
+    module.load_state_dict(weights)
 
 
-def check_state_dict(own: Mapping[str, Tensor], wanted: Mapping[str, Tensor], where: str) -> None:
-    """Check that saved tensors are those that a module needs.
+def check_state_dict(
+    saved: Mapping[str, Tensor], expected: Mapping[str, Tensor], label: str
+) -> None:
+    """Check that a saved state dict matches that of a module.
 
     Args:
-        own: the saved ones.
-        wanted: the state dict of the module.
-        where: what errors call it.
+        saved: the saved tensors.
+        expected: the state dict of the module.
+        label: prefix of error messages.
 
     Raises:
-        ConfigError: names, shapes or kinds of numbers differ.
+        ConfigError: names, shapes or dtype categories (integer, float, complex) differ.
     """
-    problems = [f"missing {k}" for k in wanted if k not in own]
-    problems += [f"unexpected {k}" for k in own if k not in wanted]
-    both = [(k, own[k], v) for k, v in wanted.items() if k in own]
+    problems = [f"missing {k}" for k in expected if k not in saved]
+    problems += [f"unexpected {k}" for k in saved if k not in expected]
+    common = [(k, saved[k], v) for k, v in expected.items() if k in saved]
     problems += [
-        f"{k} is {tuple(a.shape)}, needs {tuple(b.shape)}" for k, a, b in both if a.shape != b.shape
+        f"{k} is {tuple(a.shape)}, needs {tuple(b.shape)}"
+        for k, a, b in common
+        if a.shape != b.shape
     ]
     problems += [
         f"{k} is {a.dtype}, needs {b.dtype}"
-        for k, a, b in both
+        for k, a, b in common
         if (a.is_complex(), a.is_floating_point()) != (b.is_complex(), b.is_floating_point())
     ]
     if problems:
-        more = f" and {len(problems) - 3} more" if len(problems) > 3 else ""
+        suffix = f" and {len(problems) - 3} more" if len(problems) > 3 else ""
         raise ConfigError(
-            f"{where}: the weights do not fit the model: {'; '.join(problems[:3])}{more}."
+            f"{label}: the weights do not fit the model: {'; '.join(problems[:3])}{suffix}."
         )
 
 
 def get_rng_state() -> dict[str, Any]:
     """Return the state of every random generator that training may use, as plain types."""
-    kind, keys, position, has_gauss, gauss = np.random.get_state(legacy=True)  # noqa: NPY002
+    algorithm, keys, position, has_gauss, gauss = np.random.get_state(legacy=True)  # noqa: NPY002
     device = select_device()
     return {
         "torch": torch.get_rng_state(),
         "cuda": torch.cuda.get_rng_state_all() if device.type == "cuda" else [],
         **({"mps": torch.mps.get_rng_state()} if device.type == "mps" else {}),
         "numpy": [
-            kind,
+            algorithm,
             torch.from_numpy(np.asarray(keys).astype(np.int64)),
             int(position),
             int(has_gauss),
@@ -297,41 +296,44 @@ def get_rng_state() -> dict[str, Any]:
 
 def set_rng_state(state: Mapping[str, Any]) -> None:
     """Restore what :func:`get_rng_state` returned."""
-    own, cuda, numbers, python = _unpacked(state)
-    torch.set_rng_state(own)
+    torch_state, cuda_states, numpy_state, python_state = _unpack_rng_state(state)
+    torch.set_rng_state(torch_state)
     if select_device().type == "mps" and "mps" in state:
         torch.mps.set_rng_state(state["mps"])
     if select_device().type == "cuda":
-        for device, found in zip(range(torch.cuda.device_count()), cuda):
-            torch.cuda.set_rng_state(found, device)
-    np.random.set_state(numbers)  # noqa: NPY002
-    random.setstate(python)
+        for device, device_state in zip(range(torch.cuda.device_count()), cuda_states):
+            torch.cuda.set_rng_state(device_state, device)
+    np.random.set_state(numpy_state)  # noqa: NPY002
+    random.setstate(python_state)
 
 
-def _unpacked(state: Any) -> tuple[Tensor, list[Tensor], Any, Any]:
-    """Return the states of torch, CUDA, NumPy and Python, as these take them.
+def _unpack_rng_state(state: Any) -> tuple[Tensor, list[Tensor], Any, Any]:
+    """Return the states of torch, CUDA, NumPy and Python in the form that their setters take.
 
     Raises:
-        TypeError, ValueError, KeyError, AttributeError: they are not states.
+        TypeError, ValueError, KeyError, AttributeError: ``state`` is malformed.
     """
-    kind, keys, position, has_gauss, gauss = state["numpy"]
-    version, numbers, second = state["python"]
+    algorithm, keys, position, has_gauss, gauss = state["numpy"]
+    version, internal_state, gauss_next = state["python"]
     cuda = state["cuda"]
     valid = (
-        _is_plain(state["torch"])
+        _is_dense_tensor(state["torch"])
         and isinstance(cuda, list)
-        and all(_is_plain(v) and (v.dtype, v.shape) == (torch.uint8, (16,)) for v in cuda)
-        and ("mps" not in state or (_is_plain(state["mps"]) and state["mps"].dtype == torch.uint8))
-        and _is_plain(keys)
+        and all(_is_dense_tensor(v) and (v.dtype, v.shape) == (torch.uint8, (16,)) for v in cuda)
+        and (
+            "mps" not in state
+            or (_is_dense_tensor(state["mps"]) and state["mps"].dtype == torch.uint8)
+        )
+        and _is_dense_tensor(keys)
         and (keys.dtype, keys.shape) == (torch.int64, (624,))
         and 0 <= int(keys.min()) <= int(keys.max()) < 2**32
         and _is_count(position)
         and position <= 624  # NumPy would read beyond its state
         and has_gauss in (0, 1)
         and isinstance(gauss, float)
-        and isinstance(second, float | None)
+        and isinstance(gauss_next, float | None)
     )
     if not valid:
         raise ValueError
-    numpy = (kind, keys.numpy().astype(np.uint32), position, has_gauss, gauss)
-    return state["torch"], cuda, numpy, (version, tuple(numbers), second)
+    numpy = (algorithm, keys.numpy().astype(np.uint32), position, has_gauss, gauss)
+    return state["torch"], cuda, numpy, (version, tuple(internal_state), gauss_next)

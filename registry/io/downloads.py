@@ -45,11 +45,11 @@ def call_with_timeout(function: Callable[[], T], progress: Callable[[], object] 
             future.set_exception(error)
 
     threading.Thread(target=run, daemon=True).start()
-    polls, idle, last = 30, 0, progress()
-    while not wait([future], STALL_SECONDS / polls).done:
+    num_polls, idle_polls, last = 30, 0, progress()
+    while not wait([future], STALL_SECONDS / num_polls).done:
         current = progress()
-        idle, last = (idle + 1 if current == last else 0), current
-        if idle == polls:
+        idle_polls, last = (idle_polls + 1 if current == last else 0), current
+        if idle_polls == num_polls:
             raise TimeoutError(f"no response for {STALL_SECONDS:g} seconds")
     return future.result()
 
@@ -87,8 +87,9 @@ def torchvision_state_dict(weights: Any, name: str, argument: str = "weights") -
     except Exception as error:  # of urllib, of the hash check, or of reading the file
         if file.is_file():
             raise MissingWeightsError(
-                f"cannot read the cached {name} weights '{file}': {format_error(error)}. Delete that "
-                f"file to download it again, or pass the path of another copy as {argument}=."
+                f"cannot read the cached {name} weights '{file}': {format_error(error)}. "
+                "Delete that file to download it again, or pass the path of another copy as "
+                f"{argument}=."
             ) from error
         if isinstance(error, TimeoutError):
             for partial in partial_files():

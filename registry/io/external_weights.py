@@ -1,4 +1,4 @@
-"""Weights that other programs wrote: files of torch of any age, and safetensors."""
+"""Read third-party weight files safely: ``torch.save`` files of any version, and safetensors."""
 
 from __future__ import annotations
 
@@ -10,18 +10,18 @@ from typing import Any, BinaryIO
 import torch
 from torch import Tensor
 
-MAGIC = b"\x80\x02\x8a\x0al\xfc\x9cF\xf9 j\xa8P\x19."  # a pickled number, which begins old files
+MAGIC = b"\x80\x02\x8a\x0al\xfc\x9cF\xf9 j\xa8P\x19."  # the first bytes of a legacy file
 
 
-def _tensor(storage: Tensor, offset: int, size: Any, stride: Any, *_: Any) -> Tensor:
+def _rebuild_tensor_view(storage: Tensor, offset: int, size: Any, stride: Any, *_: Any) -> Tensor:
     return storage.as_strided(size, stride, offset)
 
 
-KNOWN: dict[str, Any] = {  # what an old file may ask for
+KNOWN: dict[str, Any] = {  # the globals that a legacy file may use
     "collections.OrderedDict": OrderedDict,
     "torch.Size": torch.Size,
-    "torch._utils._rebuild_tensor": _tensor,
-    "torch._utils._rebuild_tensor_v2": _tensor,
+    "torch._utils._rebuild_tensor": _rebuild_tensor_view,
+    "torch._utils._rebuild_tensor_v2": _rebuild_tensor_view,
     "torch._utils._rebuild_parameter": lambda tensor, *_: tensor,
     "torch.DoubleStorage": torch.float64,
     "torch.FloatStorage": torch.float32,
@@ -43,9 +43,9 @@ def read_weights(path: str | Path) -> Any:
     those of LPIPS, of torchvision's VGG and of most official checkpoints. They are read here.
 
     Raises:
-        pickle.UnpicklingError: the file holds more than tensors, numbers, texts and containers of
-            them; the message begins with "Weights only" and names the first such thing.
-        Exception: whatever torch raises if the file is damaged or of another kind.
+        pickle.UnpicklingError: the file holds more than tensors, numbers, strings and containers of
+            them; the message begins with "Weights only" and names the first such object.
+        Exception: whatever torch raises if the file is damaged or in another format.
     """
     if Path(path).suffix == ".safetensors":
         from safetensors.torch import load_file
@@ -53,43 +53,44 @@ def read_weights(path: str | Path) -> Any:
         return load_file(path)
     with Path(path).open("rb") as file:
         if file.read(len(MAGIC)) == MAGIC:
-            return _read_old(file, Path(path).stat().st_size)
+            return _read_legacy(file, Path(path).stat().st_size)
     return torch.load(path, map_location="cpu", weights_only=True)
 
 
-def _read_old(file: BinaryIO, size: int) -> Any:
-    """Read on after the magic number: version, system, the object, and the numbers of its tensors.
+def _read_legacy(file: BinaryIO, size: int) -> Any:
+    """Read a file in torch's format before 1.6, positioned after the magic number.
 
-    Each storage of numbers follows the name that the object calls it by, with its length before it.
+    It holds four pickles (version, system, the object, the storage keys), then the length and the
+    raw data of each storage.
     """
     for _ in ("version", "system"):
-        _Plain(file, size).load()
-    reader = _Plain(file, size)
-    found = reader.load()
-    for key in _Plain(file, size).load():
-        numbers = reader.storages[key]
+        _RestrictedUnpickler(file, size).load()
+    unpickler = _RestrictedUnpickler(file, size)
+    result = unpickler.load()
+    for key in _RestrictedUnpickler(file, size).load():
+        storage = unpickler.storages[key]
         length = int.from_bytes(file.read(8), "little")
-        memory = numbers.view(torch.uint8).numpy().data
-        if length != len(numbers) or file.readinto(memory) != len(memory):  # type: ignore[attr-defined]
+        buffer = storage.view(torch.uint8).numpy().data
+        if length != len(storage) or file.readinto(buffer) != len(buffer):  # type: ignore[attr-defined]
             raise EOFError("the file is cut off or damaged")
-    return found
+    return result
 
 
-class _Plain(pickle.Unpickler):
-    """Makes tensors and plain containers; whatever else a file asks for is refused."""
+class _RestrictedUnpickler(pickle.Unpickler):
+    """Unpickles tensors and plain containers, and rejects every other global."""
 
     def __init__(self, file: BinaryIO, size: int) -> None:
         super().__init__(file)
         self.size = size
-        self.storages: dict[str, Tensor] = {}  # filled later: the file has the numbers at its end
+        self.storages: dict[str, Tensor] = {}  # filled later: the data follows the pickles
 
     def find_class(self, module: str, name: str) -> Any:
         if f"{module}.{name}" not in KNOWN:
             raise pickle.UnpicklingError(f"Weights only: GLOBAL {module}.{name} is not allowed")
         return KNOWN[f"{module}.{name}"]
 
-    def persistent_load(self, stated: Any) -> Tensor:
-        _, dtype, key, _, length, view = stated
+    def persistent_load(self, record: Any) -> Tensor:
+        _, dtype, key, _, length, view = record
         if length * dtype.itemsize > self.size or view is not None:  # views: before torch 0.4
             raise ValueError(f"it states a storage of {length} numbers, which it cannot have")
         return self.storages.setdefault(key, torch.empty(length, dtype=dtype))

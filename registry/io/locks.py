@@ -1,4 +1,4 @@
-"""Who writes here: advisory locks on files, which the kernel releases when their holder dies.
+"""Advisory file locks, which the kernel releases when their holder dies.
 
 A lock also excludes other threads of the same process, other containers, and other machines that
 share a file system with locks. Forked processes, such as those that load data, do not keep it.
@@ -22,48 +22,49 @@ from filelock import lock_descriptor
 
 from registry.errors import ConfigError
 
-LOCKS = True  # every supported system has locks; `exclusive_lock` yields whether the file system has them
+LOCKS = True  # every supported system has locks, though a file system may not
 WINDOWS = sys.platform == "win32"  # where an open file can be neither renamed nor deleted
-HOUR = 3600.0  # without locks: the age in seconds from which a file counts as left over
+HOUR = 3600.0  # without locks, a file of this age in seconds counts as stale
 _held: set[int] = set()  # descriptors of this process
 _warned = False
 
 
-def _forget() -> None:
-    """Close the locks in a forked process, which would otherwise outlive their holder."""
+def _close_after_fork() -> None:
+    """Close inherited locks in a forked child, which could otherwise outlive their holder."""
     for descriptor in _held:
         os.close(descriptor)
     _held.clear()
 
 
 if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_forget)
+    os.register_at_fork(after_in_child=_close_after_fork)
 
 
 @contextlib.contextmanager
 def exclusive_lock(file: Path, busy: str = "") -> Iterator[bool]:
-    """Hold the lock of a file, which says who holds it; yield whether others are really kept out.
+    """Hold an exclusive lock on a file; yield False if the file system has no locks.
 
     Args:
-        file: created with its folders; afterwards removed, with those folders that are still empty.
-        busy: text of the error if another holds it, ``{}`` for who and since when; '' to wait.
+        file: the lock file, which records its holder. It is created with its folders, and removed
+            afterwards with those of them that are still empty.
+        busy: error message if the lock is taken, with ``{}`` for the holder; '' to wait instead.
 
     Raises:
-        ConfigError: another holds it.
+        ConfigError: the lock is taken and ``busy`` is given.
         OSError: the file cannot be created.
     """
     folders = [file.parent, *file.parent.parents]
-    made = [folder for folder in folders if not folder.exists()]
+    created = [folder for folder in folders if not folder.exists()]
     descriptor = _acquire(file, busy)
     try:
         if descriptor is None:
-            _warn(file.parent)
+            _warn_no_locks(file.parent)
         yield descriptor is not None
     finally:
         if descriptor is not None:
             _remove(descriptor, file)
         with contextlib.suppress(OSError):
-            for folder in made:
+            for folder in created:
                 folder.rmdir()
 
 
@@ -82,12 +83,12 @@ def _acquire(file: Path, busy: str) -> int | None:
             time.sleep(0.005)
             continue
         try:
-            held = lock(descriptor, wait=not busy)
-            if held is False:
-                raise ConfigError(busy.replace("{}", _holder(descriptor)))
-            if held and is_at(descriptor, file):
+            acquired = lock(descriptor, wait=not busy)
+            if acquired is False:
+                raise ConfigError(busy.replace("{}", _read_holder(descriptor)))
+            if acquired and is_at(descriptor, file):
                 now = time.strftime("%Y-%m-%d %H:%M")
-                with contextlib.suppress(OSError):  # a full disk: then nobody knows who it is
+                with contextlib.suppress(OSError):  # on a full disk, the holder is not recorded
                     os.ftruncate(descriptor, 0)
                     text = f"process {os.getpid()} on host {platform.node()}, since {now}"
                     os.write(descriptor, text.encode())
@@ -96,7 +97,7 @@ def _acquire(file: Path, busy: str) -> int | None:
             release(descriptor)
             raise
         release(descriptor)
-        if held is None:
+        if acquired is None:
             with contextlib.suppress(OSError):
                 file.unlink()
             return None
@@ -120,7 +121,7 @@ def _remove(descriptor: int, file: Path) -> bool:
 
 
 def is_lock_file(file: Path) -> bool:
-    """Return whether a file has the name and the content of a claim."""
+    """Return whether a file has the name and the content of a lock file."""
     if not file.name.startswith(".") or not file.name.endswith(".claim") or not file.is_file():
         return False
     with contextlib.suppress(OSError):
@@ -128,13 +129,13 @@ def is_lock_file(file: Path) -> bool:
     return False
 
 
-def _holder(descriptor: int) -> str:
+def _read_holder(descriptor: int) -> str:
     os.lseek(descriptor, 1, os.SEEK_SET)  # Windows lets nobody else read the locked first byte
     text = "p" + os.read(descriptor, 200).decode("utf-8", "replace")
     return text if text.startswith("process ") and text.isprintable() else "another process"
 
 
-def _warn(folder: Path) -> None:
+def _warn_no_locks(folder: Path) -> None:
     global _warned
     if not _warned:
         _warned = True
@@ -147,7 +148,7 @@ def _warn(folder: Path) -> None:
 
 
 def opened(file: Path, flags: int) -> int:
-    """Open a file whose lock will not pass to forked processes; return its descriptor."""
+    """Open a file for locking and return its descriptor, which forked children close."""
     descriptor = os.open(file, flags | getattr(os, "O_NOFOLLOW", 0), 0o666)
     _held.add(descriptor)
     return descriptor
@@ -169,33 +170,33 @@ def lock(descriptor: int, *, wait: bool = False) -> bool | None:
 
 
 def is_at(descriptor: int, file: Path) -> bool:
-    """Return whether a path still names the file that is open."""
+    """Return whether a path still refers to the file of an open descriptor."""
     with contextlib.suppress(FileNotFoundError):
         return os.path.samestat(os.fstat(descriptor), os.lstat(file))
     return False
 
 
 def is_stale(file: Path, *, remove: bool = False) -> bool:
-    """Return whether a file exists that no living process has locked; ``remove`` deletes it then.
+    """Return whether a file exists and no live process locks it; ``remove`` deletes it if so.
 
-    Where the file system has no locks, a file counts as abandoned after an hour without a change.
+    Where the file system has no locks, a file counts as stale after an hour without a change.
     """
     try:
-        found = os.lstat(file)
-        if not stat.S_ISREG(found.st_mode):
+        status = os.lstat(file)
+        if not stat.S_ISREG(status.st_mode):
             return False
-        # time of the change, not of the content, which a writer may have set
-        old = time.time() - max(found.st_mtime, found.st_ctime) > HOUR
+        # ctime too, because a writer may have reset mtime
+        expired = time.time() - max(status.st_mtime, status.st_ctime) > HOUR
         descriptor = opened(file, os.O_RDWR)  # network file systems lock only what can be written
     except OSError:
         return False
     try:
         locked = lock(descriptor)
-        free = old if locked is None else locked and is_at(descriptor, file)
-        if free and remove:
+        stale = expired if locked is None else locked and is_at(descriptor, file)
+        if stale and remove:
             locked_file, descriptor = descriptor, -1  # released by _remove, and only once
             return _remove(locked_file, file)
-        return free
+        return stale
     except OSError:
         return False
     finally:

@@ -1,4 +1,4 @@
-"""Example inputs for every role, for :func:`registry.testing.checks.check`."""
+"""Example inputs for every role, for :func:`registry.check`."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ from registry.contract import (
 )
 
 BATCH = 3
-NUMBERS = {"covariance": 6, "affine": 6, "points": 2}  # numbers per state; other states have 5
+STATE_SIZES = {"covariance": 6, "affine": 6, "points": 2}  # values per landmark; 5 otherwise
 
 
 @dataclass(frozen=True, slots=True)
-class Stretch:
-    """A warp with the three methods of ``components.ops.tps.Spline``.
+class LinearWarp:
+    """A linear warp with the interface of ``components.ops.tps.Spline``.
 
     Attributes:
         matrix: (B, 2, 2), of the map z -> A z.
@@ -60,14 +60,14 @@ def find_entry(node: Any, key: str) -> Any:
 
 
 class Example:
-    """Sizes that fit one component, and random inputs of these sizes."""
+    """Generates random inputs whose sizes fit one component."""
 
     def __init__(self, node: Mapping[str, Any], part: Any) -> None:
         parameters = current_signature(type(part)).parameters.values()
         self.node = {p.name: p.default for p in parameters if p.default is not p.empty} | {**node}
-        side = find_entry(self.node, "image_size")
-        self.height: int = side or 64
-        self.width: int = side or 96
+        image_size = find_entry(self.node, "image_size")
+        self.height: int = image_size or 64
+        self.width: int = image_size or 96
         edges = find_entry(self.node, "edges")
         self.landmarks: int = find_entry(self.node, "num_landmarks") or (
             1 + max(max(edge) for edge in edges) if edges else 4
@@ -76,6 +76,7 @@ class Example:
         self.random = torch.Generator().manual_seed(0)
 
     def uniform(self, *shape: int, low: float = 0.0) -> Tensor:
+        """Uniform noise (B, *shape) in [low, 1)."""
         return low + (1 - low) * torch.rand(BATCH, *shape, generator=self.random)
 
     def image(self) -> Tensor:
@@ -83,7 +84,7 @@ class Example:
         return self.uniform(3, self.height, self.width)
 
     def pose_image(self) -> Tensor:
-        """Pictures (B, 1, H, W) in [-1, 1]."""
+        """Pose images (B, 1, H, W) in [-1, 1]."""
         return self.uniform(1, self.height, self.width, low=-1)
 
     def maps(self, channels: int | None = None, stride: int = 8) -> Tensor:
@@ -92,23 +93,26 @@ class Example:
         return self.uniform(channels or self.landmarks, *size, low=-1)
 
     def points(self) -> Landmarks:
-        count = self.landmarks
-        near_one = torch.eye(2) + 0.1 * self.uniform(count, 2, 2, low=-1)
+        """Landmarks with positions, covariances, affine maps and scores."""
+        num_landmarks = self.landmarks
+        near_identity = torch.eye(2) + 0.1 * self.uniform(num_landmarks, 2, 2, low=-1)
         return Landmarks(
-            xy=0.9 * self.uniform(count, 2, low=-1),
-            cov=0.01 * near_one @ near_one.transpose(-1, -2),
-            affine=near_one,
-            score=self.uniform(count),
+            xy=0.9 * self.uniform(num_landmarks, 2, low=-1),
+            cov=0.01 * near_identity @ near_identity.transpose(-1, -2),
+            affine=near_identity,
+            score=self.uniform(num_landmarks),
         )
 
     def states(self) -> Tensor:
-        numbers = NUMBERS.get(getattr(self.part, "state", ""), 5)
-        return 0.9 * self.uniform(3, self.landmarks, numbers, low=-1)
+        """Landmark states (B, 3, K, S) in the predictor's parametrisation."""
+        state_size = STATE_SIZES.get(getattr(self.part, "state", ""), 5)
+        return 0.9 * self.uniform(3, self.landmarks, state_size, low=-1)
 
-    def warp(self) -> Stretch:
-        return Stretch(torch.eye(2) + 0.1 * self.uniform(2, 2, low=-1))
+    def warp(self) -> LinearWarp:
+        return LinearWarp(torch.eye(2) + 0.1 * self.uniform(2, 2, low=-1))
 
     def background(self) -> Tensor:
+        """Affine maps (B, 2, 2, 3) of the background, close to the identity."""
         return torch.eye(2, 3) + 0.1 * self.uniform(2, 2, 3, low=-1)
 
     def motion(self) -> Motion:
@@ -121,6 +125,7 @@ class Example:
         )
 
     def mapped(self) -> Landmarks:
+        """Landmarks as from :meth:`points`, with heatmaps in ``prob``."""
         logits = self.maps()
         prob = logits.flatten(2).softmax(dim=-1).view_as(logits)
         return replace(self.points(), prob=prob)
@@ -130,9 +135,10 @@ class Example:
         return self.uniform(3, 3, self.height, self.width)
 
     def batch(self) -> Batch:
-        driving, quarter = self.image(), (..., slice(self.height // 2), slice(self.width // 2))
+        """A batch with every field set."""
+        driving, foreground = self.image(), (..., slice(self.height // 2), slice(self.width // 2))
         scene = driving.clone()
-        scene[quarter] = 0  # what moves is in front of it there
+        scene[foreground] = 0  # differs from the image where the foreground is
         return Batch(
             source=self.image(),
             driving=driving,
@@ -154,6 +160,7 @@ class Example:
         )
 
     def outputs(self) -> Outputs:
+        """Outputs with the fields that the built-in losses and metrics read."""
         pose: dict[str, Any] = {
             field: self.pose_image()
             for field in ("pose_image", "drawn", "prior_drawn", "redrawn", "prior_cycle")
@@ -194,9 +201,11 @@ class Example:
         )
 
     def of(self, role: str) -> tuple[Any, ...]:
-        """Return the inputs of the part: its own example, otherwise that of its role."""
-        own = type(self.part).example
-        inputs: tuple[Any, ...] = own(self.part, self) if own is not None else getattr(self, role)()
+        """Return the component's inputs: from its ``example`` method, or its role's default."""
+        custom = type(self.part).example
+        inputs: tuple[Any, ...] = (
+            custom(self.part, self) if custom is not None else getattr(self, role)()
+        )
         return inputs
 
     def encoders(self) -> tuple[Any, ...]:
@@ -220,6 +229,7 @@ class Example:
         return (self.points(),)
 
     def drawn(self) -> Tensor:
+        """A rasterized pose of the shape that the component takes."""
         if getattr(self.part, "takes", None) == "maps":
             return self.maps()
         if not self.node.get("num_landmarks"):

@@ -17,8 +17,8 @@ from registry.contract import (
 
 def test_nested_fields_are_indented_and_missing_ones_left_out():
     xy = torch.tensor([[[0.0, 0.5], [-1.0, 0.25]]])
-    found = Outputs(landmarks=Landmarks(xy=xy), render=torch.full((1, 3, 4, 4), 0.125).half())
-    assert repr(found) == str(found) == "\n".join([
+    result = Outputs(landmarks=Landmarks(xy=xy), render=torch.full((1, 3, 4, 4), 0.125).half())
+    assert repr(result) == str(result) == "\n".join([
         "Outputs",
         "  landmarks: Landmarks",
         "    xy: (1, 2, 2) float32, -1 to 0.5, cpu",

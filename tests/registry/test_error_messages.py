@@ -158,7 +158,7 @@ def test_a_missing_field_names_its_producer():
             "a pipeline with a decoder",
         ),
         ({"type": "losses/prior_points"}, "a pipeline given data.prior"),
-        ({"type": "losses/redraw"}, "a reconstruction pipeline with bottleneck_apart=True"),
+        ({"type": "losses/redraw"}, "a reconstruction pipeline with isolate_bottleneck=True"),
         ({"type": "losses/prior_cycle"}, "a reconstruction pipeline with prior_cycle=True"),
         (
             {"type": "losses/adversarial"},

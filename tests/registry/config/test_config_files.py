@@ -30,7 +30,7 @@ def pose(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("content", "said"),
+    ("content", "fragment"),
     [
         (b"", ": a config needs the sections 'model' and 'train'."),
         (b"\x7fELF\0\0\x01", " is not a config, but a binary or very large file."),
@@ -54,14 +54,14 @@ def pose(tmp_path):
         (b"data = []", ": the section 'data' must be a dict, not []."),
     ],
 )
-def test_what_is_not_a_config_is_refused_in_one_line(content, said, tmp_path):
+def test_what_is_not_a_config_is_refused_in_one_line(content, fragment, tmp_path):
     path = tmp_path / "it.py"
     path.write_bytes(content)
-    assert refused(path).startswith(f"{path}{said}")
+    assert refused(path).startswith(f"{path}{fragment}")
 
 
 @pytest.mark.parametrize(
-    ("content", "said"),
+    ("content", "fragment"),
     [
         ('{"a": {"b": 1, "b": 2}}', "the key 'b' occurs twice in the same dict. Keep one."),
         ('{"a": NaN}', "a must be a number from -2**62 to 2**62, not nan."),
@@ -71,12 +71,12 @@ def test_what_is_not_a_config_is_refused_in_one_line(content, said, tmp_path):
         ('{"a": ' + "9" * 5000 + "}", "ValueError: Exceeds the limit"),
     ],
 )
-def test_saved_configs_that_are_damaged(content, said, tmp_path):
+def test_saved_configs_that_are_damaged(content, fragment, tmp_path):
     path = tmp_path / "config.json"
     path.write_text(content, encoding="utf-8")
     line = refused(path)
     assert line.startswith(f"{path}: ")
-    assert said in line
+    assert fragment in line
 
 
 @pytest.mark.skipif(not hasattr(os, "mkfifo"), reason="this system has no named pipes")
@@ -92,9 +92,9 @@ def test_places_that_are_not_files(tmp_path):
 @pytest.mark.parametrize("ending", ["\n", "\r\n"])
 @pytest.mark.parametrize("mark", ["", "\ufeff"])
 def test_byte_order_mark_and_line_ends_of_windows(mark, ending, pose):
-    wanted = load_config(pose)
+    expected = load_config(pose)
     pose.write_bytes((mark + POSE.replace("\n", ending)).encode())
-    assert load_config(pose) == wanted
+    assert load_config(pose) == expected
 
 
 def test_what_a_config_prints_does_not_mix_with_the_answer(pose, capsys):
@@ -132,7 +132,7 @@ MISTAKES = [
     ({"losses": {"x": None}}, "losses.x must be a component"),
     ({"losses": {"train": {"type": "losses/prior_points"}}}, "attribute 'train' already exists"),
     ({"losses": {"a.b": {"type": "losses/prior_points"}}}, "got: a.b"),
-    ({"train.init": {"forward": "imm_video"}}, "train.init: the model has no part 'forward'."),
+    ({"train.init": {"forward": "imm_puppets"}}, "train.init: the model has no part 'forward'."),
     ({"train.groups": {"generator": {"lr": "x"}}}, "train.groups.generator.lr must be a number"),
     ({"train.groups": {"generater": {}}}, "'generater' must be one of the groups"),
     ({"train.groups": {"generator": {"momentum": 1}}}, "has no argument 'momentum'."),
@@ -148,14 +148,14 @@ MISTAKES = [
 ]
 
 
-@pytest.mark.parametrize(("options", "said"), MISTAKES)
+@pytest.mark.parametrize(("options", "fragment"), MISTAKES)
 def test_a_mistake_is_one_line_before_training_and_leaves_no_folder(
-    options, said, tmp_path, monkeypatch
+    options, fragment, tmp_path, monkeypatch
 ):
-    monkeypatch.setattr(sys.modules["registry.build"], "_memory", lambda: 2**28)
+    monkeypatch.setattr(sys.modules["registry.build"], "_total_memory_bytes", lambda: 2**28)
     with pytest.raises(ConfigError) as caught:
         train(load_config(write_config(tmp_path), options), tmp_path / "runs" / "one")
-    assert said in str(caught.value)
+    assert fragment in str(caught.value)
     assert "\n" not in str(caught.value)
     assert [path.name for path in tmp_path.iterdir()] == ["tiny.py"]
 

@@ -40,11 +40,11 @@ PAIRS = [
     ("keypointgan_puppets", "losses.points.weight", 5.0, None),
     ("keypointgan_puppets", "data.train.seed", 5, None),
     ("keypointgan_puppets", "model.encoder.width", 4, None),
-    ("keypointgan_puppets", "model.bottleneck_apart", False, None),
+    ("keypointgan_puppets", "model.isolate_bottleneck", False, None),
     ("forecast_puppets", "model.image_pipeline.decoder.width", 8, "model.decoder.width"),
     ("forecast_puppets", "model.image_pipeline.encoder.steps", 8, "model.encoder.steps"),
     ("forecast_puppets", "model.predictor.width", 8, None),
-    ("forecast_puppets", "model.seen", 8, None),
+    ("forecast_puppets", "model.train_context", 8, None),
     ("keypointgan_300w", "model.decoder.width", 8, "model.decoder.width"),
 ]
 
@@ -60,10 +60,10 @@ def test_an_option_reaches_exactly_its_places(name, key, value, place):
     path = ROOT / f"configs/{name}.py"
     plain, changed = (leaves(load_config(path, options)) for options in ({}, {key: value}))
     (origin,) = load_config(path)["origins"]
-    wanted = {key: value} if place is None else {key: value, f"origins.{origin}.{place}": value}
+    expected = {key: value} if place is None else {key: value, f"origins.{origin}.{place}": value}
     if key == "train.iterations":  # the schedule is stretched with it: 1650 of 2400 is 3 of 5
-        wanted["train.lr_factors"] = [[3, 1.0], [5, 0.02]]
-    assert changed == {**plain, **wanted}
+        expected["train.lr_factors"] = [[3, 1.0], [5, 0.02]]
+    assert changed == {**plain, **expected}
     assert changed != plain
 
 
@@ -141,9 +141,11 @@ def test_a_saved_config_knows_its_origins(chain, tmp_path):
 def test_training_from_python_trains_the_origins_with_the_same_skeleton(chain, tmp_path, capsys):
     options = {"model.rasterizer.squared": True, "train.lr": 0.0}
     train(load_config(chain, options), tmp_path / "runs/third")
-    said = [line for line in capsys.readouterr().err.splitlines() if "train.init: training" in line]
+    fragment = [
+        line for line in capsys.readouterr().err.splitlines() if "train.init: training" in line
+    ]
     names = ("second", "regressor")
-    assert said == [f"train.init: training {name} first" for name in names]
+    assert fragment == [f"train.init: training {name} first" for name in names]
     folders = [tmp_path / "runs" / name for name in (*names, "third")]
     saved = [json.loads((folder / "config.json").read_text()) for folder in folders]
     assert [cfg["model"]["rasterizer"]["squared"] for cfg in saved] == [True] * 3
@@ -183,3 +185,37 @@ def test_an_option_of_the_data_set_inside_another():
     assert error_of("fomm_video", {"data.test.rooot": "x"}) == (
         "--cfg-options: there is no key 'data.test.rooot'. Known: frame_dataset, type."
     )
+
+
+@pytest.fixture
+def run_config(tmp_path):
+    schedule = RUN.replace("lr=1e-2", "lr=1e-2, lr_factors=((0, 1.0), (2, 0.1))")
+    (tmp_path / "regressor.py").write_text(REGRESSOR, encoding="utf-8")
+    (tmp_path / "run.py").write_text(schedule, encoding="utf-8")
+    return tmp_path / "run.py"
+
+
+@pytest.mark.parametrize("resolved", [False, True])
+def test_an_option_for_an_init_config_applies_only_there_and_takes_precedence(resolved, run_config):
+    options = {
+        "origins.regressor.train.seed": 7,
+        "origins.regressor.train.lr_factors": [[0, 0.5]],
+        "train.seed": 3,
+        "train.iterations": 10,
+    }
+    cfg = load_config(load_config(run_config) if resolved else run_config, options)
+    init_train = cfg["origins"]["regressor"]["train"]
+    assert (init_train["seed"], init_train["lr_factors"]) == (7, [[0, 0.5]])
+    assert (cfg["train"]["seed"], cfg["train"]["lr_factors"]) == (3, [[0, 1.0], [10, 0.1]])
+
+
+def test_an_option_for_an_init_config_is_never_ignored(run_config):
+    with pytest.raises(ConfigError, match=r"origins\.NAME\.KEY.*Did you mean 'regressor'"):
+        load_config(run_config, {"origins.regresor.train.seed": 7})
+    with pytest.raises(ConfigError, match=r"origins\.regressor is a resolved config"):
+        load_config(load_config(run_config), {"origins.regressor.points": 7})
+    with pytest.raises(ConfigError, match=r"Give both the same value"):
+        load_config(run_config, {"origins.regressor.model.bottleneck.encoder.width": 4})
+    run_config.with_name("regressor.py").unlink()
+    with pytest.raises(ConfigError, match="has no effect: there is no config 'regressor'"):
+        load_config(run_config, {"origins.regressor.train.seed": 7})

@@ -1,19 +1,14 @@
-"""registry.config.loader: literal files, plain numbers that change every place, strict overrides."""
+"""Loading configs: literal files, top-level variables and strict overrides."""
 
 import json
 
 import pytest
 
 from registry import ConfigError, load_config
-from registry.config.loader import (
-    Data,
-    Evaluate,
-    Train,
-    config_name,
-    parse_options,
-    parse_section,
-    validate,
-)
+from registry.config import Data, Evaluate, Train
+from registry.config.files import config_name
+from registry.config.options import parse_options
+from registry.config.sections import parse_section, validate
 from tests.support.runs import ROOT
 
 SMALL = """
@@ -92,10 +87,10 @@ def place_of(cfg, dotted):
     ],
 )
 def test_a_dotted_key_changes_one_place(config, key, value):
-    wanted = load_config(config)
-    node, last = place_of(wanted, key)
+    expected = load_config(config)
+    node, last = place_of(expected, key)
     node[last] = value
-    assert load_config(config, {key: value}) == wanted
+    assert load_config(config, {key: value}) == expected
 
 
 def test_python_and_json_give_the_same_lists(config, tmp_path):

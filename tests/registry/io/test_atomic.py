@@ -70,20 +70,22 @@ def test_whatever_a_library_raises_a_full_disk_is_one_line(tmp_path):
         import resource
 
         resource.setrlimit(resource.RLIMIT_FSIZE, (50_000, 50_000))
-        said = []
+        fragment = []
         for name, write in WRITES.items():
             try:
                 write(tmp_path / name)
             except OSError as error:
-                said.append(f"{name}\t{error.errno}\t{error}")
-        (tmp_path / "said").write_text("\n".join(said))
+                fragment.append(f"{name}\t{error.errno}\t{error}")
+        (tmp_path / "fragment").write_text("\n".join(fragment))
         os._exit(0)
     assert os.waitpid(child, 0)[1] == 0
-    said = dict(line.split("\t", 1) for line in (tmp_path / "said").read_text().splitlines())
-    (tmp_path / "said").unlink()
+    fragment = dict(
+        line.split("\t", 1) for line in (tmp_path / "fragment").read_text().splitlines()
+    )
+    (tmp_path / "fragment").unlink()
     assert sorted(path.name for path in tmp_path.iterdir()) == sorted(WRITES)  # no temporary file
-    assert list(said) == list(WRITES)
-    for name, line in said.items():
+    assert list(fragment) == list(WRITES)
+    for name, line in fragment.items():
         assert line.startswith(f"27\tcannot write '{tmp_path / name}': File too large. ")
         assert (tmp_path / name).read_text() == "the old one"
 
@@ -134,14 +136,14 @@ def test_a_block_that_writes_nothing_does_not_replace_the_old_file(tmp_path):
 def test_many_writers_of_one_file_never_share_a_temporary_one(tmp_path, monkeypatch):
     """Two containers have the same process numbers; threads of one process do, too."""
     monkeypatch.setattr(os, "getpid", lambda: 7)
-    seen, problems, meet = [], [], threading.Barrier(8)
+    observed, problems, meet = [], [], threading.Barrier(8)
 
     def write(number):
         for _ in range(20):
             meet.wait()
             try:
                 with atomic_write(tmp_path / "a.txt") as temporary:
-                    seen.append(temporary)
+                    observed.append(temporary)
                     temporary.write_text(str(number) * 1000)
             except OSError as error:
                 problems.append(error)
@@ -152,8 +154,8 @@ def test_many_writers_of_one_file_never_share_a_temporary_one(tmp_path, monkeypa
     for writer in writers:
         writer.join()
     assert problems == []
-    assert len(set(seen)) == len(seen) == 160
-    assert all(path.suffix == ".txt" and atomic.PART.fullmatch(path.name) for path in seen)
+    assert len(set(observed)) == len(observed) == 160
+    assert all(path.suffix == ".txt" and atomic.PART.fullmatch(path.name) for path in observed)
     assert [path.name for path in tmp_path.iterdir()] == ["a.txt"]
     assert len(set((tmp_path / "a.txt").read_text())) == 1
 

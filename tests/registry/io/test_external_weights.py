@@ -29,16 +29,16 @@ def test_the_same_as_torch_reads(tmp_path):
     assert file.read_bytes().startswith(MAGIC)
     trusted = torch.load(file, weights_only=False)
     torch.save([STATE, REST], tmp_path / "new.pth")
-    for found in (read_weights(file), read_weights(tmp_path / "new.pth")):
-        torch.testing.assert_close(found[0], trusted[0], rtol=0, atol=0)
-        assert found[1] == REST
+    for result in (read_weights(file), read_weights(tmp_path / "new.pth")):
+        torch.testing.assert_close(result[0], trusted[0], rtol=0, atol=0)
+        assert result[1] == REST
 
 
 def test_tensors_of_one_storage_stay_together(tmp_path):
     whole = torch.rand(6)
-    found = read_weights(written(tmp_path / "a", [whole, whole[2:4]]))
-    found[0][2] = 7
-    assert found[1][0] == 7
+    result = read_weights(written(tmp_path / "a", [whole, whole[2:4]]))
+    result[0][2] = 7
+    assert result[1][0] == 7
 
 
 def test_code_is_refused_and_named(tmp_path):

@@ -95,8 +95,8 @@ def test_those_who_wait_come_one_after_the_other(tmp_path):
     def count():
         for _ in range(50):
             with locks.exclusive_lock(file):
-                found = int(number.read_text())
-                number.write_text(str(found + 1))
+                result = int(number.read_text())
+                number.write_text(str(result + 1))
 
     children = [forked(count) for _ in range(3)]
     threads = [threading.Thread(target=count) for _ in range(2)]
@@ -143,8 +143,10 @@ def test_without_locks_it_is_said_once_and_work_goes_on(tmp_path, monkeypatch, c
         with locks.exclusive_lock(tmp_path / "a" / ".claim", BUSY) as held:
             assert not held
             assert not (tmp_path / "a" / ".claim").exists()
-    said = capsys.readouterr().err
-    assert said.count("has no locks, so nothing keeps a second process from writing there.") == 1
+    fragment = capsys.readouterr().err
+    assert (
+        fragment.count("has no locks, so nothing keeps a second process from writing there.") == 1
+    )
 
 
 @posix_only
@@ -240,11 +242,11 @@ def test_a_disk_that_fills_up_keeps_the_last_checkpoint(tmp_path, finished):
         try:
             train(cfg, work, resume="auto")
         except OSError as error:
-            (tmp_path / "said").write_text(str(error))
+            (tmp_path / "fragment").write_text(str(error))
 
     assert code_of(forked(full)) == 0
-    said = (tmp_path / "said").read_text()
-    assert said.startswith(f"cannot write '{work / 'last.pth'}': File too large. ")
+    fragment = (tmp_path / "fragment").read_text()
+    assert fragment.startswith(f"cannot write '{work / 'last.pth'}': File too large. ")
     assert (work / "last.pth").read_bytes() == before
     assert not list(work.rglob(".*"))
     train(cfg, work, resume="auto")
@@ -254,17 +256,17 @@ def test_a_disk_that_fills_up_keeps_the_last_checkpoint(tmp_path, finished):
 
 
 def test_mmengine_writes_nothing_in_the_run(tmp_path, monkeypatch):
-    seen = []
+    observed = []
 
     class Watched(runner._Quiet):
         def __init__(self, **given):
             super().__init__(**given)
-            seen.extend(path.name for path in (tmp_path / "work").rglob("*"))
+            observed.extend(path.name for path in (tmp_path / "work").rglob("*"))
             assert Path(self.work_dir).is_dir()
 
     monkeypatch.setattr(runner, "_Quiet", Watched)
     train(tiny(tmp_path), tmp_path / "work")
-    assert seen == [".claim"]
+    assert observed == [".claim"]
 
 
 @posix_only

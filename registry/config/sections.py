@@ -1,0 +1,194 @@
+"""The sections of a config as dataclasses, and their validation."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Annotated, Any, Literal
+
+from registry._compat.signatures import accepts_old_names
+from registry.errors import ConfigError, did_you_mean
+from registry.typecheck import Part, check_arguments
+
+
+@accepts_old_names
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Data:
+    """The ``data`` section.
+
+    Attributes:
+        train: dataset of training pairs; absent when only the prior is trained on.
+        prior: dataset whose ``keypoints(index)`` are the unpaired poses.
+        prior_size: use only this many prior poses, drawn with ``train.seed``; None for all.
+        annotated: pass the labels of ``train`` to the losses; otherwise they never see them.
+        fit: annotated frames on which metrics fit their regressor or mean pose, and on which
+            baselines are fitted; they must not overlap with ``test``.
+        val: dataset that selects ``best.pth`` if ``train.evaluate_every`` is set, and that the
+            panels show; never the test split.
+        test: dataset on which the metrics are computed.
+        optional: ``fit``, ``test``, or both: labelled data that may be unavailable. If none of
+            the files and folders that such a dataset names (strings with a slash) exist, it is
+            skipped with a note, and so are the metrics that need it. If only some are missing,
+            that is an error. A dataset that an option sets (``data.test.root=...``) is required.
+        transforms: batch transforms of the training batches, in order.
+        workers: DataLoader workers; 0 loads in the training process.
+    """
+
+    train: Part | None = None
+    prior: Part | None = None
+    prior_size: int | None = None
+    annotated: bool = False
+    fit: Part | None = None
+    val: Part | None = None
+    test: Part | None = None
+    optional: Sequence[Literal["fit", "test"]] = ()
+    transforms: Sequence[Part] = ()
+    workers: int = 0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Group:
+    """Overrides for one parameter group: Adam's ``lr``, ``betas``, ``weight_decay``; ``clip``."""
+
+    lr: float = 0.0
+    betas: tuple[float, float] = (0.0, 0.0)
+    weight_decay: float = 0.0
+    clip: float | None = None
+
+
+@accepts_old_names
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Train:
+    """The ``train`` section.
+
+    Attributes:
+        iterations: optimizer steps.
+        batch_size: items per step and process.
+        micro_batches: gradient accumulation: split each batch into this many parts to save memory.
+            The optimizer steps stay the same, but batch norm sees only one part at a time.
+        checkpointing: recompute activations in the backward pass instead of storing them:
+            less memory, more time, the same result.
+        fsdp: with several processes, shard the weights, their gradients and
+            Adam's moments; for backbones that do not fit otherwise. Not with ``ema``, ``muon`` or
+            ``sync_batch_norm``.
+        lr, betas, weight_decay: of Adam, for every parameter group.
+        muon: train convolution kernels with Muon instead, at this multiple of ``lr``.
+        clip: maximum gradient norm of each parameter group; None for no clipping.
+        clip_each: clip the norm of each tensor separately instead.
+        clip_largest: clip the largest absolute entry instead of the norm, by scaling all.
+        groups: overrides per parameter group: ``{"critic": {"weight_decay": 0.0}}``.
+        lr_factors: ``(iteration, factor)`` points, interpolated linearly; two points at the same
+            iteration make a step: ``((60, 1.0), (60, 0.1))``; empty for a constant rate. They are
+            rescaled if an option changes ``train.iterations`` alone.
+        ema: decay of the weights' moving average, which is then evaluated; None to disable it.
+        init: part of the pipeline -> config whose trained weights it starts from
+            (``{"bottleneck": "keypointgan_h36m_regressor"}``), trained first if necessary;
+            ``"config:part"`` if the part has another name there.
+        amp: autocast to bfloat16.
+        compile: compile the pipeline with torch.compile.
+        sync_batch_norm: batch norm over the batches of all processes, as in FOMM; needs several
+            GPUs and is ignored otherwise (not yet tried on several GPUs).
+        seed: for weights, batches and augmentation.
+        timeout: seconds after which a distributed run ends because a process hangs: it sends no
+            heartbeat or makes no progress. Validation on rank 0 may take longer.
+        log_every, panels_every, checkpoint_every, evaluate_every: iterations; 0 for never.
+        hooks: additional hooks.
+    """
+
+    iterations: int
+    batch_size: int
+    micro_batches: int = 1
+    checkpointing: bool = False
+    fsdp: bool = False
+    lr: float
+    betas: tuple[float, float] = (0.9, 0.999)
+    weight_decay: float = 0.0
+    muon: float | None = None
+    clip: float | None = None
+    clip_each: bool = False
+    clip_largest: bool = False
+    groups: Mapping[str, Annotated[Mapping[str, Any], Group]] = field(default_factory=dict)
+    lr_factors: Sequence[tuple[float, float]] = ()
+    ema: float | None = None
+    init: Mapping[str, str] = field(default_factory=dict)
+    amp: bool = False
+    compile: bool = False
+    sync_batch_norm: bool = False
+    seed: int = 0
+    timeout: float = 600.0
+    log_every: int = 50
+    panels_every: int = 1000
+    checkpoint_every: int = 1000
+    evaluate_every: int = 0
+    hooks: Sequence[Part] = ()
+
+    def __post_init__(self) -> None:
+        """Raise ConfigError if micro-batches would differ in size, or options conflict."""
+        if self.fsdp and (self.ema is not None or self.muon or self.sync_batch_norm):
+            raise ConfigError(
+                "train.fsdp cannot be combined with train.ema, train.muon or "
+                "train.sync_batch_norm. Turn them off, or save memory with train.checkpointing."
+            )
+        if self.batch_size % self.micro_batches:
+            raise ConfigError(
+                f"train.micro_batches={self.micro_batches} does not divide the {self.batch_size} "
+                "items of a batch (train.batch_size)."
+            )
+
+
+@accepts_old_names
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Evaluate:
+    """The ``evaluate`` section.
+
+    Attributes:
+        metrics: protocol name -> metric.
+        crop: the source of the test crops: ``gt``, ``detector``, ``tracker`` or ``none``.
+        batch_size: frames per step.
+        max_items: evaluate this many test frames, evenly spaced; None for all.
+        fit_items: the same for the frames of ``data.fit``.
+    """
+
+    metrics: Mapping[str, Part] = field(default_factory=dict)
+    crop: str = "none"
+    batch_size: int = 64
+    max_items: int | None = None
+    fit_items: int | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Sections:
+    """All sections of a config, including its plugin modules and its init configs."""
+
+    model: Part
+    losses: Mapping[str, Part] = field(default_factory=dict)
+    data: Data = field(default_factory=Data)
+    train: Train
+    evaluate: Evaluate = field(default_factory=Evaluate)
+    plugins: Sequence[str] = ()
+    origins: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
+
+
+SECTIONS: dict[str, Any] = {"data": Data, "train": Train, "evaluate": Evaluate}
+SECTION_NAMES = tuple(Sections.__dataclass_fields__)
+
+
+def validate(cfg: Mapping[str, Any], path: str) -> None:
+    """Check the sections of a config: their keys, and the types and ranges of their values.
+
+    Constructors' arguments are checked when they are built.
+
+    Raises:
+        ConfigError: a key is unknown, a required one is missing, or a value is wrong.
+    """
+    if "model" not in cfg or "train" not in cfg:
+        raise ConfigError(f"{path}: a config needs the sections 'model' and 'train'.")
+    for key, value in cfg.items():
+        if isinstance(value, Mapping) and key not in SECTION_NAMES:
+            raise ConfigError(f"{path}: unknown section '{key}'.{did_you_mean(key, SECTION_NAMES)}")
+    check_arguments(Sections, {key: cfg[key] for key in SECTION_NAMES if key in cfg}, "")
+
+
+def parse_section(cfg: Mapping[str, Any], name: str) -> Any:
+    """Return the section ``data``, ``train`` or ``evaluate`` as its dataclass; builds nothing."""
+    return SECTIONS[name](**cfg.get(name, {}))

@@ -1,0 +1,76 @@
+"""The interfaces of components, one or more per role.
+
+A constructor takes other components by annotating an argument with one of these classes:
+``encoder: Encoder``. :func:`registry.build.build` reads the annotations, so a component in the
+wrong place is rejected before anything is built. A component need not inherit from its protocol. It
+is enough to have the methods, with the same argument names in the same order. Extra arguments need
+defaults, and those of a network's ``forward`` may have other names.
+
+Attributes and methods that have a default here are optional. Registering a class adds those that it
+lacks, so callers can rely on them. For shapes and fields see :mod:`registry.contract`.
+"""
+
+from registry._compat.import_paths import keep_old_names
+from registry.protocols.data import (
+    ClipDataset,
+    Dataset,
+    ImageDataset,
+    Reader,
+    Spline,
+    Transform,
+    Warp,
+)
+from registry.protocols.lookup import PROTOCOLS, get_role, required_methods, role_defaults
+from registry.protocols.metrics import Competitors, Metric
+from registry.protocols.networks import (
+    AppearanceEncoder,
+    BackgroundMotion,
+    Bottleneck,
+    Compositor,
+    Critic,
+    Decoder,
+    Encoder,
+    FramePredictor,
+    MotionDecoder,
+    MotionNetwork,
+    Network,
+    Predictor,
+    Prior,
+    Rasterizer,
+)
+from registry.protocols.training import Hook, Loss, Pipeline
+
+__all__ = [
+    "PROTOCOLS",
+    "AppearanceEncoder",
+    "BackgroundMotion",
+    "Bottleneck",
+    "ClipDataset",
+    "Competitors",
+    "Compositor",
+    "Critic",
+    "Dataset",
+    "Decoder",
+    "Encoder",
+    "FramePredictor",
+    "Hook",
+    "ImageDataset",
+    "Loss",
+    "Metric",
+    "MotionDecoder",
+    "MotionNetwork",
+    "Network",
+    "Pipeline",
+    "Predictor",
+    "Prior",
+    "Rasterizer",
+    "Reader",
+    "Spline",
+    "Transform",
+    "Warp",
+    "get_role",
+    "required_methods",
+    "role_defaults",
+]
+
+keep_old_names(__name__)

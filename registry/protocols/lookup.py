@@ -1,0 +1,80 @@
+"""The protocols of each role, and their required and optional members."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from registry.protocols.data import (
+    ClipDataset,
+    Dataset,
+    ImageDataset,
+    Reader,
+    Transform,
+    Warp,
+)
+from registry.protocols.metrics import Metric
+from registry.protocols.networks import (
+    AppearanceEncoder,
+    BackgroundMotion,
+    Bottleneck,
+    Compositor,
+    Critic,
+    Decoder,
+    Encoder,
+    FramePredictor,
+    MotionDecoder,
+    MotionNetwork,
+    Network,
+    Predictor,
+    Prior,
+    Rasterizer,
+)
+from registry.protocols.training import Hook, Loss, Pipeline
+
+PROTOCOLS: dict[str, tuple[type, ...]] = {
+    "encoders": (Encoder, AppearanceEncoder),
+    "bottlenecks": (Bottleneck,),
+    "rasterizers": (Rasterizer,),
+    "decoders": (Decoder, MotionDecoder),
+    "compositors": (Compositor,),
+    "motions": (MotionNetwork, BackgroundMotion),
+    "losses": (Loss,),
+    "priors": (Prior,),
+    "critics": (Critic,),
+    "predictors": (Predictor, FramePredictor),
+    "pipelines": (Pipeline,),
+    "datasets": (Dataset, ImageDataset, ClipDataset),
+    "readers": (Reader,),
+    "transforms": (Transform,),
+    "warps": (Warp,),
+    "metrics": (Metric,),
+    "hooks": (Hook,),
+}
+
+
+def role_defaults(role: str) -> dict[str, Any]:
+    """Return the optional attributes and methods of a role, with their defaults."""
+    defaults: dict[str, Any] = {}
+    for protocol in reversed(PROTOCOLS[role]):  # the first one has priority
+        for base in reversed(protocol.__mro__):
+            if base is Network:
+                defaults |= {"example": None, "fetches_weights": False}
+            elif base.__module__.startswith(f"{__package__}."):
+                members = {k: v for k, v in vars(base).items() if not k.startswith("_")}
+                defaults |= {k: v for k, v in members.items() if not _is_abstract(v)}
+    return defaults
+
+
+def _is_abstract(value: Any) -> bool:
+    return bool(getattr(value, "__isabstractmethod__", False))
+
+
+def required_methods(protocol: type) -> dict[str, Any]:
+    """Return the methods that a component of a protocol must have, by name."""
+    members = {name: value for base in protocol.__mro__ for name, value in vars(base).items()}
+    return {name: value for name, value in members.items() if _is_abstract(value)}
+
+
+def get_role(protocol: Any) -> str | None:
+    """Return the role of a protocol; None for anything else."""
+    return next((role for role, protocols in PROTOCOLS.items() if protocol in protocols), None)
