@@ -1,4 +1,4 @@
-"""Finished models: list them, load them, check them, publish them.
+"""The model zoo: list, load, apply, fit, verify and publish models.
 
 Importing this package and listing entries load neither torch nor mmengine nor the Hub's client;
 each function imports what it needs when it is first used.
@@ -25,52 +25,66 @@ def _check_origin() -> None:
     """
     folder = Path(__file__).resolve().parents[1]
     for name in ("registry", "components"):
-        ours = folder / name / "__init__.py"
+        expected = folder / name / "__init__.py"
         spec = find_spec(name)
         if spec is None:
-            raise ImportError(f"keypoint-zoo is incomplete: {ours} is missing. Reinstall it.")
-        found = Path(spec.origin or next(iter(spec.submodule_search_locations or ()))).resolve()
-        if found != ours:
+            raise ImportError(f"keypoint-zoo is incomplete: {expected} is missing. Reinstall it.")
+        actual = Path(spec.origin or next(iter(spec.submodule_search_locations or ()))).resolve()
+        if actual != expected:
             raise ImportError(
-                f"{found} shadows {ours} of keypoint-zoo: 'import {name}' finds it first. Rename "
-                "it, or run Python from another folder."
+                f"{actual} shadows {expected} of keypoint-zoo: 'import {name}' finds it first. "
+                "Rename it, or run Python from another folder."
             )
 
 
 _check_origin()
 
 from zoo._compat import import_paths as _import_paths  # noqa: E402
-from zoo.catalog.index import Entry as Entry  # noqa: E402
+from zoo.catalog.entry import Entry as Entry  # noqa: E402
 from zoo.catalog.index import register_index as register_index  # noqa: E402
 from zoo.models.listing import list_entries as list  # noqa: E402
 from zoo.models.listing import names as names  # noqa: E402
 
 if TYPE_CHECKING:
+    from zoo.fewshot.fit import fit as fit
     from zoo.hub.repository import push as push
+    from zoo.inference.predict import predict as predict
+    from zoo.models.architecture import architectures as architectures
+    from zoo.models.doctor import doctor as doctor
     from zoo.models.export import export as export
-    from zoo.models.export import features as features
-    from zoo.models.load import architectures as architectures
+    from zoo.models.features import features as features
+    from zoo.models.info import info as info
     from zoo.models.load import build as build
     from zoo.models.load import load as load
-    from zoo.models.locate import doctor as doctor
-    from zoo.models.locate import info as info
-    from zoo.models.locate import pull as pull
+    from zoo.models.model import Model as Model
+    from zoo.models.pull import pull as pull
     from zoo.models.save import save as save
     from zoo.models.verify import verify as verify
 
-LAZY = {
-    **dict.fromkeys(("architectures", "build", "load"), "models.load"),
-    **dict.fromkeys(("doctor", "info", "pull"), "models.locate"),
-    **dict.fromkeys(("export", "features"), "models.export"),
-    **{"push": "hub.repository", "save": "models.save", "verify": "models.verify"},
+# public name -> the module that defines it, imported on first use
+_LAZY_IMPORTS = {
+    "Model": "zoo.models.model",
+    "architectures": "zoo.models.architecture",
+    "build": "zoo.models.load",
+    "doctor": "zoo.models.doctor",
+    "export": "zoo.models.export",
+    "features": "zoo.models.features",
+    "fit": "zoo.fewshot.fit",
+    "info": "zoo.models.info",
+    "load": "zoo.models.load",
+    "predict": "zoo.inference.predict",
+    "pull": "zoo.models.pull",
+    "push": "zoo.hub.repository",
+    "save": "zoo.models.save",
+    "verify": "zoo.models.verify",
 }
-__all__ = ["Entry", "list", "names", "register_index", *LAZY]
+__all__ = ["Entry", "list", "names", "register_index", *_LAZY_IMPORTS]
 
 
 def __getattr__(name: str) -> Any:
-    if name not in LAZY:
+    if name not in _LAZY_IMPORTS:
         return _import_paths.lookup(__name__, name)
-    return getattr(import_module(f"zoo.{LAZY[name]}"), name)
+    return getattr(import_module(_LAZY_IMPORTS[name]), name)
 
 
 def __dir__() -> Any:

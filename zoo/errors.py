@@ -1,4 +1,4 @@
-"""The errors of the zoo: the text says what, why and what to do; the cause is chained."""
+"""The errors of the zoo: each message says what went wrong, why, and what to do."""
 
 from __future__ import annotations
 
@@ -6,12 +6,13 @@ from typing import Any
 
 from zoo._compat.import_paths import keep_old_names
 
-MAX_TEXT = 2000  # characters of a message
+MAX_MESSAGE_CHARS = 2000
+# exit codes of the command line
 OK, FAILED, USAGE, NOT_FOUND, NETWORK, ACCESS, INCOMPATIBLE, PARTIAL = range(8)
 
 
 def escape_control_characters(text: str) -> str:
-    r"""Return a text in which characters that could change what a terminal shows are escaped.
+    r"""Escape the characters that could change what a terminal shows.
 
     Example:
         >>> escape_control_characters("\x1b[2J")
@@ -29,15 +30,17 @@ class ZooError(Exception):
 
     exit_code = FAILED
 
-    def __init_subclass__(cls, code: int | None = None, **more: Any) -> None:
-        super().__init_subclass__(**more)
+    def __init_subclass__(cls, code: int | None = None, **kwargs: Any) -> None:
+        super().__init_subclass__(**kwargs)
         cls.exit_code = cls.exit_code if code is None else code
 
     def __str__(self) -> str:
-        # KeyError would add quotes; an entry's text could be endless or contain terminal codes
+        # KeyError would add quotes; text from a package may be huge or contain terminal codes
         text = str(self.args[0]) if self.args else ""
-        plain = escape_control_characters(text[: MAX_TEXT + 1])
-        return plain if len(text) <= MAX_TEXT else f"{plain} ... ({len(text)} characters)"
+        escaped = escape_control_characters(text[: MAX_MESSAGE_CHARS + 1])
+        return (
+            escaped if len(text) <= MAX_MESSAGE_CHARS else f"{escaped} ... ({len(text)} characters)"
+        )
 
 
 class UnknownEntryError(ZooError, KeyError, code=NOT_FOUND):
@@ -56,7 +59,7 @@ class NoWeightsError(ZooError, FileNotFoundError, code=NOT_FOUND):
     """The entry is known, but has no weights; the text has one line per way to get some."""
 
     def __str__(self) -> str:
-        lines = str(self.args[0] if self.args else "")[:MAX_TEXT].split("\n")
+        lines = str(self.args[0] if self.args else "")[:MAX_MESSAGE_CHARS].split("\n")
         return "\n".join(map(escape_control_characters, lines))
 
 

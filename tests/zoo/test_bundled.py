@@ -27,8 +27,8 @@ def photos():
 
 def landmarks(model, images):
     """Return (N, K, 2) in pixels of the images."""
-    ready = model.preprocess(images)
-    return ready.to_original(model.predict(ready.images).landmarks.xy)
+    preprocessed = model.preprocess(images)
+    return preprocessed.to_original(model.predict(preprocessed.images).landmarks.xy)
 
 
 def test_they_are_there_and_small():
@@ -48,22 +48,24 @@ def test_each_computes_what_it_did_when_it_was_trained(name):
 
 @pytest.mark.parametrize("name", NAMES)
 def test_each_says_how_it_was_made_and_how_good_it_is(name):
-    told = zoo.info(name)
-    training = told.config["training"]
+    reported = zoo.info(name)
+    training = reported.config["training"]
     assert {"dataset", "steps", "seed", "hardware", "config", "commit"} <= set(training)
-    cfg = load_config(told.entry.config, training.get("overrides"))
+    cfg = load_config(reported.entry.config, training.get("overrides"))
     last = training["selection"] == "last"  # else the best on the validation set
     assert last == (training["steps"] == cfg["train"]["iterations"])
-    assert {result["protocol"] for result in told.entry.results} == set(cfg["evaluate"]["metrics"])
-    for result in told.entry.results:
+    assert {result["protocol"] for result in reported.entry.results} == set(
+        cfg["evaluate"]["metrics"]
+    )
+    for result in reported.entry.results:
         assert result["origin"] == "ours"
         assert "untrained" in result["baselines"]
         low, high = result["interval"]
         assert low <= result["value"] <= high
-    assert told.entry.license == "apache-2.0"
+    assert reported.entry.license == "apache-2.0"
     model = zoo.load(name)
-    assert sum(value.numel() for value in model.parameters()) == told.parameters
-    assert told.flops > 1e6
+    assert sum(value.numel() for value in model.parameters()) == reported.parameters
+    assert reported.flops > 1e6
 
 
 @pytest.mark.parametrize("name", NAMES)
@@ -71,23 +73,25 @@ def test_landmarks_of_an_enlarged_photo_are_the_enlarged_landmarks(name, photos)
     model = zoo.load(name)
     side = (model.preprocess.image_size,) * 2
     small = [cv2.resize(photo, side, interpolation=cv2.INTER_AREA) for photo in photos]
-    found = landmarks(model, small)
+    actual = landmarks(model, small)
     # whole pixels repeated: the model sees exactly the same
     large = [image.repeat(3, axis=0).repeat(5, axis=1) for image in small]
-    expected = (found + 0.5) * (5, 3) - 0.5  # pixel centres at integers
+    expected = (actual + 0.5) * (5, 3) - 0.5  # pixel centres at integers
     assert landmarks(model, large) == pytest.approx(expected, abs=1e-2)
-    assert found.std(axis=0).mean() > 1  # pixels: they follow the figure
+    assert actual.std(axis=0).mean() > 1  # pixels: they follow the figure
 
 
 @pytest.mark.parametrize("name", NAMES)
 def test_what_a_model_sees_turns_over_with_the_photo(name, photos):
     model = zoo.load(name)
-    ready = model.preprocess(photos)
+    preprocessed = model.preprocess(photos)
     over = model.preprocess([np.ascontiguousarray(photo[:, ::-1]) for photo in photos])
-    torch.testing.assert_close(over.images, ready.images.flip(-1), atol=1 / 255, rtol=0)
-    xy = model.predict(ready.images).landmarks.xy
+    torch.testing.assert_close(over.images, preprocessed.images.flip(-1), atol=1 / 255, rtol=0)
+    xy = model.predict(preprocessed.images).landmarks.xy
     mirrored = over.to_original(xy * torch.tensor([-1.0, 1.0]))
-    assert mirrored == pytest.approx(ready.to_original(xy) * (-1, 1) + (SIZE - 1, 0), abs=1e-3)
+    assert mirrored == pytest.approx(
+        preprocessed.to_original(xy) * (-1, 1) + (SIZE - 1, 0), abs=1e-3
+    )
 
 
 # Not the factorized model and the forecast on it: a puppet's left and right limbs do not look
@@ -100,15 +104,15 @@ def test_landmarks_keep_their_place_when_the_photo_is_turned_over(name, photos):
     discovered landmarks have no sides.
     """
     model = zoo.load(name)
-    found = landmarks(model, photos)
+    actual = landmarks(model, photos)
     mirrored = landmarks(model, [np.ascontiguousarray(photo[:, ::-1]) for photo in photos])
 
     def apart(points):
         """Return the mean distance from each point to the nearest one found."""
-        return np.linalg.norm(points[:, :, None] - found[:, None], axis=-1).min(axis=2).mean()
+        return np.linalg.norm(points[:, :, None] - actual[:, None], axis=-1).min(axis=2).mean()
 
     back = mirrored * (-1, 1) + (SIZE - 1, 0)
-    assert apart(back) < 0.75 * apart(np.roll(found, 1, axis=0))
+    assert apart(back) < 0.75 * apart(np.roll(actual, 1, axis=0))
     # half a pixel of the photo aside, or not turned back at all, is worse
     assert apart(back) < apart(mirrored)
 
@@ -117,12 +121,12 @@ def test_landmarks_keep_their_place_when_the_photo_is_turned_over(name, photos):
 def test_names_folders_and_the_default_precision(name, photos):
     model = zoo.load(name)
     again = zoo.load(Path(all_entries()[name].folder))
-    ready = model.preprocess(photos[:2])
-    for mine, theirs in zip(model.state_dict().values(), again.state_dict().values()):
-        assert torch.equal(mine, theirs)
+    preprocessed = model.preprocess(photos[:2])
+    for mine, reference in zip(model.state_dict().values(), again.state_dict().values()):
+        assert torch.equal(mine, reference)
     assert {p.dtype for p in model.parameters()} == {torch.float32}
-    xy = model.predict(ready.images).landmarks.xy
-    assert torch.equal(xy, again.predict(ready.images).landmarks.xy)
+    xy = model.predict(preprocessed.images).landmarks.xy
+    assert torch.equal(xy, again.predict(preprocessed.images).landmarks.xy)
     assert xy.shape == (2, model.keypoints["count"], 2)
     assert xy.abs().max() <= 1.2
 

@@ -12,7 +12,7 @@ from zoo.errors import AmbiguousReferenceError
 from zoo.package.reader import is_run
 from zoo.package.schema import is_repo_id
 
-FORMS = (
+REFERENCE_FORMS = (
     "the name of a zoo entry, hf:owner/name for a Hub repository, or the path of a package, of a "
     "run's folder or of its checkpoint (.pth)"
 )
@@ -60,23 +60,24 @@ def parse_reference(ref: str | Path, revision: str | None = None) -> Reference:
         Reference(kind='hub', value='lab/factorized-bbc', revision='v1')
     """
     if isinstance(ref, os.PathLike):
-        return _local(os.fspath(ref), revision)
+        return _local_reference(os.fspath(ref), revision)
     if not isinstance(ref, str):
-        raise AmbiguousReferenceError(f"{ref!r} is not a reference. Write {FORMS}.")
+        raise AmbiguousReferenceError(f"{ref!r} is not a reference. Write {REFERENCE_FORMS}.")
     if ref.startswith("dir:"):
-        return _local(os.path.expanduser(ref.removeprefix("dir:")), revision)
-    value, at, own = ref.partition("@")
+        return _local_reference(os.path.expanduser(ref.removeprefix("dir:")), revision)
+    value, separator, inline_revision = ref.partition("@")
     path = os.path.expanduser(ref)
     # repositories are never ambiguous; zoo names have priority over paths
-    if not ref.startswith("hf:") and not is_known(value) and _is_model(path):
-        return _local(path, revision)
-    if at and not own:
+    if not ref.startswith("hf:") and not is_known(value) and _is_package_or_run(path):
+        return _local_reference(path, revision)
+    if separator and not inline_revision:
         raise AmbiguousReferenceError(f"'{ref}' has no revision after the @. Add one, or drop it.")
-    if own and revision is not None and own != revision:
+    if inline_revision and revision is not None and inline_revision != revision:
         raise AmbiguousReferenceError(
-            f"'{ref}' names the revision '{own}', but revision= is '{revision}'. Give only one."
+            f"'{ref}' names the revision '{inline_revision}', but revision= is '{revision}'. Give "
+            "only one."
         )
-    revision = own or revision
+    revision = inline_revision or revision
     if value.startswith("hf:"):
         repo_id = value.removeprefix("hf:").removeprefix("//")
         if not is_repo_id(repo_id):
@@ -85,15 +86,15 @@ def parse_reference(ref: str | Path, revision: str | None = None) -> Reference:
                 "hf:owner/name@revision (letters, digits, '.', '_', '-'), or dir:path for a folder."
             )
         return Reference("hub", repo_id, revision)
-    _check_bare(value, ref)
+    _check_entry_name(value, ref)
     return Reference("name", value, revision)
 
 
-def _is_model(path: str) -> bool:
+def _is_package_or_run(path: str) -> bool:
     return is_run(path) or os.path.isfile(os.path.join(path, "manifest.json"))
 
 
-def _local(path: str, revision: str | None) -> Reference:
+def _local_reference(path: str, revision: str | None) -> Reference:
     if not path:
         raise AmbiguousReferenceError(
             "'dir:' has no path. Write dir:path, or dir:. for the current folder."
@@ -106,10 +107,10 @@ def _local(path: str, revision: str | None) -> Reference:
     return Reference("run" if is_run(path) else "dir", path, None)
 
 
-def _check_bare(value: str, ref: str) -> None:
+def _check_entry_name(value: str, ref: str) -> None:
     """Check that a bare word can only be meant as the name of a zoo entry."""
     if not value or value != value.strip() or ":" in value:
-        raise AmbiguousReferenceError(f"'{ref}' is not a reference. Write {FORMS}.")
+        raise AmbiguousReferenceError(f"'{ref}' is not a reference. Write {REFERENCE_FORMS}.")
     if value.endswith((".py", ".json")):
         raise AmbiguousReferenceError(
             f"'{ref}' is a config and has no weights. Give the folder of its run, or a checkpoint "
@@ -119,11 +120,12 @@ def _check_bare(value: str, ref: str) -> None:
         raise AmbiguousReferenceError(
             f"the folder '{value}' holds neither a package (manifest.json) nor a run (config.json "
             f"and {' or '.join(CHECKPOINTS)}), and there is no zoo entry of that name. Give "
-            f"{FORMS}."
+            f"{REFERENCE_FORMS}."
         )
     if is_repo_id(value):
         raise AmbiguousReferenceError(
-            f"there is no '{value}'. For a Hub repository write 'hf:{ref}'; otherwise give {FORMS}."
+            f"there is no '{value}'. For a Hub repository write 'hf:{ref}'; otherwise give "
+            f"{REFERENCE_FORMS}."
         )
     if "/" in value or "\\" in value:
-        raise AmbiguousReferenceError(f"there is no '{value}'. Give {FORMS}.")
+        raise AmbiguousReferenceError(f"there is no '{value}'. Give {REFERENCE_FORMS}.")

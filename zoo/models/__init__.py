@@ -1,1 +1,1 @@
-"""What stands behind ``zoo.load``, ``zoo.save`` and their siblings."""
+"""Finding, loading, checking, exporting and saving models: ``zoo.load`` and its siblings."""

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import copy
 import json
+import math
 import os
 import re
 import warnings
-from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from importlib.util import find_spec
@@ -19,23 +19,22 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
-from registry._compat.configs import AliasedDict
-from registry.contract import as_encoding, need
 from registry.errors import did_you_mean
 from registry.io.atomic import atomic_write
 from zoo._compat.torchscript import read_torchscript, write_torchscript
 from zoo.errors import INCOMPATIBLE, IntegrityError, ZooError
+from zoo.models.model import Model
 from zoo.package.writer import staging_folder
 
 Format = Literal["onnx", "torch_export", "torchscript"]
 Part = Literal["detector", "renderer"]
 Batch = tuple[Tensor, ...]  # the inputs of a part, or its outputs
 
-PARTS = {"detector": "predict", "renderer": "reconstruct"}  # part -> its method
-FIELDS = ("xy", "cov", "affine", "score")  # of landmarks, which a detector returns
-NOTE = "keypoint-zoo.json"  # the description inside the file
-BATCHES = (1, 3)  # compared; traced with another size, so that hard-coded sizes are found
-TRACED = 2
+PART_METHODS = {"detector": "predict", "renderer": "reconstruct"}  # part -> its method
+LANDMARK_FIELDS = ("xy", "cov", "affine", "score")  # what an exported detector may return
+METADATA_KEY = "keypoint-zoo.json"  # the description inside the file
+CHECK_BATCH_SIZES = (1, 3)
+TRACE_BATCH_SIZE = 2  # not among those that are checked, so that a hard-coded batch size is found
 # Landmarks: 1/2000 of the image's side, far below what the papers' metrics resolve. Images: 2.5 of
 # 255 grey levels, since on a busy background such a small shift changes a pixel that much.
 # Measured differences are at least 30 times smaller; those of wrong exports are as large as the
@@ -69,8 +68,8 @@ class Detector(nn.Module):
         self.pipeline, self.outputs = pipeline, tuple(outputs)
 
     def forward(self, images: Tensor) -> Batch:
-        found = self.pipeline.predict(images).landmarks
-        return tuple(getattr(found, name) for name in self.outputs)
+        landmarks = self.pipeline.predict(images).landmarks
+        return tuple(getattr(landmarks, name) for name in self.outputs)
 
 
 class Renderer(nn.Module):
@@ -88,7 +87,7 @@ class Renderer(nn.Module):
 
 
 def export(
-    model: Any,
+    model: nn.Module,
     out: str | Path,
     format: Format,
     *,
@@ -102,9 +101,9 @@ def export(
     inputs and outputs in the metadata or extra file ``keypoint-zoo.json``.
 
     Args:
-        model: a pipeline, as ``zoo.load`` returns it; it is not changed.
+        model: a :class:`zoo.Model` or a plain pipeline; it is not changed.
         out: the file, ``.onnx``, ``.pt2`` or ``.pt``; replaced only if the new file passes.
-        format: ``onnx`` (tried with torch 2.13 to 2.16; 2.6 is too old for today's onnxscript),
+        format: ``onnx`` (tried with torch 2.13 to 2.16; 2.6 is too old for current onnxscript),
             ``torch_export``, or ``torchscript`` (torch before 2.16).
         part: ``detector``: images -> xy, and cov, affine and score if the landmarks have them;
             ``renderer``: source, driving -> render.
@@ -117,152 +116,113 @@ def export(
         IntegrityError: the file does not compute what the model does.
     """
     out = Path(out)
-    write, read = _tools(format, out)
-    method = PARTS.get(part)
+    write, read = _get_backend(format, out)
+    method = PART_METHODS.get(part)
     if method is None:
-        raise ExportError(f"there is no part '{part}'.{did_you_mean(part, PARTS)}")
+        raise ExportError(f"there is no part '{part}'.{did_you_mean(part, PART_METHODS)}")
     if not hasattr(model, method):
         raise ExportError(f"{type(model).__name__} has no {part}: it lacks a method {method}().")
-    size = _size(model, images)
-    pictures = _puppets(size) if images is None else images.detach().float().cpu()
-    random = torch.Generator().manual_seed(0)
+    size = _get_image_size(model, images)
+    test_images = _generate_images(size) if images is None else images.detach().float().cpu()
+    generator = torch.Generator().manual_seed(0)
     with torch.no_grad():
-        net = _net(model, part, pictures)
-        note = {
-            **{"part": part, "inputs": net.inputs, "outputs": net.outputs, "image_size": size},
-            **{"range": [0, 1], "keypoints": getattr(model, "keypoints", None)},
+        net = _wrap_for_export(model, part, test_images)
+        description = {
+            "part": part,
+            "inputs": net.inputs,
+            "outputs": net.outputs,
+            "image_size": size,
+            "range": [0, 1],
+            "keypoints": getattr(model, "keypoints", None),
         }
-        batches = _inputs(net.inputs, pictures, random)
-        expected = _called_only(net, batches)
-        shape = (TRACED, 3, size, size)  # separate tensors: one used twice is traced as one input
-        example = tuple(torch.rand(shape, generator=random) for _ in net.inputs)
+        batches = _make_test_batches(net.inputs, test_images, generator)
+        expected = _run_and_prune(net, batches)
+        shape = (
+            TRACE_BATCH_SIZE,
+            3,
+            size,
+            size,
+        )  # separate tensors: one used twice is traced as one input
+        example = tuple(torch.rand(shape, generator=generator) for _ in net.inputs)
         # a temporary folder beside it: whatever an exporter leaves there is removed
-        with staging_folder(out) as folder, atomic_write(out) as whole:
+        with staging_folder(out) as folder, atomic_write(out) as target:
             draft = folder / out.name
             try:
-                write(net, example, draft, json.dumps(note))
+                write(net, example, draft, json.dumps(description))
             except Exception as error:  # exporters raise all kinds of errors
                 raise ExportError(
                     f"{type(model).__name__}'s {part} cannot be exported as {format} by torch "
-                    f"{torch.__version__}: {_line(error)}"
+                    f"{torch.__version__}: {_first_line(error)}"
                 ) from error
-            differences = _compare(net.outputs, read(draft), batches, expected)
-            worst = max(differences, key=lambda name: _rank(differences[name]))
+            differences = _max_differences(net.outputs, read(draft), batches, expected)
+            worst = max(differences, key=lambda name: _nan_last(differences[name]))
             if not differences[worst] <= TOLERANCE[part]:
                 raise IntegrityError(
                     f"{out.name} does not compute what the model does: {worst} differs by "
                     f"{differences[worst]:.2g}, more than {TOLERANCE[part]:g}. Nothing was written."
                 )
-            draft.replace(whole)
+            draft.replace(target)
     return ExportResult(out, differences, net.inputs, net.outputs)
 
 
-def features(model: Any, images: Tensor, names: Sequence[str] | None = None) -> dict[str, Tensor]:
-    """Return the intermediate maps of a model's keypoint encoder.
-
-    Args:
-        model: a pipeline, as ``zoo.load`` returns it.
-        images: (B, 3, S, S) in [0, 1].
-        names: modules of the encoder, as in ``named_modules``; None for its direct children, with
-            lists and sequences of layers, and an encoder inside, replaced by their members.
-
-    Returns:
-        Copies of the outputs of these modules, in the order of their calls, and finally ``pose``,
-        the input of the bottleneck. A module's second call is ``name@2``, the first of several
-        tensors ``name[0]``; gradients flow through them.
-
-    Raises:
-        ExportError: the model has no encoder, or the encoder has no module of that name.
-    """
-    encoder = getattr(getattr(model, "image_pipeline", model), "encoder", None)
-    if encoder is None:
-        raise ExportError(f"{type(model).__name__} has no encoder, and so no features.")
-    known = {name: module for name, module in encoder.named_modules() if name}
-    # the modules of an encoder inside another one, such as encoders/anchored, need no prefix
-    known = {name.removeprefix("encoder."): module for name, module in known.items()} | known
-    for name in names or ():
-        if name not in known:
-            raise ExportError(f"the encoder has no module '{name}'.{did_you_mean(name, known)}")
-    wanted = [] if names is None else list(names)
-    for name, module in encoder.named_children() if names is None else ():
-        listed = isinstance(module, (nn.ModuleList, nn.Sequential)) or name == "encoder"
-        inner = [f"{name}.{key}" for key, _ in module.named_children()]
-        wanted += inner if listed else [name]
-    maps: dict[str, Tensor] = {}
-    calls: Counter[str] = Counter()
-
-    def keep(name: str, output: Any) -> None:
-        calls[name] += 1
-        place = name if calls[name] == 1 else f"{name}@{calls[name]}"
-        if isinstance(output, Tensor):
-            maps[place] = output.clone()
-        elif isinstance(output, (list, tuple)):
-            maps.update({f"{place}[{i}]": part.clone() for i, part in enumerate(output)})
-
-    hooks = [
-        known[name].register_forward_hook(lambda _, args, output, name=name: keep(name, output))
-        for name in dict.fromkeys(wanted)
-    ]
-    try:
-        found = encoder(images)
-    finally:
-        for handle in hooks:
-            handle.remove()
-    maps["pose"] = need(as_encoding(found), "maps")
-    return AliasedDict(maps, {key.removeprefix("encoder."): key for key in maps})
-
-
-def _net(model: Any, part: str, pictures: Tensor) -> Any:
+def _wrap_for_export(model: nn.Module, part: str, test_images: Tensor) -> Detector | Renderer:
     """Return a copy of the model as a network from tensors to tensors."""
-    pipeline = copy.deepcopy(model).float().cpu().requires_grad_(False)
-    vars(pipeline).pop("predict", None)  # the class's method takes only tensors: can be traced
+    pipeline: Any = copy.deepcopy(model).float().cpu().requires_grad_(False)
+    # Only the pipeline's own predict can be traced: Model.predict checks the values of its input.
+    if isinstance(pipeline, Model):
+        pipeline.__class__ = pipeline.pipeline_class  # type: ignore[assignment]
+    vars(pipeline).pop("predict", None)  # a wrapper set on the instance
     pipeline.to(memory_format=torch.contiguous_format)  # the only one torch.export.save supports
     if part == "renderer":
         return Renderer(pipeline).eval()
-    found = pipeline.eval().predict(pictures[:1]).landmarks
-    if not found.xy.shape[1]:
+    landmarks = pipeline.eval().predict(test_images[:1]).landmarks
+    if not landmarks.xy.shape[1]:
         raise ExportError(f"{type(model).__name__} has no {part}: it finds no landmarks.")
-    fields = [name for name in FIELDS if getattr(found, name) is not None]
+    fields = [name for name in LANDMARK_FIELDS if getattr(landmarks, name) is not None]
     return Detector(pipeline, fields).eval()
 
 
-def _size(model: Any, images: Tensor | None) -> int:
-    """Return the side of the model's images; ``images``, if any, must have it."""
-    side = getattr(getattr(model, "preprocess", None), "image_size", None)
+def _get_image_size(model: nn.Module, images: Tensor | None) -> int:
+    """Return the model's image size; ``images``, if any, must have it."""
+    size = getattr(getattr(model, "preprocess", None), "image_size", None)
     if images is not None:
-        shape, side = tuple(images.shape), side or images.shape[-1]
-        if not shape[0] or shape[1:] != (3, side, side) or not images.is_floating_point():
+        shape, size = tuple(images.shape), size or images.shape[-1]
+        if not shape[0] or shape[1:] != (3, size, size) or not images.is_floating_point():
             raise ExportError(
-                f"images must be (N, 3, {side}, {side}) in [0, 1], not {shape} {images.dtype}. "
+                f"images must be (N, 3, {size}, {size}) in [0, 1], not {shape} {images.dtype}. "
                 "Pass them through model.preprocess."
             )
-    if side is None:
+    if size is None:
         raise ExportError("the model does not state the size of its images. Give images=.")
-    return int(side)
+    return int(size)
 
 
-def _puppets(size: int) -> Tensor:
+def _generate_images(size: int) -> Tensor:
     from components.datasets.puppets import Puppets
 
-    frames = Puppets(split="test", clips=max(BATCHES), frames_per_clip=2, image_size=size)
-    images = np.stack([frames.image(2 * i) for i in range(max(BATCHES))])
+    dataset = Puppets(
+        split="test", clips=max(CHECK_BATCH_SIZES), frames_per_clip=2, image_size=size
+    )
+    images = np.stack([dataset.image(2 * i) for i in range(max(CHECK_BATCH_SIZES))])
     return torch.from_numpy(images).permute(0, 3, 1, 2).float() / 255
 
 
-def _inputs(names: Sequence[str], pictures: Tensor, random: torch.Generator) -> list[Batch]:
-    """Return inputs of each batch size: noise, and the pictures, each driven by the next one."""
+def _make_test_batches(
+    names: Sequence[str], test_images: Tensor, generator: torch.Generator
+) -> list[Batch]:
+    """Return inputs of each batch size: noise, and the images, each driven by the next one."""
     batches: list[Batch] = []
-    for count in BATCHES:
-        shape = (len(names), count, *pictures.shape[1:])
-        batches.append(tuple(torch.rand(shape, generator=random)))
-        for start in range(0, len(pictures), count):
-            own = range(start, start + count)
-            turned = ([(k + i) % len(pictures) for k in own] for i in range(len(names)))
-            batches.append(tuple(pictures[order] for order in turned))
+    for batch_size in CHECK_BATCH_SIZES:
+        shape = (len(names), batch_size, *test_images.shape[1:])
+        batches.append(tuple(torch.rand(shape, generator=generator)))
+        for start in range(0, len(test_images), batch_size):
+            indices = range(start, start + batch_size)
+            shifted = ([(k + i) % len(test_images) for k in indices] for i in range(len(names)))
+            batches.append(tuple(test_images[order] for order in shifted))
     return batches
 
 
-def _called_only(net: Any, batches: Sequence[Batch]) -> list[Batch]:
+def _run_and_prune(net: Detector | Renderer, batches: Sequence[Batch]) -> list[Batch]:
     """Return the outputs, and remove every part of ``net`` that was not called for them."""
     called: set[nn.Module] = set()
     hooks = [m.register_forward_hook(lambda m, *_: called.add(m)) for m in net.modules()]
@@ -281,90 +241,105 @@ def _called_only(net: Any, batches: Sequence[Batch]) -> list[Batch]:
     return outputs
 
 
-def _compare(
+def _max_differences(
     names: Sequence[str],
     exported: Callable[..., Sequence[Tensor]],
     batches: Sequence[Batch],
     expected: Sequence[Batch],
 ) -> dict[str, float]:
     """Return the maximum difference of each output; infinite if the shapes differ."""
-    worst = dict.fromkeys(names, 0.0)
+    differences = dict.fromkeys(names, 0.0)
     for batch, outputs in zip(batches, expected, strict=True):
         try:
-            found = list(exported(*batch))
+            actual = list(exported(*batch))
         except Exception as error:  # runtimes raise all kinds, mostly for a hard-coded batch size
             raise IntegrityError(
-                f"the exported file fails on a batch of {len(batch[0])}: {_line(error)}"
+                f"the exported file fails on a batch of {len(batch[0])}: {_first_line(error)}"
             ) from error
-        for name, a, b in zip(names, found, outputs, strict=True):
-            apart = (a - b).abs().max().item() if a.shape == b.shape else float("inf")
-            worst[name] = max(worst[name], apart, key=_rank)
-    return worst
+        for name, actual_output, expected_output in zip(names, actual, outputs, strict=True):
+            difference = (
+                (actual_output - expected_output).abs().max().item()
+                if actual_output.shape == expected_output.shape
+                else float("inf")
+            )
+            differences[name] = max(differences[name], difference, key=_nan_last)
+    return differences
 
 
-def _line(error: Exception) -> str:
+def _first_line(error: Exception) -> str:
     """Return the first line of an error, without colours; its cause has the rest."""
     first = str(error).strip().partition("\n")[0]
     return f"{type(error).__name__}: " + re.sub(r"\x1b\[\d*m", "", first)
 
 
-def _rank(difference: float) -> tuple[bool, float]:
-    return difference != difference, difference  # NaN is the worst of all
+def _nan_last(difference: float) -> tuple[bool, float]:
+    """Return a sort key under which NaN is the largest difference."""
+    return math.isnan(difference), difference
 
 
-def _tools(format: str, out: Path) -> tuple[Callable[..., None], Callable[..., Any]]:
+def _get_backend(format: str, out: Path) -> tuple[Callable[..., None], Callable[..., Any]]:
     """Return the functions that write and read a format."""
-    known: dict[str, Any] = {
+    backends: dict[str, Any] = {
         "onnx": (".onnx", _write_onnx, _read_onnx),
         "torch_export": (".pt2", _write_torch_export, lambda f: torch.export.load(f).module()),
         "torchscript": (".pt", _write_torchscript, read_torchscript),
     }
-    if format not in known:
-        raise ValueError(f"there is no format '{format}'.{did_you_mean(format, known)}")
-    suffix, write, read = known[format]
+    if format not in backends:
+        raise ValueError(f"there is no format '{format}'.{did_you_mean(format, backends)}")
+    suffix, write, read = backends[format]
     if out.suffix != suffix:
         raise ValueError(f"{out}: a file of format {format} must end with {suffix}.")
-    lacking = [m for m in ("onnx", "onnxscript", "onnxruntime") if find_spec(m) is None]
-    if format == "onnx" and lacking:
+    missing = [m for m in ("onnx", "onnxscript", "onnxruntime") if find_spec(m) is None]
+    if format == "onnx" and missing:
         raise ExportError(
-            f"the format onnx needs {', '.join(lacking)}. Run pip install {' '.join(lacking)}."
+            f"the format onnx needs {', '.join(missing)}. Run pip install {' '.join(missing)}."
         )
     return write, read
 
 
-def _program(net: Any, example: Batch) -> tuple[torch.export.ExportedProgram, Any]:
-    """Return the network as one graph, and the free sizes of its inputs."""
+def _export_program(
+    net: Detector | Renderer, example: Batch
+) -> tuple[torch.export.ExportedProgram, Any]:
+    """Return the network as one graph, and the dynamic axes of its inputs."""
     batch = torch.export.Dim("batch", max=2**31 - 1)  # torch 2.6 fails without bounds
-    free = tuple({0: batch} for _ in example)
-    return torch.export.export(net, example, dynamic_shapes=free, strict=False), free
+    dynamic_shapes = tuple({0: batch} for _ in example)
+    return torch.export.export(
+        net, example, dynamic_shapes=dynamic_shapes, strict=False
+    ), dynamic_shapes
 
 
-def _write_torch_export(net: Any, example: Batch, file: Path, note: str) -> None:
-    whole = BytesIO()  # not the file: torch ends the process if the disk is full
-    torch.export.save(_program(net, example)[0], whole, extra_files={NOTE: note})
-    file.write_bytes(whole.getvalue())
+def _write_torch_export(
+    net: Detector | Renderer, example: Batch, file: Path, description: str
+) -> None:
+    buffer = BytesIO()  # not the file: torch ends the process if the disk is full
+    torch.export.save(
+        _export_program(net, example)[0], buffer, extra_files={METADATA_KEY: description}
+    )
+    file.write_bytes(buffer.getvalue())
 
 
-def _write_torchscript(net: Any, example: Batch, file: Path, note: str) -> None:
-    write_torchscript(net, example, file, {NOTE: note})
+def _write_torchscript(
+    net: Detector | Renderer, example: Batch, file: Path, description: str
+) -> None:
+    write_torchscript(net, example, file, {METADATA_KEY: description})
 
 
-def _write_onnx(net: Any, example: Batch, file: Path, note: str) -> None:
-    program, free = _program(net, example)
+def _write_onnx(net: Detector | Renderer, example: Batch, file: Path, description: str) -> None:
+    program, dynamic_shapes = _export_program(net, example)
     with warnings.catch_warnings():
         # torch 2.13's exporter triggers its own deprecation warning
         warnings.filterwarnings("ignore", "`isinstance.treespec, LeafSpec.` is deprecated")
-        found = torch.onnx.export(
+        onnx_program = torch.onnx.export(
             program,
             dynamo=True,
             verbose=False,
             input_names=net.inputs,
             output_names=net.outputs,
-            dynamic_shapes=free,  # for the name of the axis
+            dynamic_shapes=dynamic_shapes,  # for the name of the axis
         )
-    assert found is not None
-    found.model.metadata_props[NOTE] = note
-    found.save(file, external_data=False)
+    assert onnx_program is not None
+    onnx_program.model.metadata_props[METADATA_KEY] = description
+    onnx_program.save(file, external_data=False)
 
 
 def _read_onnx(file: Path) -> Any:

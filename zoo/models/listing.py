@@ -9,13 +9,17 @@ from contextlib import suppress
 from fnmatch import fnmatchcase
 from typing import Any, Literal
 
-from zoo.catalog.index import Entry, all_entries
+from zoo.catalog.entry import Entry
+from zoo.catalog.index import all_entries
 from zoo.errors import ZooError
 from zoo.models import installed
 
-COMPARE: dict[str, Callable[[Any, Any], bool]] = {
-    **{"<=": operator.le, ">=": operator.ge, "==": operator.eq},
-    **{"<": operator.lt, ">": operator.gt},
+COMPARISONS: dict[str, Callable[[Any, Any], bool]] = {
+    "<=": operator.le,
+    ">=": operator.ge,
+    "==": operator.eq,
+    "<": operator.lt,
+    ">": operator.gt,
 }
 
 
@@ -36,11 +40,11 @@ def list_entries(
     """Return the entries that match all filters; uses the network only with ``source="hub"``.
 
     Args:
-        pattern: for the names; on the Hub for owner/name, or for the name alone. This and the next
-            five are globs, or lists of globs of which one must match; case is ignored.
-        exclude: for the names to leave out.
-        task, dataset, license, architecture: for these attributes.
-        metric: for our own results: ``("regression", "<=", 5)`` or ``"regression<=5"``, with the
+        pattern: the names to list; on the Hub, owner/name or the name alone. This and the
+            next five are globs, or lists of globs of which one must match; case is ignored.
+        exclude: the names to leave out.
+        task, dataset, license, architecture: filters on these attributes.
+        metric: a filter on measured results: ``("regression", "<=", 5)`` or ``"regression<=5"``, with the
             name of a protocol or of a metric; entries without such a result are left out.
         source: ``index`` for the entries of the installed indices, ``hub`` to ask the Hub.
         cached: True for entries that load without network, False for the others.
@@ -57,39 +61,49 @@ def list_entries(
     if source == "hub":
         from zoo.hub.repository import list_hub
 
-        found = list_hub()
+        entries = list_hub()
     elif source == "index":
-        found = installed.with_installed(all_entries().values())
+        entries = installed.with_installed(all_entries().values())
         if owner := installed.hub_namespace(namespace):
-            found = [_from_namespace(e, owner) if e.weights == "none" else e for e in found]
+            entries = [
+                _with_namespace_weights(e, owner) if e.weights == "none" else e for e in entries
+            ]
     else:
         raise ValueError(f"source must be 'index' or 'hub', not {source!r}.")
 
     def matches(value: str | None, globs: Sequence[str]) -> bool:
-        return value is not None and any(fnmatchcase(value.lower(), w) for w in globs)
+        return value is not None and any(fnmatchcase(value.lower(), glob) for glob in globs)
 
-    def is_called(name: str, globs: Sequence[str]) -> bool:
+    def name_matches(name: str, globs: Sequence[str]) -> bool:
         """Match a name; Hub names, hf:owner/name, also without the prefix and the owner."""
-        return any(matches(n, globs) for n in {name, name.removeprefix("hf:"), name.split("/")[-1]})
+        return any(
+            matches(form, globs) for form in {name, name.removeprefix("hf:"), name.split("/")[-1]}
+        )
 
-    called, others = _globs(pattern), _globs(exclude)
-    found = [e for e in found if is_called(e.name, called) and not is_called(e.name, others)]
+    included, excluded = _to_globs(pattern), _to_globs(exclude)
+    entries = [
+        e for e in entries if name_matches(e.name, included) and not name_matches(e.name, excluded)
+    ]
     filters = {"task": task, "dataset": dataset, "license": license, "architecture": architecture}
-    for key, wanted in filters.items():
-        if wanted is not None:
-            globs = _globs(wanted)
-            found = [entry for entry in found if matches(getattr(entry, key), globs)]
+    for key, patterns in filters.items():
+        if patterns is not None:
+            globs = _to_globs(patterns)
+            entries = [entry for entry in entries if matches(getattr(entry, key), globs)]
     if metric is not None:
-        name, compare, limit = _comparison(metric)
-        found = [e for e in found if any(compare(r["value"], limit) for r in _results(e, name))]
+        name, compare, threshold = _parse_comparison(metric)
+        entries = [
+            e
+            for e in entries
+            if any(compare(row["value"], threshold) for row in _find_results(e, name))
+        ]
     if cached is not None:
-        found = [entry for entry in found if _is_cached(entry) == cached]
-    found.sort(key=_natural)
+        entries = [entry for entry in entries if _is_cached(entry) == cached]
+    entries.sort(key=_natural_sort_key)
     if sort != "name":
-        if found and not any(_results(entry, sort) for entry in found):
+        if entries and not any(_find_results(entry, sort) for entry in entries):
             raise ValueError(f"sort: none of these entries has a result '{sort}'. Sort by 'name'.")
-        found.sort(key=lambda entry: _rank(_results(entry, sort)))
-    return found
+        entries.sort(key=lambda entry: _metric_sort_key(_find_results(entry, sort)))
+    return entries
 
 
 def names(pattern: str | Iterable[str] = "*", **filters: Any) -> list[str]:
@@ -97,7 +111,7 @@ def names(pattern: str | Iterable[str] = "*", **filters: Any) -> list[str]:
     return [entry.name for entry in list_entries(pattern, **filters)]
 
 
-def _from_namespace(entry: Entry, namespace: str) -> Entry:
+def _with_namespace_weights(entry: Entry, namespace: str) -> Entry:
     """Return an entry with the weights of ``NAMESPACE/NAME`` if they are cached, else unchanged."""
     from zoo.hub import cache
 
@@ -110,32 +124,32 @@ def _from_namespace(entry: Entry, namespace: str) -> Entry:
     return entry
 
 
-def _globs(words: str | Iterable[str]) -> list[str]:
-    return [word.lower() for word in ((words,) if isinstance(words, str) else words)]
+def _to_globs(patterns: str | Iterable[str]) -> list[str]:
+    return [pattern.lower() for pattern in ((patterns,) if isinstance(patterns, str) else patterns)]
 
 
-def _comparison(metric: Any) -> tuple[str, Callable[[Any, Any], bool], float]:
-    """Split ``regression<=5`` into name, comparison and limit."""
+def _parse_comparison(metric: Any) -> tuple[str, Callable[[Any, Any], bool], float]:
+    """Split ``regression<=5`` into name, comparison and threshold."""
     parts = metric
     if isinstance(metric, str):
-        found = re.fullmatch(r"\s*(.+?)\s*(<=|>=|==|<|>)\s*(\S+)\s*", metric)
-        parts = found.groups() if found else ()
+        match = re.fullmatch(r"\s*(.+?)\s*(<=|>=|==|<|>)\s*(\S+)\s*", metric)
+        parts = match.groups() if match else ()
     with suppress(ValueError, TypeError, KeyError):
-        name, sign, limit = parts
-        return str(name), COMPARE[sign], float(limit)
+        name, symbol, threshold = parts
+        return str(name), COMPARISONS[symbol], float(threshold)
     raise ValueError(
         f"metric {metric!r} must be like 'regression<=5' or ('regression', '<=', 5), with one of "
-        f"{' '.join(COMPARE)}."
+        f"{' '.join(COMPARISONS)}."
     )
 
 
-def _results(entry: Entry, name: str) -> list[dict[str, Any]]:
+def _find_results(entry: Entry, name: str) -> list[dict[str, Any]]:
     """Return the results of an entry for a protocol or metric."""
     keys = ("protocol", "metric")
     return [row for row in entry.results if name.lower() in (row[key].lower() for key in keys)]
 
 
-def _rank(results: Sequence[Mapping[str, Any]]) -> tuple[bool, float]:
+def _metric_sort_key(results: Sequence[Mapping[str, Any]]) -> tuple[bool, float]:
     """Return a sort key: by the first result, best first; entries without results last."""
     if not results:
         return True, 0.0
@@ -143,7 +157,7 @@ def _rank(results: Sequence[Mapping[str, Any]]) -> tuple[bool, float]:
     return False, -value if results[0]["higher_is_better"] else value
 
 
-def _natural(entry: Entry) -> list[Any]:
+def _natural_sort_key(entry: Entry) -> list[Any]:
     """Return a sort key that orders numbers in names by value."""
     parts = re.split(r"(\d+)", entry.name.lower())
     return [int(part) if i % 2 else part for i, part in enumerate(parts)]

@@ -8,13 +8,17 @@ from typing import Any
 
 from registry.build import build, get_slots, resolve
 from registry.config.input_size import get_image_size
+from registry.contract import Landmarks
 from registry.errors import ConfigError
 from registry.plugins import find_plugin
+from registry.protocols import Pipeline, get_role
 from registry.typecheck import get_arguments
 from zoo.package.golden_outputs import probe_landmarks
+from zoo.package.reader import Package
 from zoo.package.schema import COORDINATES, PREPROCESS
 
-TRAINING_ONLY = {"critics", "priors"}  # roles that finished models do not use
+BACKBONE_KEYS = ("name", "license", "hub_id", "file")
+TRAINING_ONLY_ROLES = {"critics", "priors"}  # not needed for inference
 
 
 def inference_config(model: Any) -> Any:
@@ -33,17 +37,19 @@ def inference_config(model: Any) -> Any:
     arguments = get_arguments(cls) or {}
     defaults = {k: p.default for k, p in arguments.items() if p.default is not p.empty}
     # keep the config's order, in which parts draw their initial weights
-    kept = {**model, **{k: v for k, v in defaults.items() if k not in model}}
+    resolved = {**model, **{k: v for k, v in defaults.items() if k not in model}}
     if cls.fetches_weights:
-        kept["weights"] = "random"
-    kept |= dict.fromkeys(training_only_arguments(cls))
-    return {key: inference_config(value) for key, value in kept.items()}
+        resolved["weights"] = "random"
+    resolved |= dict.fromkeys(training_only_arguments(cls))
+    return {key: inference_config(value) for key, value in resolved.items()}
 
 
 def pretrained_backbones(cfg: Mapping[str, Any]) -> list[dict[str, str]]:
-    """Return the parts of a config's model that start from somebody else's pretrained weights.
+    """Return the parts of a config's model that start from third-party pretrained weights.
 
-    A part that ``train.init`` fills has the backbones of its origin, at any depth.
+    A part that ``train.init`` initialises inherits the backbones of that config, at any depth. A
+    model that wraps a trained one lists the latter's in the config's ``pretrained_backbones``; see
+    :func:`nested_backbones`.
 
     Returns:
         For each: ``part``, its dotted path in the model, and ``name``; where known also
@@ -51,86 +57,118 @@ def pretrained_backbones(cfg: Mapping[str, Any]) -> list[dict[str, str]]:
         ``fetches_weights`` provides these by a static method ``describe_weights(arguments)``;
         without one, its registered name is recorded.
     """
-    backbones = _backbones(cfg).items()
-    return [{"part": ".".join(path) or "pipeline", **facts} for path, facts in backbones]
+    backbones = _find_backbones(cfg).items()
+    rows = [{"part": ".".join(path) or "pipeline", **info} for path, info in backbones]
+    return rows + [dict(row) for row in cfg.get("pretrained_backbones", ())]
 
 
-def _backbones(cfg: Mapping[str, Any]) -> dict[tuple[str, ...], dict[str, str]]:
-    found = dict(_own_backbones(cfg["model"], ()))
+def nested_backbones(
+    part: str, package: Package | None, cfg: Mapping[str, Any]
+) -> list[dict[str, str]]:
+    """Return the pretrained backbones of a trained model that becomes a part of another one.
+
+    The architecture of a trained model says ``weights="random"`` whatever it started from, so the
+    outer model's config must record this list as ``pretrained_backbones``.
+
+    Args:
+        part: the submodule of the outer model that holds the trained one.
+        package: the trained model's package; None if it comes from a run.
+        cfg: the resolved config of that run; ignored if there is a package.
+    """
+    rows: Any = (
+        package.config["training"].get("pretrained") if package else pretrained_backbones(cfg)
+    )
+    backbones = []
+    for row in rows if isinstance(rows, list) else ():  # a package's ``training`` may hold anything
+        if isinstance(row, Mapping):
+            inner = row.get("part", "pipeline")
+            info = {key: str(row[key]) for key in BACKBONE_KEYS if row.get(key)}
+            backbones.append({"part": part if inner == "pipeline" else f"{part}.{inner}", **info})
+    return backbones
+
+
+def _find_backbones(cfg: Mapping[str, Any]) -> dict[tuple[str, ...], dict[str, str]]:
+    backbones = dict(_find_declared_backbones(cfg["model"], ()))
     for part, value in cfg.get("train", {}).get("init", {}).items():
         name, _, source = value.partition(":")
         if (origin := cfg.get("origins", {}).get(name)) is None:
             continue
-        target, start = (
+        target_path, source_path = (
             () if key == "pipeline" else tuple(key.split(".")) for key in (part, source or part)
         )
-        found = {path: facts for path, facts in found.items() if path[: len(target)] != target}
-        for path, facts in _backbones(origin).items():
-            if path[: len(start)] == start:
-                found[target + path[len(start) :]] = facts
-            elif start[: len(path)] == path:  # only some of its layers are copied
-                found[target] = facts
-    return found
+        backbones = {
+            path: info
+            for path, info in backbones.items()
+            if path[: len(target_path)] != target_path
+        }
+        for path, info in _find_backbones(origin).items():
+            if path[: len(source_path)] == source_path:
+                backbones[target_path + path[len(source_path) :]] = info
+            elif source_path[: len(path)] == path:  # only some of its layers are copied
+                backbones[target_path] = info
+    return backbones
 
 
-def _own_backbones(
+def _find_declared_backbones(
     node: Any, path: tuple[str, ...]
 ) -> Iterator[tuple[tuple[str, ...], dict[str, str]]]:
     if isinstance(node, (list, tuple)):
         node = dict(enumerate(node))
     if not isinstance(node, Mapping):
         return
-    unused: list[str] = []
+    training_only: list[str] = []
     if "type" in node:
         cls = resolve(node["type"], "model")
-        unused = training_only_arguments(cls)
+        training_only = training_only_arguments(cls)
         defaults = {key: p.default for key, p in (get_arguments(cls) or {}).items()}
         arguments = {**defaults, **node}
         if cls.fetches_weights and arguments.get("weights") != "random":
-            facts = cls.describe_weights(arguments) if hasattr(cls, "describe_weights") else {}
-            yield path, {"name": node["type"], **{k: v for k, v in facts.items() if v}}
+            info = cls.describe_weights(arguments) if hasattr(cls, "describe_weights") else {}
+            yield path, {"name": node["type"], **{k: v for k, v in info.items() if v}}
     for key, value in node.items():
-        if key not in unused:
-            yield from _own_backbones(value, (*path, str(key)))
+        if key not in training_only:
+            yield from _find_declared_backbones(value, (*path, str(key)))
 
 
 def training_only_arguments(cls: Any) -> list[str]:
     """Return the arguments of a class whose parts only training uses."""
-    from registry.protocols import get_role
-
     slots = get_slots(cls).items()
-    return [key for key, parts in slots if {get_role(part) for part in parts} <= TRAINING_ONLY]
+    return [
+        key for key, parts in slots if {get_role(part) for part in parts} <= TRAINING_ONLY_ROLES
+    ]
 
 
 def find_plugins(model: Any) -> list[dict[str, str]]:
     """Return the components of an architecture that come from plugins, with their origin."""
-    found = {}
+    origins = {}
     for name in find_types(model):
         if name.count("/") >= 2 and (origin := find_plugin(name)):
             distribution, version = origin
-            found[name] = {
+            origins[name] = {
                 "component": name,
                 "distribution": distribution,
                 "requires": f"{distribution}>={version}",
             }
-    return list(found.values())
+    return list(origins.values())
 
 
 def find_types(node: Any) -> list[str]:
     """Return every ``type`` in an architecture, outer ones first."""
     if isinstance(node, Mapping):
-        own = [node["type"]] if "type" in node else []
-        return own + [name for value in node.values() for name in find_types(value)]
+        outer = [node["type"]] if "type" in node else []
+        return outer + [name for value in node.values() for name in find_types(value)]
     if isinstance(node, (list, tuple)):
         return [name for value in node for name in find_types(value)]
     return []
 
 
-def describe_model(model: Any, cfg: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, Any]]:
+def describe_model(
+    model: Pipeline, cfg: Mapping[str, Any]
+) -> tuple[dict[str, Any], dict[str, Any]]:
     """Return ``preprocess`` and ``keypoints`` for the config.json of a trained model.
 
     Raises:
-        ConfigError: data sets and drawing parts have different image sizes.
+        ConfigError: datasets and rasterizers have different image sizes.
     """
     size = get_image_size(cfg)
     options = {"fit": "stretch", **resize_options(cfg)}
@@ -141,25 +179,25 @@ def describe_model(model: Any, cfg: Mapping[str, Any]) -> tuple[dict[str, Any], 
 def resize_options(cfg: Mapping[str, Any]) -> dict[str, Any]:
     """Return how a config's test set (or training set) fits images into a square."""
     data = cfg.get("data", {})
-    shown = data.get("test") or data.get("train") or {}
-    shown = shown.get("frame_dataset", shown)  # the frames of clips
-    stated = {key: shown[key] for key in ("fit", "crop") if shown.get(key) is not None}
-    if isinstance(stated.get("crop"), str):  # of annotated images only, such as "square"
-        del stated["crop"]
-    return {key: list(value) if key == "crop" else value for key, value in stated.items()}
+    dataset = data.get("test") or data.get("train") or {}
+    dataset = dataset.get("frame_dataset", dataset)  # the frames of clips
+    options = {key: dataset[key] for key in ("fit", "crop") if dataset.get(key) is not None}
+    if isinstance(options.get("crop"), str):  # of annotated images only, such as "square"
+        del options["crop"]
+    return {key: list(value) if key == "crop" else value for key, value in options.items()}
 
 
-def describe_coordinates(landmarks: Any) -> dict[str, Any]:
-    """Return what the numbers of landmarks mean."""
+def describe_coordinates(landmarks: Landmarks) -> dict[str, Any]:
+    """Return the ``coordinates`` section of a config.json: conventions and optional outputs."""
     extras = [name for name in ("cov", "affine", "score") if getattr(landmarks, name) is not None]
     return {**COORDINATES, "extras": extras}
 
 
-def describe_keypoints(model: Any, cfg: Mapping[str, Any], count: int) -> dict[str, Any]:
-    """Return names, limbs and sides of the landmarks.
+def describe_keypoints(model: Pipeline, cfg: Mapping[str, Any], count: int) -> dict[str, Any]:
+    """Return names, limbs and left-right pairs of the landmarks.
 
     Landmarks that learned from annotated images or poses have the names that the config states, or
-    else those of the annotation, if its data set is available. Discovered ones are numbered. Limbs
+    else those of the annotation, if its dataset is available. Discovered ones are numbered. Limbs
     are those of the model, fixed or learned. If a compositor masks out a background, all landmarks
     belong to the foreground.
 
@@ -168,26 +206,28 @@ def describe_keypoints(model: Any, cfg: Mapping[str, Any], count: int) -> dict[s
         cfg: the resolved config that it was trained with.
         count: number of its landmarks.
     """
-    data, prior = cfg.get("data", {}), None
-    own = "train" if data.get("annotated") else "prior"
-    stated = data.get(own)
-    if stated:
+    data, annotated_dataset = cfg.get("data", {}), None
+    section = "train" if data.get("annotated") else "prior"
+    annotated_cfg = data.get(section)
+    if annotated_cfg:
         with suppress(ConfigError, OSError):  # without the data: numbers instead of names
-            prior = build(stated, f"data.{own}", "datasets")
-    names = tuple(cfg.get("keypoint_names") or getattr(prior, "keypoint_names", ()))
+            annotated_dataset = build(annotated_cfg, f"data.{section}", "datasets")
+    names = tuple(cfg.get("keypoint_names") or getattr(annotated_dataset, "keypoint_names", ()))
     compositor = getattr(getattr(model, "image_pipeline", model), "compositor", None)
     masked = compositor is not None and "mask" in compositor.fills
-    groups = {"foreground": list(range(count))} if masked and not stated else {}
+    groups = {"foreground": list(range(count))} if masked and not annotated_cfg else {}
     metrics = cfg.get("evaluate", {}).get("metrics", {}).values()
-    told = [cfg["model"].get("flip_pairs"), *(metric.get("flip_pairs") for metric in metrics)]
-    flips = next((pairs for pairs in told if pairs), getattr(prior, "flip_pairs", ()))
+    candidates = [cfg["model"].get("flip_pairs"), *(metric.get("flip_pairs") for metric in metrics)]
+    flip_pairs = next(
+        (pairs for pairs in candidates if pairs), getattr(annotated_dataset, "flip_pairs", ())
+    )
     if len(names) != count:
         names = tuple(f"{'fg' if groups else 'kp'}{k:02d}" for k in range(count))
     return {
         "count": count,
         "names": list(names),
-        "semantics": "annotated" if stated else "discovered",
+        "semantics": "annotated" if annotated_cfg else "discovered",
         "groups": groups,
         "edges": [list(edge) for edge in model.limbs()],
-        "flip_pairs": [list(pair) for pair in flips],
+        "flip_pairs": [list(pair) for pair in flip_pairs],
     }

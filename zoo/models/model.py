@@ -13,7 +13,7 @@ from registry._compat.tables import ATTRIBUTES  # TEMP
 from registry.contract import Outputs
 from registry.data.loader import evenly_spaced
 from registry.data.out_of_distribution import CHECKED, OodDetector, warn_out_of_distribution
-from zoo.catalog.index import Entry
+from zoo.catalog.entry import Entry
 from zoo.models.preprocess import Images, Preprocess, PreprocessedImages, to_model_input
 from zoo.package.reader import Package
 
@@ -29,7 +29,7 @@ class Model(nn.Module):
     be copied, pickled, moved with ``to`` and fine-tuned like any module.
 
     Attributes:
-        entry: its row of the index; made up from the package or run if it has none.
+        entry: its row of the index; derived from the package or run if it has none.
         keypoints: ``count``, ``names``, ``edges``, ``flip_pairs``, ``groups`` and ``semantics``.
         preprocess: resizes images for it; None if its config states no image size.
         package: the package that it was loaded from, without the weights' bytes; None for a run or
@@ -68,7 +68,7 @@ class Model(nn.Module):
         package: Package | None = None,
         ood_detector: OodDetector | None = None,
     ) -> Model:
-        """Turn a pipeline into a model, in place, and return it. The arguments are the attributes."""
+        """Turn a pipeline into a model, in place, with these attributes, and return it."""
         # A wrapper module would change the state-dict keys and hide the pipeline's methods, so the
         # object changes its class instead, as with torch.nn.utils.parametrize.
         if not isinstance(pipeline, Model):
@@ -116,7 +116,7 @@ class Model(nn.Module):
 
 @cache
 def _model_class(pipeline_class: type[nn.Module]) -> type[Model]:
-    """Return the subclass of both ``Model`` and a pipeline's class, under the name of the latter."""
+    """Return the subclass of ``Model`` and a pipeline's class, named like the latter."""
     attributes: dict[str, Any] = {
         "pipeline_class": pipeline_class,
         "__module__": pipeline_class.__module__,

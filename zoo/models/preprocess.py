@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 import torch
@@ -17,22 +17,23 @@ from torch.nn.functional import interpolate
 from components.data.media.resize import check_crop, fit_image, to_pixels
 from components.data.media.video import read_image
 from registry.contract import brief
-from registry.data.loader import evenly_spaced
-from registry.data.out_of_distribution import CHECKED, warn_out_of_distribution
+
+if TYPE_CHECKING:
+    from zoo.models.model import Model
 
 ImageLike = str | os.PathLike[str] | Image.Image | NDArray[np.uint8]
 Images = ImageLike | Iterable[ImageLike]
 
-KINDS = "paths of images, PIL images, or NumPy arrays (H, W, 3) uint8 RGB, one or a list"
-SLACK = 0.1  # how far a batch may exceed [0, 1]: decoders and resizing overshoot
+ACCEPTED_INPUTS = "paths of images, PIL images, or NumPy arrays (H, W, 3) uint8 RGB, one or a list"
+RANGE_TOLERANCE = 0.1  # how far a batch may exceed [0, 1]: decoders and resizing overshoot
 
 
 @dataclass(frozen=True, slots=True, repr=False)
 class PreprocessedImages:
-    """Images ready for a model."""
+    """A batch for a model, with the mapping back to the original images."""
 
     images: Tensor  # (N, 3, S, S) in [0, 1]
-    affines: NDArray[np.float64]  # (N, 2, 3): pixels of the originals to contract coordinates
+    affines: NDArray[np.float64]  # (N, 2, 3): pixels of the originals to coordinates in [-1, 1]
 
     __repr__ = brief
 
@@ -45,13 +46,15 @@ class PreprocessedImages:
         Raises:
             ValueError: the landmarks are not of these images.
         """
-        found = xy.detach().float().cpu().numpy()
-        if len(found) != len(self.affines) or found.ndim != 3:
+        landmarks = xy.detach().float().cpu().numpy()
+        if len(landmarks) != len(self.affines) or landmarks.ndim != 3:
             raise ValueError(
                 f"landmarks of {len(self.affines)} images must be ({len(self.affines)}, K, 2), not "
-                f"{found.shape}: each image has its own mapping."
+                f"{landmarks.shape}: each image has its own mapping."
             )
-        return np.stack([to_pixels(one, affine) for one, affine in zip(found, self.affines)])
+        return np.stack(
+            [to_pixels(points, affine) for points, affine in zip(landmarks, self.affines)]
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +64,7 @@ class Preprocess:
     image_size: int  # side of the model's square images
     fit: str = "stretch"  # or "pad", "crop"
     crop: tuple[int, int, int, int] | None = None  # left, top, width, height, cut out first
-    # of the model when it was loaded; change them by dataclasses.replace
+    # those of the model when it was loaded; change them with dataclasses.replace
     device: str = "cpu"
     dtype: torch.dtype = torch.float32
 
@@ -69,26 +72,28 @@ class Preprocess:
         """Resize one image, or several.
 
         Args:
-            images: a photograph, or a list of photographs of any size: a path (str or Path), a PIL
+            images: one image or a list of images of any size, each a path (str or Path), a PIL
                 image, or (H, W, 3) uint8 RGB.
 
         Raises:
             ValueError: ``images`` is something else.
             OSError: a file cannot be read as an image.
         """
-        one = isinstance(images, (str, os.PathLike, Image.Image)) or getattr(images, "ndim", 4) < 4
-        if not one and not isinstance(images, (Iterable, np.ndarray)):
-            raise ValueError(f"{type(images).__name__} is not an image. Give {KINDS}.")
-        several = [_pixels(image) for image in ([images] if one else images)]
-        if not several:
+        is_single = (
+            isinstance(images, (str, os.PathLike, Image.Image)) or getattr(images, "ndim", 4) < 4
+        )
+        if not is_single and not isinstance(images, (Iterable, np.ndarray)):
+            raise ValueError(f"{type(images).__name__} is not an image. Give {ACCEPTED_INPUTS}.")
+        arrays = [_to_rgb_array(image) for image in ([images] if is_single else images)]
+        if not arrays:
             raise ValueError("there are no images to prepare. Give at least one.")
-        fitted = [self.fitted(image) for image in several]
+        fitted = [self.fitted(image) for image in arrays]
         pixels = torch.from_numpy(np.stack([image for image, _ in fitted])).to(self.device)
         tensor = pixels.permute(0, 3, 1, 2).float() / 255
         return PreprocessedImages(tensor.to(self.dtype), np.stack([affine for _, affine in fitted]))
 
     def fitted(self, image: NDArray[np.uint8]) -> tuple[NDArray[np.uint8], NDArray[np.float64]]:
-        """Return one image (H, W, 3) as (S, S, 3), both uint8 RGB, and its affine (2, 3).
+        """Resize one image (H, W, 3) to (S, S, 3), both uint8 RGB; also return its affine (2, 3).
 
         Raises:
             ValueError: the model's crop goes beyond this image.
@@ -97,49 +102,21 @@ class Preprocess:
         return fit_image(image, self.image_size, self.fit, self.crop)
 
 
-class Predict:
-    """``model.predict`` of a loaded model: finds the landmarks of images of any kind.
-
-    It takes a photograph or a list of photographs (paths, PIL images, (H, W, 3) uint8 RGB), the
-    result of ``model.preprocess``, or a float batch (B, 3, H, W) RGB in [0, 1], which is stretched
-    to the model's size. Landmarks are (x, y) in [-1, 1] of the network's input. For pixels of the
-    photographs, keep the result of ``model.preprocess``: its ``to_original`` maps landmarks back.
-
-    Of photographs and results of ``model.preprocess``, at most 16 are compared with the training
-    images; if they look unlike those, there is a warning (``model.usual = None`` turns it off, and
-    saves its time). Tensors are not checked; use ``model.usual.remarks`` for them.
+def to_model_input(model: Model, images: Images | PreprocessedImages | Tensor) -> Tensor:
+    """Convert anything that :meth:`zoo.Model.predict` accepts to a batch for the network.
 
     Args:
-        model: a pipeline with ``preprocess``, whose class's ``predict`` takes only such batches.
-
-    Raises:
-        ValueError, OSError: the input is of another kind; the text says what to do.
-    """
-
-    def __init__(self, model: Any) -> None:
-        self.model = model
-
-    def __call__(self, images: Any) -> Any:
-        """Return the Outputs of images, with ``landmarks``."""
-        model = self.model
-        ready = to_model_input(model, images)
-        if model.usual is not None and not isinstance(images, Tensor):
-            warn_out_of_distribution(
-                model.usual.remarks(model, ready[evenly_spaced(len(ready), CHECKED)])
-            )
-        return type(model).predict(model, ready)
-
-
-def to_model_input(model: Any, images: Any) -> Tensor:
-    """Return images of any kind as input of a model, see :class:`Predict`.
+        model: must have ``preprocess``.
+        images: the input.
 
     Shapes:
-        N photographs, or (N, 3, H, W) in [0, 1] -> (N, 3, S, S) of the model's device and dtype
+        N images, or (N, 3, H, W) in [0, 1] -> (N, 3, S, S) of the model's device and dtype
 
     Raises:
-        ValueError, OSError: they are of another kind.
+        ValueError, OSError: the input is of another type, shape or range.
     """
-    at: Tensor = next(model.parameters())
+    parameter: Tensor = next(model.parameters())
+    assert model.preprocess is not None
     size = model.preprocess.image_size
     if isinstance(images, Tensor):
         if not torch.compiler.is_compiling():  # while compiling, its values are unknown
@@ -148,46 +125,47 @@ def to_model_input(model: Any, images: Any) -> Tensor:
             resized: Tensor = interpolate(
                 images.float(), (size, size), mode="bilinear", antialias=True
             )
-            return resized.to(at.device, at.dtype)
-        return images.to(at.device, at.dtype)
-    ready: PreprocessedImages = (
+            return resized.to(parameter.device, parameter.dtype)
+        return images.to(parameter.device, parameter.dtype)
+    preprocessed: PreprocessedImages = (
         images if isinstance(images, PreprocessedImages) else model.preprocess(images)
     )
-    _check_batch(ready.images, size)
-    return ready.images.to(at.device, at.dtype)
+    _check_batch(preprocessed.images, size)
+    return preprocessed.images.to(parameter.device, parameter.dtype)
 
 
 def _check_batch(images: Tensor, size: int, any_size: bool = False) -> None:
-    """Check that a batch has the model's size, or any, and values in [0, 1] with some slack."""
-    wanted = f"(B, 3, {size}, {size}) floats in [0, 1]"
-    given = f"{tuple(images.shape)} {str(images.dtype).removeprefix('torch.')}"
+    """Check that a batch has the model's size, or any, and values in [0, 1] within a tolerance."""
+    expected = f"(B, 3, {size}, {size}) floats in [0, 1]"
+    actual = f"{tuple(images.shape)} {str(images.dtype).removeprefix('torch.')}"
     if not images.is_floating_point():
         advice = "Divide by 255, or give NumPy arrays (H, W, 3) uint8 of any size."
     elif images.ndim == 3 and len(images) == 3:
         advice = "Add the batch axis: images[None]."
     elif images.ndim != 4 or images.shape[1] != 3:
-        last = images.ndim == 4 and images.shape[3] == 3
-        advice = "Move the channels: images.permute(0, 3, 1, 2)." if last else f"Give {KINDS}."
+        channels_last = images.ndim == 4 and images.shape[3] == 3
+        permute = "Move the channels: images.permute(0, 3, 1, 2)."
+        advice = permute if channels_last else f"Give {ACCEPTED_INPUTS}."
     elif not any_size and tuple(images.shape[2:]) != (size, size):
-        advice = "Use model.preprocess for photographs of any size."
+        advice = "Use model.preprocess for images of any size."
     elif not images.numel():
         advice = "The batch is empty."
     else:
         low, high = (value.item() for value in images.detach().aminmax())
-        if low >= -SLACK and high <= 1 + SLACK:
+        if low >= -RANGE_TOLERANCE and high <= 1 + RANGE_TOLERANCE:
             return
-        given += f" from {low:.3g} to {high:.3g}"
+        actual += f" from {low:.3g} to {high:.3g}"
         if high > 2 and low >= 0:
             advice = "Divide by 255."
-        elif -1 - SLACK <= low < 0 and high <= 1 + SLACK:
+        elif -1 - RANGE_TOLERANCE <= low < 0 and high <= 1 + RANGE_TOLERANCE:
             advice = "Convert [-1, 1] to [0, 1]: (images + 1) / 2."
         else:
             advice = "Undo the normalisation (mean and std), and remove NaN, if any."
-    raise ValueError(f"predict takes {wanted} as a tensor, not {given}. {advice}")
+    raise ValueError(f"predict takes {expected} as a tensor, not {actual}. {advice}")
 
 
-def _pixels(image: Any) -> NDArray[np.uint8]:
-    """Return one photograph as (H, W, 3) uint8 RGB."""
+def _to_rgb_array(image: Any) -> NDArray[np.uint8]:
+    """Return one image as (H, W, 3) uint8 RGB."""
     if isinstance(image, (str, os.PathLike)):
         return read_image(image)
     if isinstance(image, Image.Image):
@@ -195,7 +173,7 @@ def _pixels(image: Any) -> NDArray[np.uint8]:
     if isinstance(image, Tensor):
         image = image.detach().cpu().numpy()
     if not isinstance(image, np.ndarray):
-        raise ValueError(f"{type(image).__name__} is not an image. Give {KINDS}.")
+        raise ValueError(f"{type(image).__name__} is not an image. Give {ACCEPTED_INPUTS}.")
     if image.dtype == np.uint8 and image.ndim == 3 and image.shape[2] == 3 and image.size:
         return image
     if image.ndim == 2 and image.dtype == np.uint8:
@@ -208,5 +186,5 @@ def _pixels(image: Any) -> NDArray[np.uint8]:
         )
     else:
         advice = "Pass tensors in [0, 1] of the model's own size directly to predict()."
-    shown = f"{image.shape} {image.dtype}"
-    raise ValueError(f"an image must be (H, W, 3) uint8 RGB, not {shown}. {advice}")
+    actual = f"{image.shape} {image.dtype}"
+    raise ValueError(f"an image must be (H, W, 3) uint8 RGB, not {actual}. {advice}")

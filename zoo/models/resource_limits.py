@@ -1,8 +1,8 @@
-"""Bounds within which a model that a package describes is built, and tried on one image.
+"""Limits on memory and computation while an untrusted architecture is built and run once.
 
-Before each call into torch, the size of its result is worked out from its arguments: memory beyond
-the bounds is never requested. Unlike meta tensors, this needs no import of seconds, and the values
-are real.
+Before each call into torch, the size of its result is computed from its arguments, so memory beyond
+the limits is never requested. Meta tensors would serve too, but they take seconds to import and
+have no values.
 """
 
 from __future__ import annotations
@@ -20,111 +20,122 @@ from torch.overrides import TorchFunctionMode
 
 from zoo.errors import IntegrityError
 
-MAX_TENSORS = 1 << 14  # of one model's construction: parameters and buffers
-MAX_CALLS = 1 << 15  # of one prediction; today's make below 2,000
-EXPENSIVE = 1 << 24  # multiply-adds of a convolution that the trial computes at one place only
-PER_MULTIPLY = 1 / 32  # as work, relative to writing a number
+MAX_TENSORS = 1 << 14  # parameters and buffers of one model
+MAX_CALLS = 1 << 15  # torch calls of one prediction; the built-in models make under 2,000
+MAX_CONV_MULTIPLY_ADDS = 1 << 24  # a trial computes larger convolutions at one position only
+MULTIPLY_ADD_COST = 1 / 32  # relative to writing one element
 
 
 class ResourceLimits(TorchFunctionMode):
-    """Stops this thread's calls into torch before they exceed a bound.
+    """A context in which this thread's torch calls raise ``IntegrityError`` above a limit.
 
     Args:
-        text: of the error.
-        each: numbers that one call may make.
-        total: numbers that all calls together may make.
-        trial: only shapes matter: expensive convolutions are computed at one place, whose value
-            stands for all. Otherwise, for construction, only tensors made from nothing count.
+        message: the text of the error.
+        max_elements: the most tensor elements that one call may allocate.
+        max_total_elements: the same for all calls together; multiply-adds count towards it.
+        trial: True for a trial forward pass, in which only shapes matter: an expensive convolution
+            is computed at its centre alone, and that value is repeated. False for building a model,
+            where only factory calls (those without tensor arguments) count.
     """
 
-    def __init__(self, text: str, each: int, total: int, *, trial: bool) -> None:
+    def __init__(
+        self, message: str, max_elements: int, max_total_elements: int, *, trial: bool
+    ) -> None:
         super().__init__()
-        self.text, self.each, self.total, self.trial = text, each, float(total), trial
-        self.calls, self.live = MAX_CALLS if trial else MAX_TENSORS, 2 * each
-        self.alive: dict[int, Any] = {}
+        self.message = message
+        self.max_elements = max_elements
+        self.trial = trial
+        self.remaining_calls = MAX_CALLS if trial else MAX_TENSORS
+        self.remaining_work = float(max_total_elements)
+        self.remaining_memory = 2 * max_elements  # elements of results that exist at the same time
+        self.live_results: dict[int, weakref.ref[Tensor]] = {}
 
     def __torch_function__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
         kwargs = kwargs or {}
-        given = list(_tensors((args, kwargs)))
-        if given and not self.trial:
+        inputs = list(_iter_tensors((args, kwargs)))
+        if inputs and not self.trial:
             return func(*args, **kwargs)
         name = getattr(func, "__name__", "")
-        numbers, work = _made(name, given, args, kwargs), 0.0
+        num_elements, work = _output_elements(name, inputs, args, kwargs), 0.0
         if self.trial:
-            work = _multiplied(name, numbers, given) * PER_MULTIPLY
-            if name in CONVOLUTIONS and work > EXPENSIVE * PER_MULTIPLY:
+            work = _multiply_adds(name, num_elements, inputs) * MULTIPLY_ADD_COST
+            if name in CONVOLUTIONS and work > MAX_CONV_MULTIPLY_ADDS * MULTIPLY_ADD_COST:
                 work = 0.0
-                func = _at_one_place
-        self.calls, self.total = self.calls - 1, self.total - max(numbers, work)
-        if min(self.calls, self.total, self.each - numbers, self.live) < 0:
-            raise IntegrityError(self.text)
-        made = func(*args, **kwargs)
-        if self.trial and isinstance(made, Tensor):
-            self._watch(made)
-        return made
+                func = _conv_at_center
+        self.remaining_calls -= 1
+        self.remaining_work -= max(num_elements, work)
+        exhausted = min(self.remaining_calls, self.remaining_work, self.remaining_memory) < 0
+        if exhausted or num_elements > self.max_elements:
+            raise IntegrityError(self.message)
+        result = func(*args, **kwargs)
+        if self.trial and isinstance(result, Tensor):
+            self._track_memory(result)
+        return result
 
-    def _watch(self, made: Tensor) -> None:
+    def _track_memory(self, result: Tensor) -> None:
         """Count a result's memory until it is freed."""
-        numbers = min(made.numel(), made.untyped_storage().nbytes() // made.element_size())
+        num_elements = min(
+            result.numel(), result.untyped_storage().nbytes() // result.element_size()
+        )
 
-        def freed(_: Any, key: int = id(made)) -> None:
-            if self.alive.pop(key, None) is not None:
-                self.live += numbers
+        def release(_: Any, key: int = id(result)) -> None:
+            if self.live_results.pop(key, None) is not None:
+                self.remaining_memory += num_elements
 
-        if id(made) not in self.alive:
-            self.alive[id(made)] = weakref.ref(made, freed)
-            self.live -= numbers
+        if id(result) not in self.live_results:
+            self.live_results[id(result)] = weakref.ref(result, release)
+            self.remaining_memory -= num_elements
 
 
-def _tensors(node: Any) -> Iterator[Tensor]:
+def _iter_tensors(node: Any) -> Iterator[Tensor]:
     if isinstance(node, Tensor):
         yield node
     elif isinstance(node, (tuple, list)):
         for value in node:
-            yield from _tensors(value)
+            yield from _iter_tensors(value)
     elif isinstance(node, dict):
-        yield from _tensors(list(node.values()))
+        yield from _iter_tensors(list(node.values()))
 
 
-def _made(name: str, given: Sequence[Tensor], args: Any, kwargs: Any) -> int:
-    """Return how many numbers a call makes at most; wrong calls are left to fail by themselves."""
-    if rule := RULES.get(name.strip("_")):
+def _output_elements(name: str, inputs: Sequence[Tensor], args: Any, kwargs: Any) -> int:
+    """Return an upper bound on the elements of a call's result; torch reports invalid calls."""
+    if rule := OUTPUT_SIZE_RULES.get(name.strip("_")):
         try:
             return int(rule(*args, **kwargs))
         except (TypeError, ValueError, IndexError, AttributeError, ArithmeticError):
             pass
-    try:  # as most functions do
-        return math.prod(_broadcast(*(one.shape for one in given)))
+    try:  # most functions broadcast their arguments
+        return math.prod(_broadcast_shapes(*(tensor.shape for tensor in inputs)))
     except ValueError:
-        return max((one.numel() for one in given), default=0)
+        return max((tensor.numel() for tensor in inputs), default=0)
 
 
-def _multiplied(name: str, numbers: int, given: Sequence[Tensor]) -> float:
+def _multiply_adds(name: str, num_elements: int, inputs: Sequence[Tensor]) -> float:
     """Return about how many multiply-adds a product takes; 0 for other functions."""
-    if len(given) < 2 or not given[0].ndim or not given[1].ndim:
+    if len(inputs) < 2 or not inputs[0].ndim or not inputs[1].ndim:
         return 0
     if name in CONVOLUTIONS:
-        return numbers * given[1].numel() / max(len(given[1]), 1)
-    return numbers * given[0].shape[-1] if name.strip("_") in PRODUCTS else 0
+        return num_elements * inputs[1].numel() / max(len(inputs[1]), 1)
+    return num_elements * inputs[0].shape[-1] if name.strip("_") in PRODUCTS else 0
 
 
-def _broadcast(*shapes: Sequence[int]) -> tuple[int, ...]:
-    """Do as torch.broadcast_shapes, which imports sympy first: half a second."""
-    groups = [set(sides) - {1} for sides in zip_longest(*map(reversed, shapes), fillvalue=1)]
+def _broadcast_shapes(*shapes: Sequence[int]) -> tuple[int, ...]:
+    """Like torch.broadcast_shapes, but without its import of sympy, which takes half a second."""
+    groups = [set(sizes) - {1} for sizes in zip_longest(*map(reversed, shapes), fillvalue=1)]
     if any(len(group) > 1 for group in groups):
-        raise ValueError("these shapes do not go together")
+        raise ValueError("these shapes cannot be broadcast")
     return tuple(group.pop() if group else 1 for group in reversed(groups))
 
 
-def _ints(node: Any) -> Iterator[int]:
+def _iter_ints(node: Any) -> Iterator[int]:
     if isinstance(node, int):
         yield int(node)
     elif isinstance(node, (tuple, list)):
         for value in node:
-            yield from _ints(value)
+            yield from _iter_ints(value)
 
 
-def _each(value: Any, count: int) -> tuple[Any, ...]:
+def _to_tuple(value: Any, count: int) -> tuple[Any, ...]:
     return (
         tuple(value) * (count // len(value))
         if isinstance(value, (tuple, list))
@@ -132,133 +143,142 @@ def _each(value: Any, count: int) -> tuple[Any, ...]:
     )
 
 
-def _sized(*size: Any, **more: Any) -> int:
-    return math.prod(_ints([size, more.get("size", ())]))
+# Each _numel_* function has the signature of the torch functions that OUTPUT_SIZE_RULES maps to it.
 
 
-def _new(self: Tensor, *size: Any, **more: Any) -> int:
-    return _sized(*size, **more)
+def _numel_factory(*size: Any, **kwargs: Any) -> int:
+    return math.prod(_iter_ints([size, kwargs.get("size", ())]))
 
 
-def _first(size: Any, *_: Any, **__: Any) -> int:
-    return math.prod(_ints((size,)))
+def _numel_new(self: Tensor, *size: Any, **kwargs: Any) -> int:
+    return _numel_factory(*size, **kwargs)
 
 
-def _drawn(*args: Any, size: Any = None, **_: Any) -> int:
-    """Of randint and normal, whose other integers are values."""
-    return math.prod(_ints(size or next(one for one in args if isinstance(one, (tuple, list)))))
+def _numel_from_size(size: Any, *_: Any, **__: Any) -> int:
+    return math.prod(_iter_ints((size,)))
 
 
-def _arange(*ends: float, start: float = 0, end: float = 0, step: float = 1, **_: Any) -> int:
-    first, last, by = (*((0,) if len(ends) == 1 else ()), *ends, *(start, end, step))[:3]
-    count: int = math.ceil(abs((last - first) / (by if len(ends) == 3 else step)))
+def _numel_random(*args: Any, size: Any = None, **_: Any) -> int:
+    """For randint and normal, whose integer arguments are values and not sizes."""
+    return math.prod(
+        _iter_ints(size or next(arg for arg in args if isinstance(arg, (tuple, list))))
+    )
+
+
+def _numel_arange(*args: float, start: float = 0, end: float = 0, step: float = 1, **_: Any) -> int:
+    first, last, increment = (*((0,) if len(args) == 1 else ()), *args, *(start, end, step))[:3]
+    count: int = math.ceil(abs((last - first) / (increment if len(args) == 3 else step)))
     return count
 
 
-def _linspace(start: Any, end: Any, steps: int, *_: Any, **__: Any) -> int:
+def _numel_linspace(start: Any, end: Any, steps: int, *_: Any, **__: Any) -> int:
     return steps
 
 
-def _eye(n: int, m: int | None = None, **_: Any) -> int:
+def _numel_eye(n: int, m: int | None = None, **_: Any) -> int:
     return n * (n if m is None else m)
 
 
-def _interpolate(
+def _numel_interpolate(
     input: Tensor, size: Any = None, scale_factor: Any = None, *_: Any, **__: Any
 ) -> int:
-    sides = input.shape[2:]
-    wanted = _each(size, len(sides))
+    sizes = input.shape[2:]
+    output_sizes = _to_tuple(size, len(sizes))
     if size is None:
-        factors = _each(scale_factor, len(sides))
-        wanted = tuple(math.ceil(side * factor) for side, factor in zip(sides, factors))
-    return int(math.prod(input.shape[:2]) * math.prod(wanted))
+        factors = _to_tuple(scale_factor, len(sizes))
+        output_sizes = tuple(math.ceil(length * factor) for length, factor in zip(sizes, factors))
+    return int(math.prod(input.shape[:2]) * math.prod(output_sizes))
 
 
-def _pad(input: Tensor, pad: Sequence[int], *_: Any, **__: Any) -> int:
+def _numel_pad(input: Tensor, pad: Sequence[int], *_: Any, **__: Any) -> int:
     shape = list(input.shape)
     for i in range(len(pad) // 2):
         shape[-1 - i] += pad[2 * i] + pad[2 * i + 1]
     return math.prod(shape)
 
 
-def _repeat(input: Tensor, *counts: Any, **more: Any) -> int:
-    return input.numel() * math.prod(_ints([counts, *more.values()]))
+def _numel_repeat(input: Tensor, *counts: Any, **kwargs: Any) -> int:
+    return input.numel() * math.prod(_iter_ints([counts, *kwargs.values()]))
 
 
-def _repeat_each(input: Tensor, repeats: Any, *_: Any, **__: Any) -> int:
+def _numel_repeat_interleave(input: Tensor, repeats: Any, *_: Any, **__: Any) -> int:
     return input.numel() * (repeats if isinstance(repeats, int) else int(repeats.max()))
 
 
-def _matmul(input: Tensor, other: Tensor, **_: Any) -> int:
+def _numel_matmul(input: Tensor, other: Tensor, **_: Any) -> int:
     rows, columns = input.shape[-2:-1], other.shape[-1:] if other.ndim > 1 else ()
-    return math.prod((*_broadcast(input.shape[:-2], other.shape[:-2]), *rows, *columns))
+    return math.prod((*_broadcast_shapes(input.shape[:-2], other.shape[:-2]), *rows, *columns))
 
 
-def _linear(input: Tensor, weight: Tensor, *_: Any) -> int:
+def _numel_linear(input: Tensor, weight: Tensor, *_: Any) -> int:
     return math.prod(input.shape[:-1]) * len(weight)
 
 
-def _einsum(equation: str, *given: Any) -> int:
+def _numel_einsum(equation: str, *args: Any) -> int:
     left, _, right = equation.replace(" ", "").partition("->")
-    operands = list(_tensors(given))
-    sides = {k: n for word, one in zip(left.split(","), operands) for k, n in zip(word, one.shape)}
-    return math.prod(sides[letter] for letter in right)
+    operands = list(_iter_tensors(args))
+    sizes = {
+        k: n
+        for subscripts, tensor in zip(left.split(","), operands)
+        for k, n in zip(subscripts, tensor.shape)
+    }
+    return math.prod(sizes[letter] for letter in right)
 
 
-def _outer(input: Tensor, other: Tensor) -> int:
+def _numel_outer(input: Tensor, other: Tensor) -> int:
     return input.numel() * other.numel()
 
 
-def _cdist(x1: Tensor, x2: Tensor, *_: Any, **__: Any) -> int:
+def _numel_cdist(x1: Tensor, x2: Tensor, *_: Any, **__: Any) -> int:
     return math.prod(x1.shape[:-1]) * x2.shape[-2]
 
 
-def _one_hot(input: Tensor, num_classes: int = -1) -> int:
+def _numel_one_hot(input: Tensor, num_classes: int = -1) -> int:
     return input.numel() * (int(input.max()) + 1 if num_classes < 0 else num_classes)
 
 
-def _sampled(input: Tensor, grid: Tensor, *_: Any, **__: Any) -> int:
+def _numel_grid_sample(input: Tensor, grid: Tensor, *_: Any, **__: Any) -> int:
     return math.prod((*input.shape[:2], *grid.shape[1:-1]))
 
 
-def _affine_grid(theta: Tensor, size: Sequence[int], *_: Any, **__: Any) -> int:
+def _numel_affine_grid(theta: Tensor, size: Sequence[int], *_: Any, **__: Any) -> int:
     return len(theta) * math.prod(size[2:]) * len(size[2:])
 
 
-def _joined(tensors: Any, *_: Any, **__: Any) -> int:
-    return sum(one.numel() for one in tensors)
+def _numel_cat(tensors: Any, *_: Any, **__: Any) -> int:
+    return sum(tensor.numel() for tensor in tensors)
 
 
-def _taken(input: Tensor, dim: int, index: Tensor, *_: Any, **__: Any) -> int:
+def _numel_index_select(input: Tensor, dim: int, index: Tensor, *_: Any, **__: Any) -> int:
     return input.numel() // max(input.shape[dim], 1) * index.numel()
 
 
-def _gathered(input: Tensor, dim: int, index: Tensor, **_: Any) -> int:
+def _numel_gather(input: Tensor, dim: int, index: Tensor, **_: Any) -> int:
     return index.numel()
 
 
-def _indexed(input: Tensor, index: Any) -> int:
+def _numel_getitem(input: Tensor, index: Any) -> int:
     if isinstance(index, Tensor) and index.dtype != torch.bool:
         return index.numel() * math.prod(input.shape[1:])
-    return max([input.numel(), *(one.numel() for one in _tensors(index))])
+    return max([input.numel(), *(tensor.numel() for tensor in _iter_tensors(index))])
 
 
-def _embedded(input: Tensor, weight: Tensor, *_: Any, **__: Any) -> int:
+def _numel_embedding(input: Tensor, weight: Tensor, *_: Any, **__: Any) -> int:
     return input.numel() * weight.shape[1]
 
 
-def _pooled(input: Tensor, output_size: Any, *_: Any, **__: Any) -> int:
+def _numel_adaptive_pool(input: Tensor, output_size: Any, *_: Any, **__: Any) -> int:
     return math.prod(input.shape[:2]) * math.prod(
-        side if wanted is None else wanted
-        for side, wanted in zip(input.shape[2:], _each(output_size, input.ndim - 2))
+        length if target is None else target
+        for length, target in zip(input.shape[2:], _to_tuple(output_size, input.ndim - 2))
     )
 
 
-def _diagonal(input: Tensor, *_: Any, **__: Any) -> int:
+def _numel_diag(input: Tensor, *_: Any, **__: Any) -> int:
     return input.numel() * input.shape[-1]
 
 
-def _convolved(
+def _numel_conv(
     input: Tensor,
     weight: Tensor,
     bias: Any = None,
@@ -267,26 +287,30 @@ def _convolved(
     dilation: Any = 1,
     groups: int = 1,
 ) -> int:
-    return math.prod(_output(input, weight, stride, padding, dilation))
+    return math.prod(_conv_output_shape(input, weight, stride, padding, dilation))
 
 
-def _output(input: Tensor, weight: Tensor, stride: Any, padding: Any, dilation: Any) -> list[int]:
+def _conv_output_shape(
+    input: Tensor, weight: Tensor, stride: Any, padding: Any, dilation: Any
+) -> list[int]:
     """Return the shape of a convolution's result."""
-    sides = input.shape[2:]
-    steps, holes = _each(stride, len(sides)), _each(dilation, len(sides))
+    sizes = input.shape[2:]
+    strides, dilations = _to_tuple(stride, len(sizes)), _to_tuple(dilation, len(sizes))
     if padding == "same":
-        return [len(input), len(weight), *sides]
-    edges = _each(0 if padding == "valid" else padding, len(sides))
+        return [len(input), len(weight), *sizes]
+    paddings = _to_tuple(0 if padding == "valid" else padding, len(sizes))
     return [
         *(len(input), len(weight)),
         *(
-            max((side + 2 * edge - hole * (kernel - 1) - 1) // step + 1, 0)
-            for side, edge, hole, kernel, step in zip(sides, edges, holes, weight.shape[2:], steps)
+            max((length + 2 * pad_i - dilation_i * (kernel - 1) - 1) // stride_i + 1, 0)
+            for length, pad_i, dilation_i, kernel, stride_i in zip(
+                sizes, paddings, dilations, weight.shape[2:], strides
+            )
         ),
     ]
 
 
-def _spread(
+def _numel_conv_transpose(
     input: Tensor,
     weight: Tensor,
     bias: Any = None,
@@ -296,20 +320,19 @@ def _spread(
     groups: int = 1,
     dilation: Any = 1,
 ) -> int:
-    """Of a transposed convolution."""
-    sides = [
-        (side - 1) * step - 2 * edge + hole * (kernel - 1) + more + 1
-        for side, step, edge, hole, kernel, more in zip(
+    sizes = [
+        (length - 1) * stride_i - 2 * pad_i + dilation_i * (kernel - 1) + output_pad + 1
+        for length, stride_i, pad_i, dilation_i, kernel, output_pad in zip(
             input.shape[2:],
-            *(_each(some, input.ndim - 2) for some in (stride, padding, dilation)),
+            *(_to_tuple(argument, input.ndim - 2) for argument in (stride, padding, dilation)),
             weight.shape[2:],
-            _each(output_padding, input.ndim - 2),
+            _to_tuple(output_padding, input.ndim - 2),
         )
     ]
-    return int(len(input) * weight.shape[1] * groups * math.prod(max(n, 0) for n in sides))
+    return int(len(input) * weight.shape[1] * groups * math.prod(max(n, 0) for n in sizes))
 
 
-def _at_one_place(
+def _conv_at_center(
     input: Tensor,
     weight: Tensor,
     bias: Tensor | None = None,
@@ -318,42 +341,59 @@ def _at_one_place(
     dilation: Any = 1,
     groups: int = 1,
 ) -> Tensor:
-    """Return a convolution's result with the value of its middle everywhere."""
+    """Return a convolution's result with the value at its centre repeated everywhere."""
     convolve = (functional.conv1d, functional.conv2d, functional.conv3d)[weight.ndim - 3]
-    if min([0, *_ints([padding])]) < 0 or min([1, *_ints([stride, dilation])]) < 1:
-        return convolve(input, weight, bias, stride, padding, dilation, groups)  # which refuses it
-    shape, holes = (
-        _output(input, weight, stride, padding, dilation),
-        _each(dilation, input.ndim - 2),
+    if min([0, *_iter_ints([padding])]) < 0 or min([1, *_iter_ints([stride, dilation])]) < 1:
+        return convolve(input, weight, bias, stride, padding, dilation, groups)  # torch raises
+    shape, dilations = (
+        _conv_output_shape(input, weight, stride, padding, dilation),
+        _to_tuple(dilation, input.ndim - 2),
     )
-    for axis, (hole, kernel) in enumerate(zip(holes, weight.shape[2:]), start=2):
-        extent = hole * (kernel - 1) + 1
-        edge = max(extent - input.shape[axis], 0)  # a kernel larger than the image
-        sides = [0, 0] * (input.ndim - 1 - axis) + [0, edge]
-        input = functional.pad(input, sides) if edge else input
+    for axis, (dilation_i, kernel) in enumerate(zip(dilations, weight.shape[2:]), start=2):
+        extent = dilation_i * (kernel - 1) + 1
+        shortfall = max(extent - input.shape[axis], 0)  # a kernel larger than the image
+        pad = [0, 0] * (input.ndim - 1 - axis) + [0, shortfall]
+        input = functional.pad(input, pad) if shortfall else input
         input = input.narrow(axis, (input.shape[axis] - extent) // 2, extent)
     return convolve(input, weight, bias, 1, 0, dilation, groups).expand(shape).contiguous()
 
 
 CONVOLUTIONS = ("conv1d", "conv2d", "conv3d")
 PRODUCTS = ("matmul", "rmatmul", "mm", "bmm", "linear", "einsum", "cdist")
-# functions whose results may be larger than what they are given
-RULES: dict[str, Callable[..., int]] = {
-    **dict.fromkeys(("zeros", "ones", "empty", "rand", "randn"), _sized),
-    **dict.fromkeys(("new_zeros", "new_ones", "new_empty"), _new),
-    **{"full": _first, "new_full": lambda self, size, *_, **__: _first(size)},
-    **{"randint": _drawn, "normal": _drawn, "randperm": _first, "arange": _arange, "eye": _eye},
-    **dict.fromkeys(("linspace", "logspace"), _linspace),
-    **dict.fromkeys(("interpolate", "upsample"), _interpolate),
-    **{"pad": _pad, "repeat": _repeat, "tile": _repeat, "repeat_interleave": _repeat_each},
-    **dict.fromkeys(("matmul", "mm", "bmm"), _matmul),
-    **{"linear": _linear, "einsum": _einsum, "cdist": _cdist},
-    **dict.fromkeys(("outer", "ger", "kron"), _outer),
-    **{"one_hot": _one_hot, "grid_sample": _sampled, "affine_grid": _affine_grid},
-    **dict.fromkeys(("cat", "concat", "stack", "hstack", "vstack", "dstack"), _joined),
-    **{"index_select": _taken, "gather": _gathered, "getitem": _indexed, "embedding": _embedded},
-    **dict.fromkeys(("adaptive_avg_pool2d", "adaptive_max_pool2d"), _pooled),
-    **dict.fromkeys(("diag", "diag_embed"), _diagonal),
-    **dict.fromkeys(CONVOLUTIONS, _convolved),
-    **dict.fromkeys(("conv_transpose1d", "conv_transpose2d", "conv_transpose3d"), _spread),
+# torch function -> elements of its result, for those whose result may be larger than their inputs
+OUTPUT_SIZE_RULES: dict[str, Callable[..., int]] = {
+    **dict.fromkeys(("zeros", "ones", "empty", "rand", "randn"), _numel_factory),
+    **dict.fromkeys(("new_zeros", "new_ones", "new_empty"), _numel_new),
+    "full": _numel_from_size,
+    "new_full": lambda self, size, *_, **__: _numel_from_size(size),
+    "randint": _numel_random,
+    "normal": _numel_random,
+    "randperm": _numel_from_size,
+    "arange": _numel_arange,
+    "eye": _numel_eye,
+    **dict.fromkeys(("linspace", "logspace"), _numel_linspace),
+    **dict.fromkeys(("interpolate", "upsample"), _numel_interpolate),
+    "pad": _numel_pad,
+    "repeat": _numel_repeat,
+    "tile": _numel_repeat,
+    "repeat_interleave": _numel_repeat_interleave,
+    **dict.fromkeys(("matmul", "mm", "bmm"), _numel_matmul),
+    "linear": _numel_linear,
+    "einsum": _numel_einsum,
+    "cdist": _numel_cdist,
+    **dict.fromkeys(("outer", "ger", "kron"), _numel_outer),
+    "one_hot": _numel_one_hot,
+    "grid_sample": _numel_grid_sample,
+    "affine_grid": _numel_affine_grid,
+    **dict.fromkeys(("cat", "concat", "stack", "hstack", "vstack", "dstack"), _numel_cat),
+    "index_select": _numel_index_select,
+    "gather": _numel_gather,
+    "getitem": _numel_getitem,
+    "embedding": _numel_embedding,
+    **dict.fromkeys(("adaptive_avg_pool2d", "adaptive_max_pool2d"), _numel_adaptive_pool),
+    **dict.fromkeys(("diag", "diag_embed"), _numel_diag),
+    **dict.fromkeys(CONVOLUTIONS, _numel_conv),
+    **dict.fromkeys(
+        ("conv_transpose1d", "conv_transpose2d", "conv_transpose3d"), _numel_conv_transpose
+    ),
 }

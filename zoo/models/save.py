@@ -9,25 +9,32 @@ import tempfile
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 import torch
-from torch import Tensor
+from torch import Tensor, nn
 
+from registry._compat.signatures import accepts_old_names
+from registry._compat.tables import KEYWORDS  # TEMP
 from registry.data.out_of_distribution import OodDetector
+from registry.protocols import Pipeline
 from zoo.errors import IntegrityError, PublishRefusedError, WeightsMismatchError
 from zoo.models import metadata as metadata_module
 from zoo.models import model_card
-from zoo.models.load import build_architecture, get_architecture, load_package
+from zoo.models.architecture import build_architecture, get_architecture
+from zoo.models.load import load_package
 from zoo.package import reader as package_reader
 from zoo.package import schema
 from zoo.package import writer as package_writer
 from zoo.package.golden_outputs import TOLERANCE, compare_golden, compute_golden, read_golden
 from zoo.package.safetensors_io import to_bytes
 
+KEYWORDS["zoo.save"] = {"usual": "ood_detector", "pictures": "images"}  # TEMP
 
+
+@accepts_old_names
 def save(
-    model: Any,
+    model: nn.Module,
     dest: str | Path,
     *,
     name: str,
@@ -36,9 +43,9 @@ def save(
     cfg: Mapping[str, Any] | None = None,
     evaluation: Sequence[Mapping[str, Any]] = (),
     training: Mapping[str, Any] | None = None,
-    usual: OodDetector | None = None,
+    ood_detector: OodDetector | None = None,
     dtype: torch.dtype | None = None,
-    pictures: Mapping[str, bytes] | None = None,
+    images: Mapping[str, bytes] | None = None,
     notes: str = "",
     repo_id: str | None = None,
     overwrite: bool = False,
@@ -48,18 +55,19 @@ def save(
     Args:
         model: a pipeline; one from :func:`load` knows its config.
         dest: the folder.
-        name: of the entry.
-        license: of the weights, as the Hub spells it: ``apache-2.0``, ``cc-by-nc-4.0``, ``other``.
+        name: the name of the entry.
+        license: the Hub's name of the weights' licence: ``apache-2.0``, ``cc-by-nc-4.0``,
+            ``other``.
         license_text: its text; required for ``other``.
         cfg: the resolved training config that the model was built from.
         evaluation: results, rows of evaluation.json.
         training: facts about the run: dataset, steps, seed, hardware ... Pretrained backbones and
             their licences are added as ``pretrained``.
-        usual: what the training images look like to the model, from ``registry.data.out_of_distribution``; default:
-            that of a model from :func:`load`.
-        dtype: stored numbers are rounded to it (``torch.float16`` halves the file); None keeps
-            them. The fingerprint is that of the rounded model.
-        pictures: file name -> PNG, shown on the card.
+        ood_detector: statistics of the training images, from ``fit_ood_detector``; default: that of
+            a model from :func:`load`.
+        dtype: the stored weights are rounded to it (``torch.float16`` halves the file); None keeps
+            them. The golden outputs are those of the rounded model.
+        images: file name -> PNG, shown on the card.
         notes: text for the notes of the card.
         repo_id: where it will be published: the card then says how to load it from there.
         overwrite: replace an existing package.
@@ -73,137 +81,157 @@ def save(
     schema.check_name(name, "name")
     schema.check_license(license, license_text is not None, f"'{name}'")
     package_writer.check_destination(dest, overwrite)
-    architecture, preprocess, keypoints = _described(model, cfg, name)
+    architecture, preprocess, keypoints = _describe_model(model, cfg, name)
     with torch.random.fork_rng(devices=[]):
-        twin = build_architecture(architecture, name)
-    state = _stored(model.state_dict(), twin.state_dict(), dtype, name)
-    floats = {str(v.dtype).removeprefix("torch.") for v in state.values() if v.is_floating_point()}
-    twin.load_state_dict(state)
-    twin = twin.eval().to(memory_format=torch.channels_last)
-    golden, landmarks, flops = compute_golden(twin, preprocess)
-    own = copy.deepcopy(model).cpu().float().eval()
-    own.load_state_dict(state, strict=False)  # rounded, as they are stored
-    other = f"'{name}': rebuilt from its config, the model computes something else (give the cfg "
-    own = own.to(memory_format=torch.channels_last)
-    _require_same(own, golden, TOLERANCE, f"{other}that it was built with)")
-    learned = {key: state[key].numel() for key, _ in twin.named_parameters()}
+        rebuilt = build_architecture(architecture, name)
+    state = _export_state_dict(model.state_dict(), rebuilt.state_dict(), dtype, name)
+    float_dtypes = {
+        str(v.dtype).removeprefix("torch.") for v in state.values() if v.is_floating_point()
+    }
+    rebuilt.load_state_dict(state)
+    rebuilt = rebuilt.eval().to(memory_format=torch.channels_last)
+    golden, landmarks, flops = compute_golden(rebuilt, preprocess)
+    original = copy.deepcopy(model).cpu().float().eval()
+    original.load_state_dict(state, strict=False)  # rounded, as they are stored
+    problem = (
+        f"'{name}': rebuilt from its config, the model computes something else (give the cfg "
+        "that it was built with)"
+    )
+    original = original.to(memory_format=torch.channels_last)
+    _check_outputs(original, golden, TOLERANCE, problem)
+    parameter_counts = {key: state[key].numel() for key, _ in rebuilt.named_parameters()}
     args = architecture["args"].items()
     parts = {role: node for role, node in args if isinstance(node, Mapping) and "type" in node}
 
-    def part(role: str, node: Mapping[str, Any]) -> dict[str, Any]:
-        count = sum(n for key, n in learned.items() if key.startswith(f"{role}."))
+    def describe_part(role: str, node: Mapping[str, Any]) -> dict[str, Any]:
+        count = sum(n for key, n in parameter_counts.items() if key.startswith(f"{role}."))
         return {"type": node["type"], "prefix": f"{role}.", "parameters": count}
 
-    stored = {
+    weights_info = {
         "role": "inference",
         "tensors": len(state),
-        "parameters": sum(learned.values()),
-        "dtype": "+".join(sorted(floats)),
+        "parameters": sum(parameter_counts.values()),
+        "dtype": "+".join(sorted(float_dtypes)),
         "flops": flops,
     }
     config = {
-        **{"format": schema.FORMAT, "format_version": schema.FORMAT_VERSION},
-        **{"min_library": schema.LIBRARY, "name": name, "task": model.task},
+        "format": schema.FORMAT,
+        "format_version": schema.FORMAT_VERSION,
+        "min_library": schema.LIBRARY,
+        "name": name,
+        "task": model.task,
         "architecture": architecture,
-        "components": {role: part(role, node) for role, node in parts.items()},
+        "components": {role: describe_part(role, node) for role, node in parts.items()},
         "plugins": metadata_module.find_plugins(
             {**architecture["args"], "type": architecture["type"]}
         ),
         "preprocess": preprocess,
         "keypoints": keypoints,
         "coordinates": metadata_module.describe_coordinates(landmarks),
-        "weights": {"model.safetensors": stored},
-        "training": {**_pretrained(model, cfg), **(training or {}), "library": schema.LIBRARY},
+        "weights": {"model.safetensors": weights_info},
+        "training": {
+            **_describe_backbones(model, cfg),
+            **(training or {}),
+            "library": schema.LIBRARY,
+        },
     }
-    table = {"format_version": schema.FORMAT_VERSION, "results": [dict(row) for row in evaluation]}
-    schema.check_evaluation(json.loads(json.dumps(table)), f"'{name}'")
-    usual = usual or getattr(model, "usual", None)
-    if usual is not None:
-        config["usual"] = asdict(usual)
-    written = schema.pretty_json(config)
-    assets = {f"assets/{file}": data for file, data in (pictures or {}).items()}
-    old = dest / "README.md"
-    if old.is_file() and not notes:
-        notes = model_card.get_user_notes(old.read_text("utf-8", "replace"))
-    text = model_card.render_card(
+    evaluation_json = {
+        "format_version": schema.FORMAT_VERSION,
+        "results": [dict(row) for row in evaluation],
+    }
+    schema.check_evaluation(json.loads(json.dumps(evaluation_json)), f"'{name}'")
+    ood_detector = ood_detector or getattr(model, "ood_detector", None)
+    if ood_detector is not None:
+        config["usual"] = asdict(ood_detector)
+    config_json = schema.pretty_json(config)
+    assets = {f"assets/{file}": data for file, data in (images or {}).items()}
+    old_card = dest / "README.md"
+    if old_card.is_file() and not notes:
+        notes = model_card.get_user_notes(old_card.read_text("utf-8", "replace"))
+    card = model_card.render_card(
         config,
-        table,
+        evaluation_json,
         license=license,
         repo_id=repo_id,
         human=notes,
         pictures=sorted(assets),
         folder=dest,
     )
-    metadata = {"config_sha256": hashlib.sha256(written).hexdigest()}
+    metadata = {"config_sha256": hashlib.sha256(config_json).hexdigest()}
     files = {
-        "config.json": written,
-        "evaluation.json": schema.pretty_json(table),
-        "README.md": text.encode(),
+        "config.json": config_json,
+        "evaluation.json": schema.pretty_json(evaluation_json),
+        "README.md": card.encode(),
         "model.safetensors": to_bytes(state, metadata),
         "golden.safetensors": to_bytes(golden, {"tolerance": str(TOLERANCE)}),
         **assets,
     }
     if license_text:
         files["LICENSE"] = license_text.encode()
-    _prove(files, name)
+    _check_round_trip(files, name)
     package_writer.write_package(dest, files, overwrite=overwrite)
     return dest
 
 
-def _require_same(model: Any, golden: Mapping[str, Tensor], limit: float, problem: str) -> None:
+def _check_outputs(
+    model: nn.Module, golden: Mapping[str, Tensor], tolerance: float, problem: str
+) -> None:
     for stage, difference in compare_golden(model, golden).items():
-        if not difference <= limit:
+        if not difference <= tolerance:
             raise IntegrityError(
                 f"{problem}: {stage} differs by {difference:.3g}. Nothing was written."
             )
 
 
-def _prove(files: Mapping[str, bytes], name: str) -> None:
+def _check_round_trip(files: Mapping[str, bytes], name: str) -> None:
     """Load the package from its files as users will, and compare every stage bit for bit."""
-    with tempfile.TemporaryDirectory() as there:
-        package_writer.write_package(Path(there) / name, files)
-        found = package_reader.open_package(Path(there) / name)
-        package_reader.check_publishable(found)
-        golden, _ = read_golden(found.golden)
-        _require_same(load_package(found), golden, 0, f"'{name}' does not load back unchanged")
+    with tempfile.TemporaryDirectory() as folder:
+        package_writer.write_package(Path(folder) / name, files)
+        package = package_reader.open_package(Path(folder) / name)
+        package_reader.check_publishable(package)
+        golden, _ = read_golden(package.golden)
+        _check_outputs(load_package(package), golden, 0, f"'{name}' does not load back unchanged")
 
 
-def _described(
-    model: Any, cfg: Mapping[str, Any] | None, name: str
+def _describe_model(
+    model: nn.Module, cfg: Mapping[str, Any] | None, name: str
 ) -> tuple[dict[str, Any], dict[str, Any], dict[str, Any]]:
     """Return architecture, preprocess and keypoints."""
     if cfg is not None:
-        return get_architecture(cfg), *metadata_module.describe_model(model, cfg)
-    known = getattr(model, "package", None)
-    if known is None:
+        return get_architecture(cfg), *metadata_module.describe_model(cast(Pipeline, model), cfg)
+    package = getattr(model, "package", None)
+    if package is None:
         raise PublishRefusedError(
             f"'{name}' does not know its config. Give cfg=, the resolved config that it was built "
             "from."
         )
-    return known.config["architecture"], known.config["preprocess"], known.config["keypoints"]
+    return package.config["architecture"], package.config["preprocess"], package.config["keypoints"]
 
 
-def _pretrained(model: Any, cfg: Mapping[str, Any] | None) -> dict[str, Any]:
+def _describe_backbones(model: nn.Module, cfg: Mapping[str, Any] | None) -> dict[str, Any]:
     """Return the ``pretrained`` entry of ``training``; nothing for a model trained from scratch."""
     backbones = metadata_module.pretrained_backbones(cfg) if cfg is not None else []
     # the architecture of a loaded package says weights="random", whatever it started from
-    if not backbones and (known := getattr(model, "package", None)) is not None:
-        backbones = known.config["training"].get("pretrained")
+    if not backbones and (package := getattr(model, "package", None)) is not None:
+        backbones = package.config["training"].get("pretrained")
     return {"pretrained": backbones} if backbones else {}
 
 
-def _stored(
-    own: Mapping[str, Tensor], wanted: Mapping[str, Tensor], dtype: torch.dtype | None, name: str
+def _export_state_dict(
+    source: Mapping[str, Tensor],
+    expected: Mapping[str, Tensor],
+    dtype: torch.dtype | None,
+    name: str,
 ) -> dict[str, Tensor]:
     """Return the tensors needed for inference, rounded to ``dtype``, each with its own memory."""
     state = {}
-    for key, twin in wanted.items():
-        if key not in own or own[key].shape != twin.shape:
+    for key, target in expected.items():
+        if key not in source or source[key].shape != target.shape:
             raise WeightsMismatchError(
                 f"'{name}': '{key}' of the model does not match its cfg. Give the cfg that it was "
                 "built with."
             )
-        value = own[key].detach().cpu()
+        value = source[key].detach().cpu()
         if value.is_floating_point():
             if not bool(value.isfinite().all()):
                 raise PublishRefusedError(f"'{name}': the weights of '{key}' are not all finite.")

@@ -8,8 +8,8 @@ from typing import Any
 
 from zoo.catalog.references import Access
 from zoo.errors import IntegrityError, ZooError
-from zoo.models import locate as locate_module
 from zoo.models.load import load_package
+from zoo.models.locate import locate
 from zoo.package.golden_outputs import compare_golden, read_golden
 
 
@@ -41,9 +41,9 @@ def verify(
     """
     if against not in ("manifest", "hub"):
         raise ValueError(f"against must be 'manifest' or 'hub', not {against!r}.")
-    how = Access(**access)
+    options = Access(**access)
     try:
-        found = locate_module.locate(ref, how)
+        located = locate(ref, options)
     except IntegrityError as error:
         return VerifyResult(False, "", [str(error)], 0, {})
     problems: list[str] = []
@@ -51,21 +51,21 @@ def verify(
     if against == "hub":
         from zoo.hub import repository
 
-        if found.repo_id is None or found.commit is None:
+        if located.repo_id is None or located.commit is None:
             problems.append(f"{ref} does not come from the Hub.")
         else:
             problems += repository.verify_remote(
-                found.repo_id, found.commit, found.package, how.token
+                located.repo_id, located.commit, located.package, options.token
             )
     if deep:
         try:
-            golden, tolerance = read_golden(found.package.golden)
-            differences = compare_golden(load_package(found.package), golden)
+            golden, tolerance = read_golden(located.package.golden)
+            differences = compare_golden(load_package(located.package, entry=located.entry), golden)
             if differences.keys() <= {"preprocess"}:
                 problems.append("golden.safetensors has no outputs to compare with.")
         except ZooError as error:
             problems.append(str(error))
-        except Exception as error:  # running a described model may raise anything
+        except Exception as error:  # an architecture from a file may raise anything
             problems.append(str(IntegrityError(f"it cannot run: {type(error).__name__}: {error}")))
         else:
             problems += [
@@ -74,5 +74,5 @@ def verify(
                 for stage, value in differences.items()
                 if not value <= tolerance
             ]
-    checked = len(found.package.manifest["files"]) + 1
-    return VerifyResult(not problems, found.package.digest, problems, checked, differences)
+    checked = len(located.package.manifest["files"]) + 1
+    return VerifyResult(not problems, located.package.digest, problems, checked, differences)

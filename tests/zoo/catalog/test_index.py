@@ -21,7 +21,10 @@ from tests.support.paths import ROOT
 from tests.support.platforms import posix_only
 from tests.zoo.test_bundled import EXPECTED
 from zoo.catalog import index
-from zoo.catalog.index import Entry, find_entry, no_weights_message, register_index
+from zoo.catalog import index_file as index_file_module
+from zoo.catalog.advice import no_weights_message
+from zoo.catalog.entry import Entry
+from zoo.catalog.index import find_entry, register_index
 from zoo.catalog.references import Reference, parse_reference
 from zoo.cli import app as app_module
 from zoo.errors import AmbiguousReferenceError, NoWeightsError, PluginError, UnknownEntryError
@@ -45,10 +48,10 @@ PINNED = {**ROW, "repo_id": "lab/net", "commit": COMMIT, "digest": DIGEST, "lice
 def fresh():
     """No test sees what another registered or installed."""
     index._registered.clear()
-    index._plugins.cache_clear()
+    index._plugin_indices.cache_clear()
     yield
     index._registered.clear()
-    index._plugins.cache_clear()
+    index._plugin_indices.cache_clear()
 
 
 def write(folder, entries, **more):
@@ -276,9 +279,12 @@ def test_an_installed_package_has_its_configs_inside(tmp_path, monkeypatch):
     inside.write_text('"""One line.\n\nMore."""\n')
     (tmp_path / "configs").mkdir()  # somebody else's
     (tmp_path / "configs/imm_bbc.py").write_text("")
-    monkeypatch.setattr(index, "HERE", tmp_path / "zoo")
-    assert index._config("factorized-bbc", index.HERE) == (inside, "One line.")
-    assert index._config("imm-bbc", index.HERE) == (None, "")
+    monkeypatch.setattr(index_file_module, "ZOO_DIR", tmp_path / "zoo")
+    assert index_file_module._find_config("factorized-bbc", index_file_module.ZOO_DIR) == (
+        inside,
+        "One line.",
+    )
+    assert index_file_module._find_config("imm-bbc", index_file_module.ZOO_DIR) == (None, "")
 
 
 @pytest.mark.parametrize("path", CONFIGS, ids=lambda path: path.stem)
@@ -474,14 +480,14 @@ def test_a_filter_that_is_none_is_named(metric):
 
 
 def test_what_needs_no_network_can_be_listed(measured, monkeypatch):
-    asked = []
+    requested = []
     monkeypatch.setattr(
-        repository, "is_cached", lambda *pin: bool(asked.append(pin)) or len(asked) > 1
+        repository, "is_cached", lambda *pin: bool(requested.append(pin)) or len(requested) > 1
     )
     assert names("test-*", cached=True) == ["test-a", "test-b", "test-c"]
     assert names("test-*", cached=True) == ["test-a", "test-b", "test-c", "test-hub"]
     assert names("test-*", cached=False) == ["test-gone"]
-    assert asked == [("lab/net", COMMIT)] * 3
+    assert requested == [("lab/net", COMMIT)] * 3
 
 
 def test_the_hub_is_listed_by_the_same_filters(monkeypatch):
@@ -721,7 +727,7 @@ def test_a_plugin_does_not_hide_our_entries_nor_another_plugins(tmp_path, monkey
     monkeypatch.syspath_prepend(tmp_path)
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always")
-        found = index.all_entries()
+        actual = index.all_entries()
         assert zoo.list()
     texts = [
         "keypoint-zoo and kp-acme 1.2 both have fomm-vox, imm-bbc; that of keypoint-zoo is used.",
@@ -729,8 +735,8 @@ def test_a_plugin_does_not_hide_our_entries_nor_another_plugins(tmp_path, monkey
     ]
     assert [str(w.message) for w in caught] == [f"keypoint-zoo: {text}" for text in texts]
     assert index.plugin_problems() == texts
-    assert found["fomm-vox"].dataset == "voxceleb1"
-    assert [found[name].provider for name in ("acme-net", "bolt-net")] == [
+    assert actual["fomm-vox"].dataset == "voxceleb1"
+    assert [actual[name].provider for name in ("acme-net", "bolt-net")] == [
         "kp-acme 1.2",
         "kp-bolt 1.2",
     ]
@@ -794,7 +800,7 @@ def test_listing_imports_nothing_heavy_and_asks_for_plugins_only_if_there_are_an
         "sys.stdout.write(json.dumps([found, *sys.modules]))"
     )
     for folders, plugins in (([str(ROOT)], 0), ([str(ROOT), str(tmp_path / "site")], 1)):
-        done = subprocess.run(
+        process = subprocess.run(
             # -S: without the environment, whose plugins are not known here
             [sys.executable, "-S", "-c", code.format(folders)],
             capture_output=True,
@@ -802,8 +808,8 @@ def test_listing_imports_nothing_heavy_and_asks_for_plugins_only_if_there_are_an
             cwd=tmp_path,
             check=True,
         )
-        found, *modules = json.loads(done.stdout)
-        assert found == len(OURS) + plugins
+        actual, *modules = json.loads(process.stdout)
+        assert actual == len(OURS) + plugins
         heavy = {"torch", "numpy", "mmengine", "huggingface_hub", "safetensors", "registry"}
         assert not heavy & set(modules)
         assert not {
@@ -890,21 +896,21 @@ def test_a_hostile_index_of_a_plugin_is_named_and_others_work(tmp_path, monkeypa
     os.mkfifo(tmp_path / "cave/index.json")
     monkeypatch.syspath_prepend(tmp_path)
     assert app_module.main(["list", "*-net"]) == 0
-    shown = capsys.readouterr()
-    assert [line.split()[0] for line in shown.out.splitlines()] == ["name", "bolt-net"]
-    told = [line for line in shown.err.splitlines() if "cannot be read" in line]
-    assert [line.split("index of ")[1].split()[0] for line in told] == ["kp-acme", "kp-cave"]
-    assert "\x1b" not in shown.err + shown.out
+    output = capsys.readouterr()
+    assert [line.split()[0] for line in output.out.splitlines()] == ["name", "bolt-net"]
+    reported = [line for line in output.err.splitlines() if "cannot be read" in line]
+    assert [line.split("index of ")[1].split()[0] for line in reported] == ["kp-acme", "kp-cave"]
+    assert "\x1b" not in output.err + output.out
 
 
 def test_what_a_package_says_cannot_steer_a_terminal(tmp_path, capsys):
     file = write(tmp_path, {"acme-a": {**ROW, "package": "a"}})
     package(tmp_path / "a", (f"p{ESCAPE}", f"m{OVERRIDE}", 3.0, False, "ours"))
     register_index(file)
-    for words in (["list", "acme-*"], ["info", "acme-a"], ["verify", str(tmp_path / "a")]):
-        app_module.main(words)
-        shown = capsys.readouterr()
-        assert all(line.isprintable() for line in f"{shown.out}{shown.err}".splitlines())
+    for arguments in (["list", "acme-*"], ["info", "acme-a"], ["verify", str(tmp_path / "a")]):
+        app_module.main(arguments)
+        output = capsys.readouterr()
+        assert all(line.isprintable() for line in f"{output.out}{output.err}".splitlines())
 
 
 def test_a_number_that_no_float_can_be(tmp_path):

@@ -27,7 +27,8 @@ from tests.support.paths import ROOT
 from tests.support.platforms import posix_only
 from zoo.errors import INCOMPATIBLE, IntegrityError
 from zoo.models import export as module
-from zoo.models.export import ExportError, export, features
+from zoo.models.export import ExportError, export
+from zoo.models.features import features
 
 SIZE = 32
 SUFFIX = {"onnx": "onnx", "torch_export": "pt2"}
@@ -73,7 +74,7 @@ def small(name):
     for part in inner.modules():
         if isinstance(part, nn.BatchNorm2d):
             part.momentum = 1.0
-    # the batch statistics of a picture: else a network that was never trained hardly looks at it
+    # the batch statistics of an image: else a network that was never trained hardly looks at it
     inner.infer(Batch(source=puppets(2), driving=puppets(2)))
     return model.eval()
 
@@ -108,8 +109,8 @@ def run(path, *batch):
 
 def note(path):
     if path.suffix == ".onnx":
-        found = {entry.key: entry.value for entry in onnx.load(path).metadata_props}
-        return json.loads(found["keypoint-zoo.json"])
+        actual = {entry.key: entry.value for entry in onnx.load(path).metadata_props}
+        return json.loads(actual["keypoint-zoo.json"])
     with zipfile.ZipFile(path) as archive:
         name = next(name for name in archive.namelist() if name.endswith("keypoint-zoo.json"))
         return json.loads(archive.read(name))
@@ -132,12 +133,12 @@ def note(path):
     ],
 )
 def test_a_detector_gives_the_same_landmarks_elsewhere(name, format, outputs, exported):
-    path, found = exported(name, format)
-    assert found.path == path
+    path, actual = exported(name, format)
+    assert actual.path == path
     assert list(path.parent.iterdir()) == [path]  # no second file, nothing left over
-    assert (found.inputs, found.outputs) == (("images",), outputs)
-    assert set(found.differences) == set(outputs)
-    assert max(found.differences.values()) < 1e-4
+    assert (actual.inputs, actual.outputs) == (("images",), outputs)
+    assert set(actual.differences) == set(outputs)
+    assert max(actual.differences.values()) < 1e-4
     images = torch.cat((puppets(4), torch.rand(1, 3, SIZE, SIZE)))
     expected = small(name).predict(images).landmarks
     assert expected.xy.std(dim=0).max() > 1e-3  # the images matter
@@ -162,9 +163,9 @@ def test_a_detector_gives_the_same_landmarks_elsewhere(name, format, outputs, ex
     ("name", "format"), [("imm_puppets", "onnx"), ("fomm_puppets_flow", "torch_export")]
 )
 def test_a_renderer_draws_the_source_in_the_driving_pose(name, format, exported):
-    path, found = exported(name, format, "renderer")
+    path, actual = exported(name, format, "renderer")
     model = small(name)
-    assert (found.inputs, found.outputs) == (("source", "driving"), ("render",))
+    assert (actual.inputs, actual.outputs) == (("source", "driving"), ("render",))
     source, driving = puppets(4), puppets(4).flip(0)
     expected = model.reconstruct(source, driving)
     assert (expected - model.reconstruct(driving, source)).abs().max() > 0.01
@@ -193,8 +194,8 @@ def test_the_model_stays_as_it_was(tmp_path):
     model = copy.deepcopy(small("imm_puppets")).half().train()
     before = {key: value.clone() for key, value in model.state_dict().items()}
     model.preprocess, model.keypoints = SimpleNamespace(image_size=SIZE), {"names": ["nose"]}
-    found = export(model, tmp_path / "new" / "model.pt2", "torch_export")  # compared on puppets
-    assert note(found.path)["keypoints"] == {"names": ["nose"]}
+    actual = export(model, tmp_path / "new" / "model.pt2", "torch_export")  # compared on puppets
+    assert note(actual.path)["keypoints"] == {"names": ["nose"]}
     assert model.training
     assert model.decoder is not None
     assert all(p.requires_grad and p.dtype == torch.float16 for p in model.parameters())
@@ -286,8 +287,8 @@ def test_a_missing_runtime_is_named_before_anything_is_done(tmp_path, monkeypatc
     monkeypatch.setattr(module, "find_spec", lambda name: None if name == "onnxruntime" else name)
     with pytest.raises(ExportError) as raised:
         export(Toy(mean), tmp_path / "model.onnx", "onnx", images=puppets(1))
-    wanted = "the format onnx needs onnxruntime. Run pip install onnxruntime."
-    assert str(raised.value) == wanted
+    expected = "the format onnx needs onnxruntime. Run pip install onnxruntime."
+    assert str(raised.value) == expected
 
 
 @pytest.mark.parametrize(
@@ -317,8 +318,8 @@ def test_features_are_what_the_encoder_computes_on_its_way(name, some, tmp_path)
         maps = features(model, images)
         assert some.items() <= {key: value.shape[-1] for key, value in maps.items()}.items()
         assert list(maps)[-1] == "pose"
-        found = encoder(images)
-        pose = found.maps
+        actual = encoder(images)
+        pose = actual.maps
         assert torch.equal(maps["pose"], pose)
         assert torch.equal(model.predict(images).landmarks.xy, read(model, maps["pose"]))
         for key in some:

@@ -22,6 +22,7 @@ from tests.support.zoo_packages import tiny_model
 from tests.zoo.convert.test_convert import write_config, write_fomm
 from zoo import convert
 from zoo.catalog import index
+from zoo.catalog.index_file import ZOO_DIR
 from zoo.cli import app as app_module
 from zoo.errors import (
     AmbiguousReferenceError,
@@ -42,7 +43,9 @@ IMAGE = torch.rand(1, 3, 32, 32, generator=torch.Generator().manual_seed(0))
 def small_entry(monkeypatch, tmp_path):
     """Give each test an empty home, and make the entry a small variant of its own config."""
     monkeypatch.setenv("KEYPOINT_ZOO_HOME", str(tmp_path / "home"))
-    monkeypatch.setitem(index._ours().entries, NAME, index.find_entry(NAME)._replace(options=SMALL))
+    monkeypatch.setitem(
+        index._builtin_index().entries, NAME, index.find_entry(NAME)._replace(options=SMALL)
+    )
 
 
 @pytest.fixture
@@ -65,8 +68,8 @@ def run(release, tmp_path_factory):
     options += ["losses.perceptual.weights=random", "losses.perceptual.width=4", "data.workers=0"]
     options += ["train.iterations=2", "train.batch_size=2"]
     options += ["evaluate.fit_items=16", "evaluate.max_items=4"]
-    words = ["train", "factorized_bbc", "--work-dir", str(work_dir), "--cfg-options", *options]
-    assert app_module.main(words) == 0
+    arguments = ["train", "factorized_bbc", "--work-dir", str(work_dir), "--cfg-options", *options]
+    assert app_module.main(arguments) == 0
     return work_dir
 
 
@@ -90,22 +93,22 @@ def in_new_process(script: str, *words: object, **environment: str):
     prelude = (
         "import json, sys, zoo\n"
         f"small = zoo.catalog.index.find_entry({NAME!r})._replace(options={SMALL})\n"
-        "zoo.catalog.index._ours().entries[small.name] = small\n"
+        "zoo.catalog.index._builtin_index().entries[small.name] = small\n"
     )
     env = {k: v for k, v in os.environ.items() if not k.startswith(("HF_", "HUGGING"))}
     arguments = [sys.executable, "-c", prelude + script, *map(str, words)]
-    done = subprocess.run(
-        arguments, env=env | environment, capture_output=True, text=True, cwd=index.HERE.parent
+    process = subprocess.run(
+        arguments, env=env | environment, capture_output=True, text=True, cwd=ZOO_DIR.parent
     )
-    assert done.returncode == 0, done.stderr
-    return json.loads(done.stdout.splitlines()[-1])
+    assert process.returncode == 0, process.stderr
+    return json.loads(process.stdout.splitlines()[-1])
 
 
 def test_an_installed_run_predicts_in_a_new_process_offline(run, command):
     hint = installed.install_hint(load_config(run / "config.json"), "factorized_bbc", run)
-    words = shlex.split(hint[-1], posix=os.name == "posix")
-    assert words == ["keypoint-zoo", "publish", str(run), "--install", NAME]
-    code, out, _ = command(*words[1:-1])  # the name is inferred
+    arguments = shlex.split(hint[-1], posix=os.name == "posix")
+    assert arguments == ["keypoint-zoo", "publish", str(run), "--install", NAME]
+    code, out, _ = command(*arguments[1:-1])  # the name is inferred
     assert code == 0
     assert f'zoo.load("{NAME}")' in out
     assert not (run / "package").exists()
@@ -251,7 +254,7 @@ def test_convert_installs_the_authors_checkpoint(command, monkeypatch, tmp_path)
     golden = Golden("fomm_forward")
     file = write_fomm(golden, tmp_path)
     small = index.find_entry("fomm-vox")._replace(config=write_config(tmp_path))
-    monkeypatch.setitem(index._ours().entries, "fomm-vox", small)
+    monkeypatch.setitem(index._builtin_index().entries, "fomm-vox", small)
     assert command("convert", "fomm", file, "--install", "fomm-vox")[0] == 0
     before = contents(installed.home())
     model = zoo.load("fomm-vox")
@@ -309,18 +312,18 @@ def test_a_namespace_on_the_hub(packages, tmp_path):
         new, new_digest = publish(hub, "alice", "second")
         publish(hub, "bob", "wrong")
         environment = {"HF_ENDPOINT": hub.url, "HF_HOME": str(tmp_path / "hf"), "NO_PROXY": "*"}
-        found = in_new_process(NAMESPACE_SCRIPT, old, packages / "first", **environment)
+        actual = in_new_process(NAMESPACE_SCRIPT, old, packages / "first", **environment)
     origin = f"hf:alice/{NAME}@{new[:8]}"
-    assert found["argument"] == found["offline"] == [origin, new_digest, 1, 3, 2]
-    assert found["revision"][:2] == [f"hf:alice/{NAME}@{old[:8]}", old_digest]
-    assert found["installed"][:2] == [f"package {packages / 'first'}", old_digest]
-    assert found["no namespace"][0] == found["missing"][0] == "NoWeightsError"
-    assert "alice/fomm-vox" in found["missing"][1]
-    assert found["not cached"][0] == "NotCachedError"
-    assert found["wrong"][0] == "WeightsMismatchError"
-    assert found["info"] == ["hub", "none"]
-    assert found["list"] == [["hub", origin], ["none", ""]]
-    assert found["build"] == "none"
+    assert actual["argument"] == actual["offline"] == [origin, new_digest, 1, 3, 2]
+    assert actual["revision"][:2] == [f"hf:alice/{NAME}@{old[:8]}", old_digest]
+    assert actual["installed"][:2] == [f"package {packages / 'first'}", old_digest]
+    assert actual["no namespace"][0] == actual["missing"][0] == "NoWeightsError"
+    assert "alice/fomm-vox" in actual["missing"][1]
+    assert actual["not cached"][0] == "NotCachedError"
+    assert actual["wrong"][0] == "WeightsMismatchError"
+    assert actual["info"] == ["hub", "none"]
+    assert actual["list"] == [["hub", origin], ["none", ""]]
+    assert actual["build"] == "none"
 
 
 def test_a_namespace_is_one_name(monkeypatch):
@@ -344,5 +347,5 @@ def test_the_default_home_is_a_data_folder(monkeypatch, platform, data):
         monkeypatch.delenv(variable, raising=False)
     with monkeypatch.context() as patch:
         patch.setattr(sys, "platform", platform)
-        found = installed.home()
-    assert found == Path.home() / data / "keypoint-zoo"
+        actual = installed.home()
+    assert actual == Path.home() / data / "keypoint-zoo"

@@ -30,12 +30,12 @@ def cfg(tmp_path_factory):
 @pytest.fixture(scope="module")
 def pipelines(cfg):
     """The trained network, its average, and the best one: three that differ."""
-    made = []
+    created = []
     for seed in range(3):
         torch.manual_seed(seed)
         pipeline = build_model(cfg, to_fill=True).eval()
-        made.append(pipeline.to(memory_format=torch.channels_last))  # as they are loaded
-    return made
+        created.append(pipeline.to(memory_format=torch.channels_last))  # as they are loaded
+    return created
 
 
 @pytest.fixture(scope="module")
@@ -77,18 +77,18 @@ def test_without_its_last_checkpoint_it_is_the_best(run, pipelines, tmp_path):
 
 def test_a_run_and_its_package_are_alike(run, cfg, pipelines, tmp_path):
     save_module.save(pipelines[1], tmp_path / "p", name="tiny-run", license="mit", cfg=cfg)
-    mine, theirs = zoo.load(run), zoo.load(tmp_path / "p")
-    assert (mine.preprocess, mine.keypoints) == (theirs.preprocess, theirs.keypoints)
-    assert mine.state_dict().keys() == theirs.state_dict().keys()
+    mine, reference = zoo.load(run), zoo.load(tmp_path / "p")
+    assert (mine.preprocess, mine.keypoints) == (reference.preprocess, reference.keypoints)
+    assert mine.state_dict().keys() == reference.state_dict().keys()
     assert mine.prior is None  # a critic: no finished model runs it
-    assert all(torch.equal(v, theirs.state_dict()[k]) for k, v in mine.state_dict().items())
+    assert all(torch.equal(v, reference.state_dict()[k]) for k, v in mine.state_dict().items())
     assert mine.package is None
     for key in ("task", "architecture", "weights"):
-        assert getattr(mine.entry, key) == getattr(theirs.entry, key)
+        assert getattr(mine.entry, key) == getattr(reference.entry, key)
     assert mine.entry.name == "tiny_run"
-    picture = np.random.default_rng(0).integers(0, 256, (40, 50, 3), np.uint8)
-    found = [model.predict(model.preprocess(picture)).landmarks.xy for model in (mine, theirs)]
-    assert torch.equal(*found)
+    image = np.random.default_rng(0).integers(0, 256, (40, 50, 3), np.uint8)
+    actual = [model.predict(model.preprocess(image)).landmarks.xy for model in (mine, reference)]
+    assert torch.equal(*actual)
     assert list(zoo.load(run, components=("encoder",))) == ["encoder"]
     with pytest.raises(WeightsMismatchError, match=r"do not fit .* of '.*last.pth': .* shapes"):
         zoo.load(run, overrides={"encoder.width": 3})
@@ -197,7 +197,5 @@ def test_an_entry_is_scored_by_the_config_it_was_trained_with():
     rows = score("factorized-puppets", options=options)
     assert rows[0]["selection"] == "factorized-puppets"
     shipped = zoo.info("factorized-puppets").config["training"]["config"]
-    protocols = load_config(zoo.catalog.index.HERE.parent / "configs" / shipped)["evaluate"][
-        "metrics"
-    ]
+    protocols = load_config(zoo.catalog.ZOO_DIR.parent / "configs" / shipped)["evaluate"]["metrics"]
     assert [row["protocol"] for row in rows] == list(protocols)

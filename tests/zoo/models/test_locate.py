@@ -16,8 +16,9 @@ from tests.support.packages import make_package
 from tests.support.paths import ROOT
 from tests.support.zoo_packages import loadable_package
 from zoo.catalog import index
+from zoo.catalog.advice import no_weights_message
 from zoo.errors import IntegrityError, NoWeightsError, UnknownEntryError
-from zoo.models import locate as locate_module
+from zoo.models.info import ModelInfo
 from zoo.package.golden_outputs import compute_golden
 from zoo.package.reader import open_package
 
@@ -30,15 +31,15 @@ def folder(tmp_path_factory):
 @pytest.fixture
 def registered(folder, tmp_path):
     """An index beside the package, with an alias; forgotten afterwards."""
-    found = open_package(folder)
+    actual = open_package(folder)
     row = {
-        "task": found.config["task"],
-        "architecture": found.config["architecture"]["type"],
+        "task": actual.config["task"],
+        "architecture": actual.config["architecture"]["type"],
         "dataset": "puppets",
         "summary": "A tiny one.",
         "package": "bundled/tiny",
         "license": "apache-2.0",
-        "digest": found.digest,
+        "digest": actual.digest,
     }
     zoo.pull(f"dir:{folder}", dest=tmp_path / "bundled" / "tiny")
     file = tmp_path / "index.json"
@@ -56,8 +57,8 @@ def registered(folder, tmp_path):
 
 
 def same(model, other):
-    mine, theirs = model.state_dict(), other.state_dict()
-    return list(mine) == list(theirs) and all(torch.equal(mine[k], theirs[k]) for k in mine)
+    mine, reference = model.state_dict(), other.state_dict()
+    return list(mine) == list(reference) and all(torch.equal(mine[k], reference[k]) for k in mine)
 
 
 def test_names_folders_and_paths_give_the_same_weights(registered, folder):
@@ -101,10 +102,10 @@ def test_info_reads_no_weights(registered):
     weights = registered / "bundled" / "tiny" / "model.safetensors"
     size = weights.stat().st_size
     weights.write_bytes(bytes(size))  # as large as ever
-    told = zoo.info("acme-tiny")
-    assert told.files["model.safetensors"] == size
-    assert told.parameters == told.config["weights"]["model.safetensors"]["parameters"]
-    assert told.missing == ()
+    reported = zoo.info("acme-tiny")
+    assert reported.files["model.safetensors"] == size
+    assert reported.parameters == reported.config["weights"]["model.safetensors"]["parameters"]
+    assert reported.missing == ()
     with pytest.raises(IntegrityError, match=r"'acme-tiny': model\.safetensors is damaged"):
         zoo.load("acme-tiny")
     assert [line for line in zoo.doctor(cache_dir=registered) if line.startswith("acme-tiny: ")]
@@ -139,7 +140,7 @@ def test_doctor_removes_below_a_folder_what_nobody_writes_any_more(tmp_path, reg
     """One of each kind, of writers that are dead and of one that lives."""
     top = tmp_path / "top"
     run = top / "runs" / "mice"
-    kept = [
+    retained = [
         run / "last.pth",
         run / ".cache" / "part.pth",
         run / "20250101_120000" / "20250101_120000.log",  # of another user of mmengine
@@ -159,22 +160,22 @@ def test_doctor_removes_below_a_folder_what_nobody_writes_any_more(tmp_path, reg
     old, living = top / ".gone.01234567.old", top / ".live.01234567.staging"
     make_package(old)
     living.mkdir()
-    for path in (*kept, *dead):
+    for path in (*retained, *dead):
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text("" if path.name[:4] in ("2026", ".cla") else "content")
     (run / "20250101_120000" / "vis_data").mkdir()
-    found = {*dead[:3], *(path.parent for path in dead[3:6]), old}
+    actual = {*dead[:3], *(path.parent for path in dead[3:6]), old}
     with exclusive_lock(top / ".live.claim"), atomic_write(run / "best.pth") as writing:
         writing.write_text("half")
-        said = [line for line in zoo.doctor(top, cache_dir="none") if str(top) in line]
-        assert sorted(said) == sorted(f"left over: {path}" for path in found)
-        assert all(path.exists() for path in found)
+        message = [line for line in zoo.doctor(top, cache_dir="none") if str(top) in line]
+        assert sorted(message) == sorted(f"left over: {path}" for path in actual)
+        assert all(path.exists() for path in actual)
         zoo.doctor(top, fix=True, cache_dir="none")
         assert writing.read_text() == "half"
         assert living.is_dir()
         assert (top / ".live.claim").is_file()
-    assert not any(path.exists() for path in found)
-    assert all(path.exists() for path in (*kept, run / "best.pth"))
+    assert not any(path.exists() for path in actual)
+    assert all(path.exists() for path in (*retained, run / "best.pth"))
     assert open_package(top / "gone").digest  # it is the only one
     left = [line for line in zoo.doctor(top, cache_dir="none") if str(top) in line]
     assert left == [f"left over: {living}"]  # whose writer is now gone, too
@@ -186,14 +187,14 @@ def test_who_asks_for_unpublished_weights_is_told_what_to_do():
     with pytest.raises(NoWeightsError) as caught:
         zoo.load("factorized-bbc")
     text = str(caught.value)
-    assert text == index.no_weights_message(index.find_entry("factorized-bbc"))
-    for words in (
+    assert text == no_weights_message(index.find_entry("factorized-bbc"))
+    for arguments in (
         "BBC Pose",
         "keypoint-zoo train factorized_bbc",
         "KEYPOINT_ZOO_NAMESPACE",
         "zoo.load('factorized-bbc', pretrained=False)",
     ):
-        assert words in text
+        assert arguments in text
 
 
 def test_the_untrained_model_is_that_of_its_config():
@@ -212,30 +213,30 @@ def test_the_untrained_model_is_that_of_its_config():
 
 def operations(model, image_size):
     """Count two for every multiplication in convolutions and linear layers, by hooks."""
-    found = []
+    actual = []
 
     def convolution(module, inputs, output):
         kernel = module.weight[0].numel()
-        found.append(2 * kernel * output.numel())
+        actual.append(2 * kernel * output.numel())
 
     for module in model.modules():
         if isinstance(module, (nn.Conv2d, nn.Linear)):
             module.register_forward_hook(convolution)
     model.predict(torch.rand(1, 3, image_size, image_size))
-    return sum(found)
+    return sum(actual)
 
 
 @pytest.mark.parametrize("name", ["fomm-puppets", "factorized-puppets", "imm-puppets"])
 def test_stated_operations_are_those_of_the_layers(name):
     model = zoo.build(name)
-    _, _, stated = compute_golden(model, {"image_size": 64, "fit": "stretch"})
+    _, _, declared = compute_golden(model, {"image_size": 64, "fit": "stretch"})
     # antialiasing is a convolution that is no layer
-    assert stated == pytest.approx(operations(model, 64), rel=1e-3)
+    assert declared == pytest.approx(operations(model, 64), rel=1e-3)
 
 
 def test_every_function_that_is_promised_is_there():
     assert all(callable(getattr(zoo, name)) for name in zoo.__all__)
     assert "pipelines/forecast" in zoo.architectures()
-    assert locate_module.ModelInfo is type(zoo.info("fomm-vox"))
+    assert ModelInfo is type(zoo.info("fomm-vox"))
     with pytest.raises(AttributeError, match="no attribute 'loda'"):
         _ = zoo.loda

@@ -79,10 +79,10 @@ def test_results_read_back_equal_to_the_evaluation():
     }
     table = evaluation({}, other, {"metric": "tiny", "value": 1e-05})
     index = front(render(table=table))["model-index"]
-    name, found = model_index_to_eval_results(index)
+    name, actual = model_index_to_eval_results(index)
     assert name == "tiny-puppets"
-    assert len(found) == 3
-    for read, row in zip(found, table["results"]):
+    assert len(actual) == 3
+    for read, row in zip(actual, table["results"]):
         assert read.task_type == row["task"]
         assert read.task_name == row["task"]
         assert read.dataset_type == row["dataset"]["id"].removeprefix("hf:")
@@ -134,11 +134,11 @@ def test_no_string_gets_out_of_its_place(nasty):
         summary=nasty,
     )
     text.encode("utf-8")
-    found = ModelCard(text)
-    assert list(found.data.to_dict()) == list(ModelCard(tame).data.to_dict())
-    assert found.data.license == "other"
-    assert (found.data.license_name, found.data.model_name) == (f"{nasty} licence", nasty)
-    read = found.data.eval_results[0]
+    actual = ModelCard(text)
+    assert list(actual.data.to_dict()) == list(ModelCard(tame).data.to_dict())
+    assert actual.data.license == "other"
+    assert (actual.data.license_name, actual.data.model_name) == (f"{nasty} licence", nasty)
+    read = actual.data.eval_results[0]
     assert (read.dataset_type, read.dataset_name, read.dataset_split) == (nasty,) * 3
     assert (read.metric_type, read.metric_value) == (nasty, 3.45)
     assert read.metric_args["definition"] == nasty
@@ -148,12 +148,12 @@ def test_no_string_gets_out_of_its_place(nasty):
         starts = [re.match(r"(#+ |- |```|\| |<|>|---|!\[)?", line)[0] for line in text.split("\n")]
         return [start for start in starts if start in ("## ", "### ", "```", "<")]
 
-    assert skeleton(found.text) == skeleton(ModelCard(tame).text)
+    assert skeleton(actual.text) == skeleton(ModelCard(tame).text)
     bars = [re.findall(r"(?<!\\)\|", line) for line in text.split("\n") if line.startswith("| ")]
     assert [len(row) for row in bars if row] == [
         line.count("|") for line in tame.split("\n") if line.startswith("| ")
     ]
-    assert all(line.isprintable() for line in found.text.split("\n"))
+    assert all(line.isprintable() for line in actual.text.split("\n"))
 
 
 def test_keys_of_baselines_are_quoted_where_they_must_be():
@@ -319,9 +319,9 @@ def test_the_code_on_the_card_runs(name, task, monkeypatch):
     for line in code.splitlines():
         shape = re.search(r"# .*?\(([\d, S]+)\)", line)
         if shape and "=" not in line.split("#")[0].replace("xy=", ""):
-            found = tuple(eval(line, names).shape)
+            actual = tuple(eval(line, names).shape)
             size = str(model.preprocess.image_size) if model.preprocess else ""
-            assert str(found) == f"({shape[1].replace('S', size)})"
+            assert str(actual) == f"({shape[1].replace('S', size)})"
             checked += 1
     assert checked >= 1
 
@@ -356,8 +356,8 @@ def test_what_the_card_tells():
 @pytest.mark.parametrize(
     "file", ["../x.png", "assets/../x.png", "/x.png", "assets/x.svg", "assets/a b.png", "x.png"]
 )
-def test_only_pictures_of_the_package_are_shown(file):
-    with pytest.raises(PublishRefusedError, match="cannot be a picture of a package"):
+def test_only_images_of_the_package_are_shown(file):
+    with pytest.raises(PublishRefusedError, match="cannot be an image of a package"):
         render(pictures=[file])
 
 

@@ -196,14 +196,14 @@ def test_nothing_of_this_machine_is_in_it(finished, package):
 
 def test_places_of_someones_files_are_left_out():
     value = {"type": "datasets/frames", "root": "/data/mine", "clips": ["a\\b", 3, "left_hip"]}
-    assert package_run._public(value) == {
+    assert package_run._redact_paths(value) == {
         "type": "datasets/frames",
         "root": "PATH",
         "clips": ["PATH", 3, "left_hip"],
     }
 
 
-def test_the_picture_is_three_frames_and_small(package):
+def test_the_preview_is_three_frames_and_small(package):
     data = (package / "assets/preview.png").read_bytes()
     assert len(data) <= 100_000  # of noise: shrunk until it fits
     with Image.open(io.BytesIO(data)) as image:
@@ -211,13 +211,13 @@ def test_the_picture_is_three_frames_and_small(package):
     assert "assets/preview.png" in (package / "README.md").read_text()
 
 
-def test_pictures_of_photographs_are_not_published_unasked(finished, tmp_path):
+def test_previews_of_photographs_are_not_published_unasked(finished, tmp_path):
     cfg = load_config(finished / "config.json")
     cfg["data"]["test"]["type"] = "datasets/frames"
-    assert package_run._pictures(finished, None, cfg) == {}
+    assert package_run._make_preview(finished, None, cfg) == {}
     Image.new("RGB", (30, 20), (255, 0, 0)).save(tmp_path / "red.png")
-    found = package_run._pictures(finished, tmp_path / "red.png", cfg)
-    with Image.open(io.BytesIO(found["preview.png"])) as image:
+    actual = package_run._make_preview(finished, tmp_path / "red.png", cfg)
+    with Image.open(io.BytesIO(actual["preview.png"])) as image:
         assert image.size == (30, 20)
         assert image.convert("RGB").getpixel((5, 5)) == (255, 0, 0)
 
@@ -235,18 +235,18 @@ def test_rounded_weights_are_scored_anew(finished, tmp_path, monkeypatch):
     folder = package_run.package_run(
         finished, tmp_path / "half", license="mit", name="half", dtype=torch.float16
     )
-    found = open_package(folder)
-    assert found.config["weights"]["model.safetensors"]["dtype"] == "float16"
+    actual = open_package(folder)
+    assert actual.config["weights"]["model.safetensors"]["dtype"] == "float16"
     cfg = load_config(finished / "config.json")
     expected = evaluate(load(folder), cfg, selection="last")
-    assert [row["value"] for row in found.evaluation["results"]] == pytest.approx(
+    assert [row["value"] for row in actual.evaluation["results"]] == pytest.approx(
         [row["value"] for row in expected], rel=1e-4
     )
-    assert found.evaluation["results"][0]["value"] != 61.5
+    assert actual.evaluation["results"][0]["value"] != 61.5
     # the tool that scores checkpoints takes the package too
     rows = tmp_path / "rows.json"
-    words = (finished / "config.json", "--checkpoint", f"dir:{folder}", "--json", rows)
-    assert inside("evaluate", *words, monkeypatch=monkeypatch) == 0
+    arguments = (finished / "config.json", "--checkpoint", f"dir:{folder}", "--json", rows)
+    assert inside("evaluate", *arguments, monkeypatch=monkeypatch) == 0
     scored = json.loads(rows.read_text())
     assert scored[0]["selection"] == f"dir:{folder}"
     assert [row["value"] for row in scored] == pytest.approx(
@@ -268,8 +268,8 @@ def test_rounded_weights_are_scored_anew(finished, tmp_path, monkeypatch):
 
 
 def test_evaluate_refuses_a_model_of_another_config(package, monkeypatch, capsys):
-    words = (CONFIG, "--checkpoint", f"dir:{package}")
-    assert inside("evaluate", *words, monkeypatch=monkeypatch) == 2
+    arguments = (CONFIG, "--checkpoint", f"dir:{package}")
+    assert inside("evaluate", *arguments, monkeypatch=monkeypatch) == 2
     assert capsys.readouterr().err == (
         f"error: dir:{package} is not the model of {CONFIG}: model.encoder.encoder.width is 8 in "
         "the model and 16 in the config. Leave the config out to use the model's own, or change "
@@ -290,10 +290,10 @@ def test_scores_of_another_config_are_published_with_their_own_protocol(finished
     (tmp_path / "other.json").write_text(json.dumps(scored))
     rows = score(work, tmp_path / "other.json")
     write_metrics(rows, tmp_path / "rows.json")
-    made = package_run.package_run(
+    created = package_run.package_run(
         work, tmp_path / "p", license="mit", name="p", metrics=tmp_path / "rows.json"
     )
-    (row,) = open_package(made).evaluation["results"]
+    (row,) = open_package(created).evaluation["results"]
     assert (row["protocol"], row["metric"], row["value"]) == ("mine", "psnr", rows[0]["value"])
     assert row["dataset"] == {"id": "puppets", "name": "puppets", "split": "test"}
     assert row["definition"].startswith("PSNR in dB")
@@ -351,7 +351,7 @@ def test_what_is_refused(finished, package, tmp_path):
 
 def test_the_command_asks_only_for_paths_that_are_not_published():
     overrides = {"model.width": 8, "data.test.root": "PATH", "train.seed": 1, "losses.a.w": "PATH"}
-    assert package_run._command("hf:me/mine", Path("a.py"), overrides) == (
+    assert package_run._evaluate_command("hf:me/mine", Path("a.py"), overrides) == (
         "keypoint-zoo evaluate hf:me/mine --cfg-options data.test.root=PATH"
     )
 
@@ -363,15 +363,15 @@ def test_a_run_of_no_entry(finished, tmp_path):
     for name in ("config.json", "last.pth", "metrics.json"):
         (work / name).write_bytes((finished / name).read_bytes())
     assert "my-own" not in index.all_entries()
-    found = open_package(package_run.package_run(work, tmp_path / "out", license="mit"))
-    assert found.config["name"] == "my-own"
-    training = found.config["training"]
+    actual = open_package(package_run.package_run(work, tmp_path / "out", license="mit"))
+    assert actual.config["name"] == "my-own"
+    training = actual.config["training"]
     assert (training["dataset"], training["split"]) == ("puppets", "train")
     assert not {"config", "overrides", "seconds"} & set(training)
-    assert found.evaluation["results"][0]["command"] == (
+    assert actual.evaluation["results"][0]["command"] == (
         "keypoint-zoo evaluate CONFIG --checkpoint my-own"
     )
-    assert not (found.root / "assets").exists()
+    assert not (actual.root / "assets").exists()
 
 
 # the command
@@ -390,15 +390,15 @@ for words in json.loads(sys.argv[1]):
 
 def test_the_command_plans_and_publishes(finished, tmp_path):
     out = tmp_path / "out"
-    words = [str(ROOT / "tools/publish.py"), str(finished), "--license", "apache-2.0"]
-    words += ["--out", str(out)]
-    calls = [words, [*words, "alice/puppets", "--dry-run"], [*words, "alice/puppets"]]
+    arguments = [str(ROOT / "tools/publish.py"), str(finished), "--license", "apache-2.0"]
+    arguments += ["--out", str(out)]
+    calls = [arguments, [*arguments, "alice/puppets", "--dry-run"], [*arguments, "alice/puppets"]]
     clean = {k: v for k, v in os.environ.items() if not k.startswith(("HF_", "HUGGING"))}
     with serve(tmp_path / "hub") as hub:
         env = {**clean, "HF_ENDPOINT": hub.url, "HF_TOKEN": ALICE}
         env |= {"HF_HOME": str(tmp_path / "home"), "HF_HUB_DISABLE_TELEMETRY": "1"}
         env |= {"OMP_NUM_THREADS": "1", "CUDA_VISIBLE_DEVICES": "", "NO_PROXY": "*"}
-        done = subprocess.run(
+        process = subprocess.run(
             [sys.executable, "-c", ASKED, json.dumps(calls)],
             env=env,
             capture_output=True,
@@ -408,28 +408,28 @@ def test_the_command_plans_and_publishes(finished, tmp_path):
         assert len(hub.requests("POST .*/create")) == 1
         assert hub.repos["alice/puppets"].private
         content = hub.content("alice/puppets")
-    assert done.returncode == 0, done.stderr
-    assert ALICE not in done.stdout + done.stderr
-    packed, planned, sent = (part.splitlines() for part in done.stdout.strip().split("\n\n"))
+    assert process.returncode == 0, process.stderr
+    assert ALICE not in process.stdout + process.stderr
+    packed, planned, sent = (part.splitlines() for part in process.stdout.strip().split("\n\n"))
     files = [
         *sorted(file.relative_to(out).as_posix() for file in out.rglob("*") if file.is_file()),
     ]
     files.remove("manifest.json")
     files.append("manifest.json")
     for lines in (packed, planned, sent):
-        shown = [line.split() for line in lines[: len(files)]]
+        output = [line.split() for line in lines[: len(files)]]
         sizes = [format_size((out / file).stat().st_size).split() for file in files]
         if lines is packed:  # its card does not yet say where it will be
-            assert [file for file, *_ in shown] == files
+            assert [file for file, *_ in output] == files
         else:
-            assert shown == [[file, *size] for size, file in zip(sizes, files)]
+            assert output == [[file, *size] for size, file in zip(sizes, files)]
         assert lines[len(files)] == f"{out} is complete and loads"
         assert lines[-1] == "exit 0"
     assert len(packed) == len(files) + 2
     total = sum(map(len, content.values())) / 1e6
     plan = f"New private repository {hub.url}/alice/puppets, branch main: {len(files)} files"
     assert planned[-2] == f"{hub.url}/alice/puppets: nothing was sent"
-    assert done.stderr.splitlines().count(f"{plan}, {total:.1f} MB") == 2
+    assert process.stderr.splitlines().count(f"{plan}, {total:.1f} MB") == 2
     assert sent[-2].startswith(f"{hub.url}/alice/puppets/commit/")
     assert content == {
         file.relative_to(out).as_posix(): file.read_bytes()
@@ -440,34 +440,36 @@ def test_the_command_plans_and_publishes(finished, tmp_path):
 
 def test_a_plan_needs_no_network(finished, tmp_path):
     out = tmp_path / "out"
-    words = [str(ROOT / "tools/publish.py"), str(finished), "--license", "apache-2.0"]
-    words += ["--out", str(out), "alice/puppets"]
+    arguments = [str(ROOT / "tools/publish.py"), str(finished), "--license", "apache-2.0"]
+    arguments += ["--out", str(out), "alice/puppets"]
     env = {k: v for k, v in os.environ.items() if not k.startswith(("HF_", "HUGGING"))}
     env["HF_HOME"] = str(tmp_path / "home")
     env |= {"OMP_NUM_THREADS": "1", "CUDA_VISIBLE_DEVICES": "", "NO_PROXY": "*"}
-    calls = json.dumps([[*words, "--dry-run"], words])
+    calls = json.dumps([[*arguments, "--dry-run"], arguments])
     with unreachable() as url:
         env["HF_ENDPOINT"] = url
-        done = subprocess.run(
+        process = subprocess.run(
             [sys.executable, "-c", ASKED, calls], env=env, capture_output=True, text=True
         )
-    planned, sent = done.stdout.strip().split("\n\n")
-    said = done.stderr.splitlines()
+    planned, sent = process.stdout.strip().split("\n\n")
+    message = process.stderr.splitlines()
     address = f"{url}/alice/puppets"
     files = [file for file in out.rglob("*") if file.is_file()]
     size = sum(file.stat().st_size for file in files) / 1e6
-    asked, plan = (line for line in said if "repository" in line or "it is unknown" in line)
-    assert asked.startswith(f"{url} does not answer (")
-    assert asked.endswith(f"). So it is unknown whether {address} exists, and what it contains.")
+    requested, plan = (line for line in message if "repository" in line or "it is unknown" in line)
+    assert requested.startswith(f"{url} does not answer (")
+    assert requested.endswith(
+        f"). So it is unknown whether {address} exists, and what it contains."
+    )
     assert plan == (f"private repository {address}, branch main: {len(files)} files, {size:.1f} MB")
     assert planned.splitlines()[-2:] == [f"{address}: nothing was sent", "exit 0"]
     assert sent.splitlines()[-1] == "exit 4"
-    assert said[-1].startswith(f"error: {url} does not answer")
+    assert message[-1].startswith(f"error: {url} does not answer")
 
 
 def test_the_command_refuses_in_one_line(tmp_path, monkeypatch, capsys):
-    words = (tmp_path / "none", "--license", "mit")
-    assert inside("publish", *words, monkeypatch=monkeypatch) == 2
+    arguments = (tmp_path / "none", "--license", "mit")
+    assert inside("publish", *arguments, monkeypatch=monkeypatch) == 2
     assert capsys.readouterr().err.startswith(
         f"error: there is no config '{tmp_path}/none/config.json'"
     )

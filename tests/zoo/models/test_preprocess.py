@@ -14,7 +14,7 @@ from PIL import Image
 import zoo
 from tests.support.zoo_packages import loadable_package
 
-SIDE = 32
+IMAGE_SIZE = 32
 
 
 @pytest.fixture(scope="module")
@@ -25,7 +25,7 @@ def model(tmp_path_factory):
 @pytest.fixture(scope="module")
 def photo():
     """Of the model's own size, so that nothing is resized: (H, W, 3) uint8 RGB."""
-    return np.random.default_rng(0).integers(0, 256, (SIDE, SIDE, 3), np.uint8)
+    return np.random.default_rng(0).integers(0, 256, (IMAGE_SIZE, IMAGE_SIZE, 3), np.uint8)
 
 
 @pytest.fixture(scope="module")
@@ -36,21 +36,21 @@ def batch(photo):
 @pytest.fixture(scope="module")
 def expected(model, batch):
     """By the pipeline's own method, which takes tensors alone."""
-    return type(model).predict(model, batch).landmarks.xy
+    return model.pipeline_class.predict(model, batch).landmarks.xy
 
 
 def test_every_kind_of_image_gives_the_same(model, photo, batch, expected, tmp_path):
     assert cv2.imwrite(str(tmp_path / "a.png"), photo[..., ::-1])
-    picture = Image.fromarray(photo)
+    image = Image.fromarray(photo)
     for given in (
         batch,
         batch.double(),
         photo,
         [photo],
         photo[None],
-        picture,
-        [picture],
-        picture.convert("RGBA"),
+        image,
+        [image],
+        image.convert("RGBA"),
         tmp_path / "a.png",
         str(tmp_path / "a.png"),
         [tmp_path / "a.png"],
@@ -58,23 +58,25 @@ def test_every_kind_of_image_gives_the_same(model, photo, batch, expected, tmp_p
         model.preprocess(tmp_path / "a.png"),
     ):
         torch.testing.assert_close(model.predict(given).landmarks.xy, expected)
-    mixed = model.predict([photo, picture, tmp_path / "a.png"]).landmarks.xy
+    mixed = model.predict([photo, image, tmp_path / "a.png"]).landmarks.xy
     torch.testing.assert_close(mixed, expected.expand(3, -1, -1))
 
 
 def test_photographs_of_any_size_and_their_pixels(model, photo, expected):
     large = photo.repeat(3, axis=0).repeat(5, axis=1)  # whole pixels: the model sees the same
-    ready = model.preprocess([large, Image.fromarray(large)])
-    found = model.predict(ready).landmarks.xy
-    torch.testing.assert_close(found, expected.expand(2, -1, -1), atol=1e-4, rtol=0)
-    x, y = ((expected[0].double() + 1) * torch.tensor([5, 3]) * SIDE / 2 - 0.5).T
-    np.testing.assert_allclose(ready.to_original(found)[1], np.stack([x, y], 1), atol=0.02)
+    preprocessed = model.preprocess([large, Image.fromarray(large)])
+    actual = model.predict(preprocessed).landmarks.xy
+    torch.testing.assert_close(actual, expected.expand(2, -1, -1), atol=1e-4, rtol=0)
+    x, y = ((expected[0].double() + 1) * torch.tensor([5, 3]) * IMAGE_SIZE / 2 - 0.5).T
+    np.testing.assert_allclose(preprocessed.to_original(actual)[1], np.stack([x, y], 1), atol=0.02)
     assert (
-        repr(ready).split("\n")[1].startswith(f"  images: (2, 3, {SIDE}, {SIDE}) float32, 0 to 1")
+        repr(preprocessed)
+        .split("\n")[1]
+        .startswith(f"  images: (2, 3, {IMAGE_SIZE}, {IMAGE_SIZE}) float32, 0 to 1")
     )
 
 
-def test_pictures_are_turned_as_cameras_say(model, photo, tmp_path):
+def test_images_follow_their_exif_orientation(model, photo, tmp_path):
     turned = Image.fromarray(photo)
     exif = turned.getexif()
     exif[0x0112] = 6  # to be shown turned clockwise
@@ -144,7 +146,7 @@ def test_images_that_are_none(model, photo, make, text):
     assert "\n" not in str(caught.value)
 
 
-def test_a_crop_that_leaves_the_picture_is_refused(model, photo):
+def test_a_crop_that_leaves_the_image_is_refused(model, photo):
     import dataclasses
 
     cut = dataclasses.replace(model.preprocess, crop=(0, 0, 40, 20))
@@ -159,7 +161,7 @@ def test_compiled_exported_and_copied(model, batch, expected):
     torch.testing.assert_close(compiled(batch), expected)
     torch.compiler.reset()
     for other in (copy.deepcopy(model), pickle.loads(pickle.dumps(model))):
-        assert other.predict.model is other
+        assert other.predict.__self__ is other
         torch.testing.assert_close(other.predict(batch).landmarks.xy, expected)
 
 

@@ -20,6 +20,7 @@ from zoo.errors import IntegrityError, PublishRefusedError, UnknownEntryError, W
 from zoo.models import load as load_module
 from zoo.models import metadata, preprocess
 from zoo.models import save as save_module
+from zoo.models.architecture import build_architecture, get_architecture
 
 CONFIGS = ROOT / "configs"
 SMALL = ("keypointgan", "factorized", "fomm", "monkeynet", "imm", "lorenz", "forecast", "i2v")
@@ -28,7 +29,7 @@ SAVED = [f"{name}_puppets" for name in SMALL] + ["keypointgan_puppets_regressor"
 
 
 def config(name):
-    if name == "ridge":  # keypoint-zoo name --model writes this config; no file has it
+    if name == "ridge":  # keypoint-zoo fit --model writes this config; no file has it
         inner = config("imm_puppets")
         sizes = {"num_landmarks": inner["num_landmarks"], "num_keypoints": 3}
         named = {"type": "pipelines/regression", "image_pipeline": inner["model"], **sizes}
@@ -51,12 +52,12 @@ def outputs(pipeline, size):
     """Return tensors that the pipeline computes from fixed images."""
     make = torch.Generator().manual_seed(3)
     if hasattr(pipeline, "forecast"):
-        frames = torch.rand(1, pipeline.given, 3, size, size, generator=make)
+        frames = torch.rand(1, pipeline.context, 3, size, size, generator=make)
         return [pipeline.forecast(frames, 2), pipeline.predict(frames[:, 0]).landmarks.xy]
     if hasattr(pipeline, "infer"):
         source, driving = torch.rand(2, 2, 3, size, size, generator=make)
-        found = pipeline.infer(Batch(source=source, driving=driving))
-        return [found.landmarks.xy, *([] if found.render is None else [found.render])]
+        actual = pipeline.infer(Batch(source=source, driving=driving))
+        return [actual.landmarks.xy, *([] if actual.render is None else [actual.render])]
     with torch.no_grad():
         return [pipeline(Batch(poses=torch.rand(2, 15, 2, generator=make))).prior_landmarks.xy]
 
@@ -74,8 +75,8 @@ def test_a_package_rebuilds_the_trained_model_bit_for_bit(name, tmp_path):
     )
     again = load_module.load(folder)
     assert not again.training
-    for mine, theirs in zip(outputs(again, 64), outputs(trained, 64)):
-        assert torch.equal(mine, theirs)
+    for mine, reference in zip(outputs(again, 64), outputs(trained, 64)):
+        assert torch.equal(mine, reference)
     own = trained.state_dict()
     assert all(torch.equal(value, own[key]) for key, value in again.state_dict().items())
     left_out = {key.split(".")[0] for key in own if key not in again.state_dict()}
@@ -90,13 +91,13 @@ def test_every_config_can_be_built_from_json_without_memory():
     seen = set()
     for file in sorted(CONFIGS.glob("*.py")):
         cfg = load_config(file)
-        text = json.dumps(load_module.get_architecture(cfg))
+        text = json.dumps(get_architecture(cfg))
         if (kind := re.sub(r"\d[\d.e, -]*", "", text)) in seen:
             continue
         seen.add(kind)
         with torch.device("meta"):
             whole = build_model(cfg, to_fill=True).state_dict()
-            rebuilt = load_module.build_architecture(json.loads(text), file.stem).state_dict()
+            rebuilt = build_architecture(json.loads(text), file.stem).state_dict()
         training_only = {key for key in whole if key not in rebuilt}
         assert all("prior" in key or "critic" in key for key in training_only), file.stem
         assert all(rebuilt[key].shape == whole[key].shape for key in rebuilt), file.stem
@@ -209,8 +210,8 @@ def test_overrides_are_saved_with_the_model(saved, tmp_path):
     folder = save_module.save(loaded, tmp_path / "b", name="fomm", license="mit")
     again = load_module.load(folder)
     assert again.bottleneck.temperature == 2.0
-    for mine, theirs in zip(outputs(again, 64), outputs(loaded, 64)):
-        assert torch.equal(mine, theirs)
+    for mine, reference in zip(outputs(again, 64), outputs(loaded, 64)):
+        assert torch.equal(mine, reference)
 
 
 def test_a_config_of_another_model_is_refused(saved, tmp_path):
@@ -285,11 +286,11 @@ def test_files_follow_the_umask(saved):
 
 
 def test_preprocess_and_back_by_hand(saved):
-    ready = load_module.load(saved).preprocess
-    assert (ready.image_size, ready.fit, ready.crop) == (64, "stretch", None)
+    preprocessed = load_module.load(saved).preprocess
+    assert (preprocessed.image_size, preprocessed.fit, preprocessed.crop) == (64, "stretch", None)
     image = np.zeros((32, 128, 3), np.uint8)
     image[:, 64:] = (255, 51, 0)
-    prepared = ready([image, image[:16, :16]])
+    prepared = preprocessed([image, image[:16, :16]])
     assert prepared.images.shape == (2, 3, 64, 64)
     assert prepared.images[0, :, 30, 40].tolist() == pytest.approx([1.0, 0.2, 0.0])
     # centre of pixel i of S is (2 i + 1) / S - 1: pixel 100 of 128, pixel 3 of 32
@@ -298,7 +299,7 @@ def test_preprocess_and_back_by_hand(saved):
     with pytest.raises(ValueError, match="landmarks of 2 images must be"):
         prepared.to_original(xy[1:])
     with pytest.raises(ValueError, match=r"an image must be \(H, W, 3\) uint8 RGB"):
-        ready(torch.zeros(3, 64, 64))
+        preprocessed(torch.zeros(3, 64, 64))
 
 
 def test_discovered_landmarks_borrow_no_names(saved, tmp_path):
@@ -317,10 +318,10 @@ def test_discovered_landmarks_borrow_no_names(saved, tmp_path):
 
 
 def test_stored_bytes_are_those_that_were_hashed(saved):
-    found = load_module.load(saved).package
-    stated = found.manifest["files"]["model.safetensors"]["size"]
-    assert (saved / "model.safetensors").stat().st_size == stated
+    actual = load_module.load(saved).package
+    declared = actual.manifest["files"]["model.safetensors"]["size"]
+    assert (saved / "model.safetensors").stat().st_size == declared
     tensors = safetensors.torch.load_file(saved / "model.safetensors")
     assert {key: tuple(value.shape) for key, value in tensors.items()} == {
-        key: stored.shape for key, stored in found.tensors.items()
+        key: stored.shape for key, stored in actual.tensors.items()
     }

@@ -1,0 +1,47 @@
+"""Messages that say how to get weights for an entry that has none."""
+
+from __future__ import annotations
+
+from zoo.catalog.entry import BUILTIN_PROVIDER, Entry
+
+
+def convert_command(entry: Entry) -> str:
+    """Return the command that installs the authors' checkpoint; empty if they released none."""
+    # a plugin's row may name a converter without saying where the checkpoint is
+    if entry.converter is None or (entry.provider == BUILTIN_PROVIDER and not entry.download):
+        return ""
+    return f"keypoint-zoo convert {entry.converter} FILE --install {entry.name}"
+
+
+def no_weights_message(entry: Entry, searched: str = "") -> str:
+    """Return the ways to get weights for an entry that has none, one per line.
+
+    Args:
+        entry: the row of the index.
+        searched: why the user's Hub namespace gave none; empty if there is no namespace.
+    """
+    from registry.runtime import shell  # here, as importing registry loads mmengine
+
+    name, options = entry.name, []
+    if entry.config is not None:
+        overrides = [f"{key}={value}" for key, value in entry.options.items()]
+        # a shipped config is given by name, that of a plugin by file
+        config = entry.config.stem if entry.provider == BUILTIN_PROVIDER else str(entry.config)
+        arguments = [config, *(["--cfg-options", *overrides] if overrides else [])]
+        options.append(
+            f"Train it: keypoint-zoo train {shell.join(arguments)}, then keypoint-zoo publish "
+            f"work_dirs/{entry.config.stem} --install {name}"
+        )
+    elif entry.how:
+        options.append(entry.how)
+    if command := convert_command(entry):
+        download = f" from {' or '.join(entry.download)}" if entry.download else ""
+        options.append(f"Download the authors' checkpoint{download} and convert it: {command}")
+    if searched:
+        options.append(f"Publish them in your Hub namespace, which was searched: {searched}")
+    else:
+        options.append(f"Use your lab's hf:LAB/{name}: set KEYPOINT_ZOO_NAMESPACE=LAB")
+    options.append(f"Take the untrained model: zoo.load('{name}', pretrained=False)")
+    data_terms = f" Data: {entry.data_licence}." if entry.data_licence else ""
+    headline = f"No weights of '{name}' are published or installed.{data_terms}"
+    return "\n".join([headline, *(f"  ({i}) {option}" for i, option in enumerate(options, 1))])

@@ -1,0 +1,43 @@
+"""The description of one model in an index."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any, Literal, NamedTuple
+
+BUILTIN_PROVIDER = "keypoint-zoo"
+
+
+class Entry(NamedTuple):  # not a dataclass: that import would slow listing down by half
+    """One model of the zoo."""
+
+    name: str  # what zoo.load takes
+    task: str  # one of zoo.package.schema.TASKS
+    architecture: str  # the pipeline's registered name
+    dataset: str  # short name of its training data
+    summary: str  # one sentence
+    paper: str = ""  # short citation
+    data_licence: str = ""  # what the data may be used for
+    paper_results: tuple[dict[str, Any], ...] = ()  # what papers report for this exact model
+    results: tuple[dict[str, Any], ...] = ()  # measured with this library
+    license: str | None = None  # of the weights
+    weights: Literal["bundled", "installed", "hub", "folder", "none"] = "none"  # where they are
+    how: str = ""  # how to train it or get weights, in one sentence
+    converter: str | None = None  # SOURCE of keypoint-zoo convert, for files of the official code
+    provider: str = BUILTIN_PROVIDER  # or a distribution with its version, or a registered file
+    folder: Path | None = None  # of the package, if local
+    config: Path | None = None  # the training config, if any
+    options: Mapping[str, Any] = {}  # what to override in it
+    repo_id: str | None = None  # of the package, if on the Hub
+    commit: str | None = None
+    digest: str | None = None
+    download: tuple[str, ...] = ()  # addresses of the authors' checkpoint, if they released one
+    origin: str = ""  # of weights that are installed, or in the user's Hub namespace
+
+    def __repr__(self) -> str:
+        """Return name, task, dataset and weights; ``_asdict()`` has all fields."""
+        return (
+            f"Entry({self.name!r}, task={self.task!r}, dataset={self.dataset!r}, "
+            f"weights={self.weights!r})"
+        )

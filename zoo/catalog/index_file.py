@@ -1,0 +1,183 @@
+"""Reading and validating an index file.
+
+An index is a JSON file::
+
+    {"format_version": 1,
+     "entries": {"acme-net-bbc": {"task": "keypoint-detection",
+                                  "architecture": "pipelines/reconstruction",
+                                  "dataset": "bbc-pose", "summary": "One sentence.", ...},
+                 "acme-net-bbc-20": {..., "config": "acme-net-bbc",
+                                     "options": {"num_landmarks": 20}}},
+     "aliases": {"acme-bbc": {"to": "acme-net-bbc", "until": "0.3"}}}
+
+``ROW_SCHEMA`` has all keys of a row. The weights are in ``package``, a folder below that of the
+file, or on the Hub at ``repo_id``, ``commit`` and ``digest`` together; without either, they are not
+published. ``summary`` defaults to the first line of the config. ``download`` lists the addresses at
+which the authors offer a checkpoint for ``converter``.
+"""
+
+from __future__ import annotations
+
+import re
+import sys
+import warnings
+from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path, PurePosixPath
+from typing import Any, NamedTuple
+
+from zoo.catalog.entry import Entry
+from zoo.errors import (
+    IntegrityError,
+    ZooError,
+    escape_control_characters,
+)
+from zoo.package import schema
+from zoo.package.schema import NOTHING, NUMBER, TEXT
+
+ZOO_DIR = Path(__file__).resolve().parents[1]
+
+PAPER_RESULT_SCHEMA = {  # a result that a paper reports
+    **dict.fromkeys(("dataset", "metric", "unit", "setting", "source"), TEXT),
+    **{"value": NUMBER, "recalled?": bool},
+}
+ROW_SCHEMA = {
+    **dict.fromkeys(("task", "architecture", "dataset"), TEXT),
+    **dict.fromkeys(("summary?", "paper?", "data_licence?", "how?", "config?"), TEXT),
+    **{
+        "options?": {"*": object},
+        "paper_results?": [PAPER_RESULT_SCHEMA],
+        "converter?": (str, NOTHING),
+    },
+    **dict.fromkeys(("package?", "repo_id?", "commit?", "digest?", "license?"), TEXT),
+    "download?": [TEXT],
+}
+ALIAS_SCHEMA = {"to": TEXT, "until": TEXT}
+INDEX_SCHEMA = {
+    "format_version": int,
+    "entries": {"*": ROW_SCHEMA},
+    "aliases?": {"*": ALIAS_SCHEMA},
+}
+
+
+class Index(NamedTuple):
+    """The content of one index file; an alias is old name -> (new name, until)."""
+
+    provider: str
+    entries: dict[str, Entry]
+    aliases: dict[str, tuple[str, str]]
+
+
+def read_index(file: Path, provider: str) -> Index:
+    """Read and check an index file.
+
+    Raises:
+        OSError: the file cannot be read.
+        IntegrityError, FormatTooNewError: it is not a valid index.
+    """
+    content = schema.read_json(file, str(file.parent))
+    schema.check_version(content, str(file))
+    schema.validate_schema(content, INDEX_SCHEMA, file.name)
+    _check_printable(content, file.name)
+    entries = {
+        name: _parse_entry(name, row, file, provider) for name, row in content["entries"].items()
+    }
+    aliases = {old: (row["to"], row["until"]) for old, row in content.get("aliases", {}).items()}
+    for old, (new, _) in aliases.items():
+        if new not in entries or old in entries:
+            raise IntegrityError(
+                f"{file.name}: the alias '{old}' is the name of an entry, or does not lead to one."
+            )
+    return Index(provider, entries, aliases)
+
+
+def _parse_entry(name: str, row: Mapping[str, Any], file: Path, provider: str) -> Entry:
+    where = f"{file.name}: {name}"
+    schema.check_name(name, where)
+    if row["task"] not in schema.TASKS:
+        raise IntegrityError(
+            f"{where}: task {row['task']!r} must be one of {', '.join(schema.TASKS)}."
+        )
+    attributes = {key: value for key, value in row.items() if key not in ("package", "config")}
+    attributes["paper_results"] = tuple(row.get("paper_results", ()))
+    attributes["download"] = tuple(row.get("download", ()))
+    if "package" in row:
+        relative_path = PurePosixPath(row["package"])
+        if relative_path.is_absolute() or ".." in relative_path.parts or "\\" in row["package"]:
+            raise IntegrityError(f"{where}: package must be a folder below the index's folder.")
+        folder = file.parent / relative_path
+        attributes |= {"weights": "bundled", "folder": folder}
+        attributes["results"] = _read_results(folder, provider)
+    elif "repo_id" in row:
+        attributes["weights"] = "hub"
+    else:
+        attributes["license"] = None
+    if "repo_id" in row or "commit" in row:
+        commit, digest = row.get("commit", ""), row.get("digest", "")
+        pinned = re.fullmatch("[0-9a-f]{40}", commit) and re.fullmatch("[0-9a-f]{64}", digest)
+        if "package" in row or not pinned or not schema.is_repo_id(row.get("repo_id", "")):
+            raise IntegrityError(
+                f"{where}: a package on the Hub needs repo_id, commit (40 digits) and digest (64 "
+                "digits), and must not have a folder."
+            )
+    config_name = row.get("config", name)
+    schema.check_name(config_name, f"{where}: config")
+    # configs are Python: those beside a merely registered index are not read
+    config, first_line = (
+        _find_config(config_name, file.parent) if provider != str(file) else (None, "")
+    )
+    attributes.setdefault("summary", first_line)
+    if not attributes["summary"]:
+        raise IntegrityError(f"{where}: the summary is missing, and there is no config with one.")
+    return Entry(name=name, provider=provider, config=config, **attributes)
+
+
+def _find_config(name: str, folder: Path) -> tuple[Path | None, str]:
+    """Return the config in ``configs`` beside an index, and the first line of its docstring.
+
+    In a source checkout, the built-in configs lie one level above the index.
+    """
+    if folder == ZOO_DIR and not (ZOO_DIR / "configs").is_dir():
+        folder = ZOO_DIR.parent
+    file = folder / "configs" / f"{name.replace('-', '_')}.py"
+    with suppress(OSError):
+        line = schema.read_small_file(file, name).decode("utf-8", "replace").partition("\n")[0]
+        return file, line.strip().strip('"') if line.startswith('"""') else ""
+    return None, ""
+
+
+def _read_results(folder: Path, provider: str) -> tuple[dict[str, Any], ...]:
+    """Return the results measured with a package; none, with a warning, if they are invalid."""
+    try:
+        evaluation = schema.read_json(folder / "evaluation.json", folder.name, inside=folder)
+        schema.check_evaluation(evaluation, folder.name)
+    except (OSError, RuntimeError, ZooError) as error:  # RuntimeError: a symlink loop
+        if not isinstance(error, FileNotFoundError):  # else there is no package: loading says so
+            warn_at_caller(
+                f"keypoint-zoo: the index of {provider}: {describe_error(error)}", UserWarning
+            )
+        return ()
+    return tuple(row for row in evaluation["results"] if row["origin"] == "ours")
+
+
+def _check_printable(node: Any, where: str) -> None:
+    """Refuse strings with control characters, which are unsafe in terminals and file names."""
+    if isinstance(node, str) and not node.isprintable():
+        raise IntegrityError(f"{where}: {node[:60]!r} has characters that cannot be printed.")
+    children = dict(enumerate(node)) if isinstance(node, (list, tuple)) else node
+    for key, value in children.items() if isinstance(children, Mapping) else ():
+        _check_printable(str(key), where)
+        _check_printable(value, f"{where}: {key}")
+
+
+def describe_error(error: Exception) -> str:
+    """Return why an index or one of its files cannot be read."""
+    return f"there is no {error.filename}." if isinstance(error, FileNotFoundError) else str(error)
+
+
+def warn_at_caller(message: str, category: type[Warning]) -> None:
+    """Warn at the caller's line outside this package: only such warnings are shown by default."""
+    level, frame = 1, sys._getframe()
+    while frame.f_back is not None and frame.f_globals.get("__name__", "").split(".")[0] == "zoo":
+        level, frame = level + 1, frame.f_back
+    warnings.warn(escape_control_characters(message), category, stacklevel=level)

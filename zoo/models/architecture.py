@@ -1,0 +1,141 @@
+"""Building a pipeline from the ``architecture`` section of a package's config.json."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from registry import plugins
+from registry._compat.configs import (
+    component_name,
+    translate_architecture,
+    translate_key,
+    translate_tree,
+)
+from registry.build import build_model, resolve
+from registry.errors import ConfigError
+from registry.roles import PIPELINES, ROLES
+from zoo.errors import (
+    IntegrityError,
+    MissingArchitectureError,
+    PluginError,
+    UnknownEntryError,
+    WeightsMismatchError,
+)
+from zoo.models import metadata
+
+DISTRIBUTION_PATTERN = r"[A-Za-z0-9][A-Za-z0-9._-]{0,60}"
+MODEL_ROLES = (  # the only roles whose components a package may name
+    *("encoders", "bottlenecks", "rasterizers", "decoders", "compositors", "motions"),
+    *("predictors", "pipelines"),
+)
+
+
+def architectures() -> list[str]:
+    """Return the pipelines that packages may use, including those of plugins."""
+    return PIPELINES.names()
+
+
+def get_architecture(cfg: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the ``architecture`` that a package of this config's model has."""
+    args = metadata.inference_config(translate_tree(json.loads(json.dumps(cfg["model"]))))
+    type_ = args.pop("type")
+    return {"type": type_, "version": resolve(type_, "model").version, "args": args}
+
+
+def build_architecture(
+    architecture: Mapping[str, Any], name: str, origins: Sequence[Mapping[str, str]] = ()
+) -> Any:
+    """Build the ``architecture`` of a config.json with fresh weights.
+
+    Args:
+        architecture: type, version and args.
+        name: the entry's name, for messages.
+        origins: where its plugins' components come from, according to the entry.
+
+    Raises:
+        ZooError: a component is unknown, or the model cannot be built with these arguments.
+    """
+    architecture = translate_architecture(architecture)
+    args = architecture["args"]
+    if "type" in args:
+        raise IntegrityError(f"'{name}': the arguments of its architecture must not have a 'type'.")
+    node = {**args, "type": architecture["type"]}
+    for type_ in metadata.find_types(node):
+        _check_component(type_, name, origins)
+    if node["type"].split("/")[0] != "pipelines":
+        raise IntegrityError(f"'{name}': its architecture, {node['type']}, is not a pipeline.")
+    current_version = resolve(node["type"], "architecture").version
+    if architecture["version"] != current_version:
+        raise WeightsMismatchError(
+            f"'{name}' was made with version {architecture['version']} of {node['type']}, but this "
+            f"is version {current_version}. Use the keypoint-zoo that made it, or another "
+            "revision of the entry."
+        )
+    try:
+        return build_model({"model": node}, to_fill=True)
+    except (ConfigError, OverflowError, MemoryError) as error:
+        raise IntegrityError(f"'{name}': its architecture cannot be built: {error}") from error
+
+
+def _check_component(type_: Any, name: str, origins: Sequence[Mapping[str, str]]) -> None:
+    """Check that a component is installed and may be part of a model; others are not imported."""
+    role = type_.split("/")[0] if isinstance(type_, str) else ""
+    if role not in MODEL_ROLES:
+        raise IntegrityError(
+            f"'{name}': {str(type_)[:80]!r} cannot be part of a model. Parts have registered names "
+            f"such as 'encoders/unet', in the roles {', '.join(MODEL_ROLES)}."
+        )
+    try:
+        resolve(type_, "architecture")
+    except ConfigError as error:
+        if plugins.find_plugin(type_):
+            raise PluginError(f"{error}") from error
+        raise MissingArchitectureError(
+            f"Entry '{name}' needs '{type_[:80]}', which is not installed."
+            f"{_install_advice(type_, origins)} Nothing was installed. Available: "
+            f"{', '.join(ROLES[role].names())}."
+        ) from error
+
+
+def _install_advice(type_: str, origins: Sequence[Mapping[str, str]]) -> str:
+    """Return advice on installing a plugin; empty unless the entry names a plain requirement."""
+    for origin in origins:
+        requires = origin["requires"]
+        is_plain_requirement = re.fullmatch(
+            rf"{DISTRIBUTION_PATTERN}((>=|==|~=)[0-9][0-9A-Za-z.]*)?", requires
+        )
+        if origin["component"] == type_ and is_plain_requirement:
+            return (
+                " According to the entry, it comes from the distribution "
+                f"'{origin['distribution'][:80]}'. If you trust it, pip install '{requires}'."
+            )
+    return ""
+
+
+def apply_overrides(
+    architecture: Mapping[str, Any], overrides: Mapping[str, Any] | None
+) -> dict[str, Any]:
+    """Return an architecture with some arguments changed.
+
+    Args:
+        architecture: the section of a package's config.json.
+        overrides: dotted argument -> value.
+
+    Raises:
+        UnknownEntryError: the argument does not exist.
+    """
+    architecture = translate_architecture(architecture)
+    args = json.loads(json.dumps(architecture["args"]))
+    for dotted, value in (overrides or {}).items():
+        key_path = translate_key({**args, "type": architecture["type"]}, dotted)
+        *parents, last = key_path.split(".")
+        node = args
+        for key in parents:
+            node = node.get(key) if isinstance(node, dict) else None
+        if not isinstance(node, dict) or last not in node:
+            raise UnknownEntryError(f"overrides: the architecture has no argument '{dotted}'.")
+        node[last] = component_name(value) if last == "type" else translate_tree(value)
+    return {**architecture, "args": args}

@@ -1,0 +1,107 @@
+"""Finding damaged packages and the leftovers of interrupted commands."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+from pathlib import Path
+
+from zoo.catalog import index
+from zoo.errors import (
+    ZooError,
+)
+from zoo.models.installed import store
+from zoo.models.locate import open_installed
+from zoo.package import reader as package_reader
+from zoo.package import writer as package_writer
+
+
+def doctor(
+    below: str | Path | None = None, *, fix: bool = False, cache_dir: str | Path | None = None
+) -> list[str]:
+    """Find what is broken or left over, and return one line per finding.
+
+    Bundled entries, those of plugins and installed weights are checked byte by byte. The Hub's
+    cache is searched for interrupted downloads of keypoint-zoo packages, and ``below`` for what
+    killed commands left behind: temporary files, half-written packages and stale locks. ``fix``
+    removes these leftovers, but never a file that a running command on any machine is writing.
+
+    Args:
+        below: a folder of runs, packages or results.
+        fix: remove leftovers; never anything that loads.
+        cache_dir: the folder to search instead of the Hub client's cache.
+
+    Raises:
+        NotADirectoryError: ``below`` is not a folder.
+    """
+    findings = [f"plugin: {problem}" for problem in index.plugin_problems()]
+    unfinished: list[Path] = []
+    for entry in index.all_entries().values():
+        if entry.folder is not None:
+            try:
+                package_reader.open_package(entry.folder, entry.name)
+            except ZooError as error:
+                findings.append(f"{entry.name}: {error}")
+            unfinished.append(entry.folder)
+    findings += _check_installed()
+    unfinished += package_writer.find_unfinished(store.home() / "weights")
+    if below is not None:
+        if not Path(below).is_dir():
+            raise NotADirectoryError(f"'{below}' is not a folder. Give one to look through.")
+        unfinished += package_writer.find_unfinished(Path(below))
+    for dest in unfinished:
+        findings += [f"left over: {path}" for path in package_writer.find_stale_folders(dest)]
+        if fix and package_writer.find_stale_folders(dest):
+            package_writer.recover(dest)
+    if below is not None:
+        from registry.io.atomic import find_stale_files
+
+        findings += [f"left over: {path}" for path in find_stale_files(below, remove=fix)]
+        for path in _find_empty_mmengine_logs(Path(below)):
+            findings.append(f"left over: {path}")
+            if fix:
+                shutil.rmtree(path, ignore_errors=True)
+    from zoo.hub.cache import cached_problems
+
+    for file, problem in cached_problems(cache_dir):
+        findings.append(f"{problem}: {file}")
+        if fix and problem.startswith("left over"):
+            os.unlink(file)
+    return findings
+
+
+def _check_installed() -> list[str]:
+    """Return a line for each installed package that is damaged, does not fit, or is never used."""
+    problems, entries = [], index.all_entries()
+    for name in store.names():
+        entry = entries.get(name)
+        if entry is None or entry.weights != "none":
+            reason = "there is no such entry" if entry is None else "the entry has its own"
+            problems.append(
+                f"{name}: the installed weights are not used, as {reason}. To remove them: "
+                f"keypoint-zoo pull {name} --uninstall"
+            )
+            continue
+        try:
+            open_installed(entry, weights=True)
+        except ZooError as error:
+            problems.append(f"{name}: {error}")
+    return problems
+
+
+def _find_empty_mmengine_logs(root: Path) -> list[Path]:
+    """Return the timestamped log folders that killed runs of earlier releases left behind.
+
+    Other users of mmengine have folders with such names too, but their log file is not empty.
+    """
+    folders = []
+    for parent, names, _ in os.walk(root):
+        for name in filter(re.compile(r"\d{8}_\d{6}").fullmatch, sorted(names)):
+            path = Path(parent, name)
+            files = {file for file in path.rglob("*") if not file.is_dir()}
+            log_file = path / f"{name}.log"
+            only_logs = files <= {log_file, path / "vis_data" / "config.py"}
+            if only_logs and log_file in files and not log_file.stat().st_size:
+                folders.append(path)
+    return folders

@@ -1,0 +1,67 @@
+"""Finding the config and the checkpoint of a training run."""
+
+from __future__ import annotations
+
+import json
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from registry.config.loader import load_config
+from registry.errors import ConfigError
+from registry.io import checkpoint
+from zoo.catalog.entry import Entry
+from zoo.catalog.references import CHECKPOINTS
+
+
+@dataclass(frozen=True, slots=True)
+class Run:
+    """A run, or one checkpoint of it."""
+
+    config: dict[str, Any]  # resolved
+    checkpoint: Path
+    state: dict[str, Any] | None = None  # the checkpoint's content, if it has been read
+
+    def entry(self) -> Entry:
+        """Return an index entry that describes the run."""
+        data = self.config.get("data", {}).get("train") or {}
+        dataset_type = data.get("frame_dataset", data).get("type", "")
+        return Entry(
+            name=self.checkpoint.resolve().parent.name,
+            task="",
+            architecture=self.config["model"]["type"],
+            dataset=dataset_type.split("/")[-1],
+            summary="",
+            weights="folder",
+            provider="a run",
+        )
+
+
+def open_run(path: str | Path) -> Run:
+    """Return the config and the checkpoint of a run.
+
+    Args:
+        path: its folder, of which last.pth is used, else best.pth; or a checkpoint, which holds
+            its config.
+
+    Raises:
+        ConfigError: the config, or the checkpoint, is missing or cannot be read.
+    """
+    path = Path(path)
+    if path.is_dir():
+        candidates = [path / name for name in CHECKPOINTS]
+        checkpoint_file = next((file for file in candidates if file.is_file()), candidates[0])
+        return Run(load_config(path / "config.json"), checkpoint_file)
+    state = checkpoint.load(path)
+    config_json = state.get("config")
+    if not isinstance(config_json, str):
+        raise ConfigError(f"{path} does not hold its config. Give the folder of its run.")
+    cfg = json.loads(config_json)
+    for module in cfg.get("plugins", []):
+        if module not in sys.modules:  # a file of weights must not decide what is imported
+            raise ConfigError(
+                f"{path}: its config uses the plugin '{module}'. Import it first, or give the "
+                "folder of the run, whose config.json you can read."
+            )
+    return Run(load_config(cfg), path, state)
