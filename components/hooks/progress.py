@@ -10,29 +10,32 @@ from pathlib import Path
 from typing import Any
 
 import torch
+from mmengine.hooks import Hook
 
-from components.visualization.draw import plot_curves, write_png
+from components.visualization.curves import plot_curves
+from components.visualization.images import write_png
 from registry.io.atomic import WriteError, atomic_write, translate_disk_errors
 from registry.roles import HOOKS
 from registry.runtime import progress
-from registry.training.runner import Hook
 
-SECONDS = 10  # maximum between two plain lines, minimum between two drawings of the curve
-DIVIDED = "undivided_"
+REPORT_INTERVAL_S = 10  # maximum between two plain lines, minimum between two plots
+UNDIVIDED_PREFIX = "undivided_"
 
 
 @HOOKS.register_module("hooks/progress")
 class Progress(Hook):  # type: ignore[misc]
     """Print errors and remaining time; keep them in ``scalars.jsonl``, ``log.txt``, ``curve.png``.
 
-    First comes what falls while training goes well: ``pixel_error``, if the model draws images, the
-    mean absolute difference of render and target, colours in [0, 1]. A loss that is divided by
-    its own running mean need not fall; ``undivided_NAME`` is the error before the division.
-    TensorBoard, if it is installed, gets the same numbers.
+    The first value is the one that falls when training goes well: ``pixel_error``, if the model
+    draws images, the mean absolute difference of render and target, colours in [0, 1]. A loss that
+    is divided by its own running mean need not fall; ``undivided_NAME`` is the error before the
+    division. TensorBoard, if it is installed, gets the same numbers.
 
     Args:
         every: iterations between records, which are means over these iterations; 0 for none.
         folder: where the files are written; None for the folder of the run.
+
+    Source: none
     """
 
     def __init__(self, *, every: int, folder: str | None = None) -> None:
@@ -42,7 +45,7 @@ class Progress(Hook):  # type: ignore[misc]
         self.count = 0
         self.records: list[dict[str, Any]] = []
         self.bar: Any = None  # on a terminal
-        self.board: Any = None  # a SummaryWriter, if TensorBoard is installed
+        self.tensorboard: Any = None  # a SummaryWriter, if TensorBoard is installed
 
     def before_train(self, runner: Any) -> None:
         """Open the files; a resumed run drops the records after its checkpoint and appends."""
@@ -58,23 +61,23 @@ class Progress(Hook):  # type: ignore[misc]
                 for line in self.scalars.read_text(encoding="utf-8").splitlines()
                 if line.endswith("}")
             ]
-            found = [json.loads(line) for line in lines]
-            self.records = [record for record in found if record["iteration"] <= runner.iter]
-        kept = "".join(json.dumps(record) + "\n" for record in self.records)
+            records = [json.loads(line) for line in lines]
+            self.records = [record for record in records if record["iteration"] <= runner.iter]
+        text = "".join(json.dumps(record) + "\n" for record in self.records)
         with atomic_write(self.scalars) as temporary:
-            temporary.write_text(kept, encoding="utf-8")
+            temporary.write_text(text, encoding="utf-8")
         try:
             from torch.utils.tensorboard import SummaryWriter
         except ImportError:
             pass  # the tensorboard extra is not installed; scalars.jsonl holds the same numbers
         else:
-            self.board = SummaryWriter(str(self.folder / "tensorboard"))
-        self.marks = [point[0] for point in runner.job.settings.lr_factors]
-        self.started, self.first = time.monotonic(), runner.iter
-        self.since = self.spoken = self.drawn = self.started
+            self.tensorboard = SummaryWriter(str(self.folder / "tensorboard"))
+        self.lr_milestones = [point[0] for point in runner.job.settings.lr_factors]
+        self.start_time, self.start_iter = time.monotonic(), runner.iter
+        self.last_record_time = self.last_print_time = self.last_plot_time = self.start_time
         if sys.stderr.isatty():
             self.bar = progress.progress_bar(
-                runner.max_iters, "training", "it", slow=True, start=self.first
+                runner.max_iters, "training", "it", slow=True, start=self.start_iter
             )
 
     def after_train_iter(
@@ -86,31 +89,39 @@ class Progress(Hook):  # type: ignore[misc]
         for name, value in outputs.items():
             self.sums[name] = self.sums.get(name, 0) + value
         self.count += 1
-        done, now = batch_idx + 1, time.monotonic()
-        due = bool(self.every) and (done % self.every == 0 or done == runner.max_iters)
-        waited = now - self.spoken >= (1 if self.bar else SECONDS)
-        if due or waited:
-            self.spoken = now
+        iteration, now = batch_idx + 1, time.monotonic()
+        record_due = bool(self.every) and (
+            iteration % self.every == 0 or iteration == runner.max_iters
+        )
+        print_due = now - self.last_print_time >= (1 if self.bar else REPORT_INTERVAL_S)
+        if record_due or print_due:
+            self.last_print_time = now
             means = {name: round(v.item() / self.count, 6) for name, v in self.sums.items()}
-            seconds = (now - self.since) / self.count
-            lead = leading(means)
-            left = (now - self.started) / (done - self.first) * (runner.max_iters - done)
+            seconds = (now - self.last_record_time) / self.count
+            main_error = leading(means)
+            remaining = (
+                (now - self.start_time)
+                / (iteration - self.start_iter)
+                * (runner.max_iters - iteration)
+            )
             text = (
-                f"[{done}/{runner.max_iters}] {lead}  {seconds:.3f} s/it  "
-                f"{timedelta(seconds=round(left))} left  {others(means)}"
+                f"[{iteration}/{runner.max_iters}] {main_error}  {seconds:.3f} s/it  "
+                f"{timedelta(seconds=round(remaining))} left  {others(means)}"
             )
             if self.bar:
-                self.bar.note = lead
+                self.bar.note = main_error
             else:
                 progress.write_line(text)
         if self.bar:
             self.bar.update()
-        if due:
+        if record_due:
             self.log(text)
-            self.record({"iteration": done, "seconds_per_iteration": round(seconds, 4), **means})
-            self.sums, self.count, self.since = {}, 0, now
-            if now - self.drawn >= SECONDS:
-                self.drawn = now
+            self.record(
+                {"iteration": iteration, "seconds_per_iteration": round(seconds, 4), **means}
+            )
+            self.sums, self.count, self.last_record_time = {}, 0, now
+            if now - self.last_plot_time >= REPORT_INTERVAL_S:
+                self.last_plot_time = now
                 self.draw()
 
     def close(self) -> None:
@@ -118,16 +129,16 @@ class Progress(Hook):  # type: ignore[misc]
         if self.bar is not None:
             self.bar.close()
             self.bar = None
-        stopped = sys.exc_info()[0] is not None  # by an error, which matters more than the curve
+        failing = sys.exc_info()[0] is not None  # that error matters more than the curve
         try:
             if self.records:
                 self.draw()
         except WriteError:
-            if not stopped:
+            if not failing:
                 raise
-        if self.board is not None:
-            self.board.close()
-            self.board = None
+        if self.tensorboard is not None:
+            self.tensorboard.close()
+            self.tensorboard = None
 
     def draw(self) -> None:
         """Write ``curve.png``."""
@@ -139,17 +150,19 @@ class Progress(Hook):  # type: ignore[misc]
         first = spoken("pixel_error")
         lines = {name: lines[name] for name in sorted(lines, key=lambda name: name != first)}
         title = f"{self.folder.name}: errors and losses in training, logarithmic scale"
-        write_png(self.folder / "curve.png", plot_curves(lines, title, sorted(set(self.marks))))
+        write_png(
+            self.folder / "curve.png", plot_curves(lines, title, sorted(set(self.lr_milestones)))
+        )
 
     def record(self, values: dict[str, Any]) -> None:
         """Append one line of numbers to ``scalars.jsonl`` (and TensorBoard)."""
         self.records.append(values)
         with translate_disk_errors(self.scalars), self.scalars.open("a", encoding="utf-8") as file:
             file.write(json.dumps(values) + "\n")
-        if self.board is not None:
+        if self.tensorboard is not None:
             for name, value in values.items():
                 if name != "iteration":
-                    self.board.add_scalar(name, value, values["iteration"])
+                    self.tensorboard.add_scalar(name, value, values["iteration"])
 
     def say(self, text: str) -> None:
         """Print a line above the bar and keep it in ``log.txt``."""
@@ -173,8 +186,8 @@ def spoken(name: str) -> str:
         >>> [spoken(name) for name in ("pixel_error", "undivided_perceptual", "val_direct")]
         ['pixel error', 'perceptual, undivided', 'direct (validation)']
     """
-    if name.startswith(DIVIDED):
-        return f"{name.removeprefix(DIVIDED)}, undivided"
+    if name.startswith(UNDIVIDED_PREFIX):
+        return f"{name.removeprefix(UNDIVIDED_PREFIX)}, undivided"
     if name.startswith("val_"):
         return f"{name.removeprefix('val_')} (validation)"
     return name.removeprefix("loss_").replace("_", " ")
@@ -191,8 +204,8 @@ def others(means: dict[str, float]) -> str:
     parts = []
     for name, value in means.items():
         if name.startswith("loss_"):
-            word = name.removeprefix("loss_")
-            before = means.get(DIVIDED + word)
-            known = "" if before is None else f" (undivided {before:.4g})"
-            parts.append(f"{word} {value:.4g}{known}")
+            loss_name = name.removeprefix("loss_")
+            undivided = means.get(UNDIVIDED_PREFIX + loss_name)
+            suffix = "" if undivided is None else f" (undivided {undivided:.4g})"
+            parts.append(f"{loss_name} {value:.4g}{suffix}")
     return "  ".join(parts)

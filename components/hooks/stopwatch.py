@@ -5,14 +5,15 @@ from __future__ import annotations
 import time
 from typing import Any
 
-from registry.roles import HOOKS
-from registry.training.runner import Hook
+from mmengine.hooks import Hook
 
-FIRST = 3  # iterations that are not measured: memory is allocated, kernels are chosen
+from registry.roles import HOOKS
+
+WARMUP_ITERS = 3  # not measured: memory is allocated, kernels are chosen
 
 
 class Measured(Exception):
-    """Ends the training.
+    """Raised to end the run once its speed has been measured.
 
     Attributes:
         pace: seconds per iteration.
@@ -25,32 +26,34 @@ class Measured(Exception):
 
 @HOOKS.register_module("hooks/stopwatch")
 class Stopwatch(Hook):  # type: ignore[misc]
-    """Stop a training after some seconds, by the exception :class:`Measured`.
+    """Stop a run after some seconds by raising :class:`Measured`.
 
-    The first iterations are slower and do not count. Of the time in which a batch is read, the
-    shortest counts, since the first visit to a clip takes longer than the others.
+    The first iterations are slower and do not count. Of the data loading times, the shortest
+    counts, since the first visit to a clip takes longer than the others.
 
     Args:
         seconds: how long to measure, at least two iterations.
+
+    Source: none
     """
 
     def __init__(self, *, seconds: float) -> None:
         self.seconds = seconds
-        self.reading: list[float] = []
-        self.training: list[float] = []
-        self.ended = 0.0
+        self.data_times: list[float] = []
+        self.step_times: list[float] = []
+        self.step_end = 0.0
 
     def before_train_iter(self, runner: Any, batch_idx: int, data_batch: Any = None) -> None:
-        """Note when a batch had been read."""
-        self.began = time.monotonic()
-        self.reading.append(self.began - self.ended)
+        """Record the time spent loading the batch."""
+        self.step_start = time.monotonic()
+        self.data_times.append(self.step_start - self.step_end)
 
     def after_train_iter(
         self, runner: Any, batch_idx: int, data_batch: Any = None, outputs: Any = None
     ) -> None:
-        """Count an iteration."""
-        self.ended = time.monotonic()
-        self.training.append(self.ended - self.began)
-        reading, training = self.reading[FIRST:], self.training[FIRST:]
-        if len(training) > 1 and sum(reading) + sum(training) >= self.seconds:
-            raise Measured(min(reading) + sum(training) / len(training))
+        """Record the time of the step, and stop once enough has been measured."""
+        self.step_end = time.monotonic()
+        self.step_times.append(self.step_end - self.step_start)
+        data_times, step_times = self.data_times[WARMUP_ITERS:], self.step_times[WARMUP_ITERS:]
+        if len(step_times) > 1 and sum(data_times) + sum(step_times) >= self.seconds:
+            raise Measured(min(data_times) + sum(step_times) / len(step_times))

@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 from typing import Any
 
+from mmengine.hooks import Hook
+
 from registry.errors import ConfigError
 from registry.evaluation.evaluator import (
     applicable_metrics,
@@ -13,7 +15,6 @@ from registry.evaluation.evaluator import (
     score_predictors,
 )
 from registry.roles import HOOKS
-from registry.training.runner import Hook
 
 
 @HOOKS.register_module("hooks/validation")
@@ -25,6 +26,8 @@ class Validation(Hook):  # type: ignore[misc]
 
     Args:
         every: iterations between evaluations; 0 for never.
+
+    Source: none
     """
 
     def __init__(self, *, every: int) -> None:
@@ -38,37 +41,39 @@ class Validation(Hook):  # type: ignore[misc]
             self.every = 0
         if not self.every:
             return
-        self.metrics, left_out = applicable_metrics(build_metrics(job.cfg), job.datasets, "val")
+        self.metrics, notes = applicable_metrics(build_metrics(job.cfg), job.datasets, "val")
         if not self.metrics:
-            raise ConfigError(f"train.evaluate_every: {'; '.join(left_out)}.")
-        first, metric = next(iter(self.metrics.items()))
+            raise ConfigError(f"train.evaluate_every: {'; '.join(notes)}.")
+        protocol, metric = next(iter(self.metrics.items()))
         self.sign = -1 if metric.higher_is_better else 1
         if runner.iter:  # a resumed run competes with what it reached before
             lines = (self.job.work_dir / "scalars.jsonl").read_text(encoding="utf-8").splitlines()
-            records = [record for line in lines if f"val_{first}" in (record := json.loads(line))]
-            scores = [self.sign * record[f"val_{first}"] for record in records]
+            records = [
+                record for line in lines if f"val_{protocol}" in (record := json.loads(line))
+            ]
+            scores = [self.sign * record[f"val_{protocol}"] for record in records]
             self.best = min(scores, default=self.best)
 
     def after_train_iter(
         self, runner: Any, batch_idx: int, data_batch: Any = None, outputs: Any = None
     ) -> None:
         """Evaluate when due."""
-        done = batch_idx + 1
-        if not self.every or (done % self.every and done != runner.max_iters):
+        iteration = batch_idx + 1
+        if not self.every or (iteration % self.every and iteration != runner.max_iters):
             return
         job, pipeline = self.job, self.job.evaluated()
         was_training = pipeline.training
         device = next(pipeline.parameters()).device
-        players = {"trained": make_predictor(pipeline, self.metrics)}
-        found = score_predictors(players, self.metrics, job.datasets, "val", job.cfg, device)
+        predictors = {"trained": make_predictor(pipeline, self.metrics)}
+        scored = score_predictors(predictors, self.metrics, job.datasets, "val", job.cfg, device)
         pipeline.train(was_training)
-        results = {name: metric.compute() for name, metric in found["trained"].items()}
+        results = {name: metric.compute() for name, metric in scored["trained"].items()}
         values = {f"val_{name}": row["value"] for name, row in results.items()}
-        job.progress.record({"iteration": done, **values})
-        first = self.sign * next(iter(results.values()))["value"]
+        job.progress.record({"iteration": iteration, **values})
+        score = self.sign * next(iter(results.values()))["value"]
         text = ", ".join(f"{k} {v['value']:.3f} {v['unit']}" for k, v in results.items())
-        job.progress.say(f"validation at {done}: {text}")
-        if first < self.best:
-            self.best = first
+        job.progress.say(f"validation at {iteration}: {text}")
+        if score < self.best:
+            self.best = score
             # each process has only its own state: best.pth is for evaluation, last.pth for resuming
-            self.job.save_weights(done, "best.pth")
+            self.job.save_weights(iteration, "best.pth")

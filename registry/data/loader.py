@@ -1,7 +1,7 @@
-"""From datasets to batches: every item depends on (seed, draw number) alone.
+"""From datasets to batches: every item depends only on the seed and its sample index.
 
-Draw number n of a run is item n mod len of pass n // len, in that pass's own order and with its
-own random generator. So results do not depend on workers, ranks or where a run was resumed.
+Sample n of a run is item n mod len of epoch n // len, in that epoch's order and with a random
+generator of its own. So results do not depend on workers, ranks or where a run was resumed.
 """
 
 from __future__ import annotations
@@ -31,12 +31,12 @@ from registry.runtime.device import select_device
 
 @dataclass(frozen=True, slots=True)
 class RunCache:
-    """Where a run keeps what takes long to compute.
+    """The place where a run caches expensive results.
 
     Attributes:
-        folder: of the run.
+        folder: the folder of the run.
         source: identifies data and model; decides whether cached files are still valid.
-        workers: loader processes.
+        workers: number of data loader workers.
         say: called with the progress, as text and as a fraction of 1.
     """
 
@@ -46,11 +46,11 @@ class RunCache:
     say: Callable[[str, float], None]
 
 
-ANNOTATION = ("keypoints", "visible", "mask")
+ANNOTATION_KEYS = ("keypoints", "visible", "mask")
 
 
 class SeededDataset(Dataset[dict[str, Any]]):
-    """Training items by draw number: an image pair and an unpaired prior pose.
+    """Training items by sample index: an image pair and an unpaired prior pose.
 
     Annotations of the images are dropped here, so that nothing can learn from them, unless the
     config says `data.annotated`.
@@ -75,36 +75,38 @@ class SeededDataset(Dataset[dict[str, Any]]):
         if images is None and prior is None:
             raise ConfigError("data: there is nothing to train on. Add 'train', 'prior' or both.")
         self.images, self.prior, self.seed = images, prior, seed
-        self.dropped = () if annotated else ANNOTATION
+        self.dropped_keys = () if annotated else ANNOTATION_KEYS
         if images is not None and len(images) == 0:
             raise ConfigError("data.train: the dataset has no items.")
         if prior is not None:
             if len(prior) == 0:
                 raise ConfigError("data.prior: the dataset has no poses.")
-            self.kept = np.arange(len(prior))
+            self.prior_indices = np.arange(len(prior))
             if prior_size is not None:
                 if prior_size > len(prior):
                     raise ConfigError(
                         f"data.prior_size is {prior_size}, but there are {len(prior)} poses."
                     )
-                self.kept = np.random.default_rng((seed, 1)).choice(
-                    self.kept, prior_size, replace=False
+                self.prior_indices = np.random.default_rng((seed, 1)).choice(
+                    self.prior_indices, prior_size, replace=False
                 )
 
-    def __getitem__(self, draw: int) -> dict[str, Any]:
-        rng = np.random.default_rng((self.seed, 0, draw))
+    def __getitem__(self, index: int) -> dict[str, Any]:
+        rng = np.random.default_rng((self.seed, 0, index))
         item: dict[str, Any] = {"seed": int(rng.integers(2**62))}
         if self.images is not None:
-            epoch, place = divmod(draw, len(self.images))
-            pair = self.images.sample(int(_order(self.seed, epoch, len(self.images))[place]), rng)
-            item |= {key: value for key, value in pair.items() if key not in self.dropped}
+            epoch, position = divmod(index, len(self.images))
+            pair = self.images.sample(
+                int(_epoch_permutation(self.seed, epoch, len(self.images))[position]), rng
+            )
+            item |= {key: value for key, value in pair.items() if key not in self.dropped_keys}
         if self.prior is not None:
-            item["poses"] = self._pose(rng)
+            item["poses"] = self._sample_pose(rng)
         return item
 
-    def _pose(self, rng: np.random.Generator) -> Any:
+    def _sample_pose(self, rng: np.random.Generator) -> Any:
         for _ in range(100):  # skip incomplete poses
-            pose = self.prior.keypoints(int(rng.choice(self.kept)))
+            pose = self.prior.keypoints(int(rng.choice(self.prior_indices)))
             if pose is not None:
                 return pose
         raise ConfigError(
@@ -113,29 +115,25 @@ class SeededDataset(Dataset[dict[str, Any]]):
 
 
 @lru_cache(maxsize=2)
-def _order(seed: int, epoch: int, length: int) -> Any:
+def _epoch_permutation(seed: int, epoch: int, length: int) -> Any:
     return np.random.default_rng((seed, 2, epoch)).permutation(length)
 
 
 class RankSampler(Sampler[int]):
-    """The draw numbers of one rank: rank, rank + ranks, ... from ``start`` on.
+    """The sample indices of one rank: rank, rank + world_size, ... from ``start`` on.
 
     Attributes:
         start: first iteration; a resumed run sets it, so that nothing is loaded in vain.
     """
 
-    def __init__(self, iterations: int, batch_size: int, rank: int, ranks: int) -> None:
-        self.iterations, self.batch_size, self.rank, self.ranks = (
-            iterations,
-            batch_size,
-            rank,
-            ranks,
-        )
+    def __init__(self, iterations: int, batch_size: int, rank: int, world_size: int) -> None:
+        self.iterations, self.batch_size = iterations, batch_size
+        self.rank, self.world_size = rank, world_size
         self.start = 0
 
     def __iter__(self) -> Iterator[int]:
-        step = self.batch_size * self.ranks
-        return iter(range(self.start * step + self.rank, self.iterations * step, self.ranks))
+        step = self.batch_size * self.world_size
+        return iter(range(self.start * step + self.rank, self.iterations * step, self.world_size))
 
     def __len__(self) -> int:
         return (self.iterations - self.start) * self.batch_size
@@ -182,13 +180,13 @@ def to_batch(
     seeds = values.pop("seed", None)
     values.setdefault("driving", values.get("target"))
     if arrays.keys() >= {"source", "target"} and torch.equal(arrays["source"], arrays["target"]):
-        values["source"] = values["target"]  # what transforms do to both is then done once
-    known = Batch.__dataclass_fields__
-    extra = {key: values.pop(key) for key in list(values) if key not in known}
+        values["source"] = values["target"]  # so that transforms process the image only once
+    batch_fields = Batch.__dataclass_fields__
+    extra = {key: values.pop(key) for key in list(values) if key not in batch_fields}
     batch = Batch(**values, extra=extra)
     for transform in transforms:
         batch = transform(batch, seeds)
-        if seeds is not None and transform.copies > 1:  # each copy draws for itself
+        if seeds is not None and transform.copies > 1:  # each copy gets a seed of its own
             seeds = torch.cat([seeds + copy for copy in range(transform.copies)])
     return batch
 
@@ -207,7 +205,7 @@ class LazyDatasets:
         self.built: dict[str, Any] = {}
 
     def replace(self, name: str, dataset: Any) -> None:
-        """Use this data set instead of the one of the config."""
+        """Use this dataset instead of the one of the config."""
         self.built[name] = dataset
 
     def __call__(self, name: str) -> Any:
@@ -218,24 +216,24 @@ class LazyDatasets:
         return self.built[name]
 
     def absence(self, name: str) -> str:
-        """Say why a dataset is absent; the empty string if it is not."""
+        """Return why a dataset is absent; an empty string if it is present."""
         node = getattr(self.data, name)
         if not node:
             return f"the config has no data.{name}"
-        paths = list(_paths(node)) if name in self.data.optional else []
+        paths = list(_iter_paths(node)) if name in self.data.optional else []
         if not paths or any(Path(path).exists() for path in paths):
             return ""
         return f"there is no {' and no '.join(paths)} (data.{name})"
 
 
-def _paths(node: Any) -> Iterator[str]:
+def _iter_paths(node: Any) -> Iterator[str]:
     """Yield the files and folders that a dataset names: strings with a slash, except types."""
     if isinstance(node, Mapping):
         for key, value in node.items():
-            yield from _paths(value if key != "type" else None)
+            yield from _iter_paths(value if key != "type" else None)
     elif isinstance(node, (list, tuple)):
         for value in node:
-            yield from _paths(value)
+            yield from _iter_paths(value)
     elif isinstance(node, str) and "/" in node:
         yield node
 
@@ -244,14 +242,14 @@ class Loader(DataLoader[dict[str, Any]]):
     """A DataLoader whose processes never run this process's handlers of Ctrl-C and SIGTERM."""
 
     def __iter__(self) -> Any:
-        """Start the loader processes; they inherit which signals are held back."""
+        """Start the loader processes; they inherit the mask that blocks these signals."""
         if not hasattr(signal, "pthread_sigmask"):  # Windows
             return super().__iter__()
-        before = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT, signal.SIGTERM])
+        previous_mask = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT, signal.SIGTERM])
         try:
             return super().__iter__()
         finally:
-            signal.pthread_sigmask(signal.SIG_SETMASK, before)
+            signal.pthread_sigmask(signal.SIG_SETMASK, previous_mask)
 
     def close(self) -> None:
         """End the loader processes."""
@@ -291,38 +289,44 @@ def init_worker(worker: int) -> None:
 
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     if hasattr(signal, "sigwaitinfo") and (parent := multiprocessing.parent_process()):
-        threading.Thread(target=_end_with, args=(parent.pid,), daemon=True).start()
+        threading.Thread(target=_exit_on_parent_sigterm, args=(parent.pid,), daemon=True).start()
     elif hasattr(signal, "pthread_sigmask"):  # by now SIGTERM has torch's handler, which is quiet
         signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGTERM])
     cv2.setNumThreads(0)
     torch.set_num_threads(1)
-    sys.excepthook = _unless_alone
+    sys.excepthook = _worker_excepthook
 
 
-def _end_with(parent: int) -> None:
-    """Obey only the training's SIGTERM: Slurm sends one to all, and the checkpoint comes first."""
+def _exit_on_parent_sigterm(parent: int) -> None:
+    """Exit only on the parent's SIGTERM.
+
+    Slurm sends one to every process, and the parent needs its workers until the checkpoint is
+    written.
+    """
     while signal.sigwaitinfo([signal.SIGTERM]).si_pid != parent:
         pass
     os._exit(0)
 
 
-def _unless_alone(kind: type[BaseException], error: BaseException, trace: Any) -> None:
+def _worker_excepthook(
+    error_type: type[BaseException], error: BaseException, traceback: Any
+) -> None:
     """Print an error, unless it says that the training process has gone.
 
     multiprocessing's thread that shares memory reports that with a traceback.
     """
-    if not issubclass(kind, (ConnectionError, EOFError)):
-        sys.__excepthook__(kind, error, trace)
+    if not issubclass(error_type, (ConnectionError, EOFError)):
+        sys.__excepthook__(error_type, error, traceback)
 
 
-class _Frames(Dataset[dict[str, Any]]):
+class _SeededSubset(Dataset[dict[str, Any]]):
     """Items of a dataset, each with a random generator seeded by its index."""
 
     def __init__(self, dataset: Any, indices: Sequence[int]) -> None:
         self.dataset, self.indices = dataset, indices
 
-    def __getitem__(self, place: int) -> dict[str, Any]:
-        index = self.indices[place]
+    def __getitem__(self, position: int) -> dict[str, Any]:
+        index = self.indices[position]
         return dict(self.dataset.sample(index, np.random.default_rng((7, index))))
 
     def __len__(self) -> int:
@@ -332,7 +336,7 @@ class _Frames(Dataset[dict[str, Any]]):
 def iter_batches(dataset: Any, indices: Sequence[int], batch_size: int, workers: int = 0) -> Loader:
     """Return the collated batches of the given items, in order."""
     return Loader(
-        _Frames(dataset, indices),
+        _SeededSubset(dataset, indices),
         batch_size=batch_size,
         num_workers=workers,
         collate_fn=collate,

@@ -1,7 +1,7 @@
-"""What training images look like to a model, and whether another image looks like them.
+"""Detect images that are unlike those a model was trained on.
 
-A few statistics of some images of ``data.train``, without augmentation, are kept as quantiles: by a
-run in ``usual.json``, by a package in its config.json.
+A few statistics of some images of ``data.train``, without augmentation, are stored as quantiles: by
+a run in ``usual.json``, by a package in its config.json.
 """
 
 from __future__ import annotations
@@ -24,20 +24,20 @@ from registry.data.loader import evenly_spaced, iter_batches, to_batch
 from registry.io.atomic import atomic_write
 from registry.runtime import shell
 
-IMAGES = 256  # training images that are measured
+NUM_FIT_IMAGES = 256  # training images that are measured
 QUANTILES = (0.0, 0.01, 0.5, 0.99, 1.0)
 CHECKED = 16  # images of one call, or of one file, that are compared with the training images
 # Root mean square, over the statistics of an image, of the distance from the training median, in
 # units of the distance from the median to the 1 % or 99 % quantile. Chosen so that about 1 % of
 # generated puppets that no model has seen exceed it.
-LIMIT = 1.2
-NARROWEST = 0.1  # that unit is at least this share of the median: one room has one brightness
-FEW = 1 / 8  # this share may look unusual without a warning: 1 % of the usual images do
+MAX_DEVIATION = 1.2
+MIN_RELATIVE_SCALE = 0.1  # least such unit, as a fraction of the median: lighting may not vary
+MAX_UNUSUAL_FRACTION = 1 / 8  # tolerated without a warning, since 1 % of normal images are flagged
 
 
 @torch.no_grad()
 def image_statistics(pipeline: Any, images: Tensor) -> dict[str, Tensor]:
-    """Return numbers that tell images apart from training images.
+    """Return the statistics by which images are compared with the training images.
 
     ``brightness`` is the mean and ``contrast`` the standard deviation of an image's values,
     ``detail`` the mean absolute difference of neighbouring pixels; ``reconstruction_error`` the
@@ -52,40 +52,40 @@ def image_statistics(pipeline: Any, images: Tensor) -> dict[str, Tensor]:
     Returns:
         name -> (B,), at least 0; empty if the pipeline does not find landmarks in images.
     """
-    part = getattr(pipeline, "image_pipeline", pipeline)  # of a forecast
-    found: Outputs
-    if "landmarks" in part.infers:
-        found = part.infer(Batch(source=images, driving=images))
-    elif hasattr(part, "predict"):
-        found = part.predict(images)
+    model = getattr(pipeline, "image_pipeline", pipeline)  # of a forecast
+    outputs: Outputs
+    if "landmarks" in model.infers:
+        outputs = model.infer(Batch(source=images, driving=images))
+    elif hasattr(model, "predict"):
+        outputs = model.predict(images)
     else:
         return {}
-    images, landmarks = images.float(), need(found, "landmarks")
-    across, down = images.diff(dim=-1).abs().mean((1, 2, 3)), images.diff(dim=-2).abs()
-    numbers = {
+    images, landmarks = images.float(), need(outputs, "landmarks")
+    horizontal, vertical = images.diff(dim=-1).abs().mean((1, 2, 3)), images.diff(dim=-2).abs()
+    statistics = {
         "brightness": images.mean((1, 2, 3)),
         "contrast": images.std((1, 2, 3), correction=0),
-        "detail": (across + down.mean((1, 2, 3))) / 2,
+        "detail": (horizontal + vertical.mean((1, 2, 3))) / 2,
         "landmark_spread": landmarks.xy.float().var(1, correction=0).sum(-1).sqrt(),
     }
     if landmarks.score is not None:
-        numbers["score"] = landmarks.score.float().mean(1)
-    if found.render is not None:
-        redrawn = found.render.float().clamp(0, 1)
-        numbers["reconstruction_error"] = (redrawn - images).abs().mean((1, 2, 3))
-    return numbers
+        statistics["score"] = landmarks.score.float().mean(1)
+    if outputs.render is not None:
+        reconstruction = outputs.render.float().clamp(0, 1)
+        statistics["reconstruction_error"] = (reconstruction - images).abs().mean((1, 2, 3))
+    return statistics
 
 
 @dataclass(frozen=True, slots=True)
 class OodDetector:
-    """What training images look like to a model.
+    """Quantiles of statistics of the training images, to compare other images with.
 
     Attributes:
-        images: how many were measured.
-        quantiles: name of a number of :func:`image_statistics` -> its minimum, its 1, 50 and 99 % quantiles
+        images: number of images measured.
+        quantiles: name from :func:`image_statistics` -> its minimum, its 1, 50 and 99 % quantiles
             and its maximum over these images.
-        room: side of the square that ``keypoint-zoo prepare video`` had cut out around what moves,
-            in its lengths; None if the images were not cropped so.
+        room: the crop scale of ``keypoint-zoo prepare video``: side of the square cut out around
+            the foreground, in lengths of the foreground; None if the images were not cropped.
     """
 
     images: int
@@ -103,37 +103,39 @@ class OodDetector:
         Example:
             ``model.usual.remarks(model, model.preprocess("photo.jpg").images)``
         """
-        numbers = {
+        statistics = {
             k: v for k, v in image_statistics(pipeline, images).items() if k in self.quantiles
         }
-        if not numbers:
+        if not statistics:
             return [""] * len(images)
-        names, away = list(numbers), []
-        for name, values in numbers.items():
-            _, low, middle, high, _ = self.quantiles[name]
-            narrowest = NARROWEST * (1 - middle if name == "score" else middle)
-            unit = torch.where(values < middle, middle - low, high - middle)
-            away.append((values - middle).abs() / unit.clamp_min(max(narrowest, 1e-6)))
-        strange = torch.stack(away, dim=1)  # (B, numbers)
-        beyond = ~(strange.square().mean(dim=1).sqrt() <= LIMIT)  # NaN is beyond
+        names, columns = list(statistics), []
+        for name, values in statistics.items():
+            _, low, median, high, _ = self.quantiles[name]
+            min_scale = MIN_RELATIVE_SCALE * (1 - median if name == "score" else median)
+            scale = torch.where(values < median, median - low, high - median)
+            columns.append((values - median).abs() / scale.clamp_min(max(min_scale, 1e-6)))
+        deviations = torch.stack(columns, dim=1)  # (B, statistics)
+        is_unusual = ~(
+            deviations.square().mean(dim=1).sqrt() <= MAX_DEVIATION
+        )  # NaN counts as unusual
         texts = []
-        for i, place in enumerate(strange.argmax(dim=1).tolist()):
-            _, low, _, high, _ = self.quantiles[names[place]]
-            value = float(numbers[names[place]][i])
-            text = f"{names[place].replace('_', ' ')} {value:.2g}, training {low:.2g} to {high:.2g}"
-            texts.append(text if beyond[i] else "")
+        for i, worst in enumerate(deviations.argmax(dim=1).tolist()):
+            _, low, _, high, _ = self.quantiles[names[worst]]
+            value = float(statistics[names[worst]][i])
+            text = f"{names[worst].replace('_', ' ')} {value:.2g}, training {low:.2g} to {high:.2g}"
+            texts.append(text if is_unusual[i] else "")
         return texts
 
 
 def fit_ood_detector(
-    pipeline: Any, cfg: Mapping[str, Any], images: int = IMAGES
+    pipeline: Any, cfg: Mapping[str, Any], images: int = NUM_FIT_IMAGES
 ) -> OodDetector | None:
     """Measure images of ``data.train``, evenly spread and without augmentation.
 
     Args:
         pipeline: trained; its mode is kept.
         cfg: resolved config.
-        images: how many.
+        images: number of images to measure.
 
     Returns:
         None if there are no images, as for a pipeline that trains on poses alone.
@@ -145,63 +147,69 @@ def fit_ood_detector(
     if data.train is None:
         return None
     dataset = build(data.train, "data.train", "datasets")
-    device, training = next(pipeline.parameters()).device, pipeline.training
-    seen: dict[str, list[Tensor]] = {}
+    device, was_training = next(pipeline.parameters()).device, pipeline.training
+    statistics: dict[str, list[Tensor]] = {}
     pipeline.eval()
     try:
         for arrays in iter_batches(dataset, evenly_spaced(len(dataset), images), CHECKED):
             batch = to_batch(arrays, device)
-            shown = need(batch, "driving") if batch.frames is None else batch.frames[:, 0]
-            for name, values in image_statistics(pipeline, shown).items():
-                seen.setdefault(name, []).append(values.cpu().double())
+            frames = need(batch, "driving") if batch.frames is None else batch.frames[:, 0]
+            for name, values in image_statistics(pipeline, frames).items():
+                statistics.setdefault(name, []).append(values.cpu().double())
     finally:
-        pipeline.train(training)
-    at = torch.tensor(QUANTILES, dtype=torch.float64)
-    quantiles = {k: torch.cat(v).quantile(at).tolist() for k, v in seen.items()}
-    if not all(math.isfinite(value) for five in quantiles.values() for value in five):
+        pipeline.train(was_training)
+    levels = torch.tensor(QUANTILES, dtype=torch.float64)
+    quantiles = {k: torch.cat(v).quantile(levels).tolist() for k, v in statistics.items()}
+    if not all(math.isfinite(value) for row in quantiles.values() for value in row):
         return None
-    rounded = {k: [float(f"{value:.5g}") for value in five] for k, five in quantiles.items()}
-    room = getattr(dataset, "room", None)
-    return OodDetector(min(images, len(dataset)), rounded, room) if rounded else None
+    rounded = {k: [float(f"{value:.5g}") for value in row] for k, row in quantiles.items()}
+    crop_scale = getattr(dataset, "room", None)
+    return OodDetector(min(images, len(dataset)), rounded, crop_scale) if rounded else None
 
 
-def save_ood_detector(usual: OodDetector | None, work_dir: Path) -> None:
+def save_ood_detector(detector: OodDetector | None, work_dir: Path) -> None:
     """Write ``usual.json`` of a run, if there is anything to write."""
-    if usual is not None:
+    if detector is not None:
         with atomic_write(work_dir / "usual.json") as temporary:
-            temporary.write_text(json.dumps(asdict(usual), indent=2) + "\n", encoding="utf-8")
+            temporary.write_text(json.dumps(asdict(detector), indent=2) + "\n", encoding="utf-8")
 
 
-def load_ood_detector(stated: Mapping[str, Any] | Path | None) -> OodDetector | None:
+def load_ood_detector(source: Mapping[str, Any] | Path | None) -> OodDetector | None:
     """Read the statistics of a package, or of a run's ``usual.json`` if it exists."""
-    if isinstance(stated, Path):
-        stated = json.loads(stated.read_text(encoding="utf-8")) if stated.is_file() else None
-    return OodDetector(**stated) if stated else None
+    if isinstance(source, Path):
+        source = json.loads(source.read_text(encoding="utf-8")) if source.is_file() else None
+    return OodDetector(**source) if source else None
 
 
-def predict_command(ref: str | Path, stated: Mapping[str, Any] | Path | None) -> str:
-    """Return the command that uses a model on a video; ``stated`` is as for :func:`load_ood_detector`."""
-    usual = load_ood_detector(stated)
-    crop = " --crop" if usual is not None and usual.room else ""
+def predict_command(ref: str | Path, source: Mapping[str, Any] | Path | None) -> str:
+    """Return the command that runs a model on a video.
+
+    ``source`` is as for :func:`load_ood_detector`.
+    """
+    detector = load_ood_detector(source)
+    crop = " --crop" if detector is not None and detector.room else ""
     return f"keypoint-zoo predict {shell.quote(str(ref))} YOUR_VIDEO{crop} --out results/"
 
 
-def warn_out_of_distribution(remarks: Sequence[str], where: str = "", cure: str = "") -> None:
+def warn_out_of_distribution(remarks: Sequence[str], where: str = "", hint: str = "") -> None:
     """Warn once if more than a few images look unlike the training images.
 
     Args:
-        remarks: of the images that were checked, from :meth:`Usual.remarks`.
-        where: begins the warning, such as the file that they are from.
-        cure: ends it.
+        remarks: of the images that were checked, from :meth:`OodDetector.remarks`.
+        where: start of the warning, such as the file that they are from.
+        hint: end of the warning: how to fix it.
     """
-    told = [remark for remark in remarks if remark]
-    if len(told) <= FEW * len(remarks):
+    unusual = [remark for remark in remarks if remark]
+    if len(unusual) <= MAX_UNUSUAL_FRACTION * len(remarks):
         return
-    one = "this image looks" if len(remarks) == 1 else f"{len(told)} of {len(remarks)} images look"
+    subject = (
+        "this image looks" if len(remarks) == 1 else f"{len(unusual)} of {len(remarks)} images look"
+    )
+    pronoun = "its" if len(remarks) == 1 else "their"
+    prefix, suffix = f"{where}: " if where else "", f" {hint}" if hint else ""
     warnings.warn(
-        f"{where}{': ' if where else ''}{one} unlike those that the model was trained on "
-        f"({told[0]}). Do not trust {'its' if len(remarks) == 1 else 'their'} landmarks."
-        f"{cure and f' {cure}'}",
+        f"{prefix}{subject} unlike those that the model was trained on "
+        f"({unusual[0]}). Do not trust {pronoun} landmarks.{suffix}",
         UserWarning,
         stacklevel=3,
     )

@@ -1,9 +1,9 @@
-"""Scores beside their baselines, the untrained network and competitors.
+"""Score a pipeline beside its baselines, including the untrained network.
 
 ``registry.protocols.Metric`` says what a metric must and may have. It is built once per evaluation.
-Each player gets a copy of it; the copies share networks that are attributes of the metric. One
-more copy scores the metric's own guess. The competitors of keypoint metrics run once for all
-metrics that name the same class.
+Each predictor (a function from a batch to outputs) gets a copy of it; the copies share networks
+that are attributes of the metric. One more copy scores the metric's own trivial prediction,
+``guess``. The baselines of keypoint metrics run once for all metrics that name the same class.
 """
 
 from __future__ import annotations
@@ -29,6 +29,8 @@ from registry.data.loader import LazyDatasets, evenly_spaced, iter_batches, to_b
 from registry.errors import ConfigError
 from registry.evaluation.leakage import LeakageDetector
 from registry.evaluation.prediction_cache import PredictionCache
+from registry.evaluation.results_table import RIDGE
+from registry.evaluation.results_table import format_results as format_results  # TEMP
 from registry.io.atomic import atomic_write
 from registry.runtime.progress import progress_bar
 from registry.runtime.work_sharing import Mapper, map_distributed, map_local
@@ -38,8 +40,6 @@ if TYPE_CHECKING:
     from registry.protocols import Metric, Player
 
     Metrics = dict[str, Metric]
-
-RIDGE = "with ridge"  # extra figure of a metric, compared with competitors that use a ridge
 
 
 def build_metrics(cfg: Mapping[str, Any]) -> Metrics:
@@ -55,76 +55,80 @@ def build_metrics(cfg: Mapping[str, Any]) -> Metrics:
 
 
 def score_predictors(
-    players: Mapping[str, Player],
+    predictors: Mapping[str, Player],
     metrics: Metrics,
     datasets: LazyDatasets,
     split: str,
     cfg: Mapping[str, Any],
     device: torch.device,
     guesses: Metrics | None = None,
-    competitors: Sequence[Any] = (),
+    observers: Sequence[Any] = (),
     mapper: Mapper = map_local,
 ) -> dict[str, Metrics]:
-    """Score several players in one pass over a data set, after a pass over ``data.fit`` if needed.
+    """Score several predictors in one pass over a split, after one over ``data.fit`` if needed.
 
     Args:
-        players: name -> what it predicts for a batch.
+        predictors: name -> function from a batch to outputs.
         metrics: of the config; not changed.
         datasets: of the config.
-        split: the one to score.
+        split: name of the dataset to score.
         cfg: resolved config.
-        device: of the players.
+        device: of the predictors.
         guesses: filled with copies of the metrics that have scored the metric's own guess.
-        competitors: these see all batches too; ``data.fit`` is read only if a metric or one of them
-            with ``predict`` needs it.
-        mapper: runs the players on the batches.
+        observers: baselines and other objects whose ``fit`` and ``update`` get all batches;
+            ``data.fit`` is read only if a metric or one of them with ``predict`` needs it.
+        mapper: runs the predictors on the batches.
 
     Returns:
-        Player -> protocol -> a copy of the metric that has seen the split.
+        Predictor -> protocol -> a copy of the metric that has seen the split.
     """
-    found = {player: {name: copy_metric(m) for name, m in metrics.items()} for player in players}
-    first = next(iter(found.values()))
-    fits = any(metric.fits for metric in metrics.values())
-    learns = any(hasattr(competitor, "predict") for competitor in competitors)
+    copies = {key: {name: copy_metric(m) for name, m in metrics.items()} for key in predictors}
+    reference_metrics = next(iter(copies.values()))
+    metrics_need_fit = any(metric.fits for metric in metrics.values())
+    baselines_need_fit = any(hasattr(observer, "predict") for observer in observers)
 
-    def played(batch: Batch) -> dict[str, Any]:
-        return {player: predict(batch) for player, predict in players.items()}
+    def predict_all(batch: Batch) -> dict[str, Any]:
+        return {key: predict(batch) for key, predict in predictors.items()}
 
-    def unseen(batch: Batch) -> Batch:
+    def without_source(batch: Batch) -> Batch:
         return replace(batch, source=None)  # without appearance, nothing is rendered
 
-    if fits or (learns and datasets("fit") is not None):
-        batches = _batches("fit", datasets, cfg, parse_section(cfg, "evaluate").fit_items, device)
-        for batch, results in mapper(lambda batch: played(unseen(batch)) if fits else {}, batches):
-            for competitor in competitors:
-                competitor.fit(batch)
-            for player, outputs in results.items():
-                for metric in found[player].values():
+    def predict_for_fit(batch: Batch) -> dict[str, Any]:
+        return predict_all(without_source(batch)) if metrics_need_fit else {}
+
+    settings = parse_section(cfg, "evaluate")
+    if metrics_need_fit or (baselines_need_fit and datasets("fit") is not None):
+        batches = _iter_split("fit", datasets, cfg, settings.fit_items, device)
+        for batch, results in mapper(predict_for_fit, batches):
+            for observer in observers:
+                observer.fit(batch)
+            for key, outputs in results.items():
+                for metric in copies[key].values():
                     if metric.fits:
-                        metric.fit(outputs, unseen(batch))
-    batches = _batches(split, datasets, cfg, parse_section(cfg, "evaluate").max_items, device)
-    for batch, results in mapper(played, batches):
-        for competitor in competitors:
-            competitor.update(batch)
-        views = {name: metric.view(batch) for name, metric in first.items()}
-        for player, outputs in results.items():
-            for name, metric in found[player].items():
-                update_metric(metric, outputs, batch, views[name], players[player])
+                        metric.fit(outputs, without_source(batch))
+    batches = _iter_split(split, datasets, cfg, settings.max_items, device)
+    for batch, results in mapper(predict_all, batches):
+        for observer in observers:
+            observer.update(batch)
+        views = {name: metric.view(batch) for name, metric in reference_metrics.items()}
+        for key, outputs in results.items():
+            for name, metric in copies[key].items():
+                update_metric(metric, outputs, batch, views[name], predictors[key])
         if guesses is not None:
-            for name, metric in first.items():
+            for name, metric in reference_metrics.items():
                 if (guess := metric.guess(batch)) is not None:
-                    copied = guesses.setdefault(name, copy_metric(metrics[name]))
-                    update_metric(copied, guess, batch, views[name], metric.guess)
-    return found
+                    guess_metric = guesses.setdefault(name, copy_metric(metrics[name]))
+                    update_metric(guess_metric, guess, batch, views[name], metric.guess)
+    return copies
 
 
 def update_metric(
     metric: Metric, outputs: Any, batch: Batch, view: Batch | None, predict: Any
 ) -> None:
-    """Update a metric; if it asked for a second view, also with the landmarks found there."""
+    """Update a metric; if it asked for a second view, also with the landmarks of that view."""
     if view is not None:
-        seen = predict(Batch(driving=view.warped)).landmarks
-        outputs, batch = replace(outputs, warped_landmarks=seen), view
+        warped_landmarks = predict(Batch(driving=view.warped)).landmarks
+        outputs, batch = replace(outputs, warped_landmarks=warped_landmarks), view
     metric.update(outputs, batch)
 
 
@@ -135,37 +139,37 @@ def copy_metric(metric: Any) -> Any:
     )
 
 
-def _batches(
+def _iter_split(
     name: str,
     datasets: LazyDatasets,
     cfg: Mapping[str, Any],
     limit: int | None,
     device: torch.device,
 ) -> Iterator[Batch]:
-    """Yield the batches of a data set."""
+    """Yield the batches of a dataset."""
     dataset, workers = datasets(name), parse_section(cfg, "data").workers
-    chosen = evenly_spaced(len(dataset), limit)
-    with progress_bar(len(chosen), f"evaluating on data.{name}") as shown:
+    indices = evenly_spaced(len(dataset), limit)
+    with progress_bar(len(indices), f"evaluating on data.{name}") as progress:
         for arrays in iter_batches(
-            dataset, chosen, parse_section(cfg, "evaluate").batch_size, workers
+            dataset, indices, parse_section(cfg, "evaluate").batch_size, workers
         ):
             yield to_batch(arrays, device)
-            shown.update(len(next(iter(arrays.values()))))
+            progress.update(len(next(iter(arrays.values()))))
 
 
 def applicable_metrics(
     metrics: Metrics, datasets: LazyDatasets, split: str = "test"
 ) -> tuple[Metrics, list[str]]:
-    """Return the metrics for which there is data, and a line on those that are left out.
+    """Return the metrics for which there is data, and notes on those that are skipped.
 
-    Without the split, all are left out; without ``data.fit``, those that fit a regressor or a mean
+    Without the split, all are skipped; without ``data.fit``, those that fit a regressor or a mean
     on annotated frames, which must not be frames of the split.
     """
     if datasets(split) is None:
         return {}, [f"no scores: {datasets.absence(split)}"]
-    left = [name for name, m in metrics.items() if m.fits and datasets("fit") is None]
-    notes = [f"no {', '.join(left)}: {datasets.absence('fit')}"] if left else []
-    return {name: metric for name, metric in metrics.items() if name not in left}, notes
+    skipped = [name for name, m in metrics.items() if m.fits and datasets("fit") is None]
+    notes = [f"no {', '.join(skipped)}: {datasets.absence('fit')}"] if skipped else []
+    return {name: metric for name, metric in metrics.items() if name not in skipped}, notes
 
 
 def make_predictor(pipeline: Any, metrics: Metrics) -> Player:
@@ -174,8 +178,8 @@ def make_predictor(pipeline: Any, metrics: Metrics) -> Player:
     The pipeline is set to evaluation mode.
     """
     pipeline.eval()
-    read = {field.partition(".")[0] for metric in metrics.values() for field in metric.reads}
-    if read - {"landmarks"}:
+    fields = {field.partition(".")[0] for metric in metrics.values() for field in metric.reads}
+    if fields - {"landmarks"}:
         return pipeline.infer  # type: ignore[no-any-return]
     return lambda batch: pipeline.predict(batch.driving)
 
@@ -185,15 +189,15 @@ def evaluate(
     cfg: Mapping[str, Any],
     selection: str,
     datasets: LazyDatasets | None = None,
-    kept: Metrics | None = None,
+    metrics_out: Metrics | None = None,
     landmarks: Path | None = None,
     together: bool = False,
 ) -> list[dict[str, Any]]:
     """Evaluate a trained pipeline on the test set beside its baselines.
 
-    These are the guesses of the metrics, the competitors of keypoint metrics, the untrained
-    pipeline, and those that the pipeline itself names in ``baselines``, whose extra figures are in
-    ``baseline_extra``. A competitor that does not apply has None; ``baseline_notes`` says why, and
+    These are the guesses of the metrics, the baselines of keypoint metrics, the untrained
+    pipeline, and those that the pipeline itself names in ``baselines``, whose extra values are in
+    ``baseline_extra``. A baseline that does not apply has None; ``baseline_notes`` says why, and
     holds other remarks.
 
     Args:
@@ -201,26 +205,24 @@ def evaluate(
         cfg: resolved config.
         selection: how its checkpoint was chosen (``last``, ``best on val``).
         datasets: those of the run, if already built.
-        kept: filled with the metrics that have seen the trained pipeline.
-        landmarks: folder where the landmarks of every image are kept, and looked for first.
-        together: all processes of :func:`registry.runtime.work_sharing.init_work_sharing` make this call and share the
+        metrics_out: filled with the metrics that have seen the trained pipeline.
+        landmarks: folder in which the landmarks of every image are cached.
+        together: all processes joined by ``init_work_sharing`` make this call and share the
             batches.
 
     Returns:
         One row per protocol, as written to ``metrics.json``; of several processes, only the first
         has them. ``of`` says what was measured: the metric as configured, type and split of the
         test data, and a ``digest`` that two scores share if they can be compared. ``left_out``
-        names the protocols without data, and why; ``warnings`` what of the test was known before.
+        names the protocols without data, and why; ``warnings`` lists leaks of test data.
 
     Raises:
         ConfigError: there is no data for any protocol, or one with ``landmarks`` needs more.
     """
     datasets = datasets or LazyDatasets(parse_section(cfg, "data"))
     metrics, left_out = applicable_metrics(build_metrics(cfg), datasets)
-    for name, field in {
-        name: find_missing_field(m, pipeline) for name, m in metrics.items()
-    }.items():
-        if field:
+    for name, metric in list(metrics.items()):
+        if field := find_missing_field(metric, pipeline):
             del metrics[name]
             left_out.append(f"no {name}: this model has no {field}")
     if not metrics:
@@ -228,111 +230,134 @@ def evaluate(
     device = next(pipeline.parameters()).device
     torch.manual_seed(parse_section(cfg, "train").seed + 1)
     untrained = build_model(cfg).to(device)
-    own = pipeline.baselines(untrained)
-    players = {
+    pipeline_baselines = pipeline.baselines(untrained)
+    predictors = {
         "trained": make_predictor(pipeline, metrics),
         "untrained": make_predictor(untrained, metrics),
     }
     if landmarks is not None:
-        if more := [name for name, metric in metrics.items() if set(metric.reads) != {"landmarks"}]:
-            raise ConfigError(
-                f"{', '.join(more)}: this needs more than the positions of landmarks, which are "
-                "all that is kept. Name other scores with --protocol, or keep no landmarks."
-            )
-        networks = {"trained": pipeline, "untrained": untrained}
-        players = {
-            k: PredictionCache(v, networks[k], cfg["model"], landmarks) for k, v in players.items()
-        }
-    kinds = dict.fromkeys(m.competitors for m in metrics.values() if m.competitors)
-    competitors = {kind: kind() for kind in kinds}
-    overlap = LeakageDetector(cfg, datasets)
+        _check_cacheable(metrics)
+        for key, network in (("trained", pipeline), ("untrained", untrained)):
+            predictors[key] = PredictionCache(predictors[key], network, cfg["model"], landmarks)
+    baseline_types = dict.fromkeys(m.competitors for m in metrics.values() if m.competitors)
+    keypoint_baselines = {cls: cls() for cls in baseline_types}
+    leakage = LeakageDetector(cfg, datasets)
     guesses: Metrics = {}
-    found = score_predictors(
-        {**players, **own}, metrics, datasets, "test", cfg, device, guesses,
-        [*competitors.values(), overlap], partial(_shared, device) if together else map_local,
-    )  # fmt: skip
+    scored = score_predictors(
+        {**predictors, **pipeline_baselines},
+        metrics,
+        datasets,
+        "test",
+        cfg,
+        device,
+        guesses=guesses,
+        observers=[*keypoint_baselines.values(), leakage],
+        mapper=partial(_map_across_processes, device) if together else map_local,
+    )
     if together and torch.distributed.get_rank():
         return []
-    predictions = {kind: competitor.predict() for kind, competitor in competitors.items()}
-    tested = parse_section(cfg, "data").test
-    tested = tested.get("frame_dataset", tested)
-    tested = {"type": tested["type"], "split": tested.get("split")}
-    known = overlap.warnings(selection)
+
+    predictions = {cls: baseline.predict() for cls, baseline in keypoint_baselines.items()}
+    leakage_warnings = leakage.warnings(selection)
+    trained_metrics = scored.pop("trained")
+    if metrics_out is not None:
+        metrics_out |= trained_metrics
     rows = []
-    seen = found.pop("trained")
-    if kept is not None:
-        kept |= seen
-    for name, metric in seen.items():
-        results = {player: copies[name].compute() for player, copies in found.items()}
+    for name, metric in trained_metrics.items():
+        results = {key: copies[name].compute() for key, copies in scored.items()}
         row = {"protocol": name, "extra": {}, **metric.compute()}
         baselines: dict[str, float | None] = {}
-        remarks: dict[str, str] = {}
+        notes: dict[str, str] = {}
         if name in guesses:
             baselines[metric.baseline] = guesses[name].compute()["value"]
         if metric.competitors:
-            baselines, remarks = _compete(metric, predictions[metric.competitors], datasets)
-        row["baselines"] = baselines | {player: r["value"] for player, r in results.items()}
-        if remarks:
-            row["baseline_notes"] = remarks
-        if own:
-            row["baseline_extra"] = {player: r.get("extra", {}) for player, r in results.items()}
-        for player, result in results.items():  # compare like with like
+            baselines, notes = _score_baselines(metric, predictions[metric.competitors], datasets)
+        row["baselines"] = baselines | {key: result["value"] for key, result in results.items()}
+        if notes:
+            row["baseline_notes"] = notes
+        if pipeline_baselines:
+            row["baseline_extra"] = {key: r.get("extra", {}) for key, r in results.items()}
+        for key, result in results.items():  # compare like with like
             if RIDGE in result.get("extra", {}):
-                row["extra"][f"{player} {RIDGE}"] = result["extra"][RIDGE]
+                row["extra"][f"{key} {RIDGE}"] = result["extra"][RIDGE]
         if left_out:
             row["left_out"] = left_out
-        if told := [*known, *row.get("warnings", ()), *_exact(row)]:
-            row["warnings"] = told
+        if warnings := [*leakage_warnings, *row.get("warnings", ()), *_warn_if_too_exact(row)]:
+            row["warnings"] = warnings
         row["higher_is_better"] = metric.higher_is_better
-        how = parse_section(cfg, "evaluate").metrics[name]
-        drawn = set(metric.reads) != {"landmarks"}  # then it matters which source a frame has
-        digest = overlap.digest([how, parse_section(cfg, "data").test["type"] if drawn else ""])
-        row["of"] = {"metric": how, "data": tested, "digest": digest}
+        row["of"] = _describe_protocol(name, metric, cfg, leakage)
         rows.append(row | {"crop": parse_section(cfg, "evaluate").crop, "selection": selection})
     return rows
 
 
-def _shared(
-    device: torch.device, play: Callable[[Batch], Any], batches: Iterable[Batch]
+def _check_cacheable(metrics: Metrics) -> None:
+    """Raise a ConfigError if a metric reads more than the landmark cache holds."""
+    if names := [name for name, metric in metrics.items() if set(metric.reads) != {"landmarks"}]:
+        raise ConfigError(
+            f"{', '.join(names)}: this needs more than the positions of landmarks, which are "
+            "all that is kept. Name other scores with --protocol, or keep no landmarks."
+        )
+
+
+def _describe_protocol(
+    name: str, metric: Metric, cfg: Mapping[str, Any], leakage: LeakageDetector
+) -> dict[str, Any]:
+    """Return the ``of`` entry of a row: the metric's config, the test data and their digest."""
+    metric_cfg = parse_section(cfg, "evaluate").metrics[name]
+    test_cfg = parse_section(cfg, "data").test
+    frames_cfg = test_cfg.get("frame_dataset", test_cfg)
+    # the outer dataset chooses the source of each frame, which only matters for rendered images
+    needs_images = set(metric.reads) != {"landmarks"}
+    return {
+        "metric": metric_cfg,
+        "data": {"type": frames_cfg["type"], "split": frames_cfg.get("split")},
+        "digest": leakage.digest([metric_cfg, test_cfg["type"] if needs_images else ""]),
+    }
+
+
+def _map_across_processes(
+    device: torch.device, predict: Callable[[Batch], Any], batches: Iterable[Batch]
 ) -> Iterator[tuple[Batch, Any]]:
-    """Share batches between processes; tensors travel by the CPU, as each has its own GPU."""
-    here = partial(each, function=lambda tensor: tensor.to(device))
-    away = partial(each, function=torch.Tensor.cpu)
-    return map(here, map_distributed(lambda batch: away(play(here(batch))), map(away, batches)))
+    """Distribute batches over processes; tensors go via the CPU, as each has its own GPU."""
+    to_device = partial(each, function=lambda tensor: tensor.to(device))
+    to_cpu = partial(each, function=torch.Tensor.cpu)
+
+    def predict_remotely(batch: Batch) -> Any:
+        return to_cpu(predict(to_device(batch)))
+
+    return map(to_device, map_distributed(predict_remotely, map(to_cpu, batches)))
 
 
-def _exact(row: Mapping[str, Any]) -> list[str]:
-    """Doubt an error that nobody reaches: of less than a thousandth of the picture."""
+def _warn_if_too_exact(row: Mapping[str, Any]) -> list[str]:
+    """Return a warning if an error is implausibly small: below a thousandth of the image."""
     if row["unit"] != "% of image" or row["value"] >= 0.1:
         return []
-    return ["the landmarks equal the annotation: is it drawn in the pictures?"]
+    return ["the landmarks equal the annotation: is it drawn in the images?"]
 
 
-def _compete(
+def _score_baselines(
     metric: Any, predictions: Mapping[str, tuple[Any, str]], datasets: LazyDatasets
 ) -> tuple[dict[str, float | None], dict[str, str]]:
-    """Return the scores of competitors, and remarks on them."""
+    """Return the scores of the keypoint baselines, and notes on them."""
     values: dict[str, float | None] = {}
-    remarks: dict[str, str] = {}
-    for name, (points, remark) in predictions.items():
-        of_landmarks = False
+    notes: dict[str, str] = {}
+    for name, (points, note) in predictions.items():
+        from_prior = False
         if points is None and name == "predict_mean":  # it needs no images
-            points, origin = mean_pose(datasets)
-            of_landmarks = origin == "data.prior"
-            remark = (
-                f"the mean of {origin}" if origin else "no data set of the config has keypoints"
-            )
-        value = math.nan if points is None else metric.score(points, of_landmarks)
+            points, source = mean_pose(datasets)
+            from_prior = source == "data.prior"
+            note = f"the mean of {source}" if source else "no data set of the config has keypoints"
+        value = math.nan if points is None else metric.score(points, from_prior)
         if points is not None and math.isnan(value):
-            remark = "a scored keypoint is not annotated in any frame of data.fit"
+            note = "a scored keypoint is not annotated in any frame of data.fit"
         values[name] = None if math.isnan(value) else value
-        if remark:
-            remarks[name] = remark
-    return values, remarks
+        if note:
+            notes[name] = note
+    return values, notes
 
 
 def mean_pose(datasets: LazyDatasets, limit: int = 4000) -> tuple[NDArray[Any] | None, str]:
-    """Return the mean annotated pose (J, 2) of the training set, else of the prior, and its origin.
+    """Return the mean annotated pose (J, 2) of the training set, else of the prior, and its source.
 
     It is None if neither is annotated.
     """
@@ -344,92 +369,6 @@ def mean_pose(datasets: LazyDatasets, limit: int = 4000) -> tuple[NDArray[Any] |
             if poses:
                 return np.asarray(np.mean(poses, axis=0, dtype=np.float64)), f"data.{name}"
     return None, ""
-
-
-def format_results(rows: list[dict[str, Any]]) -> str:
-    """Return the rows as an aligned text table, every score beside its baselines.
-
-    Below the table: means by activity, extra figures, why a competitor has no score, which
-    baselines beat the trained model, and what of the test was known before.
-    """
-    values = [(name, value) for row in rows for name, value in row["baselines"].items()]
-    names = dict.fromkeys(name for name, value in values if value is not None)
-    ridges = dict.fromkeys(k for row in rows for k in row["extra"] if k.endswith(RIDGE))
-    columns: dict[str, Callable[[dict[str, Any]], str]] = {
-        "protocol": lambda row: row["protocol"],
-        "metric": lambda row: row["metric"],
-        "unit": lambda row: row["unit"],
-        "value": lambda row: f"{row['value']:.3f}",
-        "95 % interval": lambda row: f"{row['interval'][0]:.3f} .. {row['interval'][1]:.3f}",
-        **{key: partial(_extra, key) for key in ridges},
-        **{_words(name): partial(_baseline, name) for name in names},
-        "n": lambda row: str(row["n"]),
-        "crop": lambda row: row["crop"],
-    }
-    lines = _aligned([list(columns), *([show(row) for show in columns.values()] for row in rows)])
-    groups = {tuple(row["activities"]): None for row in rows if row.get("activities")}
-    for group in groups:
-        own = [row for row in rows if tuple(row.get("activities", ())) == group]
-        cells = [[row["protocol"], *(f"{row['activities'][g]:.3f}" for g in group)] for row in own]
-        lines += _aligned([["by activity", *group], *cells])
-    told: dict[str, list[str]] = {}  # what is said, and of which protocols
-    for row in rows:
-        others = ((text, value) for text, value in row["extra"].items() if text not in ridges)
-        figures = [f"{text} {value:.3f}" for text, value in others]
-        if "baseline_extra" in row:  # one per time step: too many for a line each
-            figures = [", ".join(figures)]
-        remarks: dict[str, list[str]] = {}
-        for name, text in row.get("baseline_notes", {}).items():
-            remarks.setdefault(text, []).append(_words(name))
-        notes = [f"{', '.join(names)}: {text}" for text, names in remarks.items()]
-        for text in (*figures, *notes, *_winners(row)):
-            told.setdefault(text, []).append(row["protocol"])
-    for text, of in told.items():
-        lines.append(f"{'all' if len(of) == len(rows) > 1 else ', '.join(of)}: {text}")
-    lines += dict.fromkeys(text for row in rows for text in row.get("left_out", ()))
-    lines += dict.fromkeys(f"note: {text}" for row in rows for text in row.get("warnings", ()))
-    return "\n".join(lines)
-
-
-def _words(name: str) -> str:
-    return name.replace("_", " ")
-
-
-def _aligned(cells: list[list[str]]) -> list[str]:
-    widths = [max(map(len, column)) for column in zip(*cells)]
-    return ["  ".join(c.ljust(w) for c, w in zip(line, widths)).rstrip() for line in cells]
-
-
-def _winners(row: Mapping[str, Any]) -> list[str]:
-    """Return a line for each baseline that beats the trained model.
-
-    A baseline with a ridge is compared with the model's landmarks with a ridge.
-    """
-    sign = 1 if row.get("higher_is_better") else -1
-    ridge = row["extra"].get(RIDGE)
-    model = "the trained model"
-    rivals = [(name, value) for name, value in row["baselines"].items() if value is not None]
-    rivals += [(key, value) for key, value in row["extra"].items() if key.endswith(f" {RIDGE}")]
-    lines = []
-    for name, value in rivals:
-        alike = ridge is not None and "ridge" in name
-        own, words = (ridge, f"{model} {RIDGE}") if alike else (row["value"], model)
-        if sign * (value - own) > 0:
-            lines.append(
-                f"{_words(name)} is better than {words} here: {value:.3f} against {own:.3f}"
-            )
-    return lines
-
-
-def _extra(key: str, row: dict[str, Any]) -> str:
-    return f"{row['extra'][key]:.3f}" if key in row["extra"] else ""
-
-
-def _baseline(name: str, row: dict[str, Any]) -> str:
-    if name not in row["baselines"]:
-        return ""
-    value = row["baselines"][name]
-    return "none" if value is None else f"{value:.3f}"
 
 
 def write_metrics(rows: list[dict[str, Any]], path: Path) -> None:

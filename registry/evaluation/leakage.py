@@ -1,4 +1,4 @@
-"""What the test shares with what a model has seen: its score says less then."""
+"""Detect test frames and poses that also occur in the data a model was trained or fitted on."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ from registry.config.loader import parse_section
 from registry.contract import Batch
 from registry.data.loader import LazyDatasets, evenly_spaced
 
-SIDE = 32  # of the small grey pictures that are compared
-KEPT = 500  # pictures of each data set, evenly spaced; smaller overlaps may be missed
-# Correlation of two pictures less the mean of the test. With other recordings of mice, flies, faces
-# and figures it was at most 0.88; neighbours in a video are above.
-ALIKE = 0.99
-EXACT = 1e-4  # largest difference of the coordinates of a pose seen twice
+THUMBNAIL_SIZE = 32  # pixels; side of the grey images that are compared
+MAX_SAMPLES = 500  # images of each dataset, evenly spaced; smaller overlaps may be missed
+# Correlation of two images after subtracting the mean test image. Between different recordings of
+# mice, flies, faces and figures it was at most 0.88; adjacent frames of a video exceed it.
+DUPLICATE_CORRELATION = 0.99
+POSE_TOLERANCE = 1e-4  # largest difference of the coordinates of a pose seen twice
 
-SEEN = {
+LEAK_EFFECTS = {
     "train": "the model has seen them, though not their annotation",
     "fit": "what is fitted there knows them",
     "val": "the checkpoint was chosen by them",
@@ -31,7 +31,7 @@ SEEN = {
 
 
 class LeakageDetector:
-    """Looks at the frames of ``data.fit`` and ``data.test`` while these are scored.
+    """Samples the frames of ``data.fit`` and ``data.test`` while they are scored.
 
     The methods are those of :class:`registry.protocols.Competitors`, except for `predict`.
 
@@ -43,11 +43,11 @@ class LeakageDetector:
     def __init__(self, cfg: Mapping[str, Any], datasets: LazyDatasets) -> None:
         self.cfg, self.datasets = cfg, datasets
         limits = parse_section(cfg, "evaluate")
-        self.seen = {
+        self.samples = {
             "fit": FrameSample(datasets("fit"), limits.fit_items),
             "test": FrameSample(datasets("test"), limits.max_items),
         }
-        self.of_names, self.of_points = hashlib.sha256(), hashlib.sha256()
+        self.name_digest, self.keypoint_digest = hashlib.sha256(), hashlib.sha256()
 
     def fit(self, batch: Batch) -> None:
         """Add a batch of ``data.fit``."""
@@ -58,148 +58,171 @@ class LeakageDetector:
         self._add("test", batch)
 
     def _add(self, name: str, batch: Batch) -> None:
-        self.seen[name].add(batch)
+        self.samples[name].add(batch)
         for frame in batch.name or ():  # one by one: the digest must not depend on the batches
-            self.of_names.update(f"{name} {frame}\n".encode(errors="surrogateescape"))
+            self.name_digest.update(f"{name} {frame}\n".encode(errors="surrogateescape"))
         if batch.keypoints is not None:
-            self.of_points.update(batch.keypoints.float().cpu().numpy().tobytes())
+            self.keypoint_digest.update(batch.keypoints.float().cpu().numpy().tobytes())
 
-    def digest(self, how: Any) -> str:
+    def digest(self, settings: Any) -> str:
         """Return 12 characters that two scores share if they can be compared.
 
-        They depend on how was scored, as plain types, and on names and keypoints of all frames.
+        They depend on ``settings`` (JSON types only) and on the names and keypoints of all frames.
         """
-        all_of_it = [how, self.of_names.hexdigest(), self.of_points.hexdigest()]
-        return hashlib.sha256(json.dumps(all_of_it, sort_keys=True).encode()).hexdigest()[:12]
+        contents = [settings, self.name_digest.hexdigest(), self.keypoint_digest.hexdigest()]
+        return hashlib.sha256(json.dumps(contents, sort_keys=True).encode()).hexdigest()[:12]
 
     def warnings(self, selection: str) -> list[str]:
-        """Return a line for each way in which the test was known before.
+        """Return one line for each way in which test data has leaked.
 
         Args:
             selection: how the checkpoint was chosen.
         """
-        test, lines = self.seen["test"], []
-        for name, why in SEEN.items():
+        test, lines = self.samples["test"], []
+        for name, effect in LEAK_EFFECTS.items():
             if name == "val" and not selection.startswith("best"):
                 continue
-            other = self.seen["fit"] if name == "fit" else FrameSample.of(self._present(name))
-            if found := test.also_in(other):
-                lines.append(f"data.{name} has {found}: {why}")
+            sample = (
+                self.samples["fit"]
+                if name == "fit"
+                else FrameSample.from_dataset(self._get_real_dataset(name))
+            )
+            if duplicates := test.describe_duplicates(sample):
+                lines.append(f"data.{name} has {duplicates}: {effect}")
         if shared := sorted(self._identities("train") & self._identities("test")):
-            more = f" and {len(shared) - 3} others" if len(shared) > 3 else ""
-            lines.append(f"data.train and data.test both show {', '.join(shared[:3])}{more}")
-        if known := test.poses_in(self._present("prior")):
-            lines.append(f"data.prior has {known} of {len(test.poses)} test poses")
+            suffix = f" and {len(shared) - 3} others" if len(shared) > 3 else ""
+            lines.append(f"data.train and data.test both show {', '.join(shared[:3])}{suffix}")
+        if num_leaked := test.count_poses_in(self._get_real_dataset("prior")):
+            lines.append(f"data.prior has {num_leaked} of {len(test.poses)} test poses")
         if parse_section(self.cfg, "evaluate").crop == "gt":
-            lines.append("the test pictures are cropped by their annotation: part of it shows")
+            lines.append("the test images are cropped by their annotation: part of it shows")
         return lines
 
-    def _present(self, name: str) -> Any:
-        """Return a data set of the config; None if it is generated, or its files are not here."""
+    def _get_real_dataset(self, name: str) -> Any:
+        """Return a dataset of the config; None if it is generated, or its files are not here."""
         try:
             dataset = self.datasets(name)
         except (OSError, ValueError):
             return None
-        return None if getattr(_frames_of(dataset), "generated", False) else dataset
+        return None if getattr(_unwrap_dataset(dataset), "generated", False) else dataset
 
     def _identities(self, name: str) -> set[str]:
-        dataset = _frames_of(self._present(name))
+        dataset = _unwrap_dataset(self._get_real_dataset(name))
         return set(dataset.identities()) - {""} if hasattr(dataset, "identities") else set()
 
 
 class FrameSample:
-    """Some frames of a data set, small and grey, with their names and complete poses.
+    """Grey thumbnails of some frames of a dataset, with their names and complete poses.
 
     Args:
-        dataset: whose frames follow, all or evenly spaced ones; None for none.
-        limit: how many follow at most; None for all.
+        dataset: whose frames, all or evenly spaced ones, will be passed to `add`; or None.
+        limit: maximum number of frames that will be passed; None for all.
     """
 
     def __init__(self, dataset: Any, limit: int | None = None) -> None:
         total = 0 if dataset is None else min(len(dataset), limit or len(dataset))
-        self.every, self.count = 1 + max(total - 1, 0) // KEPT, 0
-        self.small: list[Tensor] = []
+        self.stride, self.count = 1 + max(total - 1, 0) // MAX_SAMPLES, 0
+        self.thumbnails: list[Tensor] = []
         self.names: list[str] = []
         self.poses: list[Tensor] = []
 
     @classmethod
-    def of(cls, dataset: Any) -> FrameSample:
-        """Read them from a data set; if it has clips, without making pairs of their frames."""
-        found, dataset = cls(None), _frames_of(dataset)
+    def from_dataset(cls, dataset: Any) -> FrameSample:
+        """Sample a dataset; if it has clips, read single frames instead of pairs."""
+        sample, dataset = cls(None), _unwrap_dataset(dataset)
         if dataset is None:
-            return found
-        # items that are their own pair show all that is learned from; others are read once
+            return sample
+        # if frames are paired with themselves, the items are exactly what is trained on
         by_clip = hasattr(dataset, "clip_ranges") and getattr(dataset, "pair", "") != "same"
         clips = dataset.clip_ranges() if by_clip else [("", range(len(dataset)))]
-        numbers = [number for _, frames in clips for number in frames]
-        for place in evenly_spaced(len(numbers), KEPT):
-            index = numbers[place]
+        indices = [index for _, frames in clips for index in frames]
+        for position in evenly_spaced(len(indices), MAX_SAMPLES):
+            index = indices[position]
             if by_clip:
                 image = dataset.image(index)
             else:
                 image = dataset.sample(index, np.random.default_rng((7, index))).get("target")
             if image is None:  # poses alone
                 break
-            found.small.append(_small(torch.from_numpy(image).movedim(-1, 0)[None] / 255))
-        return found
+            sample.thumbnails.append(
+                _make_thumbnails(torch.from_numpy(image).movedim(-1, 0)[None] / 255)
+            )
+        return sample
 
     def add(self, batch: Batch) -> None:
         """Add a batch."""
         images = batch.driving if batch.frames is None else batch.frames[:, 0]
         if images is None:
             return
-        chosen = range(-self.count % self.every, len(images), self.every)
+        selected = range(-self.count % self.stride, len(images), self.stride)
         self.count += len(images)
-        if not chosen:
+        if not selected:
             return
-        self.small.append(_small(images[chosen.start :: self.every]))
-        self.names += [batch.name[i] if batch.name else "" for i in chosen]
+        self.thumbnails.append(_make_thumbnails(images[selected.start :: self.stride]))
+        self.names += [batch.name[i] if batch.name else "" for i in selected]
         if batch.keypoints is not None:
-            poses = batch.keypoints[chosen.start :: self.every].flatten(1).cpu()
+            poses = batch.keypoints[selected.start :: self.stride].flatten(1).cpu()
             self.poses += poses[poses.isfinite().all(dim=1)].float().unbind()
 
-    def also_in(self, other: FrameSample) -> str:
-        """Say how many of these pictures are among others, perhaps mirrored; empty if none is."""
-        if not self.small or not other.small:
+    def describe_duplicates(self, other: FrameSample) -> str:
+        """Describe the images that are also in ``other``, perhaps mirrored; empty if none."""
+        if not self.thumbnails or not other.thumbnails:
             return ""
-        own, others = _standard(torch.cat(self.small)), _standard(torch.cat(other.small))
-        mean = own.mean(dim=0)
-        sizes = (own - mean).flatten(1).norm(dim=1)
-        best = torch.stack([_alike(own - mean, seen - mean) for seen in (others, others.flip(2))])
-        same = (best.amax(dim=0) > ALIKE) & (sizes > 0.1 * sizes.median())  # empty ones are alike
-        if not same.any():
+        images, other_images = (
+            _standardize(torch.cat(self.thumbnails)),
+            _standardize(torch.cat(other.thumbnails)),
+        )
+        mean = images.mean(dim=0)
+        norms = (images - mean).flatten(1).norm(dim=1)
+        correlation = torch.stack(
+            [
+                _max_correlation(images - mean, candidates - mean)
+                for candidates in (other_images, other_images.flip(2))
+            ]
+        )
+        is_duplicate = (correlation.amax(dim=0) > DUPLICATE_CORRELATION) & (
+            norms > 0.1 * norms.median()
+        )  # blank ones match
+        if not is_duplicate.any():
             return ""
-        mirrored = ", mirrored" if (best[1] > best[0])[same].all() else ""
-        first = self.names[int(same.nonzero()[0])]
-        return f"{int(same.sum())} of {len(own)} test pictures, such as {first}{mirrored}"
+        mirrored = ", mirrored" if (correlation[1] > correlation[0])[is_duplicate].all() else ""
+        first_name = self.names[int(is_duplicate.nonzero()[0])]
+        count = int(is_duplicate.sum())
+        return f"{count} of {len(images)} test images, such as {first_name}{mirrored}"
 
-    def poses_in(self, prior: Any) -> int:
+    def count_poses_in(self, prior: Any) -> int:
         """Count the poses that are also in a prior."""
-        found = [prior.keypoints(i) for i in evenly_spaced(len(prior), 4 * KEPT)] if prior else []
-        known = [torch.from_numpy(pose).flatten().float() for pose in found if pose is not None]
-        if not self.poses or not known or len(known[0]) != len(self.poses[0]):
+        poses = (
+            [prior.keypoints(i) for i in evenly_spaced(len(prior), 4 * MAX_SAMPLES)]
+            if prior
+            else []
+        )
+        prior_poses = [
+            torch.from_numpy(pose).flatten().float() for pose in poses if pose is not None
+        ]
+        if not self.poses or not prior_poses or len(prior_poses[0]) != len(self.poses[0]):
             return 0
-        apart = torch.cdist(torch.stack(self.poses), torch.stack(known), p=float("inf"))
-        return int((apart.amin(dim=1) < EXACT).sum())
+        distances = torch.cdist(torch.stack(self.poses), torch.stack(prior_poses), p=float("inf"))
+        return int((distances.amin(dim=1) < POSE_TOLERANCE).sum())
 
 
-def _frames_of(dataset: Any) -> Any:
-    """Return the data set that another one takes its frames from."""
+def _unwrap_dataset(dataset: Any) -> Any:
+    """Return the dataset that another one takes its frames from."""
     return getattr(dataset, "frame_dataset", dataset)
 
 
-def _small(images: Tensor) -> Tensor:
-    """(B, 3, H, W) -> (B, SIDE, SIDE)."""
+def _make_thumbnails(images: Tensor) -> Tensor:
+    """(B, 3, H, W) -> (B, THUMBNAIL_SIZE, THUMBNAIL_SIZE)."""
     grey = images.float().mean(dim=1, keepdim=True)
-    return F.interpolate(grey, (SIDE, SIDE), mode="area")[:, 0].cpu()
+    return F.interpolate(grey, (THUMBNAIL_SIZE, THUMBNAIL_SIZE), mode="area")[:, 0].cpu()
 
 
-def _standard(images: Tensor) -> Tensor:
+def _standardize(images: Tensor) -> Tensor:
     """Remove brightness and contrast."""
     return F.normalize(images - images.mean(dim=(1, 2), keepdim=True), dim=(1, 2))
 
 
-def _alike(images: Tensor, others: Tensor) -> Tensor:
+def _max_correlation(images: Tensor, others: Tensor) -> Tensor:
     """Return the highest correlation of each image with the others."""
     a, b = (F.normalize(part.flatten(1), dim=1) for part in (images, others))
     return (a @ b.T).amax(dim=1)

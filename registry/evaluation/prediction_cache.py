@@ -1,4 +1,4 @@
-"""Landmarks that an evaluation keeps on disk, for when it is interrupted, repeated or shared."""
+"""A disk cache of landmarks, for evaluations that are interrupted, repeated or distributed."""
 
 from __future__ import annotations
 
@@ -21,84 +21,84 @@ from registry.io.atomic import atomic_write
 if TYPE_CHECKING:
     from registry.protocols import Player
 
-FIELDS = ("xy", "cov", "affine", "score")  # of Landmarks; their maps would fill the disk
-SAME = 1e-3  # largest difference of a landmark found again; other processors round differently
+CACHED_FIELDS = ("xy", "cov", "affine", "score")  # of Landmarks; their maps would fill the disk
+TOLERANCE = 1e-3  # between cached and recomputed landmarks; CPUs round differently
 
 
 class PredictionCache:
-    """A player that finds the landmarks of each image once.
+    """A predictor that computes the landmarks of each image only once.
 
-    Weights and architecture decide the folder below ``folder``, and the pixels of an image its
-    landmarks there. Of what is already kept, the first batch is found again: if its landmarks
-    differ, the code has changed since.
+    A digest of weights and architecture names a subfolder of ``folder``; within it, the key of an
+    image is a digest of its pixels. The first batch with cached landmarks is recomputed: if they
+    differ, the code has changed since they were written.
 
     Args:
-        player: finds landmarks.
+        predictor: computes the landmarks.
         pipeline: its network.
         architecture: its config.
-        folder: may be shared by other players and processes.
+        folder: may be shared by other predictors and processes.
     """
 
     def __init__(
-        self, player: Player, pipeline: nn.Module, architecture: Any, folder: Path
+        self, predictor: Player, pipeline: nn.Module, architecture: Any, folder: Path
     ) -> None:
         text = json.dumps(with_first_names(architecture), sort_keys=True)
         digest = hashlib.sha256(text.encode())
         for name, value in pipeline.state_dict().items():
             digest.update(name.encode())
-            digest.update(_bytes(value))
-        self.player, self.folder = player, folder / digest.hexdigest()[:16]
-        self.trusted = False
+            digest.update(_raw_bytes(value))
+        self.predictor, self.folder = predictor, folder / digest.hexdigest()[:16]
+        self.verified = False
         self.files: set[Path] = set()
-        self.rows: dict[bytes, Mapping[str, Tensor]] = {}
+        self.entries: dict[bytes, Mapping[str, Tensor]] = {}
 
     def __call__(self, batch: Batch) -> Outputs:
         """Return the landmarks of ``batch.driving``, without their maps.
 
         Raises:
-            ConfigError: those that are kept are damaged, or the model finds others now.
+            ConfigError: a cache file is damaged, or the model predicts other landmarks.
         """
         images = batch.driving
         assert images is not None
         pixels = (255 * images).round().byte()
-        keys = [hashlib.blake2b(_bytes(image), digest_size=16).digest() for image in pixels]
-        if any(key not in self.rows for key in keys):
-            self._read()
-        there = [key in self.rows for key in keys]
-        missing = [i for i, known in enumerate(there) if not known]
+        keys = [hashlib.blake2b(_raw_bytes(image), digest_size=16).digest() for image in pixels]
+        if any(key not in self.entries for key in keys):
+            self._load_new_files()
+        is_cached = [key in self.entries for key in keys]
+        missing = [i for i, cached in enumerate(is_cached) if not cached]
         if missing:
-            self._find([keys[i] for i in missing], images[missing])
-        if any(there) and not self.trusted:
-            again = self.player(Batch(driving=images)).landmarks
-            assert again is not None
-            before = torch.stack([self.rows[key]["xy"] for key in keys])
-            if not (before - again.xy.cpu()).abs().max() < SAME:
+            self._predict_and_store([keys[i] for i in missing], images[missing])
+        if any(is_cached) and not self.verified:
+            recomputed = self.predictor(Batch(driving=images)).landmarks
+            assert recomputed is not None
+            cached_xy = torch.stack([self.entries[key]["xy"] for key in keys])
+            if not (cached_xy - recomputed.xy.cpu()).abs().max() < TOLERANCE:
                 raise ConfigError(
                     f"the landmarks in '{self.folder}' are not those that this model finds now: "
                     "the code has changed since. Delete that folder."
                 )
-            self.trusted = True
-        found = [self.rows[key] for key in keys]
+            self.verified = True
+        entries = [self.entries[key] for key in keys]
         fields: dict[str, Any] = {
-            k: torch.stack([row[k] for row in found]).to(images.device) for k in found[0]
+            k: torch.stack([entry[k] for entry in entries]).to(images.device) for k in entries[0]
         }
         return Outputs(landmarks=Landmarks(**fields))
 
-    def _find(self, keys: list[bytes], images: Tensor) -> None:
-        landmarks = self.player(Batch(driving=images)).landmarks
-        values = {name: getattr(landmarks, name) for name in FIELDS}
+    def _predict_and_store(self, keys: list[bytes], images: Tensor) -> None:
+        landmarks = self.predictor(Batch(driving=images)).landmarks
+        values = {name: getattr(landmarks, name) for name in CACHED_FIELDS}
         arrays = {k: v.float().cpu().numpy() for k, v in values.items() if v is not None}
         file = self.folder / f"{keys[0].hex()}.npz"
         with atomic_write(file) as temporary:
             np.savez(temporary, keys=np.array([list(key) for key in keys], np.uint8), **arrays)
-        self._add(file)
+        self._load_file(file)
 
-    def _read(self) -> None:
-        """Read what other processes, or earlier ones, have found."""
+    def _load_new_files(self) -> None:
+        """Load the files that other processes or earlier evaluations have written."""
         for file in set(self.folder.glob("[!.]*.npz")) - self.files:
-            self._add(file)
+            self._load_file(file)
 
-    def _add(self, file: Path) -> None:
+    def _load_file(self, file: Path) -> None:
         try:
             with file.open("rb") as stream, np.load(stream) as stored:
                 arrays = {name: stored[name] for name in stored.files}
@@ -106,9 +106,9 @@ class PredictionCache:
         except (OSError, ValueError, KeyError, EOFError, BadZipFile) as error:
             raise ConfigError(f"'{file}' is damaged ({error}). Delete it.") from error
         tensors = {name: torch.from_numpy(array) for name, array in arrays.items()}
-        self.rows |= {k: {n: v[i] for n, v in tensors.items()} for i, k in enumerate(keys)}
+        self.entries |= {k: {n: v[i] for n, v in tensors.items()} for i, k in enumerate(keys)}
         self.files.add(file)
 
 
-def _bytes(value: Tensor) -> Any:
+def _raw_bytes(value: Tensor) -> Any:
     return value.detach().cpu().contiguous().reshape(-1).view(torch.uint8).numpy()

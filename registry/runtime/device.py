@@ -76,12 +76,12 @@ def fast_bfloat16(device: str) -> bool:
     A CPU without instructions for it emulates them, which took 3 to 10 times as long as float32.
     NVIDIA GPUs below compute capability 8 emulate it too. MPS computes in float32.
     """
-    kind = torch.device(device).type
-    if kind == "cuda":
+    device_type = torch.device(device).type
+    if device_type == "cuda":
         return bool(torch.cuda.is_bf16_supported(including_emulation=False))
     # builds without oneDNN, such as those for Apple silicon, lack this operator
     supported = getattr(torch.ops.mkldnn, "_is_mkldnn_bf16_supported", None)
-    if kind != "cpu" or supported is None:
+    if device_type != "cpu" or supported is None:
         return False
     # with AVX-512 alone, oneDNN claims to support it
     emulated = torch.cpu._is_avx512_supported() and not torch.cpu._is_avx512_bf16_supported()
@@ -90,8 +90,8 @@ def fast_bfloat16(device: str) -> bool:
 
 def synchronize(device: str) -> None:
     """Wait until a device has finished its queued work."""
-    kind = torch.device(device).type
-    if kind == "cuda":
+    device_type = torch.device(device).type
+    if device_type == "cuda":
         torch.cuda.synchronize(device)
-    elif kind == "mps":
+    elif device_type == "mps":
         torch.mps.synchronize()

@@ -12,11 +12,11 @@ from typing import Any, TypeVar
 from tqdm import tqdm
 
 T = TypeVar("T")
-REFRESH = 1.0  # seconds between two updates of a bar on a terminal
-LINES = 10.0  # seconds between two plain lines elsewhere
+REFRESH_INTERVAL_S = 1.0  # between two updates of a bar on a terminal
+LOG_INTERVAL_S = 10.0  # between two plain lines elsewhere
 
 
-class _Lines:
+class _LineWriter:
     """What a bar writes to if stderr is not a terminal: each new state becomes a line."""
 
     def __init__(self) -> None:
@@ -41,46 +41,54 @@ class ProgressBar(tqdm):  # type: ignore[misc]
 
     monitor_interval = 0  # each update checks the clock, so tqdm's monitor thread is not needed
 
-    def __init__(self, over: Any, what: str, unit: str, *, slow: bool, start: int) -> None:
+    def __init__(self, items: Any, description: str, unit: str, *, slow: bool, start: int) -> None:
         self.note, self.slow = "", slow
-        counted = over is None or isinstance(over, int)
-        total = over if counted else len(over) if hasattr(over, "__len__") else None
-        terminal = sys.stderr.isatty()
-        known = terminal and _columns() > 0
-        of, left = ("", "") if total is None else ("/{total_fmt}", ", {remaining} left")
-        scale = "|{bar}| " if terminal and total is not None else ""
+        is_count = items is None or isinstance(items, int)
+        total = items if is_count else None
+        if hasattr(items, "__len__"):
+            total = len(items)
+        is_terminal = sys.stderr.isatty()
+        has_width = is_terminal and _terminal_width() > 0
+        total_format, remaining_format = (
+            ("", "") if total is None else ("/{total_fmt}", ", {remaining} left")
+        )
+        bar_format = "|{bar}| " if is_terminal and total is not None else ""
         super().__init__(
-            None if counted else over,
-            what,
+            None if is_count else items,
+            description,
             total,
             initial=start,
             unit=unit,
             leave=None,  # a bar inside another one disappears when done
-            file=sys.stderr if terminal else _Lines(),
-            mininterval=REFRESH / 2 if terminal else LINES,
+            file=sys.stderr if is_terminal else _LineWriter(),
+            mininterval=REFRESH_INTERVAL_S / 2 if is_terminal else LOG_INTERVAL_S,
             miniters=1,
-            dynamic_ncols=known,
-            ncols=79 if terminal and not known else None,  # otherwise tqdm would draw nothing
+            dynamic_ncols=has_width,
+            ncols=79
+            if is_terminal and not has_width
+            else None,  # otherwise tqdm would draw nothing
             nrows=24,
-            delay=0 if terminal else 1,  # no line for what is done at once
-            bar_format=f"{{desc}}: {{note}}{scale}{{n_fmt}}{of} {{unit}}, "
-            f"{{pace}}, {{elapsed}}{left}",
+            delay=0 if is_terminal else 1,  # no line for work that finishes at once
+            bar_format=f"{{desc}}: {{note}}{bar_format}{{n_fmt}}{total_format} {{unit}}, "
+            f"{{pace}}, {{elapsed}}{remaining_format}",
         )
         self.stop = threading.Event()
-        if terminal and not self.disable:
-            threading.Thread(target=_tick, args=(weakref.ref(self), self.stop), daemon=True).start()
+        if is_terminal and not self.disable:
+            threading.Thread(
+                target=_refresh_periodically, args=(weakref.ref(self), self.stop), daemon=True
+            ).start()
 
     @property
     def format_dict(self) -> dict[str, Any]:
         """The fields of ``bar_format``: those of tqdm, the note and the pace."""
-        found = super().format_dict
-        seconds = found["elapsed"] / max(self.n - self.initial, 1)
-        rate = found["rate"] or (1 / seconds if self.n > self.initial and seconds else None)
+        fields = super().format_dict
+        seconds = fields["elapsed"] / max(self.n - self.initial, 1)
+        rate = fields["rate"] or (1 / seconds if self.n > self.initial and seconds else None)
         if rate is None:
             pace = f"? s/{self.unit}" if self.slow else f"? {self.unit}/s"
         else:
             pace = f"{1 / rate:.3g} s/{self.unit}" if self.slow else f"{rate:.3g} {self.unit}/s"
-        return {**found, "pace": pace, "note": f"{self.note} " if self.note else ""}
+        return {**fields, "pace": pace, "note": f"{self.note} " if self.note else ""}
 
     def close(self) -> None:
         """Show the last state and close the bar."""
@@ -89,7 +97,7 @@ class ProgressBar(tqdm):  # type: ignore[misc]
         super().close()
 
 
-def _columns() -> int:
+def _terminal_width() -> int:
     """Return the width of the terminal on stderr, or 0 if it is unknown."""
     try:
         return os.get_terminal_size(sys.stderr.fileno()).columns
@@ -97,9 +105,9 @@ def _columns() -> int:
         return 0
 
 
-def _tick(found: weakref.ref[ProgressBar], stop: threading.Event) -> None:
+def _refresh_periodically(bar_ref: weakref.ref[ProgressBar], stop: threading.Event) -> None:
     """Redraw a bar every second, even if no step ends in it, until it is closed or collected."""
-    while not stop.wait(REFRESH) and (bar := found()) is not None:
+    while not stop.wait(REFRESH_INTERVAL_S) and (bar := bar_ref()) is not None:
         with bar.get_lock():
             if not stop.is_set():
                 bar.refresh()
@@ -107,8 +115,8 @@ def _tick(found: weakref.ref[ProgressBar], stop: threading.Event) -> None:
 
 
 def progress_bar(
-    over: Iterable[T] | int | None,
-    what: str,
+    items: Iterable[T] | int | None,
+    description: str,
     unit: str = "frames",
     *,
     slow: bool = False,
@@ -120,9 +128,9 @@ def progress_bar(
     If stderr is not a terminal, nothing is written for work that takes less than 10 s.
 
     Args:
-        over: what to iterate over; or a number of steps, or None if unknown: then use the bar as a
+        items: what to iterate over; or a number of steps, or None if unknown: then use the bar as a
             context manager and call ``update(steps)``.
-        what: what is being done, such as ``reading``.
+        description: what is being done, such as ``reading``.
         unit: what is counted, in the plural.
         slow: show the rate in seconds per unit.
         start: number of steps done before.
@@ -133,21 +141,21 @@ def progress_bar(
         >>> with progress_bar(None, "reading", "frames") as progress:  # doctest: +SKIP
         ...     progress.update(16)
     """
-    return ProgressBar(over, what, unit, slow=slow, start=start)
+    return ProgressBar(items, description, unit, slow=slow, start=start)
 
 
 def track_progress(
-    items: Iterable[T], total: int | None, what: str, unit: str = "frames"
+    items: Iterable[T], total: int | None, description: str, unit: str = "frames"
 ) -> Iterator[T]:
-    """Pass items on and show how many there were.
+    """Yield the items while a progress bar counts them.
 
     Args:
-        items: what comes, and is used, one after the other.
+        items: any iterable.
         total: how many there will be; None or 0 if that is not known.
-        what: as for :func:`progress_bar`.
+        description: as for :func:`progress_bar`.
         unit: as for :func:`progress_bar`.
     """
-    with progress_bar(total or None, what, unit) as progress:
+    with progress_bar(total or None, description, unit) as progress:
         for item in items:
             yield item
             progress.update()

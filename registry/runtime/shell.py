@@ -9,19 +9,19 @@ import sys
 from collections.abc import Iterable
 
 
-def quote(word: str) -> str:
+def quote(argument: str) -> str:
     """Quote one argument for this system's shell: sh, or cmd and PowerShell on Windows.
 
     The two Windows shells share no way to escape ``%NAME%`` and ``$NAME``; these stay as they are.
     """
     if sys.platform != "win32":
-        return shlex.quote(word)
-    if re.fullmatch(r"[\w+=:./\\-]+", word):
-        return word
+        return shlex.quote(argument)
+    if re.fullmatch(r"[\w+=:./\\-]+", argument):
+        return argument
     # cmd knows no single quotes; list2cmdline adds double quotes only if there is a space
-    return '"' + subprocess.list2cmdline([f" {word}"])[2:]
+    return '"' + subprocess.list2cmdline([f" {argument}"])[2:]
 
 
-def join(words: Iterable[str]) -> str:
+def join(arguments: Iterable[str]) -> str:
     """Return a command line with each argument quoted by :func:`quote`."""
-    return " ".join(map(quote, words))
+    return " ".join(map(quote, arguments))

@@ -19,16 +19,16 @@ def map_local(function: Callable[[Any], Any], items: Iterable[Any]) -> Iterator[
 
 
 def init_work_sharing(launcher: str) -> tuple[int, int]:
-    """Connect the launcher's processes for :func:`map_distributed`; return the rank and their number."""
+    """Connect the launcher's processes for :func:`map_distributed`; return rank and world size."""
     if launcher == "none" and "TORCHELASTIC_RUN_ID" not in os.environ:
         return 0, 1  # preparing data needs no torch, which takes seconds to import
     from registry.runtime.distributed import get_heartbeat, init_distributed
 
     init_distributed(launcher)
-    if (watching := get_heartbeat()) is None:
+    if (heartbeat := get_heartbeat()) is None:
         return 0, 1
-    watching.end()  # the others leave long before the first process has finished
-    return watching.rank, watching.ranks
+    heartbeat.end()  # the others leave long before the first process has finished
+    return heartbeat.rank, heartbeat.world_size
 
 
 def map_distributed(
@@ -44,28 +44,28 @@ def map_distributed(
     """
     from torch import distributed as dist
 
-    first, ranks, rest = dist.get_rank() == 0, dist.get_world_size(), iter(items)
+    is_main, world_size, remaining = dist.get_rank() == 0, dist.get_world_size(), iter(items)
     while True:
-        turn = list(islice(rest, ranks)) if first else []
-        # None ends the work; an empty list leaves a process idle in the last turn
-        shares = [turn[rank : rank + 1] if turn else None for rank in range(ranks)]
-        own: list[Any] = [None]
-        _exchange(dist.scatter_object_list, own, shares)
-        if own[0] is None:
+        chunk = list(islice(remaining, world_size)) if is_main else []
+        # None ends the work; an empty list leaves a process idle for the last chunk
+        assignments = [chunk[rank : rank + 1] if chunk else None for rank in range(world_size)]
+        received: list[Any] = [None]
+        _run_collective(dist.scatter_object_list, received, assignments)
+        if received[0] is None:
             return
         try:
-            result = function(*own[0]) if own[0] else None
+            result = function(*received[0]) if received[0] else None
         except Exception as error:
             result = error
-        results = [None] * ranks
-        _exchange(dist.gather_object, result, results if first else None)
-        for item, result in zip(turn, results):
+        results = [None] * world_size
+        _run_collective(dist.gather_object, result, results if is_main else None)
+        for item, result in zip(chunk, results):
             if isinstance(result, Exception):
                 raise result
             yield item, result
 
 
-def _exchange(collective: Callable[..., Any], *arguments: Any) -> None:
+def _run_collective(collective: Callable[..., Any], *arguments: Any) -> None:
     try:
         collective(*arguments)
     except RuntimeError as error:

@@ -11,7 +11,8 @@ import torch
 from torch import nn
 from torch.utils.checkpoint import checkpoint
 
-BLOCK = 9  # layers with weights: smaller blocks keep more inputs, larger ones more activations
+# Layers with weights per block: smaller blocks store more inputs, larger ones more activations.
+MAX_BLOCK_LAYERS = 9
 
 
 def enable_checkpointing(network: nn.Module) -> None:
@@ -20,30 +21,41 @@ def enable_checkpointing(network: nn.Module) -> None:
     Outputs, gradients, buffers and the names in the state dict stay the same.
     """
     for block in iter_blocks(network):
-        block.forward = MethodType(_forward, block)
+        block.forward = MethodType(_checkpointed_forward, block)
 
 
 def iter_blocks(network: nn.Module) -> Iterator[nn.Module]:
-    """Yield its largest parts with at most `BLOCK` layers, and longer ones without such parts."""
-    for part in network.children():
-        layers = [each for each in part.modules() if isinstance(each, (nn.Conv2d, nn.Linear))]
-        if not layers or layers[0] is part:
+    """Yield the submodules to checkpoint.
+
+    These are the largest ones with at most ``MAX_BLOCK_LAYERS`` layers, and larger ones that cannot
+    be divided into such.
+    """
+    for child in network.children():
+        layers = [
+            module for module in child.modules() if isinstance(module, (nn.Conv2d, nn.Linear))
+        ]
+        if not layers or layers[0] is child:
             continue
-        container = isinstance(part, (nn.ModuleList, nn.ModuleDict))
-        inner = list(iter_blocks(part)) if container or len(layers) > BLOCK else []
-        yield from inner if inner or container else [part]
+        is_container = isinstance(child, (nn.ModuleList, nn.ModuleDict))
+        inner_blocks = (
+            list(iter_blocks(child)) if is_container or len(layers) > MAX_BLOCK_LAYERS else []
+        )
+        if inner_blocks or is_container:
+            yield from inner_blocks
+        else:
+            yield child
 
 
-def _forward(block: nn.Module, *args: Any, **kwargs: Any) -> Any:
-    plain = MethodType(type(block).forward, block)
+def _checkpointed_forward(block: nn.Module, *args: Any, **kwargs: Any) -> Any:
+    forward = MethodType(type(block).forward, block)
     if not torch.is_grad_enabled():
-        return plain(*args, **kwargs)
-    contexts = nullcontext(), _AsBefore(block)
-    return checkpoint(plain, *args, use_reentrant=False, context_fn=lambda: contexts, **kwargs)
+        return forward(*args, **kwargs)
+    contexts = nullcontext(), _RestoreBlockState(block)
+    return checkpoint(forward, *args, use_reentrant=False, context_fn=lambda: contexts, **kwargs)
 
 
-class _AsBefore:
-    """Lends a block the parameters and buffers that it had before its first run.
+class _RestoreBlockState:
+    """Context that gives a block the parameters and buffers it had before its forward pass.
 
     Otherwise batch norm would count a batch twice, spectral norm would use other vectors, and a
     critic that was called with frozen weights would run with its own.
@@ -56,8 +68,8 @@ class _AsBefore:
             self.slots += [(layer._parameters, dict(layer._parameters)), (layer._buffers, buffers)]
 
     def _swap(self, *_: Any) -> None:
-        for own, lent in self.slots:
-            for name in lent:
-                own[name], lent[name] = lent[name], own[name]
+        for current, saved in self.slots:
+            for name in saved:
+                current[name], saved[name] = saved[name], current[name]
 
     __enter__ = __exit__ = _swap

@@ -1,7 +1,7 @@
 """A trial step on two items before training: a mistake costs seconds and leaves no folder.
 
-Constructors check what they can. Whether the maps of one part fit the next depends on all parts and
-on the image size, so it is tried out.
+Constructors check their own arguments. Whether the feature maps of one component fit the next
+depends on all components and on the image size, so only a forward pass can tell.
 """
 
 from __future__ import annotations
@@ -33,8 +33,9 @@ from registry.training.step import TrainModule, build_optimizer
 if TYPE_CHECKING:
     from registry.evaluation.evaluator import Metrics
 
-SIDES = ("image_size", "prior_image_side")  # arguments that must equal the side of the images
-STEPS = (2, 4, 8, 16, 32, 64)
+# Arguments that must equal the side of the images.
+SIZE_ARGUMENTS = ("image_size", "prior_image_size")
+SIZE_MULTIPLES = (2, 4, 8, 16, 32, 64)  # suggested image sizes are multiples of these
 
 
 def dry_run(
@@ -44,8 +45,8 @@ def dry_run(
 ) -> None:
     """Pass two training items through pipeline and losses of a config, with fresh weights.
 
-    The optimizer is made, and the metrics see an item of ``data.test``. This does not change the
-    random numbers that training draws afterwards.
+    The optimizer is built, and the metrics are run on an item of ``data.test``. This does not
+    change the random numbers that training draws afterwards.
 
     Args:
         cfg: resolved config; what ``train.init`` names need not be trained yet.
@@ -59,7 +60,7 @@ def dry_run(
     data: Data = parse_section(cfg, "data")
     settings: Train = parse_section(cfg, "train")
     datasets = datasets or LazyDatasets(data)
-    draws = SeededDataset(
+    train_items = SeededDataset(
         datasets("train"),
         datasets("prior"),
         data.prior_size,
@@ -68,36 +69,39 @@ def dry_run(
     )
     if metrics is None and cfg.get("evaluate"):
         metrics, _ = applicable_metrics(build_metrics(cfg), datasets)
-    parts = {f"data.{name}": dataset for name, dataset in datasets.built.items()}
+    components = {f"data.{name}": dataset for name, dataset in datasets.built.items()}
     cuda, arrays = select_device().type == "cuda", None
     devices = [torch.cuda.current_device()] if cuda else []
     with torch.random.fork_rng(devices), warnings.catch_warnings():
-        warnings.simplefilter("ignore")  # what they say of a mistake is in its line
+        warnings.simplefilter("ignore")  # a mistake is reported once, by the error below
         try:
-            arrays = collate([draws[0], draws[1]])
-            trainee = _built(cfg)
-            parts |= {f"data.transforms.{i}": part for i, part in enumerate(trainee.transforms)}
-            parts |= {name: part for name, part in trainee.named_modules() if name}
+            arrays = collate([train_items[0], train_items[1]])
+            module = _build_module(cfg)
+            components |= {f"data.transforms.{i}": part for i, part in enumerate(module.transforms)}
+            components |= {name: part for name, part in module.named_modules() if name}
             for name in settings.init:
-                get_submodule(trainee.pipeline, name)
-            build_optimizer(trainee.pipeline, settings)
-            trainee(**arrays)
+                get_submodule(module.pipeline, name)
+            build_optimizer(module.pipeline, settings)
+            module(**arrays)
             if metrics:
-                _try_metrics(trainee.pipeline, metrics, datasets, cfg)
+                _try_metrics(module.pipeline, metrics, datasets, cfg)
             return
         except (ConfigError, MissingFieldError, OSError):  # these already say what and where
             raise
         except (Exception, SystemExit) as error:  # a plugin may call exit()
-            where, what = _where(error, parts, cfg), format_error(error)
-            trainee, parts, size = None, {}, get_image_size(cfg)
-            if isinstance(error, MemoryError) or "memory" in what.lower():
+            component, message = (
+                _find_failing_component(error, components, cfg),
+                format_error(error),
+            )
+            module, components, size = None, {}, get_image_size(cfg)
+            if isinstance(error, MemoryError) or "memory" in message.lower():
                 hint = f"Two images of {size} x {size} do not fit into memory. Lower image_size."
-            elif size and arrays is not None and (fitting := _nearest(cfg, arrays, size)):
-                use = " or ".join(map(str, fitting))
-                hint = f"image_size={size} does not fit this model. Use {use}."
+            elif size and arrays is not None and (sizes := _suggest_sizes(cfg, arrays, size)):
+                choices = " or ".join(map(str, sizes))
+                hint = f"image_size={size} does not fit this model. Use {choices}."
             else:
                 hint = "The parts of the config do not fit each other, or do not fit the data."
-            raise ConfigError(f"{hint} ({where} fails: {what[:300]})") from error
+            raise ConfigError(f"{hint} ({component} fails: {message[:300]})") from error
 
 
 def get_submodule(pipeline: Any, name: str) -> Any:
@@ -106,15 +110,15 @@ def get_submodule(pipeline: Any, name: str) -> Any:
     Raises:
         ConfigError: it does not have that part.
     """
-    parts = {"pipeline": pipeline, **dict(pipeline.named_modules())}
-    if name not in parts:
+    modules = {"pipeline": pipeline, **dict(pipeline.named_modules())}
+    if name not in modules:
         hint = did_you_mean(name, ["pipeline", *dict(pipeline.named_children())])
         raise ConfigError(f"train.init: the model has no part '{name}'.{hint}")
-    return parts[name]
+    return modules[name]
 
 
 def _try_metrics(pipeline: Any, metrics: Metrics, datasets: LazyDatasets, cfg: Any) -> None:
-    """Let copies of the metrics see the first item of the test data."""
+    """Run copies of the metrics on the first item of the test data."""
     dataset, device = datasets("test"), next(pipeline.parameters()).device
     for arrays in iter_batches(dataset, range(min(len(dataset), 1)), 1):
         batch = to_batch(arrays, device)
@@ -131,36 +135,41 @@ def _try_metrics(pipeline: Any, metrics: Metrics, datasets: LazyDatasets, cfg: A
                         copy.compute()
                 except Exception as error:
                     path = f"evaluate.metrics.{name}"
-                    raise ConfigError(f"{_type_at(cfg, path)}: {format_error(error)}") from error
+                    raise ConfigError(
+                        f"{_describe_component(cfg, path)}: {format_error(error)}"
+                    ) from error
 
 
-def _built(cfg: Mapping[str, Any]) -> TrainModule:
-    """Build what is trained on the training device, without fetching weights."""
+def _build_module(cfg: Mapping[str, Any]) -> TrainModule:
+    """Build pipeline and losses on the training device, without downloading weights."""
     pipeline = build_model(cfg, to_fill=True)
     losses = build(without_pretrained(cfg.get("losses", {}), "losses"), "losses", "losses")
     transforms = build(
         list(cfg.get("data", {}).get("transforms", ())), "data.transforms", "transforms"
     )
-    trainee = TrainModule(pipeline, losses, transforms)
+    rematerialize = parse_section(cfg, "train").checkpointing
+    module = TrainModule(pipeline, losses, transforms, rematerialize=rematerialize)
     device = select_device()
-    trainee.to(device).to(memory_format=torch.channels_last)
-    return trainee
+    module.to(device).to(memory_format=torch.channels_last)
+    return module
 
 
-def _where(error: BaseException, parts: Mapping[str, Any], cfg: Mapping[str, Any]) -> str:
-    """Return the innermost part of the config that an error passed through."""
-    paths = {id(part): path for path, part in parts.items()}
-    found, traceback = "the training step", error.__traceback__
+def _find_failing_component(
+    error: BaseException, components: Mapping[str, Any], cfg: Mapping[str, Any]
+) -> str:
+    """Describe the innermost component of the config in the traceback of an error."""
+    paths = {id(part): path for path, part in components.items()}
+    description, traceback = "the training step", error.__traceback__
     while traceback is not None:
-        own = traceback.tb_frame.f_locals.get("self")
-        path = paths.get(id(own), "")
-        if own is not None and path and (name := _type_at(cfg, path)):
-            found = name
+        instance = traceback.tb_frame.f_locals.get("self")
+        path = paths.get(id(instance), "")
+        if instance is not None and path and (name := _describe_component(cfg, path)):
+            description = name
         traceback = traceback.tb_next
-    return found
+    return description
 
 
-def _type_at(cfg: Any, path: str) -> str | None:
+def _describe_component(cfg: Any, path: str) -> str | None:
     """Return ``model.encoder (encoders/unet)`` for a module's path; None if not in the config."""
     node, keys = cfg, path.replace("pipeline", "model", 1).split(".")
     for key in keys:
@@ -170,48 +179,55 @@ def _type_at(cfg: Any, path: str) -> str | None:
             node = node[key]
         else:
             return None
-    is_part = isinstance(node, Mapping) and "type" in node
-    return f"{'.'.join(keys)} ({node['type']})" if is_part else None
+    is_component = isinstance(node, Mapping) and "type" in node
+    return f"{'.'.join(keys)} ({node['type']})" if is_component else None
 
 
-def _nearest(cfg: Mapping[str, Any], arrays: Mapping[str, Any], size: int) -> list[int]:
-    """Return the nearest smaller and larger sizes that pass, if any."""
-    below = sorted({size // step * step for step in STEPS} - {0, size}, reverse=True)
-    above = sorted({-(-size // step) * step for step in STEPS} - {size})
-    found = (next(_passing(cfg, arrays, size, sides), None) for sides in (below, above))
-    return [side for side in found if side is not None]
+def _suggest_sizes(cfg: Mapping[str, Any], arrays: Mapping[str, Any], size: int) -> list[int]:
+    """Return the nearest smaller and larger image sizes that the model accepts, if any."""
+    below = sorted(
+        {size // multiple * multiple for multiple in SIZE_MULTIPLES} - {0, size}, reverse=True
+    )
+    above = sorted({-(-size // multiple) * multiple for multiple in SIZE_MULTIPLES} - {size})
+    nearest = (
+        next(_working_sizes(cfg, arrays, size, candidates), None) for candidates in (below, above)
+    )
+    return [candidate for candidate in nearest if candidate is not None]
 
 
-def _passing(
-    cfg: Mapping[str, Any], arrays: Mapping[str, Any], size: int, sides: Iterable[int]
+def _working_sizes(
+    cfg: Mapping[str, Any], arrays: Mapping[str, Any], size: int, candidates: Iterable[int]
 ) -> Iterator[int]:
-    for side in sides:
+    """Yield the candidate image sizes at which a forward pass succeeds."""
+    for candidate in candidates:
         try:
-            _built(_with_side(cfg, size, side))(**_resized(arrays, size, side))
+            _build_module(_replace_size(cfg, size, candidate))(
+                **_resize_batch(arrays, size, candidate)
+            )
         except (Exception, SystemExit):  # whatever the reason, this size is not suggested
             continue
-        yield side
+        yield candidate
 
 
-def _with_side(node: Any, old: int, new: int) -> Any:
+def _replace_size(node: Any, old: int, new: int) -> Any:
     """Return a config with another image size."""
     if isinstance(node, Mapping):
         return {
-            key: new if key in SIDES and value == old else _with_side(value, old, new)
+            key: new if key in SIZE_ARGUMENTS and value == old else _replace_size(value, old, new)
             for key, value in node.items()
         }
     if isinstance(node, (list, tuple)):
-        return [_with_side(value, old, new) for value in node]
+        return [_replace_size(value, old, new) for value in node]
     return node
 
 
-def _resized(arrays: Mapping[str, Any], old: int, new: int) -> dict[str, Any]:
-    """Return a batch with images, masks and flow resized, by nearest pixels."""
-    at, resized = torch.arange(new) * old // new, dict(arrays)
+def _resize_batch(arrays: Mapping[str, Any], old: int, new: int) -> dict[str, Any]:
+    """Return a batch with images, masks and flow resized, by nearest-neighbour sampling."""
+    indices, resized = torch.arange(new) * old // new, dict(arrays)
     for key, value in arrays.items():
         shape = value.shape if isinstance(value, Tensor) else ()
         for axis in range(1, len(shape) - 1):
             if shape[axis] == shape[axis + 1] == old:
-                resized[key] = value.index_select(axis, at).index_select(axis + 1, at)
+                resized[key] = value.index_select(axis, indices).index_select(axis + 1, indices)
                 break
     return resized

@@ -7,8 +7,9 @@ from typing import Any
 import torch
 from torch import Tensor
 
-QUINTIC = (3.4445, -4.775, 2.0315)  # a s + b s^3 + c s^5 drives singular values s towards 1
-ROUNDS = 5
+# Newton-Schulz iteration: a s + b s^3 + c s^5 drives the singular values s towards 1.
+NS_COEFFICIENTS = (3.4445, -4.775, 2.0315)
+NS_STEPS = 5
 
 
 class Muon(torch.optim.Adam):
@@ -20,8 +21,8 @@ class Muon(torch.optim.Adam):
 
     Args:
         params: parameters or groups of them; those with four axes are kernels.
-        factor: of ``lr``, for kernels.
-        options: Adam's.
+        factor: multiplies ``lr`` for kernels.
+        options: passed to Adam.
     """
 
     def __init__(self, params: Any, factor: float, **options: Any) -> None:
@@ -30,7 +31,7 @@ class Muon(torch.optim.Adam):
 
     @torch.no_grad()
     def step(self) -> None:  # type: ignore[override]
-        """Update all parameters that have a gradient; kernels lose theirs."""
+        """Update all parameters that have a gradient; the gradients of kernels are cleared."""
         for group in self.param_groups:
             beta = group["betas"][0]
             for kernel in group["params"]:
@@ -42,17 +43,17 @@ class Muon(torch.optim.Adam):
                 if not state:  # Adam loads no state without a step
                     state |= {"step": torch.tensor(0.0), "momentum": torch.zeros_like(kernel)}
                 state["step"] += 1
-                ahead = grad.lerp(state["momentum"].lerp_(grad, 1 - beta), beta)
-                direction = orthogonalize(ahead.flatten(1)).view_as(kernel)
+                update = grad.lerp(state["momentum"].lerp_(grad, 1 - beta), beta)
+                direction = orthogonalize(update.flatten(1)).view_as(kernel)
                 kernel.sub_(direction, alpha=self.factor * group["lr"])
         super().step()
 
 
 def orthogonalize(matrix: Tensor) -> Tensor:
     """Return a matrix (M, N) with the same singular vectors, and values from about 0.7 to 1.2."""
-    a, b, c = QUINTIC
+    a, b, c = NS_COEFFICIENTS
     x: Tensor = matrix / (matrix.norm() + 1e-7)
-    for _ in range(ROUNDS):
+    for _ in range(NS_STEPS):
         gram = x @ x.T
         x = torch.addmm(x, torch.addmm(gram, gram, gram, beta=b, alpha=c), x, beta=a)
     return x

@@ -1,6 +1,7 @@
 """Fetch or check all inputs of a run, and of the runs that it starts from, before the first step.
 
-A config with ``train.init`` is built only after its origins have been trained, which can take days.
+A config with ``train.init`` is built only after its init configs have been trained, which can take
+days.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.io.downloads import MissingWeightsError
-from registry.training.job import untrained_init_configs
+from registry.training.resume import untrained_init_configs
 from registry.typecheck import get_arguments
 
 WEIGHT_ARGUMENTS = ("weights", "trunk")  # a string there names a download or a file
@@ -25,16 +26,16 @@ SPLITS = ("train", "prior", "val", "fit", "test")
 
 
 def check_inputs(cfg: Mapping[str, Any], work_dir: Path, *, resuming: bool) -> None:
-    """Download or read all pretrained weights of a run and its untrained origins; check their data.
+    """Fetch the pretrained weights of a run and its untrained init configs; check their data.
 
-    The data of a run that starts at once are left to :class:`registry.training.job.Job`, which reads them
-    before the first step. Only download caches are written, and the states of the random number
-    generators are preserved.
+    The data of a run that starts at once are left to :class:`registry.training.job.Job`, which
+    reads them before the first step. Only download caches are written, and the states of the random
+    number generators are preserved.
 
     Args:
         cfg: resolved config.
-        work_dir: folder of its run; the folders of its origins are beside it.
-        resuming: the run continues from a checkpoint, so its origins are not needed.
+        work_dir: folder of its run; the folders of its init configs are beside it.
+        resuming: the run continues from a checkpoint, so its init configs are not needed.
 
     Raises:
         ConfigError: an input is missing or unusable. For pretrained weights, the message names the
@@ -42,41 +43,40 @@ def check_inputs(cfg: Mapping[str, Any], work_dir: Path, *, resuming: bool) -> N
     """
     runs = {"": cfg} if resuming else dict(_pending_runs(cfg, work_dir))
     # a checkpoint holds the model's weights, but the final scores include an untrained baseline
-    scored = bool(cfg.get("evaluate")) and not LazyDatasets(parse_section(cfg, "data")).absence(
-        "test"
-    )
+    datasets = LazyDatasets(parse_section(cfg, "data"))
+    scored = bool(cfg.get("evaluate")) and not datasets.absence("test")
     sections = SECTIONS if scored or not resuming else SECTIONS[1:]
-    state = checkpoint.get_rng_state()
+    rng_state = checkpoint.get_rng_state()
     try:
         _check_weights(runs, sections)
         if len(runs) > 1:
             _check_data(runs)
     finally:
-        checkpoint.set_rng_state(state)
+        checkpoint.set_rng_state(rng_state)
 
 
 def _pending_runs(
     cfg: Mapping[str, Any], work_dir: Path, prefix: str = ""
 ) -> Iterator[tuple[str, Mapping[str, Any]]]:
-    """Yield a config and all origins that remain to be trained, each with its option prefix."""
+    """Yield a config and all init configs still to be trained, each with its option prefix."""
     yield prefix, cfg
     for name in init_from.init_config_names(cfg):
         if name not in cfg.get("origins", {}):  # it has no config, so it cannot be trained here
             checkpoint.load(work_dir.parent / name / "last.pth")
-    for name, folder, origin in untrained_init_configs(cfg, work_dir):
-        yield from _pending_runs(origin, folder, f"{prefix}origins.{name}.")
+    for name, folder, init_cfg in untrained_init_configs(cfg, work_dir):
+        yield from _pending_runs(init_cfg, folder, f"{prefix}origins.{name}.")
 
 
 def _check_weights(runs: Mapping[str, Mapping[str, Any]], sections: Sequence[str]) -> None:
     """Build each distinct component that reads pretrained weights, and discard it."""
-    found = [
+    components = [
         component
         for prefix, cfg in runs.items()
         for name in sections
         for component in _pretrained_components(cfg.get(name), prefix + name)
     ]
     checked = []
-    for path, node, argument in found:
+    for path, node, argument in components:
         if node in checked:
             continue
         checked.append(node)
@@ -85,7 +85,9 @@ def _check_weights(runs: Mapping[str, Mapping[str, Any]], sections: Sequence[str
         except ConfigError as error:
             if not isinstance(error.__cause__, (MissingWeightsError, OSError)):
                 raise
-            options = " ".join(f"{key}.{argument}=FILE" for key, other, _ in found if other == node)
+            options = " ".join(
+                f"{key}.{argument}=FILE" for key, other, _ in components if other == node
+            )
             raise ConfigError(f"{error} On the command line: --cfg-options {options}") from error
 
 
@@ -106,7 +108,7 @@ def _pretrained_components(node: Any, path: str) -> Iterator[tuple[str, Mapping[
 
 
 def _check_data(runs: Mapping[str, Mapping[str, Any]]) -> None:
-    """Build each distinct data set, and the additional hooks, of several runs."""
+    """Build each distinct dataset, and the additional hooks, of several runs."""
     checked = []
     for prefix, cfg in runs.items():
         data = parse_section(cfg, "data")

@@ -1,14 +1,16 @@
-"""What is trained, and one training step: pipeline, losses and optimizer as mmengine sees them."""
+"""The module that is trained (pipeline and losses), its optimizer, and one training step."""
 
 from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from functools import partial
 from typing import Any
 
 import torch
+from mmengine.model import BaseModel
+from mmengine.optim import OptimWrapper
 from torch import Tensor, nn
 
 from registry.config.loader import Train
@@ -16,13 +18,12 @@ from registry.contract import Batch
 from registry.data.loader import to_batch
 from registry.errors import ConfigError
 from registry.runtime.device import fast_bfloat16 as fast_bfloat16  # also public here
-from registry.training.engine import BaseModel, OptimWrapper
 from registry.training.muon import Muon
 from registry.training.rematerialize import Rematerializer
 
 
-class _AsItIs(nn.Module):
-    """The preprocessor that mmengine's wrapper calls; ours is inside ``Trainee.forward``."""
+class _IdentityPreprocessor(nn.Module):
+    """The preprocessor that mmengine's wrapper calls; ours is inside ``TrainModule.forward``."""
 
     def forward(self, data: Any, training: bool = False) -> Any:
         return data
@@ -35,19 +36,26 @@ class TrainModule(BaseModel):  # type: ignore[misc]
         pipeline: Batch -> Outputs.
         losses: name -> (Outputs, Batch) -> scalar.
         transforms: batch transforms.
+        rematerialize: recompute cheap activations in the backward pass (``train.checkpointing``).
+            This installs saved-tensor hooks, under which ``torch.func.grad`` does not work.
     """
 
     def __init__(
-        self, pipeline: nn.Module, losses: Mapping[str, nn.Module], transforms: Any
+        self,
+        pipeline: nn.Module,
+        losses: Mapping[str, nn.Module],
+        transforms: Any,
+        *,
+        rematerialize: bool = False,
     ) -> None:
-        super().__init__(data_preprocessor=_AsItIs())
+        super().__init__(data_preprocessor=_IdentityPreprocessor())
         self.pipeline = pipeline
         self.losses = nn.ModuleDict(losses)
         self.transforms = transforms
-        self.sparing = Rematerializer()
+        self.rematerializer = Rematerializer() if rematerialize else None
 
     def forward(self, mode: str = "loss", **arrays: Any) -> dict[str, Tensor]:
-        """Return the losses of one collated batch, and errors that are shown but not minimised.
+        """Return the losses of one collated batch, and errors that are logged but not minimised.
 
         These are ``pixel_error``, the mean absolute difference between render and target, colours
         in [0, 1]; and ``undivided_NAME`` for a loss that is divided by its own running mean.
@@ -55,17 +63,17 @@ class TrainModule(BaseModel):  # type: ignore[misc]
         device = next(self.pipeline.parameters()).device
         with torch.autocast(device.type, enabled=False):  # bfloat16 splines are off by a pixel
             batch: Batch = to_batch(arrays, device, self.transforms)
-        with self.sparing.forward(device.type):
+        with self.rematerializer.forward(device.type) if self.rematerializer else nullcontext():
             outputs = self.pipeline(batch)
         with torch.autocast(device.type, enabled=False):
-            found = {f"loss_{name}": loss(outputs, batch) for name, loss in self.losses.items()}
+            values = {f"loss_{name}": loss(outputs, batch) for name, loss in self.losses.items()}
             render, target = outputs.render, batch.target
             if render is not None and target is not None and render.shape == target.shape:
-                found["pixel_error"] = (render.detach().to(target) - target).abs().mean()
+                values["pixel_error"] = (render.detach().to(target) - target).abs().mean()
         for name, loss in self.losses.items():
             if (error := getattr(loss, "undivided", None)) is not None:
-                found[f"undivided_{name}"] = error
-        return found
+                values[f"undivided_{name}"] = error
+        return values
 
     def train_step(self, data: Any, optim_wrapper: OptimWrapper) -> dict[str, Tensor]:
         """Forward, sum, backward, step, as in mmengine's distributed wrapper."""
@@ -75,23 +83,23 @@ class TrainModule(BaseModel):  # type: ignore[misc]
         optim_wrapper.update_params(total)
         return log
 
-    def parse_losses(self, found: dict[str, Tensor]) -> tuple[Tensor, dict[str, Tensor]]:
-        """Return the sum of the losses, and everything that is shown.
+    def parse_losses(self, values: dict[str, Tensor]) -> tuple[Tensor, dict[str, Tensor]]:
+        """Return the sum of the losses, and all values to log.
 
         Raises:
             FloatingPointError: one of them is not finite; the weights are unchanged.
         Source: lee eq 5
         """
-        losses = {name: value for name, value in found.items() if name.startswith("loss_")}
+        losses = {name: value for name, value in values.items() if name.startswith("loss_")}
         finite = torch.stack([value.detach() for value in losses.values()]).isfinite()
         if not bool(finite.all()):
-            bad = [name for name, ok in zip(losses, finite.tolist()) if not ok]
+            non_finite = [name for name, ok in zip(losses, finite.tolist()) if not ok]
             raise FloatingPointError(
-                f"{', '.join(bad)} is not finite. The last checkpoint is from before this step. "
-                "Lower train.lr, set train.clip, or check the inputs of that loss."
+                f"{', '.join(non_finite)} is not finite. The last checkpoint is from before "
+                "this step. Lower train.lr, set train.clip, or check the inputs of that loss."
             )
         total = torch.stack(list(losses.values())).sum()
-        return total, {**{k: v.detach() for k, v in found.items()}, "loss": total.detach()}
+        return total, {**{k: v.detach() for k, v in values.items()}, "loss": total.detach()}
 
     def init_weights(self) -> None:
         """Do nothing: components initialise themselves."""
@@ -106,7 +114,7 @@ class ClippingOptimWrapper(OptimWrapper):  # type: ignore[misc]
         amp: autocast, if the device has native bfloat16.
         clip_each: clip each tensor instead of each parameter group.
         clip_largest: the norm is the largest absolute entry.
-        parts: step after so many losses, with their mean.
+        micro_batches: number of losses whose gradients are averaged for one step.
     """
 
     def __init__(
@@ -116,15 +124,15 @@ class ClippingOptimWrapper(OptimWrapper):  # type: ignore[misc]
         amp: bool,
         clip_each: bool = False,
         clip_largest: bool = False,
-        parts: int = 1,
+        micro_batches: int = 1,
     ) -> None:
-        super().__init__(optimizer, accumulative_counts=parts)
-        self.parts = parts
-        self.kind = math.inf if clip_largest else 2.0
+        super().__init__(optimizer, accumulative_counts=micro_batches)
+        self.micro_batches = micro_batches
+        self.norm_type = math.inf if clip_largest else 2.0
         self.clip, self.amp, self.clip_each = clip, amp, clip_each
 
     def initialize_count_status(self, *_: Any) -> None:
-        """Do nothing: every batch has all of its parts."""
+        """Do nothing: every batch has the full number of micro-batches."""
 
     @contextmanager
     def optim_context(self, model: nn.Module) -> Iterator[None]:
@@ -141,10 +149,14 @@ class ClippingOptimWrapper(OptimWrapper):  # type: ignore[misc]
             FloatingPointError: a gradient is not finite; the weights are unchanged.
         """
         for group in self.optimizer.param_groups:
-            found = [p for p in group["params"] if p.grad is not None]
-            parts = [[p] for p in found] if self.clip_each else [found]
-            limit = group.get("clip", self.clip) or float("inf")
-            norms = [nn.utils.clip_grad_norm_(part, limit, self.kind) for part in parts if part]
+            params = [p for p in group["params"] if p.grad is not None]
+            clip_groups = [[p] for p in params] if self.clip_each else [params]
+            max_norm = group.get("clip", self.clip) or float("inf")
+            norms = [
+                nn.utils.clip_grad_norm_(tensors, max_norm, self.norm_type)
+                for tensors in clip_groups
+                if tensors
+            ]
             if not math.isfinite(sum(norms)):
                 raise FloatingPointError(
                     f"the gradient of '{group.get('name', 'the model')}' is not finite. The last "
@@ -154,24 +166,24 @@ class ClippingOptimWrapper(OptimWrapper):  # type: ignore[misc]
 
 
 def build_optim_wrapper(optimizer: torch.optim.Optimizer, settings: Train) -> ClippingOptimWrapper:
-    """Return what steps as the ``train`` section says."""
+    """Wrap an optimizer with the clipping, precision and accumulation of ``train``."""
     options = (settings.clip, settings.amp, settings.clip_each, settings.clip_largest)
-    return ClippingOptimWrapper(optimizer, *options, parts=settings.micro_batches)
+    return ClippingOptimWrapper(optimizer, *options, micro_batches=settings.micro_batches)
 
 
 def run_train_step(
-    model: Any, data: Mapping[str, Any], stepper: ClippingOptimWrapper
+    model: Any, data: Mapping[str, Any], optim_wrapper: ClippingOptimWrapper
 ) -> dict[str, Any]:
-    """Take an optimizer step; return the means of what the parts of the batch report.
+    """Take one optimizer step; return the logged values, averaged over the micro-batches.
 
     Args:
-        model: a trainee, or mmengine's wrapper of one.
+        model: a :class:`TrainModule`, or mmengine's wrapper of one.
         data: a collated batch.
     """
-    logs = [
-        model.train_step({k: v[i :: stepper.parts] for k, v in data.items()}, optim_wrapper=stepper)
-        for i in range(stepper.parts)
-    ]
+    count, logs = optim_wrapper.micro_batches, []
+    for index in range(count):
+        micro_batch = {key: value[index::count] for key, value in data.items()}
+        logs.append(model.train_step(micro_batch, optim_wrapper=optim_wrapper))
     return {key: sum(log[key] for log in logs) / len(logs) for key in logs[0]}
 
 
@@ -187,16 +199,20 @@ def build_optimizer(pipeline: Any, settings: Train) -> torch.optim.Optimizer:
             raise ConfigError(
                 f"train.groups: '{name}' must be one of the groups {', '.join(groups)}."
             )
-    parameters = []
+    param_groups = []
     for name, params in groups.items():
-        changes = settings.groups.get(name, {})
-        rate = changes.get("lr", settings.lr)
-        parameters.append({"params": params, "name": name, "initial_lr": rate, **changes})
+        overrides = settings.groups.get(name, {})
+        lr = overrides.get("lr", settings.lr)
+        param_groups.append({"params": params, "name": name, "initial_lr": lr, **overrides})
     betas = (settings.betas[0], settings.betas[1])
-    kind = partial(Muon, factor=settings.muon) if settings.muon else torch.optim.Adam
+    optimizer_class = partial(Muon, factor=settings.muon) if settings.muon else torch.optim.Adam
     try:
-        return kind(
-            parameters, lr=settings.lr, betas=betas, weight_decay=settings.weight_decay, fused=True
+        return optimizer_class(
+            param_groups,
+            lr=settings.lr,
+            betas=betas,
+            weight_decay=settings.weight_decay,
+            fused=True,
         )
     except ValueError as error:
         raise ConfigError(f"train: {error}.") from error

@@ -1,4 +1,4 @@
-"""The picture of scored keypoints: which frames, and where the marks are."""
+"""The image of scored keypoints: which frames, and where the marks are."""
 
 from __future__ import annotations
 
@@ -8,13 +8,14 @@ import numpy as np
 import torch
 
 from components.datasets.puppets import Puppets
-from components.visualization.draw import colours, draw_test_errors
+from components.visualization.landmarks import colours
+from components.visualization.predictions import draw_test_errors
 from registry import build
 from registry.contract import Batch, Landmarks, Outputs
 
 
 def test_rings_and_dots_in_the_best_to_the_worst_frames():
-    """Frame i is off by i sixteenths of the picture, to the right; it is enlarged to 256 pixels."""
+    """Frame i is off by i sixteenths of the image, to the right; it is enlarged to 256 pixels."""
     frames = 20
     offsets = torch.arange(frames)[
         torch.randperm(frames, generator=torch.Generator().manual_seed(0))
@@ -28,15 +29,15 @@ def test_rings_and_dots_in_the_best_to_the_worst_frames():
     metric.update(Outputs(landmarks=Landmarks(xy=found)), batch)
     dataset = Puppets(split="test", clips=1, frames_per_clip=frames)
     job = SimpleNamespace(metrics={"m": metric}, datasets=lambda name: dataset, cfg={})
-    picture = draw_test_errors(job)
-    assert picture.shape == (3 * 256, 4 * 256, 3)
+    image = draw_test_errors(job)
+    assert image.shape == (3 * 256, 4 * 256, 3)
     shown = sorted(set(range(frames)) - {int(offsets[3])})
     expected = [shown[:4], shown[7:11], shown[-4:]]
     (colour,) = colours(1)
     for row, own in enumerate(expected):
         for column, offset in enumerate(own):
             x = 32 + 8 * offset  # of the dot; the ring is 5 pixels around 32
-            cell = picture[256 * row : 256 * (row + 1), 256 * column : 256 * (column + 1)]
+            cell = image[256 * row : 256 * (row + 1), 256 * column : 256 * (column + 1)]
             np.testing.assert_array_equal(cell[128, x], colour)
             np.testing.assert_allclose(cell[128, 32 - 5].astype(int), colour, atol=40)  # smoothed
 

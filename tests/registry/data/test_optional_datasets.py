@@ -14,8 +14,8 @@ from registry.evaluation.evaluator import (
     applicable_metrics,
     build_metrics,
     evaluate,
-    format_results,
 )
+from registry.evaluation.results_table import format_results
 from registry.training.job import Job
 from registry.training.runner import train
 from tests.support.runs import ROOT, THREE_POINTS, write_config
@@ -70,7 +70,7 @@ def test_without_labels_nothing_is_scored_and_it_is_said(here):
     assert not run.scored
     assert run.score() == []
     with pytest.raises(ConfigError) as caught:
-        evaluate(run.trainee.pipeline, run.cfg, "last")
+        evaluate(run.module.pipeline, run.cfg, "last")
     assert str(caught.value) == f"nothing to evaluate: {NO_TEST}."
 
 

@@ -13,8 +13,8 @@ from registry import build
 from registry.config.loader import Data
 from registry.contract import Batch, Landmarks, Outputs
 from registry.data.loader import RankSampler, SeededDataset, evenly_spaced, to_batch
-from registry.evaluation.evaluator import format_results
-from registry.training.job import lr_factor
+from registry.evaluation.results_table import format_results
+from registry.training.lr_schedule import lr_factor
 
 
 def metric(**options: object) -> object:

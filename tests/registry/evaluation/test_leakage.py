@@ -9,7 +9,8 @@ import numpy as np
 import pytest
 
 from registry import load_config
-from registry.evaluation.evaluator import evaluate, format_results, write_metrics
+from registry.evaluation.evaluator import evaluate, write_metrics
+from registry.evaluation.results_table import format_results
 from registry.training.job import Job
 from tests.support.runs import THREE_POINTS, write_config
 
@@ -69,7 +70,7 @@ def here(tmp_path, monkeypatch):
 
 def notes(here, selection="last", **options):
     cfg = load_config("mine.py", {k.replace("__", "."): v for k, v in options.items()})
-    rows = evaluate(Job(cfg, here).trainee.pipeline, cfg, selection)
+    rows = evaluate(Job(cfg, here).module.pipeline, cfg, selection)
     write_metrics(rows, here / "metrics.json")
     (row,) = json.loads((here / "metrics.json").read_text())
     told = [line for line in format_results(rows).splitlines() if line.startswith("note: ")]
@@ -91,17 +92,17 @@ def brighter(images):
 @pytest.mark.parametrize(
     ("planted", "said"),
     [
-        (lambda test: test, "12 of 12 test pictures, such as a/000"),  # the same clip
-        (lambda test: [*video(0)[:8], test[5]], "1 of 12 test pictures, such as a/005"),
-        (brighter, "12 of 12 test pictures, such as a/000"),  # near-duplicates
+        (lambda test: test, "12 of 12 test images, such as a/000"),  # the same clip
+        (lambda test: [*video(0)[:8], test[5]], "1 of 12 test images, such as a/005"),
+        (brighter, "12 of 12 test images, such as a/000"),  # near-duplicates
         (
             lambda test: [image[:, ::-1] for image in test],
-            "12 of 12 test pictures, such as a/000, mirrored",
+            "12 of 12 test images, such as a/000, mirrored",
         ),
     ],
     ids=["clip", "frame", "near-duplicate", "mirrored"],
 )
-def test_pictures_that_training_saw(here, planted, said):
+def test_images_that_training_saw(here, planted, said):
     write("train", planted(video(4)))
     assert notes(here) == [f"data.train has {said}{SEEN}"]
 
@@ -120,7 +121,7 @@ def test_one_video_cut_in_two(here):
 def test_a_regressor_fitted_on_the_test(here):
     write("fit", video(4), points(4))
     assert notes(here)[0] == (
-        "data.fit has 12 of 12 test pictures, such as a/000: what is fitted there knows them"
+        "data.fit has 12 of 12 test images, such as a/000: what is fitted there knows them"
     )
 
 
@@ -128,7 +129,7 @@ def test_a_checkpoint_chosen_on_the_test(here):
     write("val", video(4))
     assert notes(here) == []  # the last checkpoint was not chosen
     assert notes(here, selection="best") == [
-        "data.val has 12 of 12 test pictures, such as a/000: the checkpoint was chosen by them"
+        "data.val has 12 of 12 test images, such as a/000: the checkpoint was chosen by them"
     ]
 
 
@@ -148,7 +149,7 @@ def test_a_person_in_both(here):
 
 def test_crops_by_the_annotation(here):
     assert notes(here, evaluate__crop="gt") == [
-        "the test pictures are cropped by their annotation: part of it shows"
+        "the test images are cropped by their annotation: part of it shows"
     ]
 
 
@@ -167,4 +168,4 @@ def test_the_annotation_as_input(here, monkeypatch):
 
     monkeypatch.setattr(Regression, "fit", cheat)
     monkeypatch.setattr(Regression, "update", cheat_again)
-    assert notes(here) == ["the landmarks equal the annotation: is it drawn in the pictures?"]
+    assert notes(here) == ["the landmarks equal the annotation: is it drawn in the images?"]

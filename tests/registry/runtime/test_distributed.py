@@ -11,7 +11,7 @@ import torch
 
 from registry.evaluation.evaluator import evaluate
 from registry.io import checkpoint
-from registry.training.job import load_pipeline
+from registry.training.work_dir import load_pipeline
 from tests.support.runs import CONFIG, ROOT, environment, train_command, write_config
 
 TORCHRUN = ("-m", "torch.distributed.run", "--standalone", "--nproc_per_node=2")

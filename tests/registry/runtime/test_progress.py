@@ -39,7 +39,7 @@ def test_a_bar_moves_between_steps_on_a_terminal(columns):
 
 
 def test_elsewhere_there_are_few_plain_lines(monkeypatch, capsys):
-    monkeypatch.setattr(progress, "LINES", 0.0)
+    monkeypatch.setattr(progress, "LOG_INTERVAL_S", 0.0)
     steps = progress.progress_bar(iter("abc"), "reading", "letters")
     steps.delay = 0
     assert list(steps) == ["a", "b", "c"]

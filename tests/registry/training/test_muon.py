@@ -34,7 +34,7 @@ def test_a_run_resumes_to_the_last_bit_also_with_recomputation(tmp_path):
     def weights(name, **settings):
         options = {f"train.{k}": v for k, v in {"muon": 2.0, "lr_factors": (), **settings}.items()}
         cfg = load_config(write_config(tmp_path), options)
-        return train(cfg, tmp_path / name, resume="auto").trainee.state_dict()
+        return train(cfg, tmp_path / name, resume="auto").module.state_dict()
 
     weights("stopped", iterations=2)
     with pytest.raises(ConfigError, match=r"train\.muon"):

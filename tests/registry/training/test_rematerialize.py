@@ -1,12 +1,8 @@
-"""What training does not keep, and instance norm, against plain torch."""
+"""Recomputation of activations, and instance norm, compared with plain torch."""
 
 from __future__ import annotations
 
 import copy
-import os
-import platform
-import subprocess
-import sys
 import weakref
 
 import pytest
@@ -16,8 +12,12 @@ from torch.nn import functional as F
 from torch.utils.checkpoint import checkpoint
 
 from components.layers.instance_norm import InstanceNorm
-from registry.runtime.allocator import TUNABLES
+from registry import load_config
+from registry.contract import Outputs
+from registry.training.job import Job
 from registry.training.rematerialize import Rematerializer
+from registry.training.step import TrainModule
+from tests.support.runs import write_config
 
 READS_THE_GRAPH = hasattr(torch._C._autograd.SavedTensor, "data")  # torch 2.6 does not
 NORMS = {
@@ -42,7 +42,7 @@ def network(*middle):
     return net, torch.randn(3, 3, 8, 8, dtype=torch.float64, requires_grad=True)
 
 
-def passed(net, x, device, run=None):
+def run_passes(net, x, device, run=None):
     """Return gradients, second gradients and buffers; and whether the last input was kept."""
     net, seen = copy.deepcopy(net), []
     net[-1].register_forward_pre_hook(lambda _, x: seen.append(weakref.ref(x[0].untyped_storage())))
@@ -57,9 +57,9 @@ def passed(net, x, device, run=None):
 @pytest.mark.parametrize("after", AFTER)
 @pytest.mark.parametrize("norm", NORMS)
 def test_what_follows_a_norm_is_not_kept_and_gradients_stay_the_same(norm, after):
-    given = network(NORMS[norm](), *AFTER[after]())
-    (expected, before), (found, kept) = passed(*given, "cuda"), passed(*given, "cpu")
-    torch.testing.assert_close(found, expected, rtol=1e-12, atol=1e-12)
+    inputs = network(NORMS[norm](), *AFTER[after]())
+    (expected, before), (actual, kept) = run_passes(*inputs, "cuda"), run_passes(*inputs, "cpu")
+    torch.testing.assert_close(actual, expected, rtol=1e-12, atol=1e-12)
     assert before
     assert kept is not READS_THE_GRAPH
 
@@ -74,9 +74,9 @@ def test_what_follows_a_norm_is_not_kept_and_gradients_stay_the_same(norm, after
     ],
 )
 def test_what_has_no_recipe_is_kept(middle):
-    given = network(*middle())
-    (expected, _), (found, kept) = passed(*given, "cuda"), passed(*given, "cpu")
-    torch.testing.assert_close(found, expected, rtol=0, atol=0)
+    inputs = network(*middle())
+    (expected, _), (actual, kept) = run_passes(*inputs, "cuda"), run_passes(*inputs, "cpu")
+    torch.testing.assert_close(actual, expected, rtol=0, atol=0)
     assert kept
 
 
@@ -85,9 +85,9 @@ def test_a_norm_inside_a_checkpoint_is_left_to_it(norm):
     def run(net, x):
         return net[-1](checkpoint(net[:-1], x, use_reentrant=False))
 
-    given = network(NORMS[norm](), nn.ReLU())
-    (expected, _), (found, kept) = (passed(*given, device, run) for device in ("cuda", "cpu"))
-    torch.testing.assert_close(found, expected, rtol=0, atol=0)
+    inputs = network(NORMS[norm](), nn.ReLU())
+    (expected, _), (actual, kept) = (run_passes(*inputs, device, run) for device in ("cuda", "cpu"))
+    torch.testing.assert_close(actual, expected, rtol=0, atol=0)
     assert kept
 
 
@@ -95,19 +95,21 @@ def test_a_compiled_network_is_left_alone():
     net, x = network(nn.BatchNorm2d(4), nn.ReLU(), InstanceNorm(4), nn.ReLU())
     with Rematerializer().forward("cpu"):
         total = torch.compile(net, backend="aot_eager", fullgraph=True)(x).sin().sum()
-    found, expected = (torch.autograd.grad(each, x) for each in (total, net(x).sin().sum()))
-    torch.testing.assert_close(found, expected)
+    actual, expected = (torch.autograd.grad(each, x) for each in (total, net(x).sin().sum()))
+    torch.testing.assert_close(actual, expected)
 
 
 @pytest.mark.parametrize("enough", [False, True])
-def test_sparing_ends_where_there_is_little_to_spare(enough, monkeypatch):
+def test_recomputation_stops_if_it_saves_little_memory(enough, monkeypatch):
     size = 3 * 4 * 6 * 6 * 8
-    monkeypatch.setattr("registry.training.rematerialize.WORTH", size if enough else size + 1)
-    sparing, (net, x) = Rematerializer(), network(nn.BatchNorm2d(4), nn.ReLU())
+    monkeypatch.setattr(
+        "registry.training.rematerialize.MIN_SAVED_BYTES", size if enough else size + 1
+    )
+    rematerializer, (net, x) = Rematerializer(), network(nn.BatchNorm2d(4), nn.ReLU())
     for images in (x, x[:1]):
-        with sparing.forward("cpu"):
+        with rematerializer.forward("cpu"):
             net(images)
-    assert sparing.spared == READS_THE_GRAPH * (size // 3 if enough else size)
+    assert rematerializer.saved_bytes == READS_THE_GRAPH * (size // 3 if enough else size)
 
 
 def test_overwriting_what_is_needed_is_still_an_error():
@@ -133,12 +135,12 @@ def test_instance_norm_is_group_norm_with_a_group_for_each_channel(
         nn.init.normal_(value)
     x, grad = torch.randn(2, images, 5, 12, 9).to(dtype)
     x, grad = (each.contiguous(memory_format=layout) for each in (x + 10, grad))
-    given = [x.requires_grad_(), *norm.parameters()]
-    found, exact = norm(x), F.group_norm(x.double(), 5, *(p.double() for p in given[1:]))
-    assert found.dtype == dtype
-    assert found.is_contiguous(memory_format=layout)
-    ours = found, *torch.autograd.grad(found, given, grad)
-    theirs = exact, *torch.autograd.grad(exact, given, grad.double())
+    inputs = [x.requires_grad_(), *norm.parameters()]
+    actual, exact = norm(x), F.group_norm(x.double(), 5, *(p.double() for p in inputs[1:]))
+    assert actual.dtype == dtype
+    assert actual.is_contiguous(memory_format=layout)
+    ours = actual, *torch.autograd.grad(actual, inputs, grad)
+    theirs = exact, *torch.autograd.grad(exact, inputs, grad.double())
     for one, other in zip(ours, theirs, strict=True):
         assert (one - other).abs().max() < tolerance * other.abs().max()
 
@@ -149,20 +151,38 @@ def test_instance_norm_has_gradients_of_gradients():
     assert torch.autograd.gradgradcheck(lambda x, *_: norm(x), (x, norm.weight, norm.bias))
 
 
-@pytest.mark.parametrize(
-    ("command", "own", "starts"),
-    [("train", None, [None, TUNABLES]), ("train", "", [""]), ("list", None, [None])],
-)
-def test_training_starts_once_more_with_the_allocator_set(command, own, starts):
-    code = (
-        "import os, sys; from zoo.cli import main; "
-        "print(os.getpid(), repr(os.environ.get('GLIBC_TUNABLES')), file=sys.stderr); main()"
+class SquaredGradient(nn.Module):
+    """A plugin's pipeline that calls ``torch.func.grad``: it renders d/dx (w x^2) = 2 w x."""
+
+    def __init__(self):
+        super().__init__()
+        self.weight = nn.Parameter(torch.tensor(3.0))
+
+    def forward(self, batch):
+        gradient = torch.func.grad(lambda x: (self.weight * x.square()).sum())
+        return Outputs(render=gradient(batch.target))
+
+
+class MeanRender(nn.Module):
+    def forward(self, outputs, batch):
+        return outputs.render.mean()
+
+
+def test_a_pipeline_may_use_torch_func_by_default():
+    white = torch.full((1, 2, 2, 3), 255, dtype=torch.uint8)
+    module = TrainModule(SquaredGradient(), {"mean": MeanRender()}, [])
+    loss = module(target=white)["loss_mean"]
+    loss.backward()
+    assert (loss.item(), module.pipeline.weight.grad.item()) == pytest.approx((6.0, 2.0))
+    module = TrainModule(SquaredGradient(), {"mean": MeanRender()}, [], rematerialize=True)
+    with pytest.raises(RuntimeError, match="saved tensor hooks"):
+        module(target=white)
+
+
+@pytest.mark.parametrize("checkpointing", [False, True])
+def test_only_checkpointing_turns_recomputation_on(checkpointing, tmp_path):
+    cfg = load_config(
+        write_config(tmp_path), {"train.checkpointing": checkpointing, "evaluate": {}}
     )
-    environment = {k: v for k, v in os.environ.items() if k != "GLIBC_TUNABLES"}
-    environment |= {} if own is None else {"GLIBC_TUNABLES": own}
-    words = [sys.executable, "-c", code, command, "--help"]
-    done = subprocess.run(words, env=environment, capture_output=True, text=True, check=True)
-    numbers, values = zip(*(line.split() for line in done.stderr.splitlines()))
-    assert list(values) == list(map(repr, starts if platform.libc_ver()[0] == "glibc" else [own]))
-    assert len(set(numbers)) == 1
-    assert done.stdout.count(f"keypoint-zoo {command} [") == 1
+    module = Job(cfg, tmp_path / "work").module
+    assert (module.rematerializer is not None) is checkpointing

@@ -19,14 +19,14 @@ import registry
 from components.data.media.video import write_video
 from components.hooks.summary import left_out
 from components.losses.perceptual import Perceptual
-from components.visualization.draw import plot_curves
+from components.visualization.curves import plot_curves
 from registry import ConfigError, load_config
 from registry.contract import Outputs
 from registry.io import checkpoint
-from registry.training.job import config_difference
+from registry.training.loop import TrainLoop
+from registry.training.resume import config_difference
 from registry.training.runner import (
     Interrupted,
-    TrainLoop,
     resume_command,
     train,
     train_and_evaluate,
@@ -58,13 +58,13 @@ class Divided(torch.nn.Module):
 
 def test_pixel_error_and_undivided_errors_are_shown_and_not_minimised():
     """Half of the picture is 0.1 off, the other half 0.3: 0.2 on average."""
-    trainee = TrainModule(Grey(0.6), {"a": Divided()}, [])
+    module = TrainModule(Grey(0.6), {"a": Divided()}, [])
     image = torch.full((2, 4, 4, 3), round(0.5 * 255), dtype=torch.uint8)
     image[:, :2] = round(0.3 * 255)
-    found = trainee(target=image)
+    found = module(target=image)
     assert set(found) == {"loss_a", "pixel_error", "undivided_a"}
     assert not found["pixel_error"].requires_grad
-    total, shown = trainee.parse_losses(found)
+    total, shown = module.parse_losses(found)
     assert total.item() == pytest.approx(0.6)
     assert shown["pixel_error"] == pytest.approx(0.2, abs=0.002)  # of 8-bit colours
     assert shown["undivided_a"] == 7
@@ -168,7 +168,7 @@ def test_a_run_without_labels_says_what_it_works_on_and_what_is_left_out(video_r
     assert [line.split(" ")[0] for line in log[6:]] == ["[2/4]", "[4/4]"]
 
 
-def test_a_run_without_labels_ends_with_pictures_and_the_next_commands(video_run):
+def test_a_run_without_labels_ends_with_images_and_the_next_commands(video_run):
     folder, job = video_run
     work = folder / "work_dirs/mice"
     with Image.open(work / "training_frames.gif") as animation:
@@ -186,7 +186,7 @@ def test_a_run_without_labels_ends_with_pictures_and_the_next_commands(video_run
         assert [line for line in lines if line.startswith(f"  work_dirs/mice/{name}: ")]
     assert lines[lines.index("next:") + 1 :] == [
         "  keypoint-zoo predict work_dirs/mice YOUR_VIDEO --out results/",
-        "  keypoint-zoo animate work_dirs/mice PICTURE YOUR_VIDEO --out animation.mp4",
+        "  keypoint-zoo animate work_dirs/mice IMAGE YOUR_VIDEO --out animation.mp4",
         "  keypoint-zoo publish work_dirs/mice --license YOUR_LICENSE --dry-run",
     ]
 
@@ -216,7 +216,7 @@ def test_a_resolved_config_needs_a_folder(tmp_path):
 
 def test_an_interrupted_run_has_its_curve_and_says_how_to_go_on(tmp_path, monkeypatch):
     cfg = load_config(write_config(tmp_path))
-    monkeypatch.setattr(TrainLoop, "_stop_asked", lambda loop: loop.iter == 5)
+    monkeypatch.setattr(TrainLoop, "_get_stop_signal", lambda loop: loop.iter == 5)
     with pytest.raises(Interrupted) as caught:
         train_and_evaluate(cfg, tmp_path / "work")
     last = tmp_path / "work/last.pth"

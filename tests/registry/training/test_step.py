@@ -29,8 +29,8 @@ def run(folder, **options):
 def test_gradients_are_clipped_per_group_by_hand():
     a, b = (torch.nn.Parameter(torch.zeros(2)) for _ in range(2))
     sgd = torch.optim.SGD([{"params": [a]}, {"params": [b]}], lr=1.0)
-    stepper = ClippingOptimWrapper(sgd, clip=1.0, amp=False)
-    stepper.update_params(
+    optim_wrapper = ClippingOptimWrapper(sgd, clip=1.0, amp=False)
+    optim_wrapper.update_params(
         (a * torch.tensor([3.0, 4.0])).sum() + (b * torch.tensor([0.3, 0.4])).sum()
     )
     assert torch.allclose(a, torch.tensor([-0.6, -0.8]), atol=1e-5)  # norm 5 became 1
@@ -42,22 +42,22 @@ def test_gradients_are_clipped_per_group_by_hand():
 def test_bfloat16_trains_on_the_cpu_with_float32_weights(tmp_path, monkeypatch):
     monkeypatch.setattr("registry.training.step.fast_bfloat16", lambda device: True)
     job = run(tmp_path, amp=True, iterations=3)
-    assert {p.dtype for p in job.trainee.parameters()} == {torch.float32}
+    assert {p.dtype for p in job.module.parameters()} == {torch.float32}
     assert job.evaluated().bottleneck.encoder.head.weight.isfinite().all()
     # it really computed in bfloat16: the same run in float32 ends elsewhere, but near
     (tmp_path / "plain").mkdir()
     plain = run(tmp_path / "plain", amp=False, iterations=3)
-    pairs = list(zip(job.trainee.parameters(), plain.trainee.parameters()))
+    pairs = list(zip(job.module.parameters(), plain.module.parameters()))
     assert any(not torch.equal(a, b) for a, b in pairs)
     assert max((a - b).abs().max().item() for a, b in pairs) < 0.01
 
 
 def test_group_options_reach_their_group(tmp_path):
     """A critic with rate zero keeps its weights while the generator moves."""
-    start = run(tmp_path, iterations=1, lr=0.0).trainee.pipeline.state_dict()
+    start = run(tmp_path, iterations=1, lr=0.0).module.pipeline.state_dict()
     (tmp_path / "b").mkdir()
     end = run(tmp_path / "b", iterations=3, groups={"prior": {"lr": 0.0}})
-    end = end.trainee.pipeline.state_dict()
+    end = end.module.pipeline.state_dict()
     critic = [k for k in start if k.startswith("prior.critic")]
     encoder = [k for k in start if k.startswith("encoder") and k.endswith("weight")]
     assert all(torch.equal(start[k], end[k]) for k in critic)
@@ -83,8 +83,8 @@ def test_averaged_weights_by_hand(tmp_path):
     one = run(tmp_path / "one", iterations=1, ema=0.75)
     two = run(tmp_path / "two", iterations=2, ema=0.75, lr_factors=[])
     name = "encoder.neck.weight"
-    first = one.trainee.pipeline.state_dict()[name]
-    second = two.trainee.pipeline.state_dict()[name]
+    first = one.module.pipeline.state_dict()[name]
+    second = two.module.pipeline.state_dict()[name]
     expected = 0.75 * first + 0.25 * second
     assert torch.allclose(two.evaluated().state_dict()[name], expected, atol=1e-7)
     saved = checkpoint.model_weights(checkpoint.load(tmp_path / "two/work/last.pth"))[name]
@@ -93,7 +93,7 @@ def test_averaged_weights_by_hand(tmp_path):
 
 @pytest.mark.parametrize("ema", [None, 0.5])
 def test_the_job_finds_what_the_saved_model_finds(tmp_path, ema):
-    # such as in the pictures of a run without scores
+    # such as in the images of a run without scores
     found = run(tmp_path, iterations=2, ema=ema).evaluated()
     images = torch.rand(3, 3, 32, 32, generator=torch.Generator().manual_seed(0))
     xy, expected = (m.predict(images).landmarks.xy for m in (found, zoo.load(tmp_path / "work")))
@@ -115,12 +115,12 @@ def test_synchronised_batch_norm_is_asked_for_on_gpus_alone(
     asked, cuda, expected, monkeypatch, tmp_path
 ):
     monkeypatch.setattr(torch.cuda, "is_available", lambda: cuda)
-    monkeypatch.setattr(runner, "_Quiet", lambda **given: SimpleNamespace(rank=1, **given))
+    monkeypatch.setattr(runner, "_QuietRunner", lambda **given: SimpleNamespace(rank=1, **given))
     settings = Train(iterations=1, batch_size=1, lr=1.0, sync_batch_norm=asked)
     pipeline = SimpleNamespace(pipeline=None)
-    job = SimpleNamespace(settings=settings, trainee=pipeline, work_dir=tmp_path, sharded=False)
+    job = SimpleNamespace(settings=settings, module=pipeline, work_dir=tmp_path, sharded=False)
     optimizer = torch.optim.SGD([torch.zeros(1)])
-    made = runner.make_runner(job, optimizer, loader=[], hooks=[], ranks=2)
+    made = runner.make_runner(job, optimizer, loader=[], hooks=[], world_size=2)
     assert made.launcher == "pytorch"
     assert made.cfg.get("sync_bn") == expected
 
@@ -154,6 +154,8 @@ def test_conversion_to_synchronised_batch_norm_keeps_what_was_made_before():
 def test_autocast_only_where_bfloat16_is_fast(fast, monkeypatch):
     monkeypatch.setattr("registry.training.step.fast_bfloat16", lambda device: fast)
     net = nn.Linear(2, 2)
-    stepper = ClippingOptimWrapper(torch.optim.SGD(net.parameters(), lr=1.0), clip=None, amp=True)
-    with stepper.optim_context(net):
+    optim_wrapper = ClippingOptimWrapper(
+        torch.optim.SGD(net.parameters(), lr=1.0), clip=None, amp=True
+    )
+    with optim_wrapper.optim_context(net):
         assert net(torch.ones(1, 2)).dtype == (torch.bfloat16 if fast else torch.float32)

@@ -1,0 +1,111 @@
+"""Draw landmarks, limbs and names on an image."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import cv2
+import numpy as np
+from torch import Tensor
+
+from components.ops.grid import to_pixels
+from components.visualization.images import enlarge
+from components.visualization.text import draw_text, text_width
+
+
+def colours(count: int) -> np.ndarray:
+    """Return ``count`` distinct RGB colours.
+
+    Shapes:
+        (count, 3) uint8
+    """
+    hue = np.arange(count) * 179 // max(count, 1)
+    hsv = np.stack((hue, np.full(count, 255), np.full(count, 255)), axis=-1).astype(np.uint8)
+    return cv2.cvtColor(hsv[None], cv2.COLOR_HSV2RGB)[0]
+
+
+def draw_landmarks(
+    image: np.ndarray,
+    pixels: np.ndarray,
+    edges: Sequence[Sequence[int]] = (),
+    *,
+    names: Sequence[str] = (),
+    past: np.ndarray | None = None,
+    size: int = 0,
+) -> np.ndarray:
+    """Return a copy of an image with points and limbs on it.
+
+    Args:
+        image: (H, W, 3) uint8 RGB.
+        pixels: (K, 2) pixel coordinates, pixel centres at integers; NaN is not drawn.
+        edges: limbs.
+        names: written beside the points, except numbers.
+        past: (T, K, 2) earlier positions, drawn as thin trails.
+        size: side of the region that the points span, which sets their radius; 0 for the image.
+    """
+    image, side = image.copy(), max(image.shape[:2])
+    size = min(size or side, side)
+    palette = colours(len(pixels))
+    visible = np.isfinite(pixels).all(axis=-1)
+    # 4 fractional bits: points stay sub-pixel
+    points = np.round(np.where(visible[:, None], pixels, 0) * 16).astype(int)
+    if past is not None:
+        for trail, colour in zip(past.swapaxes(0, 1), palette):
+            line = np.round(trail[np.isfinite(trail).all(axis=-1)] * 16).astype(np.int32)
+            cv2.polylines(image, [line], False, colour.tolist(), 1, cv2.LINE_AA, 4)
+    for first, second in edges:
+        if first != second and visible[first] and visible[second]:
+            start, end = tuple(points[first].tolist()), tuple(points[second].tolist())
+            colour = palette[first].tolist()
+            cv2.line(image, start, end, colour, max(1, size // 160), cv2.LINE_AA, 4)
+    radius = max(24, size // 80 * 16)
+    visible_indices = np.flatnonzero(visible).tolist()
+    named = [
+        index for index in visible_indices if index < len(names) and not names[index].isdecimal()
+    ]
+    label_positions = (points // 16 + radius // 12).tolist()
+    _write_names(
+        image, [(names[index], label_positions[index]) for index in named], max(side / 1600, 0.35)
+    )
+    for index in visible_indices:  # last, so that no name hides a point
+        colour = palette[index].tolist()
+        cv2.circle(image, tuple(points[index].tolist()), radius, colour, -1, cv2.LINE_AA, 4)
+    return image
+
+
+def _write_names(image: np.ndarray, names: Sequence[tuple[str, list[int]]], scale: float) -> None:
+    """Write each name at its position (x, y), or up to two lines lower to avoid another one.
+
+    A name that does not fit is omitted, since overlapping names cannot be read.
+    """
+    line_height, occupied = round(30 * scale), list[tuple[int, int, int]]()
+    for name, (x, y) in sorted(names, key=lambda item: item[1][1]):
+        width = text_width(name, scale)
+        x = min(x, image.shape[1] - width - 2)  # not cut off
+        row = max(
+            [
+                y,
+                *(
+                    top + line_height
+                    for left, right, top in occupied
+                    if left < x + width and x < right
+                ),
+            ]
+        )
+        if row <= y + 2 * line_height:
+            occupied.append((x, x + width, row))
+            # an outline of shifted copies: from OpenCV 5 on, thicker letters are also wider
+            for dx, dy in ((-1, -1), (-1, 1), (1, -1), (1, 1)):
+                draw_text(image, name, (x + dx, row + dy), scale, (0, 0, 0))
+            draw_text(image, name, (x, row), scale, (255, 255, 255))
+
+
+def overlay(
+    image: Tensor, xy: Tensor, edges: Sequence[Sequence[int]], scale: int = 1
+) -> np.ndarray:
+    """Draw landmarks in contract coordinates on one image (3, H, W), enlarged ``scale`` times."""
+    canvas = enlarge(image, scale)
+    height, width = canvas.shape[:2]
+    return draw_landmarks(
+        canvas, to_pixels(xy.detach().float().cpu(), height, width).numpy(), edges
+    )

@@ -1,0 +1,100 @@
+"""Panels of a run: the training images, and the model's intermediate results, in columns."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+import torch
+from torch import Tensor
+
+from components.visualization.images import enlarge
+from components.visualization.landmarks import overlay
+from components.visualization.text import title_strip
+from registry.data.loader import SeededDataset, collate, to_batch
+
+if TYPE_CHECKING:
+    from registry.training.job import Job
+
+
+def draw_panel(
+    batch: Any, outputs: Any, edges: Sequence[Sequence[int]], blank: float = 0.0
+) -> np.ndarray:
+    """Return rows of source, driving, landmarks, intermediate results, and the render.
+
+    Each column has its title above it.
+
+    Args:
+        batch: source, driving.
+        outputs: result of ``pipeline.infer(batch)``; missing fields are left out.
+        edges: limbs drawn over the image.
+        blank: value of ``outputs.drawn`` for an empty pixel.
+    """
+    side = batch.driving.shape[-1]
+    scale = max(1, 160 // side)
+    pairs = zip(batch.driving, outputs.landmarks.xy)
+    overlays = [overlay(image, xy, edges, scale) for image, xy in pairs]
+    columns: dict[str, Any] = {"source": batch.source, "driving": batch.driving}
+    columns["landmarks"] = overlays
+    if outputs.pose_image is not None:
+        columns["pose image"] = (outputs.pose_image + 1) / 2
+    if (drawn := outputs.drawn) is not None:
+        columns["drawn pose"] = (drawn.amax(dim=1, keepdim=True) - blank) / (1 - blank)
+    if outputs.motion is not None:
+        columns |= {"visibility": outputs.motion.visibility, "deformed": outputs.deformed}
+    if (layers := outputs.layers) is not None:
+        columns |= {"mask": layers.mask, "foreground": layers.foreground}
+        columns["background"] = layers.background
+    columns["render"] = outputs.render
+    return _stack_columns(columns, scale, side)
+
+
+def _stack_columns(columns: Mapping[str, Any], scale: int, side: int) -> np.ndarray:
+    """Return images (B, 3 or 1, h, w), or lists of arrays, in columns below their titles."""
+    strips = []
+    for name, images in columns.items():
+        if images is None:
+            continue
+        # maps may be drawn smaller than the image
+        cells = [
+            enlarge(cell, scale * side // cell.shape[-1]) if isinstance(cell, Tensor) else cell
+            for cell in images
+        ]
+        strips.append(np.concatenate([title_strip(name, cells[0].shape[1]), *cells], axis=0))
+    return np.concatenate(strips, axis=1)
+
+
+def draw_training_images(job: Job, rows: int = 6) -> np.ndarray | None:
+    """Draw the first images that training will see, as the transforms change them.
+
+    Returns:
+        None if it sees no images.
+    """
+    if job.datasets("train") is None:
+        return None
+    data, device = job.data, next(job.module.pipeline.parameters()).device
+    prior = job.datasets("prior")
+    items = SeededDataset(
+        job.datasets("train"), prior, data.prior_size, job.settings.seed, annotated=data.annotated
+    )
+    batch = to_batch(collate([items[i] for i in range(rows)]), device, job.module.transforms)
+    if batch.driving is None:
+        return None
+    columns = {"source": batch.source, "driving": batch.driving, "target": batch.target}
+    columns |= {"second view": batch.warped, "scene": batch.scene}
+    target_is_driving = batch.target is not None and torch.equal(batch.target, batch.driving)
+    visible_columns: dict[str, Any] = {
+        name: images[:rows]
+        for name, images in columns.items()
+        if images is not None and not (target_is_driving and name == "target")
+    }
+    side = batch.driving.shape[-1]
+    scale = max(1, 160 // side)
+    if batch.poses is not None:  # shows whether the prior matches the subjects in size and position
+        limbs = job.module.pipeline.limbs()
+        pairs = zip(batch.driving[:rows], batch.poses)
+        visible_columns["prior poses"] = [
+            overlay(image, pose, limbs, scale) for image, pose in pairs
+        ]
+    return _stack_columns(visible_columns, scale, side)

@@ -1,0 +1,113 @@
+"""Draw a trained model's predictions on a dataset: landmarks, errors and forecasts."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any
+
+import cv2
+import numpy as np
+import torch
+from torch import Tensor
+
+from components.ops.pixel_coordinates import to_pixel
+from components.visualization.images import add_border, enlarge
+from components.visualization.landmarks import colours, overlay
+from registry.config.loader import parse_section
+from registry.data.loader import evenly_spaced, iter_batches, to_batch
+
+if TYPE_CHECKING:
+    from registry.training.job import Job
+
+
+def forecast_frames(frames: Tensor, predicted: Tensor) -> Iterator[np.ndarray]:
+    """Yield each true frame of a clip beside the context frame or (red border) the prediction.
+
+    Shapes:
+        (T, 3, H, W), (S, 3, H, W) of the last S frames -> T times (H', 2 W', 3) uint8
+    """
+    scale, num_context = max(1, 160 // frames.shape[-1]), len(frames) - len(predicted)
+    for t, frame in enumerate(frames):
+        right = (
+            add_border(frame, scale)
+            if t < num_context
+            else add_border(predicted[t - num_context], scale, new=True)
+        )
+        yield np.concatenate([add_border(frame, scale), right], axis=1)
+
+
+def draw_test_errors(job: Job) -> np.ndarray | None:
+    """Draw a scored run's test frames: annotated keypoints as rings, joined to the predictions.
+
+    The rows are the four best, the four middle and the four worst frames.
+
+    Returns:
+        None if no keypoints were scored.
+    """
+    metrics = [metric for metric in job.metrics.values() if hasattr(metric, "matched")]
+    dataset: Any = job.datasets("test")
+    if not metrics:
+        return None
+    points, truth = metrics[0].matched()
+    distances = np.linalg.norm(points - truth, axis=-1)
+    annotated = np.isfinite(distances)
+    error = np.where(annotated, distances, 0).sum(axis=1) / np.maximum(annotated.sum(axis=1), 1)
+    order = np.argsort(error)
+    order = order[annotated.any(axis=1)[order]]
+    middle = max(len(order) // 2 - 2, 0)
+    groups = [order[:4], order[middle : middle + 4], order[-4:]]
+    limit = parse_section(job.cfg, "evaluate").max_items
+    indices = np.array(evenly_spaced(len(dataset), limit))[np.concatenate(groups)].tolist()
+    cells = []
+    for arrays in iter_batches(dataset, indices, batch_size=1):
+        image: Any = to_batch(arrays, torch.device("cpu")).driving
+        scale = max(1, 256 // image.shape[-1])
+        cells.append(enlarge(image[0], scale))
+    side = np.array(cells[0].shape[1::-1])
+    for cell, frame in zip(cells, np.concatenate(groups)):
+        pairs = to_pixel(np.stack((points[frame], truth[frame]), axis=1), side)
+        for pair, colour in zip(pairs, colours(len(pairs)).tolist()):
+            if np.isfinite(pair).all():
+                predicted, target = np.round(pair).astype(int).tolist()
+                cv2.line(cell, predicted, target, colour, 1, cv2.LINE_AA)
+                cv2.circle(cell, predicted, 3, colour, -1, cv2.LINE_AA)
+                cv2.circle(cell, target, 5, colour, 1, cv2.LINE_AA)
+    num_columns = len(groups[0])  # fewer than four if there are no more
+    return np.vstack(
+        [np.hstack(cells[i : i + num_columns]) for i in range(0, len(cells), num_columns)]
+    )
+
+
+def draw_dataset_frames(job: Job, name: str, frames: int = 48) -> Iterator[np.ndarray]:
+    """Yield the first frames of a dataset with landmarks, and its last image in their poses.
+
+    For a pipeline that forecasts: the first clips with their forecasts.
+
+    Args:
+        job: a finished run whose pipeline infers.
+        name: dataset: ``test``, ``val`` or ``train``.
+        frames: number of frames to show.
+    """
+    dataset: Any = job.datasets(name)
+    pipeline: Any = job.evaluated()
+    device = next(pipeline.parameters()).device
+    if hasattr(pipeline, "forecast"):
+        for arrays in iter_batches(dataset, range(min(4, len(dataset))), batch_size=1):
+            batch: Any = to_batch(arrays, device)
+            yield from forecast_frames(batch.frames[0], pipeline.infer(batch).frames[0])
+        return
+    last_item: Any = to_batch(
+        next(iter(iter_batches(dataset, [len(dataset) - 1], batch_size=1))), device
+    )
+    can_animate = hasattr(pipeline, "animator") and last_item.source is not None
+    animate = pipeline.animator(last_item.source[0]) if can_animate else None
+    for arrays in iter_batches(dataset, range(min(frames, len(dataset))), batch_size=16):
+        images: Any = to_batch(arrays, device).driving
+        points = pipeline.predict(images).landmarks.xy
+        scale = max(1, 256 // images.shape[-1])
+        canvases = [overlay(*pair, pipeline.limbs(), scale) for pair in zip(images, points)]
+        if animate is not None:
+            animated = [enlarge(image, scale) for image in animate(images)]
+            source = enlarge(last_item.source[0], scale)
+            canvases = [np.hstack((source, *pair)) for pair in zip(canvases, animated)]
+        yield from canvases

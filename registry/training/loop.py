@@ -1,0 +1,165 @@
+"""The training loop: steps, checkpoints, and stopping cleanly on a signal."""
+
+from __future__ import annotations
+
+import signal
+import threading
+from pathlib import Path
+from typing import Any
+
+import torch
+from mmengine.runner.base_loop import BaseLoop
+from torch import distributed as dist
+
+from registry.errors import RunError, as_run_error
+from registry.runtime.allocator import keep_freed_memory
+from registry.runtime.distributed import get_heartbeat
+from registry.training.job import Job
+from registry.training.step import run_train_step
+
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM)
+
+
+class Interrupted(Exception):
+    """Training was stopped by Ctrl-C or SIGTERM.
+
+    The message says how to resume in Python; :func:`resume_command` returns the shell command.
+
+    Attributes:
+        checkpoint: the checkpoint to resume from.
+        signal: the number of the signal.
+    """
+
+    def __init__(self, checkpoint: Path, signal: int = signal.SIGINT) -> None:
+        super().__init__(
+            f"Stopped; {checkpoint} is complete. To resume, repeat the call with resume='auto'."
+        )
+        self.checkpoint, self.signal = checkpoint, signal
+
+
+class TrainLoop(BaseLoop):  # type: ignore[misc]
+    """Runs iterations ``iter`` to ``max_iters`` with checkpoints in between; resumes exactly."""
+
+    def __init__(self, runner: Any, dataloader: Any, job: Job) -> None:
+        super().__init__(runner, dataloader)
+        self.job = job
+        self.iter = 0
+        self.epoch = 0
+        self.max_iters = job.settings.iterations
+        self.max_epochs = 1
+        self.stop_signal = 0  # the number of the signal that asked to stop
+        self.saved_iter = 0  # the iteration of the last checkpoint
+        self.heartbeat = get_heartbeat()
+        if self.heartbeat is not None:
+            runner.model.register_forward_hook(lambda *_: self._set_stage("backward pass"))
+
+    def run(self) -> None:
+        """Train.
+
+        Raises:
+            Interrupted: after Ctrl-C or SIGTERM, with the checkpoint written.
+            RunError: memory ran out, or a loader process or another process of the run died.
+        """
+        runner, job = self.runner, self.job
+        keep_freed_memory(not job.settings.checkpointing)
+        torch.manual_seed(job.settings.seed + runner.rank)
+        if job.resume is not None:
+            self.iter = self.saved_iter = job.restore(runner)
+        self.dataloader.sampler.start = self.iter
+        if self.heartbeat is not None:
+            self.heartbeat.timeout, self.heartbeat.resume_hint = (
+                job.settings.timeout,
+                self._resume_hint,
+            )
+        in_main_thread = threading.current_thread() is threading.main_thread()
+        previous_handlers = {
+            s: signal.signal(s, self._on_interrupt) for s in STOP_SIGNALS if in_main_thread
+        }
+        try:
+            runner.call_hook("before_train")
+            runner.model.train()
+            self._iterate()
+            runner.call_hook("after_train")
+            if self.heartbeat is not None:
+                self.heartbeat.end()
+        except BaseException as error:
+            explained = self._explain_error(error)
+            if explained is error:
+                raise
+            raise explained from error
+        finally:
+            for number, handler in previous_handlers.items():
+                signal.signal(number, handler)
+            self.dataloader.close()
+            job.progress.close()
+
+    def _explain_error(self, error: BaseException) -> BaseException:
+        """Notify the other processes of an error, and return the exception to raise for it."""
+        failure = self.heartbeat.lost(error) if self.heartbeat is not None else ""
+        cause = RunError(f"{failure}.") if failure else as_run_error(error)
+        if self.heartbeat is not None:
+            self.heartbeat.end(None if isinstance(error, Interrupted) else error)
+        if not cause:
+            return error
+        return RunError(f"iteration {self.iter + 1}: {cause} {self._resume_hint()}")
+
+    def _iterate(self) -> None:
+        runner, job = self.runner, self.job
+        self._set_stage("loading data")
+        for data in self.dataloader:
+            self._set_stage("forward pass")
+            runner.call_hook("before_train_iter", batch_idx=self.iter, data_batch=data)
+            job.set_lr(runner.optim_wrapper.optimizer, self.iter)
+            try:
+                log = run_train_step(runner.model, data, runner.optim_wrapper)
+            except FloatingPointError as error:
+                raise FloatingPointError(f"iteration {self.iter + 1}: {error}") from None
+            if job.ema is not None:
+                job.ema.update_parameters(job.module.pipeline)
+            self._set_stage("hooks")
+            if job.sharded and self._hooks_need_weights(self.iter + 1):
+                job.gather()
+            runner.call_hook("after_train_iter", batch_idx=self.iter, data_batch=data, outputs=log)
+            self._set_stage("end of the iteration")
+            self.iter += 1
+            interval = job.settings.checkpoint_every
+            due = bool(interval) and self.iter % interval == 0
+            stop_signal = self._get_stop_signal()
+            if due or stop_signal or self.iter == self.max_iters:
+                self._set_stage("checkpoint", self.iter)
+                job.save(runner, self.iter)
+                self.saved_iter = self.iter
+            if stop_signal:
+                raise Interrupted(job.work_dir / "last.pth", stop_signal)
+            self._set_stage("loading data")
+
+    def _hooks_need_weights(self, iteration: int) -> bool:
+        """Return whether a hook draws or scores the model at this iteration."""
+        intervals = (self.job.settings.panels_every, self.job.settings.evaluate_every)
+        return iteration == self.max_iters or any(
+            every and not iteration % every for every in intervals
+        )
+
+    def _set_stage(self, stage: str, iteration: int | None = None) -> None:
+        """Report the current stage of this process to the others."""
+        if self.heartbeat is not None:
+            self.heartbeat.set_stage(iteration or self.iter + 1, stage)
+
+    def _resume_hint(self) -> str:
+        last = self.job.work_dir / "last.pth"
+        if not self.saved_iter:
+            return "No checkpoint has been written yet."
+        return f"{last} is complete up to iteration {self.saved_iter}; --resume continues it."
+
+    def _on_interrupt(self, number: int, _: Any) -> None:
+        if self.stop_signal and number == signal.SIGINT:  # Slurm sends SIGTERM twice to preempt
+            raise KeyboardInterrupt(f"interrupted. {self._resume_hint()}")
+        self.stop_signal = self.stop_signal or number
+
+    def _get_stop_signal(self) -> int:
+        """Return the signal that any process got, or 0: all must stop at the same iteration."""
+        if not dist.is_initialized():
+            return self.stop_signal
+        flag = torch.tensor(self.stop_signal)  # on the CPU: also with GPUs, errors are raised here
+        dist.all_reduce(flag, dist.ReduceOp.MAX)
+        return int(flag)

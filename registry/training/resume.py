@@ -1,0 +1,164 @@
+"""Checks that a checkpoint, or a finished run, belongs to a config."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from dataclasses import MISSING, fields
+from pathlib import Path
+from typing import Any
+
+import torch
+
+from registry._compat.configs import matches_groups, translate_config
+from registry.config import init_from
+from registry.config.loader import Train, parse_section
+from registry.errors import ConfigError
+from registry.io import checkpoint
+from registry.training.lr_schedule import lr_factor
+
+# Keys of the train section that must not change when a run is resumed.
+FIXED_ON_RESUME = ("batch_size", "seed", "ema", "muon")
+# Keys of the train section that are ignored when finished runs are compared.
+RUNTIME_SETTINGS = (
+    "amp",
+    "checkpointing",
+    "compile",
+    "fsdp",
+    "micro_batches",
+    "timeout",
+    "hooks",
+    "log_every",
+    "panels_every",
+    "checkpoint_every",
+    "evaluate_every",
+)
+
+
+def config_difference(
+    old: Mapping[str, Any], new: Mapping[str, Any], *, whole_run: bool
+) -> str | None:
+    """Return the first config key whose difference would change the trained weights, or None.
+
+    Args:
+        old, new: resolved configs.
+        whole_run: compare finished runs; otherwise only what must not change during a run.
+    """
+
+    def relevant_values(cfg: Mapping[str, Any]) -> dict[str, Any]:
+        values: dict[str, Any] = {name: cfg.get(name) for name in ("model", "losses")}
+        data, settings = (dict(cfg.get(name) or {}) for name in ("data", "train"))
+        for key in ("train", "prior", "prior_size", "annotated", "transforms"):
+            values[f"data.{key}"] = data.get(key)
+        for field in fields(Train):
+            if field.name in FIXED_ON_RESUME or (whole_run and field.name not in RUNTIME_SETTINGS):
+                default = (
+                    field.default if field.default_factory is MISSING else field.default_factory()
+                )
+                values[f"train.{field.name}"] = settings.get(field.name, default)
+        return values
+
+    old_values, new_values = (
+        json.loads(json.dumps(relevant_values(translate_config(cfg)))) for cfg in (old, new)
+    )
+    return next((key for key in old_values if old_values[key] != new_values[key]), None)
+
+
+def untrained_init_configs(
+    cfg: Mapping[str, Any], work_dir: Path
+) -> Iterator[tuple[str, Path, dict[str, Any]]]:
+    """Yield name, folder and config of each init config (``train.init``) not yet trained.
+
+    Args:
+        cfg: resolved config; an init config that is not in its ``origins`` must already be trained.
+        work_dir: folder of its run; the folders of the init configs are beside it.
+
+    Raises:
+        ConfigError: a folder holds a run with other settings.
+    """
+    for name in init_from.init_config_names(cfg):
+        folder, init_cfg = work_dir.parent / name, cfg.get("origins", {}).get(name)
+        if init_cfg is None:
+            continue
+        config_file, last = folder / "config.json", folder / "last.pth"
+        saved_cfg = (
+            json.loads(config_file.read_text(encoding="utf-8"))
+            if config_file.is_file()
+            else init_cfg
+        )
+        if changed := config_difference(saved_cfg, init_cfg, whole_run=True):
+            raise ConfigError(
+                f"train.init: {folder} was trained with a different {changed}. Move that folder "
+                "away, or use a --work-dir in another folder."
+            )
+        if not last.is_file() or (
+            checkpoint.load(last).get("iteration") != init_cfg["train"]["iterations"]
+        ):
+            yield name, folder, init_cfg
+
+
+def check_resumable(
+    state: Mapping[str, Any], file: Path, cfg: Mapping[str, Any], work_dir: Path
+) -> str:
+    """Check that a run can resume from a checkpoint.
+
+    Args:
+        state: contents of the checkpoint.
+        file: its path, for messages.
+        cfg: resolved config of the run.
+        work_dir: folder of the run.
+
+    Returns:
+        A line on how the learning rate changes on resuming; empty if the schedule is the same.
+
+    Raises:
+        ConfigError: the checkpoint holds only weights, is past the end, or belongs to another run.
+    """
+    if "optimizer" not in state:
+        raise ConfigError(f"{file} holds weights only. Resume from last.pth.")
+    iteration, max_iters = state["iteration"], parse_section(cfg, "train").iterations
+    if iteration > max_iters:
+        raise ConfigError(
+            f"{file} is at iteration {iteration}, beyond train.iterations={max_iters}. "
+            "Raise train.iterations."
+        )
+    try:
+        saved_cfg = translate_config(json.loads(state["config"]))
+        changed = config_difference(saved_cfg, cfg, whole_run=False)
+        old_schedule = dict(saved_cfg.get("train") or {}).get("lr_factors", ())
+        new_schedule = dict(cfg.get("train") or {}).get("lr_factors", ())
+        old_factor = lr_factor(old_schedule, iteration)
+        new_factor = lr_factor(new_schedule, iteration)
+    except (TypeError, ValueError, LookupError, RecursionError) as error:
+        raise ConfigError(f"{file} holds a config that cannot be read: {error}.") from error
+    if changed:
+        raise ConfigError(
+            f"{file} was trained with a different {changed}. Resume with its own config "
+            f"({work_dir}/config.json), or start a new run in another --work-dir."
+        )
+    if json.dumps(old_schedule) == json.dumps(new_schedule):
+        return ""
+    return (
+        f"train.lr_factors was {old_schedule} up to iteration {iteration}; from there on the "
+        f"learning rate is multiplied by {new_factor:g} instead of {old_factor:g}"
+    )
+
+
+def check_optimizer_state(
+    state: Mapping[str, Any], pipeline: Any, settings: Train, file: str
+) -> None:
+    """Check the optimizer state of a checkpoint against the parameters of a pipeline.
+
+    Raises:
+        ConfigError: the groups differ, or a tensor is missing or of another shape or type.
+    """
+    groups = {name: list(params) for name, params in pipeline.parameter_groups().items()}
+    saved_sizes = [(group.get("name"), len(group["params"])) for group in state["param_groups"]]
+    if not matches_groups(saved_sizes, [(name, len(params)) for name, params in groups.items()]):
+        raise ConfigError(f"{file}: its optimizer has other parameter groups than the model.")
+    parameters = dict(enumerate(p for params in groups.values() for p in params))
+    for index, moments in state["state"].items():
+        parameter = parameters.get(index, torch.tensor([]))
+        names = ("momentum",) if settings.muon and parameter.ndim == 4 else checkpoint.MOMENTS
+        expected = {**dict.fromkeys(names, parameter), "step": torch.tensor(0.0)}
+        checkpoint.check_state_dict(moments, expected, f"{file}, optimizer, parameter {index}")

@@ -1,0 +1,125 @@
+"""The folder of a run: naming, locking and resuming it, and loading its model."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import torch
+from mmengine.dist import get_dist_info
+from torch import distributed as dist
+
+from registry.build import build_model
+from registry.config.loader import config_name
+from registry.errors import ConfigError
+from registry.io import checkpoint
+from registry.io.atomic import atomic_write
+from registry.io.locks import exclusive_lock
+from registry.runtime import shell
+from registry.runtime.device import select_device
+
+
+def default_work_dir(config: str | Path) -> Path:
+    """Return ``work_dirs/NAME`` for a config; for the config.json of a run, its folder."""
+    path = Path(config)
+    return path.parent if path.suffix == ".json" else Path("work_dirs") / config_name(path)
+
+
+@contextlib.contextmanager
+def lock_work_dir(work_dir: Path) -> Iterator[None]:
+    """Lock a run's folder against other runs; the first process holds the lock for all.
+
+    Raises:
+        ConfigError: another run is writing there; in all processes.
+        OSError: the folder cannot be written; in all processes.
+    """
+    rank, world_size = get_dist_info()
+    errors: list[Exception | None] = [None]
+    with contextlib.ExitStack() as stack:
+        if rank == 0:
+            message = (
+                f"another training is writing in '{work_dir}' ({{}}). Wait for it, or give another "
+                "--work-dir."
+            )
+            try:
+                stack.enter_context(exclusive_lock(work_dir / ".claim", message))
+            except (ConfigError, OSError) as error:
+                errors = [error]
+        if world_size > 1:
+            dist.broadcast_object_list(errors)
+        if errors[0] is not None:
+            raise errors[0]
+        yield
+
+
+def find_resume_checkpoint(work_dir: Path, resume: str | Path | None) -> Path | None:
+    """Return the checkpoint to start from, if any.
+
+    Raises:
+        ConfigError: the folder holds a run that would be replaced.
+    """
+    last = work_dir / "last.pth"
+    if resume == "auto":
+        return last if last.is_file() else None
+    if resume is None:
+        if last.is_file():
+            raise ConfigError(
+                f"{work_dir} already holds a run. Add --resume (in Python: resume='auto') to "
+                "continue it, give another --work-dir, or move it away."
+            )
+        return None
+    start = Path(resume)
+    if last.is_file() and start.parent.resolve() != work_dir.resolve():
+        raise ConfigError(
+            f"{work_dir} already holds a run, which --resume without a file continues. To continue "
+            f"{start}, give a --work-dir of its own."
+        )
+    return start
+
+
+def resume_command(
+    config: str | Path, work_dir: str | Path, *flags: str, options: Sequence[str] = ()
+) -> str:
+    """Return the command that resumes a run, quoted for the shell.
+
+    Args:
+        config: as it was given.
+        work_dir: of the run.
+        flags: other flags of the command that started it, such as ``--amp``.
+        options: its ``--cfg-options``.
+
+    Example:
+        >>> resume_command("mice.py", "runs/1", options=["image_size=32"])
+        'keypoint-zoo train mice.py --work-dir runs/1 --resume --cfg-options image_size=32'
+    """
+    command = [
+        "keypoint-zoo",
+        "train",
+        str(config),
+        "--work-dir",
+        str(work_dir),
+        *flags,
+        "--resume",
+    ]
+    return shell.join([*command, "--cfg-options", *options] if options else command)
+
+
+def save_config(cfg: Mapping[str, Any], work_dir: Path) -> None:
+    """Write ``config.json``, which is enough to rebuild the model."""
+    with atomic_write(work_dir / "config.json") as temporary:
+        temporary.write_text(json.dumps(cfg, indent=2) + "\n", encoding="utf-8")
+
+
+def load_pipeline(cfg: Mapping[str, Any], file: str | Path) -> Any:
+    """Build the pipeline of a resolved config in evaluation mode, with weights of a checkpoint.
+
+    Raises:
+        ConfigError: the checkpoint is missing, unreadable, or belongs to another model.
+    """
+    pipeline = build_model(cfg, to_fill=True)
+    checkpoint.load_submodule(pipeline, checkpoint.load(file), "pipeline", str(file))
+    pipeline = pipeline.eval().to(memory_format=torch.channels_last)
+    return pipeline.to(select_device())
