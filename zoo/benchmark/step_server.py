@@ -1,4 +1,4 @@
-"""Training steps of a config on request, so that another program can be timed in turns with it."""
+"""Training steps on request, so that another program can be timed alternately with a config."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from registry.runtime.device import fast_bfloat16, select_device, synchronize
 from registry.training.activation_checkpoint import enable_checkpointing
 from registry.training.step import TrainModule, build_optim_wrapper, build_optimizer, run_train_step
 
-NEVER = 2**31  # more steps than anybody asks for
+MAX_ITERATIONS = 2**31  # the data loader must not run out
 
 
 class StepServer:
@@ -39,15 +39,17 @@ class StepServer:
         if settings.checkpointing:
             enable_checkpointing(self.trainee.pipeline)
         optimizer = build_optimizer(self.trainee.pipeline, settings)
-        self.stepper = build_optim_wrapper(optimizer, settings)
+        self.optim_wrapper = build_optim_wrapper(optimizer, settings)
         batch = {"batch_size": settings.batch_size, "seed": settings.seed}
-        loader = train_loader(LazyDatasets(data), iterations=NEVER, **batch, rank=0, ranks=1)
+        loader = train_loader(
+            LazyDatasets(data), iterations=MAX_ITERATIONS, **batch, rank=0, ranks=1
+        )
         self.batches = iter(loader)
         keep_freed_memory(not settings.checkpointing)
         self.idle = self._memory()
 
     def info(self) -> dict[str, Any]:
-        """Return what is trained on what."""
+        """Return the number of parameters, batch size, dtype, device, threads and torch version."""
         amp = self.settings.amp and fast_bfloat16(self.device)
         return {
             "parameters": sum(p.numel() for p in self.trainee.parameters() if p.requires_grad),
@@ -59,19 +61,19 @@ class StepServer:
         }
 
     def time(self, count: str = "1") -> dict[str, list[float]]:
-        """Take so many steps; return the seconds of each, and of the processor, without loading."""
-        seconds, processor = [], []
+        """Run ``count`` steps; return the wall and CPU seconds of each, excluding data loading."""
+        wall_seconds, cpu_seconds = [], []
         for _ in range(int(count)):
             data = next(self.batches)
-            start = time.perf_counter(), time.process_time()
-            run_train_step(self.trainee, data, self.stepper)
+            wall_start, cpu_start = time.perf_counter(), time.process_time()
+            run_train_step(self.trainee, data, self.optim_wrapper)
             synchronize(self.device)
-            seconds.append(time.perf_counter() - start[0])
-            processor.append(time.process_time() - start[1])
-        return {"seconds": seconds, "processor_seconds": processor}
+            wall_seconds.append(time.perf_counter() - wall_start)
+            cpu_seconds.append(time.process_time() - cpu_start)
+        return {"seconds": wall_seconds, "processor_seconds": cpu_seconds}
 
     def flops(self) -> dict[str, int]:
-        """Take a step; return its floating-point operations in convolutions and products."""
+        """Run one step; return its FLOPs in convolutions and matrix products."""
         with FlopCounterMode(display=False) as counter:
             self.time()
         return {"flops": counter.get_total_flops()}
@@ -92,16 +94,19 @@ class StepServer:
         return unit * resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
 
 
-def handle_requests(steps: StepServer, requests: Iterable[str]) -> Iterator[dict[str, Any]]:
-    """Answer lines such as ``time 5``, until ``quit``; mistakes are answered too."""
-    known: dict[str, Callable[..., dict[str, Any]]] = {
-        "info": steps.info, "time": steps.time, "flops": steps.flops, "peak": steps.peak,
-    }  # fmt: skip
+def handle_requests(server: StepServer, requests: Iterable[str]) -> Iterator[dict[str, Any]]:
+    """Answer lines such as ``time 5``, until ``quit``; an invalid line gets an error reply."""
+    handlers: dict[str, Callable[..., dict[str, Any]]] = {
+        "info": server.info,
+        "time": server.time,
+        "flops": server.flops,
+        "peak": server.peak,
+    }
     for line in requests:
-        word, *values = line.split() or [""]
-        if word == "quit":
+        command, *arguments = line.split() or [""]
+        if command == "quit":
             return
         try:
-            yield known[word](*values)
+            yield handlers[command](*arguments)
         except (KeyError, TypeError, ValueError):
             yield {"error": f"{line.strip()!r} is not one of: info, time N, flops, peak, quit"}

@@ -1,6 +1,6 @@
-"""Speed measured side by side in one run: every variant once per round, then medians.
+"""Timing variants side by side: each runs once per round, and the medians are reported.
 
-This way a machine whose speed drifts affects all variants alike. Compare only figures of one run.
+A machine whose speed drifts thus affects all variants alike. Compare only timings of one call.
 """
 
 from __future__ import annotations
@@ -24,15 +24,32 @@ Variants = dict[str, Callable[[], Any]]
 
 
 @dataclass(frozen=True, slots=True)
+class Setup:
+    """The settings of a benchmark.
+
+    Attributes:
+        device: ``cpu`` or ``cuda``.
+        batch: batch size; None for 4 in training and 8 in inference.
+        bfloat16: also run the networks under autocast.
+        compile: also time heatmaps and inference under ``torch.compile``, which needs a compiler.
+    """
+
+    device: str
+    batch: int | None = None
+    bfloat16: bool = False
+    compile: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class Timing:
     """What one variant costs.
 
     Attributes:
-        seconds, processor: medians of wall and of processor time.
-        mib: the most memory that its own tensors take at a time; without compiling.
+        seconds, processor: median wall time and CPU time, in seconds.
+        mib: peak memory of the tensors that it allocates, in MiB; measured without compiling.
         gflop: floating-point operations in convolutions and products, in billions.
-        difference: largest difference of its results from those of the first variant, relative to
-            their largest; None if it returns none.
+        difference: maximum difference between its results and those of the first variant, relative
+            to the largest of those; None if it returns no tensors.
     """
 
     seconds: float
@@ -42,73 +59,76 @@ class Timing:
     difference: float | None
 
     def speed(self, device: str) -> float:
-        """Return GFLOP per second; on a CPU, of its own time, whatever else runs there."""
+        """Return GFLOP per second; on a CPU per CPU second, so that other load does not count."""
         return self.gflop / (self.processor if device == "cpu" else self.seconds)
 
 
 def time_variants(variants: Variants, rounds: int, device: str) -> dict[str, Timing]:
     """Return what each variant costs, after two rounds that count operations and memory."""
     seconds: dict[str, list[tuple[float, float]]] = {name: [] for name in variants}
-    first, rest = None, {}
+    reference = None
+    costs = {}
     for name, run in variants.items():
         with FlopCounterMode(display=False) as counter:
             run()
-        # apart: the counter keeps tensors alive that checkpointing would free
-        with _Tensors() as tensors:  # type: ignore[no-untyped-call]
+        # a separate pass: the counter keeps tensors alive that checkpointing would free
+        with _MemoryTracker() as tracker:  # type: ignore[no-untyped-call]
             result = run()
-        first = result if first is None else first
-        rest[name] = (
-            tensors.peak / 2**20,
+        reference = result if reference is None else reference
+        costs[name] = (
+            tracker.peak / 2**20,
             counter.get_total_flops() / 1e9,
-            _difference(result, first),
+            _relative_difference(result, reference),
         )
     for _ in range(rounds):
         for name, run in variants.items():
-            start = time.perf_counter(), time.process_time()
+            wall_start, cpu_start = time.perf_counter(), time.process_time()
             run()
             synchronize(device)
-            now = time.perf_counter(), time.process_time()
-            seconds[name].append((now[0] - start[0], now[1] - start[1]))
-    found = {}
+            wall_end, cpu_end = time.perf_counter(), time.process_time()
+            seconds[name].append((wall_end - wall_start, cpu_end - cpu_start))
+    timings = {}
     for name, values in seconds.items():
-        wall, processor = (statistics.median(each) for each in zip(*values))
-        found[name] = Timing(wall, processor, *rest[name])
-    return found
+        wall, cpu = (statistics.median(column) for column in zip(*values))
+        timings[name] = Timing(wall, cpu, *costs[name])
+    return timings
 
 
-class _Tensors(TorchDispatchMode):  # type: ignore[no-untyped-call]
-    """Counts the bytes of the tensors that are made, as long as they live.
+class _MemoryTracker(TorchDispatchMode):  # type: ignore[no-untyped-call]
+    """Tracks the bytes of the tensors allocated under it, for as long as they live.
 
     The size of the process would also depend on the holes that other variants left in its heap.
     """
 
-    now = peak = 0
+    current = peak = 0
 
     def __torch_dispatch__(self, func: Any, types: Any, args: Any = (), kwargs: Any = None) -> Any:
         result = func(*args, **(kwargs or {}))
-        given = _storages((args, kwargs))
-        for key, storage in _storages(result).items():
-            if key not in given:
+        inputs = _get_storages((args, kwargs))
+        for key, storage in _get_storages(result).items():
+            if key not in inputs:
                 self._add(storage.nbytes())
                 weakref.finalize(storage, self._add, -storage.nbytes())
         return result
 
     def _add(self, size: int) -> None:
-        self.now += size
-        self.peak = max(self.peak, self.now)
+        self.current += size
+        self.peak = max(self.peak, self.current)
 
 
-def _storages(values: Any) -> dict[int, torch.UntypedStorage]:
-    found = (one.untyped_storage() for one in tree_leaves(values) if isinstance(one, torch.Tensor))
-    return {id(storage): storage for storage in found}
+def _get_storages(values: Any) -> dict[int, torch.UntypedStorage]:
+    storages = (
+        leaf.untyped_storage() for leaf in tree_leaves(values) if isinstance(leaf, torch.Tensor)
+    )
+    return {id(storage): storage for storage in storages}
 
 
-def _difference(result: Any, first: Any) -> float | None:
-    """Compare the tensors that two variants return."""
-    if not isinstance(result, tuple) or not isinstance(first, tuple):
+def _relative_difference(result: Any, reference: Any) -> float | None:
+    """Return the maximum relative difference between the tensors of two variants."""
+    if not isinstance(result, tuple) or not isinstance(reference, tuple):
         return None
-    apart = [float((a - b).abs().max() / b.abs().max()) for a, b in zip(result, first)]
-    return max(apart)
+    differences = [float((a - b).abs().max() / b.abs().max()) for a, b in zip(result, reference)]
+    return max(differences)
 
 
 def convolution_peak(device: str) -> float:

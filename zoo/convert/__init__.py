@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 VGG = "colorization-vgg16"
 
-# whose code wrote the file -> what the file must be
+# official code base -> the checkpoint that it writes
 SOURCES: dict[str, str] = {
     "autolink": "a .ckpt of PyTorch Lightning, with the state_dict of the whole model",
     "bkind": "a checkpoint with the state dict of the whole model as state_dict",
@@ -49,7 +49,7 @@ def convert(
     Critics and priors, which only training needs, are left out; everything else must fit exactly.
 
     Args:
-        source: whose code wrote the file, one of ``SOURCES``.
+        source: the code base that wrote the file, one of ``SOURCES``.
         file: as described in ``SOURCES``.
         out: the folder to write; for ``colorization-vgg16`` the ``.safetensors`` file.
         license: of the weights, as granted by their owner; never guessed.
@@ -69,80 +69,87 @@ def convert(
     check_license(license, bool(options.get("license_text")) or source == VGG, source)
     file, out = Path(file), Path(out)
     if source == VGG:
-        return _write(load(source, file), out, license, options.get("overwrite", False))
+        return _write_safetensors(load(source, file), out, license, options.get("overwrite", False))
     from zoo.models.save import save
 
-    name, cfg, dataset = _config(source, config, file)
-    model = _filled(load(source, file), cfg, source, file)
-    read = getattr(_module(source), "files", lambda path: {"": path})(file).values()
-    sums = [f"{path.name} (sha256 {sha256(path.read_bytes()).hexdigest()})" for path in read]
-    base = f"converted from {', '.join(sums)}"
+    name, cfg, dataset = _resolve_config(source, config, file)
+    model = _build_with_weights(load(source, file), cfg, source, file)
+    list_files = getattr(
+        _import_converter(source), "files", None
+    )  # for checkpoints of several files
+    paths = list_files(file).values() if list_files else [file]
+    checksums = [f"{path.name} (sha256 {sha256(path.read_bytes()).hexdigest()})" for path in paths]
+    base = f"converted from {', '.join(checksums)}"
     training = {"dataset": dataset, "config": name, "base": base}
     return save(model, out, name=name, license=license, cfg=cfg, training=training, **options)
 
 
 def load(source: str, file: str | Path) -> dict[str, Tensor]:
-    """Return the tensors of an official file under the names of our components.
+    """Return the tensors of an official file, with the state-dict keys of this library.
 
     Raises:
         ConfigError: the file cannot be read, or belongs to another model.
     """
-    found: dict[str, Tensor] = _module(source).load(file)
-    return found
+    state: dict[str, Tensor] = _import_converter(source).load(file)
+    return state
 
 
-def _module(source: str) -> Any:
+def _import_converter(source: str) -> Any:
     return import_module(f"zoo.convert.{source.replace('-', '_')}")
 
 
-def _config(
+def _resolve_config(
     source: str, config: str | Path | None, file: Path
 ) -> tuple[str, dict[str, Any], str | None]:
-    """Return name, resolved config and data set of the model that the weights are for."""
+    """Return the name, resolved config and dataset of the model that the weights are for."""
     from registry import load_config
     from zoo.catalog import index
 
-    rows = [row for row in index.all_entries().values() if row.converter == source]
+    entries = [entry for entry in index.all_entries().values() if entry.converter == source]
     if config is None:
         if source == "keypointgan":  # one file is a regressor, a folder the whole model
-            rows = [row for row in rows if row.name.endswith("-regressor") == file.is_file()]
-        if len(rows) != 1:
-            names = ", ".join(row.name for row in rows)
+            entries = [
+                entry for entry in entries if entry.name.endswith("-regressor") == file.is_file()
+            ]
+        if len(entries) != 1:
+            names = ", ".join(entry.name for entry in entries)
             raise ConfigError(f"--config is missing. Give one of {names}, or a config file.")
-        config = rows[0].name
+        config = entries[0].name
     if Path(config).suffix in (".py", ".json"):
         name, path = Path(config).stem.replace("_", "-"), Path(config)
-        dataset = next((row.dataset for row in rows if row.name == name), None)
+        dataset = next((entry.dataset for entry in entries if entry.name == name), None)
         return name, load_config(path), dataset
-    row = index.find_entry(str(config))
-    if row.config is None:
-        raise ConfigError(f"'{row.name}' of {row.provider} has no config. Give a config file.")
-    return row.name, load_config(row.config, row.options), row.dataset
+    entry = index.find_entry(str(config))
+    if entry.config is None:
+        raise ConfigError(f"'{entry.name}' of {entry.provider} has no config. Give a config file.")
+    return entry.name, load_config(entry.config, entry.options), entry.dataset
 
 
-def _filled(found: dict[str, Tensor], cfg: dict[str, Any], source: str, file: Path) -> Any:
+def _build_with_weights(
+    state: dict[str, Tensor], cfg: dict[str, Any], source: str, file: Path
+) -> Any:
     """Return the config's model, without training-only parts, with strictly loaded weights."""
     from registry.build import build_model, resolve
     from registry.io import checkpoint
     from zoo.models import metadata
 
-    left_out = metadata.training_only_arguments(resolve(cfg["model"]["type"], "model"))
-    kept = {
+    training_only = metadata.training_only_arguments(resolve(cfg["model"]["type"], "model"))
+    weights = {
         f"pipeline.{key}": value
-        for key, value in found.items()
-        if key.split(".")[0] not in left_out
+        for key, value in state.items()
+        if key.split(".")[0] not in training_only
     }
     model = build_model({"model": metadata.inference_config(cfg["model"])}, to_fill=True)
-    for part, module in model.named_children():
-        if module.state_dict() and not any(key.startswith(f"pipeline.{part}.") for key in kept):
+    for name, module in model.named_children():
+        if module.state_dict() and not any(key.startswith(f"pipeline.{name}.") for key in weights):
             raise ConfigError(
-                f"{file} has no weights for model.{part}. For {source}, give {SOURCES[source]}."
+                f"{file} has no weights for model.{name}. For {source}, give {SOURCES[source]}."
             )
-    checkpoint.load_submodule(model, {"model": kept}, "pipeline", str(file))
+    checkpoint.load_submodule(model, {"model": weights}, "pipeline", str(file))
     return model.eval()
 
 
-def _write(state: dict[str, Tensor], out: Path, license: str, overwrite: bool) -> Path:
+def _write_safetensors(state: dict[str, Tensor], out: Path, license: str, overwrite: bool) -> Path:
     """Write a file of tensors, atomically."""
     if out.exists() and not overwrite:
         raise FileExistsError(f"'{out}' already exists. Give another --out.")
@@ -150,6 +157,6 @@ def _write(state: dict[str, Tensor], out: Path, license: str, overwrite: bool) -
         raise ConfigError(f"--out '{out}': {VGG} writes one file. Give --out NAME.safetensors.")
     from zoo.package.safetensors_io import to_bytes
 
-    with atomic_write(out, sync=True) as temporary:
-        temporary.write_bytes(to_bytes(state, {"license": license}))
+    with atomic_write(out, sync=True) as temp_path:
+        temp_path.write_bytes(to_bytes(state, {"license": license}))
     return out

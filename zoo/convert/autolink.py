@@ -11,7 +11,7 @@ from zoo.convert.torch_checkpoint import Rules, State, read_state_dicts, rename_
 
 RULES: dict[str, Rules] = {
     "model": {
-        r"encoder\.detector\.coord$": None,  # a grid
+        r"encoder\.detector\.coord$": None,  # a constant coordinate grid
         r"encoder\.detector\.conv\.([0-3])\.conv_res\.": r"encoder.downs.\1.short.",
         r"encoder\.detector\.conv\.([0-3])\.net\.": r"encoder.downs.\1.long.",
         r"encoder\.detector\.conv\.4\.net\.": "encoder.ups.0.",
@@ -29,10 +29,10 @@ RULES: dict[str, Rules] = {
 
 
 def convert(states: Mapping[str, Mapping[str, Tensor]]) -> State:
-    """Rename the state dict ``model``, with all networks. See :func:`official.rename_all`."""
+    """Rename the keys of the state dict ``model``, which holds all networks."""
     return rename_all(states, RULES, ("model",))
 
 
 def load(path: str | Path) -> State:
-    """Read an official ``.ckpt`` and convert it; raises like :func:`official.read`."""
+    """Read an official ``.ckpt`` and convert it; raises like :func:`read_state_dicts`."""
     return convert({"model": read_state_dicts(path, ("state_dict",))["state_dict"]})

@@ -13,10 +13,11 @@ from zoo.convert.torch_checkpoint import Rules, State, read_state_dicts, rename_
 NETWORKS = ("model",)
 
 
-def _stage(match: re.Match[str]) -> str:
-    """Return our name of a decoder layer: convolution, norm, ReLU, convolution, norm, ReLU."""
-    number, kind, which = match.groups()
-    return f"decoder.stages.{int(number) - 1}.{3 * (int(which) - 1) + (kind == 'bn')}."
+def _rename_decoder_layer(match: re.Match[str]) -> str:
+    """Rename a decoder layer; a stage is convolution, norm, ReLU, convolution, norm, ReLU."""
+    stage, layer_type, position = match.groups()
+    index = 3 * (int(position) - 1) + (layer_type == "bn")
+    return f"decoder.stages.{int(stage) - 1}.{index}."
 
 
 # names begin with "module." if several GPUs were used
@@ -29,17 +30,17 @@ RULES: dict[str, Rules] = {
         r"(?:module\.)?kptNet\.predict\.[012]\.": None,  # never used
         r"(?:module\.)?kptNet\.predict\.3\.5\.": "encoder.head.4.",
         r"(?:module\.)?kptNet\.predict\.3\.": "encoder.head.",
-        r"(?:module\.)?decoder\.layer(\d)\.(conv|bn)(\d)\.": _stage,
+        r"(?:module\.)?decoder\.layer(\d)\.(conv|bn)(\d)\.": _rename_decoder_layer,
         r"(?:module\.)?decoder\.conv_final\.": "decoder.last.",
     }
 }
 
 
 def convert(states: Mapping[str, Mapping[str, Tensor]]) -> State:
-    """Rename all; see :func:`official.rename_all`."""
+    """Rename the keys of the state dict ``model``; see :func:`rename_all`."""
     return rename_all(states, RULES, NETWORKS)
 
 
 def load(path: str | Path) -> State:
-    """Read an official checkpoint and convert it; raises like :func:`official.read`."""
+    """Read an official checkpoint and convert it; raises like :func:`read_state_dicts`."""
     return convert({"model": read_state_dicts(path, ("state_dict",))["state_dict"]})

@@ -17,7 +17,7 @@ from components.layers.pretrained.vgg import CONVS
 from registry.errors import ConfigError
 from zoo.convert.torch_checkpoint import State
 
-EPSILON = 1e-5
+BATCH_NORM_EPS = 1e-5
 
 
 def load(path: str | Path) -> State:
@@ -35,35 +35,35 @@ def load(path: str | Path) -> State:
         raise ConfigError(f"reading {path} needs h5py: pip install h5py.") from error
     try:
         with h5py.File(path, "r") as file:
-            found = _convolutions(file["data"])
+            state = _read_convolutions(file["data"])
     except (OSError, KeyError, ValueError, TypeError, AttributeError) as error:
         raise ConfigError(
             f"{path} is not the release's vgg16.caffemodel.h5: {error}. Download it again."
         ) from error
-    return found
-
-
-def _convolutions(data: Any) -> State:
-    state: State = {}
-    inputs = 1
-    for name, (index, multiple) in CONVS["vgg16"].items():
-        outputs = 64 * multiple
-        kernel = _array(data[name], "0", (outputs, inputs, 3, 3))
-        bias = _array(data[name], "1", (outputs,))
-        if f"batch_{name}" in data:
-            norm = data[f"batch_{name}"]
-            (factor,) = _array(norm, "2", (1,))
-            deviation = np.sqrt(EPSILON + _array(norm, "1", (outputs,)) / factor)
-            kernel = kernel / deviation[:, None, None, None]
-            bias = (bias - _array(norm, "0", (outputs,)) / factor) / deviation
-        state[f"features.{index}.weight"] = torch.from_numpy(kernel.astype(np.float32))
-        state[f"features.{index}.bias"] = torch.from_numpy(bias.astype(np.float32))
-        inputs = outputs
     return state
 
 
-def _array(group: Any, key: str, shape: tuple[int, ...]) -> Any:
-    stored = group[key]
-    if tuple(stored.shape) != shape:
-        raise ValueError(f"'{stored.name}' is {tuple(stored.shape)}, not {shape}")
-    return np.asarray(stored[()], np.float64)
+def _read_convolutions(data: Any) -> State:
+    state: State = {}
+    in_channels = 1
+    for name, (index, multiplier) in CONVS["vgg16"].items():
+        out_channels = 64 * multiplier
+        kernel = _read_array(data[name], "0", (out_channels, in_channels, 3, 3))
+        bias = _read_array(data[name], "1", (out_channels,))
+        if f"batch_{name}" in data:
+            norm = data[f"batch_{name}"]
+            (factor,) = _read_array(norm, "2", (1,))
+            std = np.sqrt(BATCH_NORM_EPS + _read_array(norm, "1", (out_channels,)) / factor)
+            kernel = kernel / std[:, None, None, None]
+            bias = (bias - _read_array(norm, "0", (out_channels,)) / factor) / std
+        state[f"features.{index}.weight"] = torch.from_numpy(kernel.astype(np.float32))
+        state[f"features.{index}.bias"] = torch.from_numpy(bias.astype(np.float32))
+        in_channels = out_channels
+    return state
+
+
+def _read_array(group: Any, key: str, shape: tuple[int, ...]) -> Any:
+    dataset = group[key]
+    if tuple(dataset.shape) != shape:
+        raise ValueError(f"'{dataset.name}' is {tuple(dataset.shape)}, not {shape}")
+    return np.asarray(dataset[()], np.float64)

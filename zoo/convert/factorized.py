@@ -59,17 +59,19 @@ def convert(states: Mapping[str, Mapping[str, Tensor]]) -> State:
     """
     if "model" not in states:
         raise ConfigError(f"there is no 'model' among the state dicts {', '.join(states)}.")
-    ours = rename(states.get("discriminator", {}), CRITIC, "discriminator")
-    left = dict(states["model"])
-    for part, (place, rules) in PARTS.items():
-        keys = [key for key in left if key.startswith(f"{part}.")]
-        own = {key.removeprefix(f"{part}."): left.pop(key) for key in keys}
-        ours |= {f"{place}.{key}": value for key, value in rename(own, rules, part).items()}
-    if left:
+    converted = rename(states.get("discriminator", {}), CRITIC, "discriminator")
+    remaining = dict(states["model"])
+    for part, (prefix, rules) in PARTS.items():
+        keys = [key for key in remaining if key.startswith(f"{part}.")]
+        part_state = {key.removeprefix(f"{part}."): remaining.pop(key) for key in keys}
+        converted |= {
+            f"{prefix}.{key}": value for key, value in rename(part_state, rules, part).items()
+        }
+    if remaining:
         raise ConfigError(
-            f"model: unexpected key '{next(iter(left))}'. The checkpoint is of another model."
+            f"model: unexpected key '{next(iter(remaining))}'. The checkpoint is of another model."
         )
-    return ours
+    return converted
 
 
 def load(path: str | Path) -> State:
@@ -81,13 +83,13 @@ def load(path: str | Path) -> State:
     Raises:
         ConfigError: the file cannot be read, or belongs to another model.
     """
-    found = unpickle(path, "a dictionary with the state dict of the model")
-    candidates = [found, *(found.values() if isinstance(found, Mapping) else ())]
+    checkpoint = unpickle(path, "a dictionary with the state dict of the model")
+    candidates = [checkpoint, *(checkpoint.values() if isinstance(checkpoint, Mapping) else ())]
     states: dict[str, State] = {}
     for candidate in filter(is_state_dict, candidates):
         state = {key.removeprefix("module."): value for key, value in candidate.items()}
-        for name, first in (("model", "shape_encoder."), ("discriminator", "layer0.")):
-            if name not in states and any(key.startswith(first) for key in state):
+        for name, key_prefix in (("model", "shape_encoder."), ("discriminator", "layer0.")):
+            if name not in states and any(key.startswith(key_prefix) for key in state):
                 states[name] = state
     if "model" not in states:
         raise ConfigError(

@@ -14,8 +14,8 @@ from zoo.convert.torch_checkpoint import Rules, State, read_state_dicts, rename_
 NETWORKS = ("kp_detector", "generator")  # and "discriminator", in most files
 
 
-def _critic(scale: str) -> str:
-    """Return our name of a scale's critic; scales are 1, 0-5, 0-25 ... (names cannot have dots)."""
+def _critic_prefix(scale: str) -> str:
+    """Return the key prefix of a scale's critic; official keys write 0.5 as 0-5."""
     scales = [str(0.5**i).replace(".", "-") for i in range(1, 8)]
     if scale not in ("1", *scales):
         raise ConfigError(
@@ -29,7 +29,7 @@ RULES: dict[str, Rules] = {
         r"predictor\.encoder\.down_blocks\.": "encoder.hourglass.downs.",
         r"predictor\.decoder\.up_blocks\.": "encoder.hourglass.ups.",
         r"(kp|jacobian)\.": r"\1.",
-        r"down\.": None,  # the Gaussian of the reduction
+        r"down\.": None,  # the constant Gaussian kernel of the anti-aliased downsampling
     },
     "generator": {
         r"dense_motion_network\.hourglass\.encoder\.down_blocks\.": "motion.hourglass.downs.",
@@ -45,23 +45,27 @@ RULES: dict[str, Rules] = {
     },
     "discriminator": {
         r"discs\.([\d-]+)\.down_blocks\.(\d+)\.(conv|norm)\.": lambda key: (
-            f"{_critic(key[1])}.{key[3]}s.{key[2]}."
+            f"{_critic_prefix(key[1])}.{key[3]}s.{key[2]}."
         ),
-        r"discs\.([\d-]+)\.conv\.": lambda key: f"{_critic(key[1])}.last.",
+        r"discs\.([\d-]+)\.conv\.": lambda key: f"{_critic_prefix(key[1])}.last.",
     },
 }
 
 
 def convert(states: Mapping[str, Mapping[str, Tensor]]) -> State:
-    """Rename all; merges the heads for logits and matrices. See :func:`official.rename_all`."""
-    ours = rename_all(states, RULES, NETWORKS)
-    for kind in ("weight", "bias"):
-        heads = [ours.pop(key) for key in (f"kp.{kind}", f"jacobian.{kind}") if key in ours]
+    """Rename all keys, and concatenate the heatmap and Jacobian heads; see :func:`rename_all`."""
+    converted = rename_all(states, RULES, NETWORKS)
+    for parameter in ("weight", "bias"):
+        heads = [
+            converted.pop(key)
+            for key in (f"kp.{parameter}", f"jacobian.{parameter}")
+            if key in converted
+        ]
         if heads:
-            ours[f"encoder.head.{kind}"] = torch.cat(heads)
-    return ours
+            converted[f"encoder.head.{parameter}"] = torch.cat(heads)
+    return converted
 
 
 def load(path: str | Path) -> State:
-    """Read an official ``.pth.tar`` and convert it; raises like :func:`official.read`."""
+    """Read an official ``.pth.tar`` and convert it; raises like :func:`read_state_dicts`."""
     return convert(read_state_dicts(path, NETWORKS))

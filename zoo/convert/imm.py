@@ -13,7 +13,7 @@ from registry.errors import ConfigError
 from zoo.convert import tensorflow_checkpoint
 from zoo.convert.torch_checkpoint import Rules, State, rename
 
-KINDS = {
+PARAMETER_NAMES = {
     "w": "weight",
     "b": "bias",
     "gamma": "weight",
@@ -23,29 +23,29 @@ KINDS = {
 }
 
 
-def _trunk(scope: str, place: str) -> Rules:
+def _trunk_rules(scope: str, prefix: str) -> Rules:
     """Return the rule for a trunk's convolutions and the norms that follow them.
 
-    The official code counts convolutions from 1; ours counts layers from 0: convolution, norm,
-    ReLU, and another one after every second block.
+    The official code counts convolutions from 1; this library counts layers from 0: convolution,
+    norm, ReLU, and one more layer after every second block.
     """
 
-    def layer(match: re.Match[str]) -> str:
-        before, kind = int(match[1]) - 1, match[2] or match[3]
-        index = 3 * before + before // 2 + (kind not in ("w", "b"))
-        return f"{place}.{index}.{KINDS[kind]}"
+    def rename_layer(match: re.Match[str]) -> str:
+        block, variable = int(match[1]) - 1, match[2] or match[3]
+        index = 3 * block + block // 2 + (variable not in ("w", "b"))
+        return f"{prefix}.{index}.{PARAMETER_NAMES[variable]}"
 
     names = "gamma|beta|moving_mean|moving_variance"
-    return {rf"{scope}/conv_(\d+)/(?:conv_\1/(w|b)|batch_normalization/({names}))$": layer}
+    return {rf"{scope}/conv_(\d+)/(?:conv_\1/(w|b)|batch_normalization/({names}))$": rename_layer}
 
 
 RULES: Rules = {
-    **_trunk("image_encoder/encoder", "appearance_encoder.layers"),
-    **_trunk("pose_encoder/encoder", "encoder.layers"),
-    r"pose_encoder/conv_1/conv_1/(w|b)$": lambda m: f"encoder.layers.27.{KINDS[m[1]]}",
-    **_trunk("renderer", "decoder.climb"),
+    **_trunk_rules("image_encoder/encoder", "appearance_encoder.layers"),
+    **_trunk_rules("pose_encoder/encoder", "encoder.layers"),
+    r"pose_encoder/conv_1/conv_1/(w|b)$": lambda m: f"encoder.layers.27.{PARAMETER_NAMES[m[1]]}",
+    **_trunk_rules("renderer", "decoder.climb"),
 }
-SLOT = r".*/Adam(_1)?$"  # of the optimizer
+OPTIMIZER_SLOT = r".*/Adam(_1)?$"  # Adam's moment estimates
 
 
 def convert(variables: Mapping[str, Tensor]) -> State:
@@ -54,9 +54,10 @@ def convert(variables: Mapping[str, Tensor]) -> State:
     Raises:
         ConfigError: a variable belongs to another model.
     """
-    ours = rename(variables, RULES, "model")
+    converted = rename(variables, RULES, "model")
     return {
-        key: v.permute(3, 2, 0, 1).contiguous() if v.ndim == 4 else v for key, v in ours.items()
+        key: value.permute(3, 2, 0, 1).contiguous() if value.ndim == 4 else value
+        for key, value in converted.items()
     }
 
 
@@ -73,13 +74,13 @@ def load(path: str | Path) -> State:
         ConfigError: a file cannot be read, or belongs to another model.
     """
 
-    def wanted(name: str) -> bool:
-        return name.startswith("model/") and not re.match(SLOT, name)
+    def is_model_variable(name: str) -> bool:
+        return name.startswith("model/") and not re.match(OPTIMIZER_SLOT, name)
 
-    arrays = tensorflow_checkpoint.read(path, wanted)
+    arrays = tensorflow_checkpoint.read(path, is_model_variable)
     if not arrays:
         raise ConfigError(
             f"{path} has no variables below 'model/'. The checkpoint is of another model."
         )
-    found = {name.removeprefix("model/"): torch.from_numpy(a) for name, a in arrays.items()}
-    return convert(found)
+    variables = {name.removeprefix("model/"): torch.from_numpy(a) for name, a in arrays.items()}
+    return convert(variables)

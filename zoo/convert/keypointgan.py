@@ -15,7 +15,7 @@ from registry.errors import ConfigError
 from zoo.convert.torch_checkpoint import Rules, State, is_state_dict, rename_all, unpickle
 
 
-def _stem(prefix: str) -> Rules:
+def _stem_rules(prefix: str) -> Rules:
     """Return the rules of a stem: four levels of two convolution-norm-ReLU blocks, and a head."""
     return {
         r"model\.24\.": f"{prefix}.head.",
@@ -33,12 +33,12 @@ RULES: dict[str, Rules] = {
         r"decoder\.blocks\.(\d+)\.(\d+)\.": lambda m: f"encoder.climb.{m[1]}.{int(m[2]) - 1}.",
     },
     "G_B": {
-        **{rf"encoder\.{k}": v for k, v in _stem("decoder.pose_encoder").items()},
-        **{rf"encoder_cond\.{k}": v for k, v in _stem("appearance_encoder").items()},
+        **{rf"encoder\.{k}": v for k, v in _stem_rules("decoder.pose_encoder").items()},
+        **{rf"encoder_cond\.{k}": v for k, v in _stem_rules("appearance_encoder").items()},
         r"decoder\.model\.": "decoder.climb.",
     },
-    "regressor": _stem("bottleneck.encoder"),
-    "offline_regressor": _stem("reference_bottleneck.encoder"),
+    "regressor": _stem_rules("bottleneck.encoder"),
+    "offline_regressor": _stem_rules("reference_bottleneck.encoder"),
     "D_A": {r"net_(\d)\.model\.": r"prior.critic.scales.\1."},
 }
 
@@ -64,22 +64,22 @@ def files(path: str | Path) -> dict[str, Path]:
         ConfigError: there are no such files, or two of one network.
     """
     path = Path(path)
-    found: dict[str, Path] = {}
+    paths: dict[str, Path] = {}
     for file in sorted(path.iterdir()) if path.is_dir() else [path]:
         match = re.fullmatch(rf"\w+?_net_({'|'.join(RULES)})\.pth", file.name)
-        if match and match[1] in found:
+        if match and match[1] in paths:
             raise ConfigError(
-                f"{path} has {found[match[1]].name} and {file.name}. Give a folder with one file "
+                f"{path} has {paths[match[1]].name} and {file.name}. Give a folder with one file "
                 "per network."
             )
         if match:
-            found[match[1]] = file
-    if not found:
+            paths[match[1]] = file
+    if not paths:
         raise ConfigError(
             f"'{path}' does not hold networks of KeypointGAN. Give a folder with "
             f"ITERATION_net_NAME.pth for the names {', '.join(RULES)}, or one such file."
         )
-    return found
+    return paths
 
 
 def load(path: str | Path) -> State:

@@ -36,11 +36,11 @@ RULES: dict[str, Rules] = {
 
 
 def convert(states: Mapping[str, Mapping[str, Tensor]]) -> State:
-    """Rename all; kernels over one frame lose that axis. See :func:`official.rename_all`."""
-    ours = rename_all(states, RULES, NETWORKS)
-    return {key: value.squeeze(2) if value.ndim == 5 else value for key, value in ours.items()}
+    """Rename all keys, and squeeze the time axis of 3D kernels; see :func:`rename_all`."""
+    converted = rename_all(states, RULES, NETWORKS)
+    return {key: value.squeeze(2) if value.ndim == 5 else value for key, value in converted.items()}
 
 
 def load(path: str | Path) -> State:
-    """Read an official ``.pth.tar`` and convert it; raises like :func:`official.read`."""
+    """Read an official ``.pth.tar`` and convert it; raises like :func:`read_state_dicts`."""
     return convert(read_state_dicts(path, NETWORKS))

@@ -15,23 +15,23 @@ from registry.errors import ConfigError
 from registry.io.external_weights import read_weights
 
 State = dict[str, Tensor]
-# pattern of the beginning of a key -> what replaces it; None drops the key
+# regular expression for the start of a key -> its replacement; None drops the key
 Rules = Mapping[str, str | Callable[[re.Match[str]], str] | None]
 
 
-def unpickle(path: str | Path, what: str) -> Any:
+def unpickle(path: str | Path, expected: str) -> Any:
     """Return what ``torch.save`` wrote, without running any code in the file.
 
     Args:
         path: the file.
-        what: the dictionary that it should hold, for errors.
+        expected: description of the dictionary that it should hold, for error messages.
 
     Raises:
         ConfigError: the file does not exist, needs pickled code, or is of another kind.
     """
     if not Path(path).is_file():
         raise ConfigError(f"there is no file '{path}'. Give the official checkpoint.")
-    if _is_bomb(Path(path)):
+    if _is_zip_bomb(Path(path)):
         raise ConfigError(
             f"{path} is not a checkpoint: its records are compressed, or stated to be larger than "
             "the file. Download it again."
@@ -39,36 +39,36 @@ def unpickle(path: str | Path, what: str) -> Any:
     try:
         return read_weights(path)
     except Exception as error:
-        if "weights only" in str(error).lower():  # torch advises how to load it nevertheless
-            found = re.search(r"\bGLOBAL (\S+)", str(error))
-            asked = f" (it asks for '{found[1][:80]}')" if found else ""
-            text = (
-                f"holds more than plain tensors{asked}, and code in a file is not run. Ask its "
-                f"publisher for {what} alone."
+        if "weights only" in str(error).lower():  # torch's own message suggests unsafe loading
+            match = re.search(r"\bGLOBAL (\S+)", str(error))
+            detail = f" (it asks for '{match[1][:80]}')" if match else ""
+            problem = (
+                f"holds more than plain tensors{detail}, and code in a file is not run. Ask its "
+                f"publisher for {expected} alone."
             )
         else:
             reason = (str(error).splitlines() or ["no details"])[0]
-            text = (
+            problem = (
                 f"is not a checkpoint ({type(error).__name__}: {reason:.200}). Download it again."
             )
-        raise ConfigError(f"{path} {text}") from error
+        raise ConfigError(f"{path} {problem}") from error
 
 
-def _is_bomb(path: Path) -> bool:
-    """Return whether a file of torch would become larger when read; it writes records plainly."""
+def _is_zip_bomb(path: Path) -> bool:
+    """Return whether a checkpoint would expand when read; ``torch.save`` never compresses."""
     try:
         with ZipFile(path) as archive:
             records = archive.infolist()
-    except Exception:  # older files are not zip files; torch judges damaged ones
+    except Exception:  # older files are not zip files; torch reports damaged ones
         return False
-    packed = any(record.compress_type != ZIP_STORED for record in records)
-    return packed or sum(record.file_size for record in records) > path.stat().st_size
+    compressed = any(record.compress_type != ZIP_STORED for record in records)
+    return compressed or sum(record.file_size for record in records) > path.stat().st_size
 
 
 def is_dense_tensor(value: Any) -> bool:
-    """Return whether this is a tensor with numbers in memory: not sparse, quantized or on meta."""
-    plain = isinstance(value, Tensor) and value.layout == torch.strided
-    return plain and value.device.type == "cpu" and not value.is_quantized
+    """Return whether this is a dense CPU tensor: not sparse, quantized or on the meta device."""
+    is_strided = isinstance(value, Tensor) and value.layout == torch.strided
+    return is_strided and value.device.type == "cpu" and not value.is_quantized
 
 
 def is_state_dict(value: Any) -> bool:
@@ -90,23 +90,23 @@ def read_state_dicts(path: str | Path, networks: Sequence[str]) -> dict[str, Sta
     Raises:
         ConfigError: the file does not exist, needs pickled code, or is of another kind.
     """
-    found = unpickle(path, f"the dictionary of its state dicts {', '.join(networks)}")
-    names = list(found) if isinstance(found, Mapping) else []
+    checkpoint = unpickle(path, f"the dictionary of its state dicts {', '.join(networks)}")
+    names = list(checkpoint) if isinstance(checkpoint, Mapping) else []
     for network in networks:
         if network not in names:
             raise ConfigError(
                 f"{path} has no '{network}'; it holds {', '.join(map(str, names)) or 'no networks'}"
                 f". An official checkpoint holds {', '.join(networks)}."
             )
-        if not is_state_dict(found[network]):
+        if not is_state_dict(checkpoint[network]):
             raise ConfigError(
                 f"{path}: '{network}' is not a state dict. It was saved by other code."
             )
-    return {name: dict(found[name]) for name in names if is_state_dict(found[name])}
+    return {name: dict(checkpoint[name]) for name in names if is_state_dict(checkpoint[name])}
 
 
 def rename(state: Mapping[str, Tensor], rules: Rules, network: str) -> State:
-    """Return ``state`` under our names.
+    """Return ``state`` with the keys of this library.
 
     Args:
         state: state dict of one official network.
@@ -123,9 +123,9 @@ def rename(state: Mapping[str, Tensor], rules: Rules, network: str) -> State:
             raise ConfigError(
                 f"{network}: unexpected key '{key}'. The checkpoint is of another model."
             )
-        new = rules[rule]
-        if new is not None:
-            renamed[re.sub(rule, new, key, count=1)] = value
+        replacement = rules[rule]
+        if replacement is not None:
+            renamed[re.sub(rule, replacement, key, count=1)] = value
     # spectral normalisation
     renamed = {
         re.sub(r"weight_([uv])$", r"parametrizations.weight.0.\1", key).replace(
@@ -133,29 +133,29 @@ def rename(state: Mapping[str, Tensor], rules: Rules, network: str) -> State:
         ): value
         for key, value in renamed.items()
     }
-    # the oldest checkpoints do not have the count of batches
+    # checkpoints of early torch versions lack num_batches_tracked
     for key in [key for key in renamed if key.endswith("running_mean")]:
         renamed.setdefault(key.replace("running_mean", "num_batches_tracked"), torch.tensor(0))
     return renamed
 
 
 def rename_all(
-    states: Mapping[str, Mapping[str, Tensor]], rules: Mapping[str, Rules], needed: Sequence[str]
+    states: Mapping[str, Mapping[str, Tensor]], rules: Mapping[str, Rules], required: Sequence[str]
 ) -> State:
-    """Return the state dicts of several networks under our names, merged into one.
+    """Rename the keys of several networks' state dicts, and merge them into one.
 
     Args:
         states: by official names; those without rules are left out.
         rules: for each network.
-        needed: networks that must be present.
+        required: networks that must be present.
 
     Raises:
         ConfigError: one is missing, or belongs to another model.
     """
-    ours: State = {}
+    merged: State = {}
     for network in rules:
         if network in states:
-            ours |= rename(states[network], rules[network], network)
-        elif network in needed:
+            merged |= rename(states[network], rules[network], network)
+        elif network in required:
             raise ConfigError(f"there is no '{network}' among the state dicts {', '.join(states)}.")
-    return ours
+    return merged

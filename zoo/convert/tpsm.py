@@ -10,11 +10,11 @@ from torch import Tensor
 
 from zoo.convert.torch_checkpoint import Rules, State, read_state_dicts, rename_all
 
-NETWORKS = ("kp_detector", "dense_motion_network", "inpainting_network")  # most: bg_predictor too
+NETWORKS = ("kp_detector", "dense_motion_network", "inpainting_network")  # bg_predictor is optional
 
 
-def _resnet(prefix: str, encoder: str, head: str) -> Rules:
-    """Return the rules of a ResNet-18 whose last layer is a part of its own here."""
+def _resnet_rules(prefix: str, encoder: str, head: str) -> Rules:
+    """Return the rules of a ResNet-18 whose last layer becomes a separate module, ``head``."""
     return {
         rf"{prefix}\.conv1\.": f"{encoder}.first.",
         rf"{prefix}\.bn1\.": f"{encoder}.norm.",
@@ -24,15 +24,15 @@ def _resnet(prefix: str, encoder: str, head: str) -> Rules:
 
 
 RULES: dict[str, Rules] = {
-    "kp_detector": _resnet("fg_encoder", "encoder", "bottleneck.head"),
-    "bg_predictor": _resnet("bg_encoder", "background.encoder", "background.head"),
+    "kp_detector": _resnet_rules("fg_encoder", "encoder", "bottleneck.head"),
+    "bg_predictor": _resnet_rules("bg_encoder", "background.encoder", "background.head"),
     "dense_motion_network": {
         r"hourglass\.encoder\.down_blocks\.": "motion.hourglass.downs.",
         r"hourglass\.decoder\.up_blocks\.": "motion.hourglass.ups.",
         r"maps\.": "motion.mask.",
         r"up\.": "motion.ups.",
         r"occlusion\.": "motion.occlusion.",
-        r"down\.": None,  # the Gaussian of the reduction
+        r"down\.": None,  # the constant Gaussian kernel of the anti-aliased downsampling
     },
     "inpainting_network": {
         r"first\.conv\.": "decoder.first.",
@@ -46,10 +46,10 @@ RULES: dict[str, Rules] = {
 
 
 def convert(states: Mapping[str, Mapping[str, Tensor]]) -> State:
-    """Rename all; the steps with dropout count from 0. See :func:`official.rename_all`."""
+    """Rename all keys, and start the dropout schedule at step 0; see :func:`rename_all`."""
     return {**rename_all(states, RULES, NETWORKS), "motion.share.done": torch.tensor(0)}
 
 
 def load(path: str | Path) -> State:
-    """Read an official ``.pth.tar`` and convert it; raises like :func:`official.read`."""
+    """Read an official ``.pth.tar`` and convert it; raises like :func:`read_state_dicts`."""
     return convert(read_state_dicts(path, NETWORKS))

@@ -1,4 +1,4 @@
-"""Scoring any model, on its own data or on those of a config."""
+"""Evaluating any model, on its own data or on the data of a config."""
 
 from __future__ import annotations
 
@@ -16,18 +16,14 @@ from zoo.catalog import index
 from zoo.catalog.references import parse_reference
 from zoo.experiments.label_free_scores import score_without_labels
 from zoo.models.load import best_device, get_architecture, load, open_run
-from zoo.package.reader import Package
+from zoo.models.model import Model
 
 Config = str | Path | Mapping[str, Any]
-OF_KEYPOINTS = ("metrics/regression", "metrics/keypoint_error")
-OURS = ("puppets", "video")  # in names of configs whose data no paper has
-NUMBERED = (
-    "eyes",
-    "activities",
-    "flip_pairs",
-    "landmarks",
-    "keypoints",
-)  # mean only their own data
+KEYPOINT_METRICS = ("metrics/regression", "metrics/keypoint_error")
+# configs with these words in their name use data that no paper has
+NON_PAPER_DATA = ("puppets", "video")
+# metric arguments that refer to the keypoints or activities of one particular dataset
+DATASET_SPECIFIC_ARGUMENTS = ("eyes", "activities", "flip_pairs", "landmarks", "keypoints")
 
 
 def score(
@@ -51,36 +47,36 @@ def score(
         data: another config, whose data are used instead; see ``registry.load_config``.
         options: dotted key -> value, applied to the config.
         device: where the model runs; None for a GPU if available.
-        without_labels: instead of the config's metrics, those of :func:`zoo.experiments.label_free_scores.score_without_labels`.
-        protocols: instead of the config's metrics, those that :func:`get_protocol_metrics` finds.
-        landmarks: folder that keeps landmarks, see :func:`registry.evaluation.evaluator.evaluate`.
+        without_labels: use :func:`score_without_labels` instead of the config's metrics.
+        protocols: use these metrics instead of the config's; see :func:`get_protocol_metrics`.
+        landmarks: folder in which predicted landmarks are cached, see :func:`evaluate`.
         launcher: none, pytorch (torchrun), slurm or mpi; its processes share the batches, and
             only the first one returns rows.
 
     Returns:
-        The rows of a metrics.json, see :func:`registry.evaluation.evaluator.evaluate`. Their ``selection``
-        is ``last`` or ``best`` for a run, otherwise the reference.
+        The rows of a metrics.json, see :func:`evaluate`. Their ``selection`` is ``last`` or
+        ``best`` for a run, otherwise the reference.
 
     Raises:
         ConfigError: the config is of another model, or its data are missing.
         ZooError: the model does not exist.
     """
-    rank, ranks = init_work_sharing(launcher)
+    rank, world_size = init_work_sharing(launcher)
     model = load(ref, device=device or best_device())
     reference = parse_reference(ref)
     run = open_run(reference.value) if reference.kind == "run" else None
     source: Config
-    given = dict(options or {})
+    overrides = dict(options or {})
     if config is not None:
         source = config
     elif run is not None:
         source = run.config
     else:
-        source, own = _own(model, ref, bool(data), given)
-        given = {**own, **given}
-    cfg = load_config(source, given, data=data)
-    mine = run.config if run is not None else _model_section(model.package)
-    _check_same(get_architecture(mine), get_architecture(cfg), ref, config)
+        source, training_overrides = _find_training_config(model, ref, bool(data), overrides)
+        overrides = {**training_overrides, **overrides}
+    cfg = load_config(source, overrides, data=data)
+    model_cfg = run.config if run is not None else _model_section(model)
+    _check_same_architecture(get_architecture(model_cfg), get_architecture(cfg), ref, config)
     if without_labels:
         return [] if rank else score_without_labels(model, cfg)
     if protocols:
@@ -89,123 +85,143 @@ def score(
             "metrics": get_protocol_metrics(protocols, cfg),
         }
     selection = run.checkpoint.stem if run is not None else str(ref)
-    folder = None if landmarks is None else Path(landmarks)
-    return evaluate(model, cfg, selection=selection, landmarks=folder, together=ranks > 1)
+    cache_dir = None if landmarks is None else Path(landmarks)
+    return evaluate(model, cfg, selection=selection, landmarks=cache_dir, together=world_size > 1)
 
 
 def get_protocol_metrics(protocols: Sequence[str], cfg: Mapping[str, Any]) -> dict[str, Any]:
-    """Return metrics of other configs by name.
+    """Return the metrics of other configs, by protocol name.
 
     Args:
         protocols: ``imm_bbc:accuracy`` is a metric of that config, ``imm_bbc`` all of them, and
-            ``all`` every different score of keypoints in a shipped config: those of the same data
-            and, from others, those that do not depend on which keypoint is which.
+            ``all`` every distinct keypoint metric of the shipped configs: those for the same test
+            data, and those for other data that do not refer to particular keypoints.
         cfg: resolved config of the model.
 
     Raises:
         ConfigError: there is no such config or metric.
     """
-    found: dict[str, Any] = {}
+    metrics: dict[str, Any] = {}
     for name in protocols:
         if name == "all":
-            found |= _every_protocol(cfg)
+            metrics |= _find_all_protocols(cfg)
             continue
         config, _, metric = name.partition(":")
-        known = parse_section(load_config(config), "evaluate").metrics
-        if metric and metric not in known:
-            hint = did_you_mean(metric, known)
+        available = parse_section(load_config(config), "evaluate").metrics
+        if metric and metric not in available:
+            hint = did_you_mean(metric, available)
             raise ConfigError(f"{config} has no metric '{metric}'.{hint}")
-        found |= {f"{config}:{key}": known[key] for key in ([metric] if metric else known)}
-    return found
+        metrics |= {
+            f"{config}:{key}": available[key] for key in ([metric] if metric else available)
+        }
+    return metrics
 
 
-def _every_protocol(cfg: Mapping[str, Any]) -> dict[str, Any]:
-    own = parse_section(cfg, "evaluate").metrics.values()
-    direct = any(metric["type"] == "metrics/keypoint_error" for metric in own)
-    test = _tested(cfg["data"])
-    found: dict[str, Any] = {}
-    # a name says more if it is that of a paper's data
-    for file in sorted(SHIPPED.glob("*.py"), key=_ours_last):
-        other = json.loads(json.dumps({k: v for k, v in run_path(str(file)).items() if k in KEYS}))
-        same = _tested(other["data"]) == test
-        for name, metric in other.get("evaluate", {}).get("metrics", {}).items():
+def _find_all_protocols(cfg: Mapping[str, Any]) -> dict[str, Any]:
+    """Return every distinct keypoint metric of the shipped configs that applies to ``cfg``."""
+    cfg_metrics = parse_section(cfg, "evaluate").metrics.values()
+    predicts_keypoints = any(metric["type"] == "metrics/keypoint_error" for metric in cfg_metrics)
+    test_data = _identify_test_data(cfg["data"])
+    metrics: dict[str, Any] = {}
+    # a metric is named after the first config that has it, preferably one for a paper's dataset
+    for file in sorted(SHIPPED.glob("*.py"), key=_papers_first):
+        sections = {key: value for key, value in run_path(str(file)).items() if key in KEYS}
+        other_cfg = json.loads(json.dumps(sections))  # tuples become lists
+        same_data = _identify_test_data(other_cfg["data"]) == test_data
+        for name, metric in other_cfg.get("evaluate", {}).get("metrics", {}).items():
             if metric["type"] == "metrics/keypoint_error":
-                applies = same and direct
+                applies = same_data and predicts_keypoints
             else:
-                applies = same or not any(key in metric for key in NUMBERED)
-            if metric["type"] in OF_KEYPOINTS and applies and metric not in found.values():
-                found[f"{file.stem}:{name}"] = metric
-    return found
+                applies = same_data or not any(key in metric for key in DATASET_SPECIFIC_ARGUMENTS)
+            if metric["type"] in KEYPOINT_METRICS and applies and metric not in metrics.values():
+                metrics[f"{file.stem}:{name}"] = metric
+    return metrics
 
 
-def _ours_last(file: Path) -> tuple[bool, str]:
-    return any(word in file.stem for word in OURS), file.stem
+def _papers_first(file: Path) -> tuple[bool, str]:
+    return any(word in file.stem for word in NON_PAPER_DATA), file.stem
 
 
-def _tested(data: Mapping[str, Any]) -> tuple[Any, Any]:
-    """Return type and place of the test data."""
+def _identify_test_data(data: Mapping[str, Any]) -> tuple[Any, Any]:
+    """Return the type and root of the test dataset."""
     test = data.get("test") or {}
     test = test.get("frame_dataset", test)
     return test.get("type"), test.get("root")
 
 
-def _own(
-    model: Any, ref: str | Path, has_data: bool, given: Mapping[str, Any]
+def _find_training_config(
+    model: Model, ref: str | Path, has_data: bool, overrides: Mapping[str, Any]
 ) -> tuple[Path, dict[str, Any]]:
     """Return the shipped config that a package was trained with, and what to override in it."""
-    entry, training = model.entry, model.package.config["training"]
-    names = {e.config.name: e.config for e in index.all_entries().values() if e.config is not None}
-    found = entry.config or names.get(str(training.get("config")))
-    if found is None:
+    assert model.package is not None  # only runs have none
+    entry = model.entry
+    training = model.package.config["training"]
+    configs = {
+        row.config.name: row.config
+        for row in index.all_entries().values()
+        if row.config is not None
+    }
+    config_file = entry.config or configs.get(str(training.get("config")))
+    if config_file is None:
         raise ConfigError(
             f"{ref} does not name a shipped config. Give the config that it was trained with: "
             f"keypoint-zoo evaluate CONFIG --checkpoint {ref}"
         )
     options = dict(training.get("overrides") or entry.options)
-    hidden = [key for key, value in options.items() if '"PATH"' in json.dumps(value)]
-    needed = [key for key in hidden if key.startswith(("data.test", "data.fit"))]
-    if needed and not has_data and needed[0] not in given:
+    redacted = [key for key, value in options.items() if '"PATH"' in json.dumps(value)]
+    required = [key for key in redacted if key.startswith(("data.test", "data.fit"))]
+    if required and not has_data and required[0] not in overrides:
         raise ConfigError(
             f"{ref} was measured on files whose path is not published. Give it with --cfg-options "
-            f"{needed[0]}=PATH, or give another config with --data."
+            f"{required[0]}=PATH, or give another config with --data."
         )
-    return found, {key: value for key, value in options.items() if key not in hidden}
+    return config_file, {key: value for key, value in options.items() if key not in redacted}
 
 
-def _model_section(package: Package) -> dict[str, Any]:
-    """Return the architecture of a package as the ``model`` section of a config.
+def _model_section(model: Model) -> dict[str, Any]:
+    """Return the architecture of a packaged model as the ``model`` section of a config.
 
     The stored architecture itself lacks arguments that were added to the library later.
     """
-    architecture = package.config["architecture"]
+    assert model.package is not None  # only runs have none
+    architecture = model.package.config["architecture"]
     return {"model": {"type": architecture["type"], **architecture["args"]}}
 
 
-def _check_same(
-    own: Mapping[str, Any], other: Mapping[str, Any], ref: str | Path, config: str | Path | None
+def _check_same_architecture(
+    model_architecture: Mapping[str, Any],
+    config_architecture: Mapping[str, Any],
+    ref: str | Path,
+    config: str | Path | None,
 ) -> None:
     """Check that a config is of this model: otherwise its untrained network is not a baseline.
 
     Raises:
-        ConfigError: they differ; the text names the first difference.
+        ConfigError: they differ; the message names the first difference.
     """
-    mine, theirs = (dict(_leaves(json.loads(json.dumps(node)))) for node in (own, other))
-    for key in dict.fromkeys((*mine, *theirs)):
-        here, there = mine.get(key, "nothing"), theirs.get(key, "nothing")
-        if here != there:
-            what = config or "its own config, with these options"
+    model_values = dict(_iter_leaves(json.loads(json.dumps(model_architecture))))
+    config_values = dict(_iter_leaves(json.loads(json.dumps(config_architecture))))
+    for key in dict.fromkeys((*model_values, *config_values)):
+        model_value, config_value = (
+            model_values.get(key, "nothing"),
+            config_values.get(key, "nothing"),
+        )
+        if model_value != config_value:
+            source = config or "its own config, with these options"
             advice = (
                 "Leave the config out to use the model's own, or change" if config else "Change"
             )
             raise ConfigError(
-                f"{ref} is not the model of {what}: {key.replace('args', 'model', 1)} is {here!r} "
-                f"in the model and {there!r} in the config. {advice} that place with --cfg-options."
+                f"{ref} is not the model of {source}: {key.replace('args', 'model', 1)} is "
+                f"{model_value!r} in the model and {config_value!r} in the config. {advice} that "
+                "place with --cfg-options."
             )
 
 
-def _leaves(node: Any, place: str = "") -> Iterator[tuple[str, Any]]:
+def _iter_leaves(node: Any, prefix: str = "") -> Iterator[tuple[str, Any]]:
+    """Yield the leaves of nested mappings with their dotted keys."""
     if isinstance(node, Mapping) and node:
         for key, value in node.items():
-            yield from _leaves(value, f"{place}.{key}".lstrip("."))
+            yield from _iter_leaves(value, f"{prefix}.{key}".lstrip("."))
     else:
-        yield place, node
+        yield prefix, node

@@ -1,4 +1,4 @@
-"""Scoring frames that another program drew: what it may see is written, what it drew is read."""
+"""Scoring frames predicted by another program: write its inputs to disk, read its outputs back."""
 
 from __future__ import annotations
 
@@ -23,98 +23,103 @@ from registry.evaluation.evaluator import evaluate
 def score_frames(
     config: str | Path, folder: Path, options: Mapping[str, Any] | None = None
 ) -> list[dict[str, Any]]:
-    """Score the images in a folder like those of a model of this config.
+    """Score the images in a folder as if a model of this config had predicted them.
 
-    Each test item has a folder in it, by name: ``seen`` holds the frames that are given, and
-    ``drawn`` those that follow them, as images in the order of their names. For a config without
-    forecasts, these are source and driving image, and the one that is drawn from them. Several
-    forecasts of the same frames have a folder each in ``drawn``.
+    Each test item has a subfolder of its name. In it, ``seen`` holds the context frames and
+    ``drawn`` the predicted frames, as images sorted by name. For a config that does not forecast,
+    ``seen`` holds the source and driving image, and ``drawn`` the reconstruction. Several sampled
+    forecasts of one item have a subfolder each in ``drawn``.
 
     Args:
-        config: whose test data and metrics of images are used.
-        folder: if it does not exist, it is made with everything that is given.
+        config: whose test data and image metrics are used.
+        folder: if it does not exist, it is created and filled with the inputs.
         options: dotted key -> value, applied to the config.
 
     Returns:
-        The rows of a metrics.json; none if the folder was made.
+        The rows of a metrics.json; empty if the folder was just created.
 
     Raises:
         ConfigError: there is no such config, or an image is missing or has another size.
     """
     cfg = load_config(config, options)
-    given = cfg["model"].get("seen")
+    context = cfg["model"].get("train_context")
     if folder.exists():
-        return evaluate(_Drawn(folder, given), cfg, selection=str(folder))
-    dataset, limits = (
-        LazyDatasets(parse_section(cfg, "data"))("test"),
-        parse_section(cfg, "evaluate"),
-    )
+        return evaluate(_StoredPredictions(folder, context), cfg, selection=str(folder))
+    dataset = LazyDatasets(parse_section(cfg, "data"))("test")
+    settings = parse_section(cfg, "evaluate")
     if dataset is None:
         raise ConfigError(f"{config} has no test data.")
-    part = folder.with_name(f"{folder.name}.part")  # an interrupted one is not taken for the whole
-    shutil.rmtree(part, ignore_errors=True)
-    for arrays in iter_batches(
-        dataset, evenly_spaced(len(dataset), limits.max_items), limits.batch_size
-    ):
+    # renamed at the end, so that an interrupted export is not mistaken for a complete one
+    staging = folder.with_name(f"{folder.name}.part")
+    shutil.rmtree(staging, ignore_errors=True)
+    indices = evenly_spaced(len(dataset), settings.max_items)
+    for arrays in iter_batches(dataset, indices, settings.batch_size):
         for i, name in enumerate(arrays["name"]):
-            if given:
-                shown = arrays["frames"][i, :given]
+            if context:
+                inputs = arrays["frames"][i, :context]
             else:
-                shown = [arrays["source"][i], arrays.get("driving", arrays["target"])[i]]
-            (part / name / "seen").mkdir(parents=True)
-            for number, image in enumerate(shown):
-                write_png(part / name / "seen" / f"{number:04d}.png", image.numpy())
-    part.rename(folder)
+                inputs = [arrays["source"][i], arrays.get("driving", arrays["target"])[i]]
+            (staging / name / "seen").mkdir(parents=True)
+            for index, image in enumerate(inputs):
+                write_png(staging / name / "seen" / f"{index:04d}.png", image.numpy())
+    staging.rename(folder)
     return []
 
 
-class _Drawn(nn.Module):
-    """Images on disk in place of a pipeline."""
+class _StoredPredictions(nn.Module):
+    """A stand-in for a pipeline, which reads its predictions from disk."""
 
     infers = frozenset(("frames", "render"))
 
-    def __init__(self, folder: Path, given: int | None) -> None:
+    def __init__(self, folder: Path, context: int | None) -> None:
         super().__init__()
-        self.folder, self.given = folder, given or 0
-        self.nothing = nn.Parameter(torch.zeros(()))  # tells the device
+        self.folder = folder
+        self.context = context or 0
+        self.device_marker = nn.Parameter(torch.zeros(()))  # the evaluator reads its device
 
     def baselines(self, untrained: Any) -> dict[str, Any]:
-        """Repeat the last frame that is given."""
+        """Return the baseline that repeats the last context frame, for forecasts."""
 
         def copy_last(batch: Batch) -> Outputs:
             frames = need(batch, "frames")
-            last, steps = frames[:, self.given - 1 : self.given], frames.shape[1] - self.given
+            last = frames[:, self.context - 1 : self.context]
+            steps = frames.shape[1] - self.context
             return Outputs(frames=last.expand(-1, steps, -1, -1, -1))
 
-        return {"copy_last": copy_last} if self.given else {}
+        return {"copy_last": copy_last} if self.context else {}
 
     def infer(self, batch: Batch) -> Outputs:
         """Read the images of a batch."""
-        true = (
-            need(batch, "frames")[:, self.given :] if self.given else need(batch, "target")[:, None]
-        )
+        if self.context:
+            target = need(batch, "frames")[:, self.context :]
+        else:
+            target = need(batch, "target")[:, None]
         names = need(batch, "name")
-        every = [self._samples(self.folder / name / "drawn", true.shape[1:]) for name in names]
-        if len({len(samples) for samples in every}) > 1:
+        per_item = [
+            self._read_samples(self.folder / name / "drawn", target.shape[1:]) for name in names
+        ]
+        if len({len(samples) for samples in per_item}) > 1:
             raise ConfigError(
                 f"{self.folder}: every item must have as many forecasts as the others."
             )
-        drawn = torch.from_numpy(np.stack(every)).movedim(-1, -3).to(true) / 255
-        if self.given:
-            return Outputs(frames=drawn[:, 0], extra={"samples": drawn[:, 1:]})
-        return Outputs(render=drawn[:, 0, 0])
+        predicted = torch.from_numpy(np.stack(per_item)).movedim(-1, -3).to(target) / 255
+        if self.context:
+            return Outputs(frames=predicted[:, 0], extra={"samples": predicted[:, 1:]})
+        return Outputs(render=predicted[:, 0, 0])
 
-    def _samples(self, place: Path, shape: Sequence[int]) -> Any:
-        """Return the forecasts (N, T, H, W, 3) in a folder, or in the folders in it."""
-        count, _, height, width = shape
-        inner = sorted(path for path in place.glob("*") if path.is_dir() and self.given)
-        found = []
-        for folder in inner or [place]:
+    def _read_samples(self, root: Path, shape: Sequence[int]) -> Any:
+        """Return the forecasts (N, T, H, W, 3) in a folder, or in its subfolders."""
+        num_frames, _, height, width = shape
+        subfolders = sorted(path for path in root.glob("*") if path.is_dir() and self.context)
+        samples = []
+        for folder in subfolders or [root]:
             images = [read_image(file) for file in sorted(folder.glob("*"))]
-            if len(images) != count or any(i.shape[:2] != (height, width) for i in images):
+            if len(images) != num_frames or any(
+                image.shape[:2] != (height, width) for image in images
+            ):
                 raise ConfigError(
-                    f"{folder} must hold {count} images of {width} x {height} pixels, and has "
+                    f"{folder} must hold {num_frames} images of {width} x {height} pixels, and has "
                     f"{len(images)}."
                 )
-            found.append(np.stack(images))
-        return np.stack(found)
+            samples.append(np.stack(images))
+        return np.stack(samples)

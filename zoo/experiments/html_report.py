@@ -1,4 +1,4 @@
-"""One page about a run or an entry: what it learned, how well, and what to change."""
+"""An HTML report on a run or a zoo entry: what it learned, its scores, and what to change."""
 
 from __future__ import annotations
 
@@ -8,137 +8,179 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from registry.config.loader import parse_section
+from registry.data.loader import LazyDatasets
 from registry.data.out_of_distribution import predict_command
 from registry.errors import ConfigError
 from registry.evaluation.evaluator import RIDGE
 from zoo.catalog.references import parse_reference
 from zoo.experiments.evaluate import score
-from zoo.experiments.result_tables import Table, html_image, html_page, html_table, write_text
+from zoo.experiments.html_pages import Table, html_image, html_page, html_table, write_text
 from zoo.formatting import format_number
 from zoo.models import locate as locate_module
 from zoo.models.load import open_run
 
 Row = Mapping[str, Any]
 
-# further figures of metrics/health, and what helps
-USELESS = {
+# failure counts of metrics/health -> advice
+HEALTH_ADVICE = {
     "dead": "that hardly move: {}. Train longer, or with fewer landmarks.",
     "duplicates": "that always lie on another one: {}. Use fewer landmarks.",
-    "on the background": "on the background: {}. Let the crop follow what moves: keypoint-zoo "
+    "on the background": "on the background: {}. Crop to the moving subject: keypoint-zoo "
     "prepare video.",
 }
-UNSTEADY = 1.0  # jitter per movement; landmarks that jump at random have 1.7
-LOOSE = 20.0  # % of chance, of metrics/equivariance
-PICTURES = {
-    "held_out.gif": "Landmarks on frames that it has not learned from",
-    "training_frames.gif": "Landmarks on frames that it has learned from",
-    "keypoints.png": "Annotated keypoints (rings) and those found, in the best, middle and worst "
+MAX_RELATIVE_JITTER = 1.0  # jitter per movement; landmarks that jump at random have 1.7
+MAX_EQUIVARIANCE_ERROR = 20.0  # of metrics/equivariance, in % of the chance level
+IMAGE_CAPTIONS = {
+    "held_out.gif": "Landmarks on held-out frames",
+    "training_frames.gif": "Landmarks on training frames",
+    "keypoints.png": "Annotated keypoints (rings) and predictions, in the best, middle and worst "
     "test frames",
     "curve.png": "Errors and losses over the iterations",
+}
+# images that are tiled with the model's square inputs -> the splits they show, by preference
+FRAME_IMAGES = {
+    "held_out.gif": ("test", "val"),
+    "training_frames.gif": ("train",),
+    "keypoints.png": ("test",),
 }
 
 
 def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[str]]:
-    """Write a page about a model; it needs no other file.
+    """Write a self-contained HTML report on a model.
 
     Args:
         ref: as for ``zoo.load``.
-        out: the file; None for ``report.html`` in the folder of the run, or in this one.
+        out: the file; None for ``report.html`` in the folder of the run, or else in the
+            working directory.
 
     Returns:
-        The file, and what the figures say.
+        The file, and the findings of :func:`diagnose`.
 
     Raises:
         ZooError, ConfigError: the model does not exist.
         OSError: the page cannot be written.
     """
     reference = parse_reference(ref)
+    aspect_ratios: dict[Path, float] = {}
     if reference.kind == "run":
         run = open_run(reference.value)
         folder = run.checkpoint.parent
-        title, facts = folder.resolve().name, _facts(run.config)
-        file, use = folder / "metrics.json", predict_command(ref, folder / "usual.json")
-        scores = json.loads(file.read_text(encoding="utf-8")) if file.is_file() else []
-        pictures = {folder / name: text for name, text in PICTURES.items()}
+        title = folder.resolve().name
+        summary = _describe_training(run.config)
+        command = predict_command(ref, folder / "usual.json")
+        metrics_file = folder / "metrics.json"
+        scores = (
+            json.loads(metrics_file.read_text(encoding="utf-8")) if metrics_file.is_file() else []
+        )
+        images = {folder / name: caption for name, caption in IMAGE_CAPTIONS.items()}
+        for name, splits in FRAME_IMAGES.items():
+            if (folder / name).is_file():
+                aspect_ratios[folder / name] = _frame_aspect_ratio(run.config, splits)
         for panel in sorted((folder / "panels").glob("*.png"))[-1:]:
-            pictures[panel] = "What the model makes on the way"
+            images[panel] = "Intermediate outputs of the model"
     else:
         package = locate_module.locate(ref).package
-        folder, title, facts = Path(), package.config["name"], _facts(package.config["training"])
-        use = predict_command(ref, package.config.get("usual"))
+        folder = Path()
+        title = package.config["name"]
+        summary = _describe_training(package.config["training"])
+        command = predict_command(ref, package.config.get("usual"))
         scores = [row for row in package.evaluation["results"] if row["origin"] == "ours"]
-        pictures = dict.fromkeys(sorted((package.root / "assets").glob("*.png")), "The model")
+        images = dict.fromkeys(sorted((package.root / "assets").glob("*.png")), "The model")
     try:
-        free = score(ref, without_labels=True)
-    except ConfigError:  # its data are not here
-        free = []
-    said = [*diagnose(scores, free)]
-    page = [f"<p>{html.escape(facts)}</p>", "<h2>In words</h2>"]
-    page += [f"<ul>{''.join(f'<li>{html.escape(line)}</li>' for line in said)}</ul>"]
-    for name, rows in {"Scores": scores, "Scores that need no annotation": free}.items():
+        label_free = score(ref, without_labels=True)
+    except ConfigError:  # its dataset is not on this machine
+        label_free = []
+    findings = [*diagnose(scores, label_free)]
+    page = [f"<p>{html.escape(summary)}</p>", "<h2>Findings</h2>"]
+    page += [f"<ul>{''.join(f'<li>{html.escape(line)}</li>' for line in findings)}</ul>"]
+    for name, rows in {"Scores": scores, "Label-free scores": label_free}.items():
         if rows:
-            page += [f"<h2>{name}</h2>", html_table(_table(rows))]
-    for picture, text in pictures.items():
-        if picture.is_file():
-            page += [f"<h2>{text}</h2>", html_image(picture, text)]
-    page += ["<h2>Use</h2>", f"<pre>{html.escape(use)}</pre>"]
-    written = Path(out) if out is not None else folder / "report.html"
-    write_text(written, html_page(title, page))
-    return written, said
+            page += [f"<h2>{name}</h2>", html_table(_score_table(rows))]
+    for image, caption in images.items():
+        if image.is_file():
+            stretch = aspect_ratios.get(image, 1.0)
+            page += [f"<h2>{caption}</h2>", html_image(image, caption, stretch)]
+    page += ["<h2>Usage</h2>", f"<pre>{html.escape(command)}</pre>"]
+    path = Path(out) if out is not None else folder / "report.html"
+    write_text(path, html_page(title, page))
+    return path, findings
 
 
-def diagnose(scores: Sequence[Row], free: Sequence[Row]) -> Iterator[str]:
-    """Yield what the figures say, and what to change.
+def diagnose(scores: Sequence[Row], label_free: Sequence[Row]) -> Iterator[str]:
+    """Yield sentences that interpret the scores and say what to change.
 
     Args:
         scores: rows with baselines, as in metrics.json.
-        free: those that need no annotation, see :func:`zoo.experiments.label_free_scores.score_without_labels`.
+        label_free: rows of ``score_without_labels``.
     """
     for row in scores:
         sign = 1 if row["higher_is_better"] else -1
-        others = {k: v for k, v in row["baselines"].items() if v is not None and k != "untrained"}
-        if not others or row["higher_is_better"] is None:
+        baselines = {
+            k: v for k, v in row["baselines"].items() if v is not None and k != "untrained"
+        }
+        if not baselines or row["higher_is_better"] is None:
             continue
-        own = max(
-            row["value"], row.get("extra", {}).get(RIDGE, row["value"]), key=lambda v: sign * v
-        )
-        best = max(others, key=lambda name: sign * others[name])
-        ours = f"{row['protocol']}: {format_number(own)} {row['unit']}"
-        other = f"{best.replace('_', ' ')} ({format_number(others[best])})"
-        if sign * own > sign * others[best]:
-            yield f"{ours}, better than {other}, the best of what it was compared with."
+        ridge_value = row.get("extra", {}).get(RIDGE, row["value"])
+        value = max(row["value"], ridge_value, key=lambda v: sign * v)
+        best = max(baselines, key=lambda name: sign * baselines[name])
+        model_text = f"{row['protocol']}: {format_number(value)} {row['unit']}"
+        baseline_text = f"{best.replace('_', ' ')} ({format_number(baselines[best])})"
+        if sign * value > sign * baselines[best]:
+            yield f"{model_text}, better than {baseline_text}, the best baseline."
         else:
-            yield f"{ours}, no better than {other}. Do not rely on it."
-    found = {row["protocol"]: row for row in free}
-    extra = found.get("health", {}).get("extra", {})
-    for kind, advice in USELESS.items():
-        if count := round(extra.get(kind, 0)):
+            yield f"{model_text}, no better than {baseline_text}. Do not rely on it."
+    by_protocol = {row["protocol"]: row for row in label_free}
+    extra = by_protocol.get("health", {}).get("extra", {})
+    for failure, advice in HEALTH_ADVICE.items():
+        if count := round(extra.get(failure, 0)):
             yield f"Landmarks {advice.format(count)}"
-    if found.get("jitter", {}).get("extra", {}).get("jitter per movement", 0) > UNSTEADY:
-        yield "Landmarks tremble from frame to frame. Smooth them: keypoint-zoo predict --smooth 5."
-    if found.get("equivariance", {}).get("value", 0) > LOOSE:
-        yield "Landmarks leave their places when the picture is turned or shifted. Train longer."
+    if (
+        by_protocol.get("jitter", {}).get("extra", {}).get("jitter per movement", 0)
+        > MAX_RELATIVE_JITTER
+    ):
+        yield "Landmarks jitter from frame to frame. Smooth them: keypoint-zoo predict --smooth 5."
+    if by_protocol.get("equivariance", {}).get("value", 0) > MAX_EQUIVARIANCE_ERROR:
+        yield "Landmarks do not follow when the image is rotated or shifted. Train longer."
     if extra and not any(extra.values()):
-        yield "Every landmark moves, with what moves in the picture."
+        yield "Every landmark moves with the foreground."
 
 
-def _facts(stated: Mapping[str, Any]) -> str:
-    """Say what was trained on what, from a run's config or a package's ``training``."""
-    if "train" not in stated:
-        data, steps = stated.get("dataset") or "unknown data", stated.get("steps")
+def _frame_aspect_ratio(cfg: Mapping[str, Any], splits: Sequence[str]) -> float:
+    """Return width / height of the region that a run stretches to its square input.
+
+    It is read from the first frame of the first split that exists, and is 1 if that is unknown.
+    """
+    datasets = LazyDatasets(parse_section(cfg, "data"))
+    try:
+        dataset: Any = next((data for data in map(datasets, splits) if data is not None), None)
+        dataset = getattr(dataset, "frame_dataset", dataset)
+        if not hasattr(dataset, "size"):
+            return 1.0
+        width, height = dataset.size(0)
+    except (ConfigError, OSError):  # the dataset is not on this machine
+        return 1.0
+    return float(width / height)
+
+
+def _describe_training(cfg: Mapping[str, Any]) -> str:
+    """Describe the model and its training data, from a run's config or a package's ``training``."""
+    if "train" not in cfg:
+        data, steps = cfg.get("dataset") or "unknown data", cfg.get("steps")
         return f"Trained on {data}" + (f" for {steps} iterations." if steps else ".")
-    data = stated["data"]["train"]
+    data = cfg["data"]["train"]
     data = data.get("frame_dataset", data)
-    where = f" ({data['root']})" if "root" in data else ""
-    train = stated["train"]
-    origins = ", ".join(dict.fromkeys((train.get("init") or {}).values()))
+    root = f" ({data['root']})" if "root" in data else ""
+    train = cfg["train"]
+    init_configs = ", ".join(dict.fromkeys((train.get("init") or {}).values()))
+    init = f", starting from {init_configs}" if init_configs else ""
     return (
-        f"{stated['model']['type']}, trained on {data['type']}{where} for {train['iterations']} "
-        f"iterations of {train['batch_size']} items{origins and f', starting from {origins}'}."
+        f"{cfg['model']['type']}, trained on {data['type']}{root} for {train['iterations']} "
+        f"iterations of {train['batch_size']} items{init}."
     )
 
 
-def _table(rows: Sequence[Row]) -> Table:
+def _score_table(rows: Sequence[Row]) -> Table:
     """Return scores, each beside its baselines."""
     names = list(dict.fromkeys(name for row in rows for name in row["baselines"]))
     table = [["score", "unit", "value", "95 % interval", *(n.replace("_", " ") for n in names)]]

@@ -1,4 +1,4 @@
-"""Scores that need no annotation, to choose between runs on one's own data."""
+"""Label-free scores, to choose between runs on data without annotations."""
 
 from __future__ import annotations
 
@@ -17,8 +17,9 @@ METRICS = {
     name: {"type": f"metrics/{name}"}
     for name in ("equivariance", "health", "moving_region", "jitter")
 }
-FRAMES = 300
-TOGETHER = 3  # consecutive frames, for jitter; backgrounds need frames from the whole clip
+MAX_FRAMES = 300
+# Jitter needs consecutive frames, and the background estimate frames from the whole clip.
+GROUP_SIZE = 3
 
 
 def score_without_labels(
@@ -27,8 +28,8 @@ def score_without_labels(
     """Score a trained pipeline without annotations, beside the untrained one.
 
     The frames are those of ``data.test``, else of ``data.val``, else of ``data.train`` (labelled or
-    not, without augmentation): the first of them whose pairs are different frames, or the last if
-    none has such. Lower is better.
+    not, without augmentation): the first split whose pairs are two different frames, or else the
+    last one. Lower is better.
 
     Args:
         pipeline: trained; left in evaluation mode.
@@ -36,8 +37,8 @@ def score_without_labels(
         datasets: those of the run, if already built.
 
     Returns:
-        Rows as of :func:`registry.evaluation.evaluator.evaluate`, one for each of `METRICS` that the pipeline
-        and the data allow; none if it finds no landmarks, or there are no images.
+        Rows like those of a metrics.json, one for each of `METRICS` that the pipeline and the data
+        support. Empty if the pipeline finds no landmarks, or there are no images.
     """
     datasets = datasets or LazyDatasets(parse_section(cfg, "data"))
     metrics = {
@@ -45,44 +46,52 @@ def score_without_labels(
         for name, metric in build(METRICS, "evaluate.metrics", "metrics").items()
         if set(metric.reads) <= set(pipeline.infers)
     }
-    split = _split(datasets)
+    split = _choose_split(datasets)
     if split is None or "landmarks" not in pipeline.infers:
         return []
-    chosen = LazyDatasets(parse_section(cfg, "data"))
-    dataset, node = datasets(split), getattr(datasets.data, split)
-    if split == "train" and node.get("labelled_only"):  # these are seldom next to each other
-        dataset = build({**node, "labelled_only": False}, "data.train", "datasets")
-    chosen.replace("test", _Triples(dataset))
-    every = {**cfg, "evaluate": {**cfg.get("evaluate", {}), "max_items": None}}
+    eval_datasets = LazyDatasets(parse_section(cfg, "data"))
+    dataset = datasets(split)
+    dataset_cfg = getattr(datasets.data, split)
+    if split == "train" and dataset_cfg.get(
+        "labelled_only"
+    ):  # labelled frames are rarely consecutive
+        dataset = build({**dataset_cfg, "labelled_only": False}, "data.train", "datasets")
+    eval_datasets.replace("test", _FrameGroups(dataset))
+    eval_cfg = {**cfg, "evaluate": {**cfg.get("evaluate", {}), "max_items": None}}
     device = next(pipeline.parameters()).device
     with torch.random.fork_rng(devices=[]):
         torch.manual_seed(parse_section(cfg, "train").seed + 1)
         untrained = build_model(cfg).to(device)
-    players = {"trained": pipeline, "untrained": untrained}
-    guesses: dict[str, Any] = {}
-    found = score_predictors(
-        {name: make_predictor(player, metrics) for name, player in players.items()},
-        metrics, chosen, "test", every, device, guesses,
-    )  # fmt: skip
+    models = {"trained": pipeline, "untrained": untrained}
+    baseline_metrics: dict[str, Any] = {}
+    results = score_predictors(
+        {name: make_predictor(model, metrics) for name, model in models.items()},
+        metrics,
+        eval_datasets,
+        "test",
+        eval_cfg,
+        device,
+        baseline_metrics,
+    )
     rows = []
-    for name, metric in found["trained"].items():
+    for name, metric in results["trained"].items():
         try:
             row = {"protocol": name, **metric.compute()}
             row["baselines"] = {
-                metric.baseline: guesses[name].compute()["value"],
-                "untrained": found["untrained"][name].compute()["value"],
+                metric.baseline: baseline_metrics[name].compute()["value"],
+                "untrained": results["untrained"][name].compute()["value"],
             }
         except ValueError:  # no clips, or no pairs
             continue
-        data = {"type": node["type"], "split": f"data.{split}"}
+        data = {"type": dataset_cfg["type"], "split": f"data.{split}"}
         row |= {"higher_is_better": False, "of": {"metric": METRICS[name], "data": data}}
         rows.append(row | {"crop": parse_section(cfg, "evaluate").crop, "selection": "last"})
     return rows
 
 
-def _split(datasets: LazyDatasets) -> str | None:
-    """Return the data set to use: if possible, one whose pairs are different frames."""
-    found = None
+def _choose_split(datasets: LazyDatasets) -> str | None:
+    """Return the name of the split to use: if possible, one whose pairs are different frames."""
+    fallback = None
     for name in ("test", "val", "train"):
         if (dataset := datasets(name)) is None:
             continue
@@ -90,23 +99,24 @@ def _split(datasets: LazyDatasets) -> str | None:
             item = dataset.sample(index, np.random.default_rng((7, index)))
             if "source" not in item:
                 break
-            found = name
+            fallback = name
             if (item["source"] != item["target"]).any():
                 return name
-    return found
+    return fallback
 
 
-class _Triples:
-    """Frames of a data set in groups of consecutive ones, evenly spread."""
+class _FrameGroups:
+    """A subset of a dataset: evenly spaced groups of consecutive frames."""
 
     def __init__(self, dataset: Any) -> None:
-        groups = evenly_spaced(max(len(dataset) // TOGETHER, 1), FRAMES // TOGETHER)
-        numbers = [TOGETHER * group + i for group in groups for i in range(TOGETHER)]
-        self.dataset, self.numbers = dataset, [i for i in numbers if i < len(dataset)]
+        groups = evenly_spaced(max(len(dataset) // GROUP_SIZE, 1), MAX_FRAMES // GROUP_SIZE)
+        indices = [GROUP_SIZE * group + i for group in groups for i in range(GROUP_SIZE)]
+        self.dataset = dataset
+        self.indices = [i for i in indices if i < len(dataset)]
 
     def __len__(self) -> int:
-        return len(self.numbers)
+        return len(self.indices)
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return an item."""
-        return dict(self.dataset.sample(self.numbers[index], rng))
+        return dict(self.dataset.sample(self.indices[index], rng))

@@ -1,4 +1,4 @@
-"""Several models on the same data."""
+"""A leaderboard: several models scored on the same data."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ from registry.errors import ConfigError
 from registry.runtime.progress import write_line
 from zoo.errors import ZooError
 from zoo.experiments.evaluate import score
-from zoo.experiments.result_tables import Table, ranking_table, write_tables, write_text
+from zoo.experiments.html_pages import Table, write_tables, write_text
+from zoo.experiments.result_tables import ranking_table
 from zoo.formatting import to_json
 
 Rows = list[dict[str, Any]]
@@ -28,93 +29,96 @@ def leaderboard(
     Args:
         data: a config, whose data and metrics are used for all.
         refs: any references that :func:`zoo.load` accepts.
-        out: folder; the models there stay, if they were scored on the same data.
+        out: folder; models already listed in it are kept if they were scored on the same data.
 
     Returns:
-        The rows of each model, and why others could not be scored.
+        The score rows of each model, and the error message of each model that failed.
 
     Raises:
         ConfigError: there is no such config.
     """
     file = out / "leaderboard.json"
-    of = find_config(data).read_text("utf-8")
-    found: dict[str, Rows] = {}
-    if file.is_file() and (before := json.loads(file.read_text("utf-8")))["of"] == of:
-        found = before["scores"]
+    config_text = find_config(data).read_text("utf-8")
+    scores: dict[str, Rows] = {}
+    if file.is_file() and (previous := json.loads(file.read_text("utf-8")))["of"] == config_text:
+        scores = previous["scores"]
     failed = {}
     for number, ref in enumerate(refs, 1):
         write_line(f"model {number} of {len(refs)}: {ref}")
         try:
-            found[ref] = score(ref, data=data)
+            scores[ref] = score(ref, data=data)
         except (ConfigError, ZooError) as error:
             failed[ref] = str(error)
             continue
         out.mkdir(parents=True, exist_ok=True)
-        write_text(file, json.dumps(to_json({"of": of, "scores": found}), indent=2))
-        pictures = {}
-        for title, picture in plot_protocols(found).items():
-            pictures[title] = out / f"{title.partition(' ')[0].replace(':', '.')}.png"
-            write_png(pictures[title], picture)
+        write_text(file, json.dumps(to_json({"of": config_text, "scores": scores}), indent=2))
+        plots = {}
+        for title, plot in plot_protocols(scores).items():
+            plots[title] = out / f"{title.partition(' ')[0].replace(':', '.')}.png"
+            write_png(plots[title], plot)
         title = f"Models on {data}"
         write_tables(
             out / "leaderboard",
             title,
-            leaderboard_tables(found),
-            leaderboard_warnings(found),
-            pictures,
+            leaderboard_tables(scores),
+            leaderboard_warnings(scores),
+            plots,
         )
-    return found, failed
+    return scores, failed
 
 
-def plot_protocols(found: Mapping[str, Rows]) -> dict[str, Any]:
-    """Return a picture for each protocol with figures per predicted frame, landmark or labels.
+def plot_protocols(scores: Mapping[str, Rows]) -> dict[str, Any]:
+    """Plot each protocol that has values per predicted frame, landmark or number of labels.
 
-    Landmarks are in the order of their figures, as in the factorized paper's figure 2b. Of
-    forecasts, the baselines of the first model are drawn, too.
+    Landmarks are sorted by their value, as in figure 2b of the factorized paper. For forecasts, the
+    baselines of the first model are plotted too.
     """
     lines: dict[tuple[str, str], dict[str, Points]] = {}
-    for ref, rows in found.items():
+    for ref, rows in scores.items():
         for row in rows:
             title = f"{row['protocol']} ({row['unit']})"
             for name, extra in {ref: row["extra"], **row.get("baseline_extra", {})}.items():
-                for what, points in _points(extra).items():
-                    own = lines.setdefault((title, what), {})
-                    own.setdefault(name.replace("_", " ") if name != ref else ref, points)
-    return {title: plot_curves(own, title, across=what) for (title, what), own in lines.items()}
+                for x_label, points in _extract_curves(extra).items():
+                    curves = lines.setdefault((title, x_label), {})
+                    curves.setdefault(name.replace("_", " ") if name != ref else ref, points)
+    return {
+        title: plot_curves(curves, title, across=x_label)
+        for (title, x_label), curves in lines.items()
+    }
 
 
-def _points(extra: Mapping[str, float]) -> dict[str, Points]:
-    """Return figures such as ``frame 3`` or ``labels 3`` by number, ``landmark 3`` by rank."""
-    found: dict[str, dict[int, float]] = {"frame": {}, "labels": {}, "landmark": {}}
+def _extract_curves(extra: Mapping[str, float]) -> dict[str, Points]:
+    """Return curves from values such as ``frame 3`` (x = 3) and ``landmark 3`` (x = its rank)."""
+    series: dict[str, dict[int, float]] = {"frame": {}, "labels": {}, "landmark": {}}
     for key, value in extra.items():
-        what, _, number = key.partition(" ")
-        if what in found and number.isdecimal():
-            found[what][int(number)] = value
-    points = {what: sorted(own.items()) for what, own in found.items() if own}
+        x_label, _, number = key.partition(" ")
+        if x_label in series and number.isdecimal():
+            series[x_label][int(number)] = value
+    points = {x_label: sorted(values.items()) for x_label, values in series.items() if values}
     if "landmark" in points:
-        points["landmark"] = list(enumerate(sorted(found["landmark"].values()), 1))
+        points["landmark"] = list(enumerate(sorted(series["landmark"].values()), 1))
     return points
 
 
-def leaderboard_tables(found: Mapping[str, Rows]) -> dict[str, Table]:
+def leaderboard_tables(scores: Mapping[str, Rows]) -> dict[str, Table]:
     """Return a table for each protocol, the best model first."""
-    own: dict[str, list[tuple[str, dict[str, Any]]]] = {}
-    for ref, rows in found.items():
+    by_title: dict[str, list[tuple[str, dict[str, Any]]]] = {}
+    for ref, rows in scores.items():
         for row in rows:
-            own.setdefault(f"{row['protocol']} ({row['unit']})", []).append((ref, row))
-    return {title: ranking_table(rows) for title, rows in own.items()}
+            by_title.setdefault(f"{row['protocol']} ({row['unit']})", []).append((ref, row))
+    return {title: ranking_table(rows) for title, rows in by_title.items()}
 
 
-def leaderboard_warnings(found: Mapping[str, Rows]) -> list[str]:
-    """Return what was known before of the test, and which models saw other frames."""
-    lines = [f"{ref}: {text}" for ref, rows in found.items() for text in _warnings(rows)]
+def leaderboard_warnings(scores: Mapping[str, Rows]) -> list[str]:
+    """Return warnings about test data leakage, and about models scored on different frames."""
+    lines = [f"{ref}: {text}" for ref, rows in scores.items() for text in _unique_warnings(rows)]
     digests: dict[str, str] = {}
-    for ref, rows in found.items():
+    for ref, rows in scores.items():
         for row in rows:
             if digests.setdefault(row["protocol"], row["of"]["digest"]) != row["of"]["digest"]:
                 lines.append(f"{ref}: {row['protocol']} was scored on other frames or sources")
     return lines
 
 
-def _warnings(rows: Rows) -> list[str]:
+def _unique_warnings(rows: Rows) -> list[str]:
     return list(dict.fromkeys(text for row in rows for text in row.get("warnings", ())))

@@ -1,8 +1,8 @@
-"""The tables of the papers, as printed, with the configs of their rows and a model's own scores.
+"""The result tables of the papers, as printed, to show beside a model's own scores.
 
-``paper_tables.json`` holds each by name. ``columns`` says which score of those configs belongs there: a
-metric, or the mean of one activity after a slash. A row has the method, the config that trains it
-with its options (empty if there is none), and the printed text of each column.
+``paper_tables.json`` holds each table by name. ``columns`` maps a heading to the score that belongs
+under it: a metric, or ``metric/activity`` for the mean of one activity. A row has the method, the
+config that trains it with its options (empty if there is none), and each column's printed text.
 """
 
 from __future__ import annotations
@@ -15,15 +15,14 @@ from typing import Any
 from registry.errors import ConfigError
 from zoo.formatting import format_number
 
-Table = list[list[str]]  # the first row is the head
+Table = list[list[str]]  # the first row is the header
 
 
 def read_tables() -> dict[str, Any]:
     """Return ``paper_tables.json``."""
-    found: dict[str, Any] = json.loads(
-        Path(__file__).with_name("paper_tables.json").read_text("utf-8")
-    )
-    return found
+    file = Path(__file__).with_name("paper_tables.json")
+    tables: dict[str, Any] = json.loads(file.read_text("utf-8"))
+    return tables
 
 
 def paper_tables(name: str, scores: Mapping[str, Sequence[Mapping[str, Any]]]) -> dict[str, Table]:
@@ -31,36 +30,41 @@ def paper_tables(name: str, scores: Mapping[str, Sequence[Mapping[str, Any]]]) -
 
     Args:
         name: ``keypointgan:1``; several tables may have a number in common.
-        scores: model -> its rows, as of :func:`zoo.experiments.evaluate.score`.
+        scores: model -> its rows, from :func:`zoo.experiments.evaluate.score`.
 
     Raises:
         ConfigError: there is no such table.
     """
-    wanted, known = name.replace(":", " ").split(), read_tables()
-    found = {}
-    for key, table in known.items():
-        paper, place, *_ = key.split()
-        if wanted == [paper] or wanted in ([paper, place], [paper, place.rstrip("ab")]):
+    query = name.replace(":", " ").split()
+    all_tables = read_tables()
+    tables = {}
+    for key, table in all_tables.items():
+        paper, number, *_ = key.split()
+        if query == [paper] or query in ([paper, number], [paper, number.rstrip("ab")]):
             columns = table["columns"]
             lines = [["method", *columns, "config"]]
             for method, config, *values in table["rows"]:
                 lines.append([method, *values, config])
             for ref, rows in scores.items():
-                own = _by_place(rows)
+                model_scores = _scores_by_column(rows)
                 lines.append(
-                    [f"here: {ref}", *(format_number(own.get(c)) for c in columns.values()), ""]
+                    [
+                        f"here: {ref}",
+                        *(format_number(model_scores.get(column)) for column in columns.values()),
+                        "",
+                    ]
                 )
-            found[f"{key}: {table['about']}"] = lines
-    if not found:
-        names = dict.fromkeys(":".join(key.split()[:2]) for key in known)
+            tables[f"{key}: {table['about']}"] = lines
+    if not tables:
+        names = dict.fromkeys(":".join(key.split()[:2]) for key in all_tables)
         raise ConfigError(f"there is no table '{name}'. Known: {', '.join(names)}.")
-    return found
+    return tables
 
 
-def _by_place(rows: Sequence[Mapping[str, Any]]) -> dict[str, float]:
-    """Return the scores as columns name them: ``direct``, ``direct/waiting``."""
-    found = {row["protocol"]: row["value"] for row in rows}
+def _scores_by_column(rows: Sequence[Mapping[str, Any]]) -> dict[str, float]:
+    """Return the scores under the names that ``columns`` uses: ``direct``, ``direct/waiting``."""
+    scores = {row["protocol"]: row["value"] for row in rows}
     for row in rows:
         means = row.get("activities", {})
-        found |= {f"{row['protocol']}/{name.rstrip('_')}": v for name, v in means.items()}
-    return found
+        scores |= {f"{row['protocol']}/{name.rstrip('_')}": mean for name, mean in means.items()}
+    return scores

@@ -1,4 +1,4 @@
-"""Trainings shared out between processes: one for each GPU or, without any, for each core."""
+"""Running training jobs in parallel: one process per GPU or, without a GPU, per CPU core."""
 
 from __future__ import annotations
 
@@ -15,49 +15,49 @@ from registry.runtime.device import select_device, use_device
 from registry.runtime.progress import write_line
 from registry.training.runner import Interrupted
 
-MOST = 4  # processes without a GPU: each needs nearly 1 GB
+MAX_CPU_WORKERS = 4  # each needs nearly 1 GB of memory
 
 
 def worker_environments() -> list[dict[str, str]]:
     """Return the environment of each process.
 
-    Small networks gain little from a second core, but trainings side by side do.
+    Small networks gain little from a second core, but independent runs scale well.
     """
     selected = select_device()
     if selected.type == "mps" or selected.index is not None:
         return [{}]
-    named = os.environ.get("CUDA_VISIBLE_DEVICES")
+    visible = os.environ.get("CUDA_VISIBLE_DEVICES")
     if selected.type != "cpu" and (count := torch.cuda.device_count()):
-        devices = named.split(",")[:count] if named else map(str, range(count))
+        devices = visible.split(",")[:count] if visible else map(str, range(count))
         return [{"CUDA_VISIBLE_DEVICES": device} for device in devices]
-    return [{"OMP_NUM_THREADS": "1"}] * min(torch.get_num_threads(), MOST)
+    return [{"OMP_NUM_THREADS": "1"}] * min(torch.get_num_threads(), MAX_CPU_WORKERS)
 
 
-def run_in_processes(work: Callable[[Sequence[Any]], None], todo: Sequence[Any]) -> None:
-    """Let each process do every n-th part of some work; this one, if there is but one place.
+def run_in_processes(function: Callable[[Sequence[Any]], None], jobs: Sequence[Any]) -> None:
+    """Split jobs round-robin between worker processes; with a single worker, run them here.
 
     Args:
-        work: importable function of a list of parts; may train.
-        todo: the parts, all of about the same length.
+        function: importable function that takes a list of jobs; it may train.
+        jobs: the jobs, which should all take about equally long.
 
     Raises:
         RunError: a process ended early.
-        KeyboardInterrupt: Ctrl-C; trainings have written their checkpoints.
+        KeyboardInterrupt: Ctrl-C; the runs have written their checkpoints.
     """
-    environments = worker_environments()[: len(todo)]
+    environments = worker_environments()[: len(jobs)]
     if len(environments) < 2:
-        work(todo)
+        function(jobs)
         return
     processes = []
     try:
         for i, environment in enumerate(environments):
-            before = {name: os.environ.get(name) for name in environment}
+            previous = {name: os.environ.get(name) for name in environment}
             os.environ |= environment  # read when the process starts
-            share = work, todo[i :: len(environments)], select_device().type
-            process = multiprocessing.get_context("spawn").Process(target=_worker, args=share)
+            worker_args = function, jobs[i :: len(environments)], select_device().type
+            process = multiprocessing.get_context("spawn").Process(target=_worker, args=worker_args)
             process.start()
             processes.append(process)
-            _restore(before)
+            _restore_environment(previous)
         for process in processes:
             process.join()
     except KeyboardInterrupt:
@@ -70,8 +70,8 @@ def run_in_processes(work: Callable[[Sequence[Any]], None], todo: Sequence[Any])
         raise RunError("a process ended early. The same command continues.")
 
 
-def _restore(before: Mapping[str, str | None]) -> None:
-    for name, value in before.items():
+def _restore_environment(previous: Mapping[str, str | None]) -> None:
+    for name, value in previous.items():
         if value is None:
             os.environ.pop(name, None)
         else:
@@ -79,13 +79,13 @@ def _restore(before: Mapping[str, str | None]) -> None:
 
 
 def _worker(
-    work: Callable[[Sequence[Any]], None], todo: Sequence[Any], device: str | None = None
+    function: Callable[[Sequence[Any]], None], jobs: Sequence[Any], device: str | None = None
 ) -> None:
     if hasattr(os, "setsid"):
         os.setsid()  # Ctrl-C reaches the parent alone, which then ends this process once
     try:
         with use_device(device):
-            work(todo)
+            function(jobs)
     except Interrupted as stop:
         sys.exit(128 + stop.signal)
     except (ConfigError, OSError) as error:

@@ -14,14 +14,14 @@ from pathlib import Path
 
 import huggingface_hub as hf
 from huggingface_hub import constants
-from huggingface_hub.file_download import repo_folder_name
 
 from zoo.errors import IncompleteEntryError, NotCachedError, UnknownEntryError, ZooError
 from zoo.package.reader import REQUIRED
-from zoo.package.schema import FORMAT, is_repo_id, read_json
+from zoo.package.schema import FORMAT, is_repo_id
+from zoo.package.strict_json import read_json
 
 WEIGHTS = "model.safetensors"
-STALE = 3600.0  # seconds without a byte after which an unfinished download counts as left over
+STALE_DOWNLOAD_S = 3600.0  # an unfinished download that is idle for this long counts as abandoned
 
 
 def cache_root(cache_dir: str | Path | None = None) -> Path:
@@ -49,18 +49,6 @@ def check_names(repo_id: str, revision: str | None) -> None:
         )
 
 
-def folder_of(repo_id: str, revision: str | None, cache_dir: str | Path | None) -> Path:
-    """Return the folder of a repository in the cache, after :func:`check_names`."""
-    check_names(repo_id, revision)
-    return cache_root(cache_dir) / str(repo_folder_name(repo_id=repo_id, repo_type="model"))
-
-
-def cached_commit(storage: Path, revision: str | None) -> str | None:
-    """Return the cached commit of a revision in a folder from :func:`folder_of`, if any."""
-    snapshot = find_snapshot("/".join(storage.name.split("--", 2)[1:]), revision, storage.parent)
-    return snapshot.name if snapshot else None
-
-
 def is_commit(revision: str) -> bool:
     """Return whether a revision is a full commit, which never changes."""
     return re.fullmatch(r"[0-9a-f]{40}", revision) is not None
@@ -86,7 +74,7 @@ def find_snapshot(repo_id: str, revision: str | None, cache_dir: str | Path | No
             if isinstance(file, str) and is_commit(Path(file).parent.name):
                 return Path(file).parent
     if revision and re.fullmatch(r"[0-9a-f]{7,39}", revision):  # an abbreviated commit
-        snapshots = [path for repo, path in _snapshots(cache_dir) if repo.repo_id == repo_id]
+        snapshots = [path for repo, path in _list_snapshots(cache_dir) if repo.repo_id == repo_id]
         matches = [path for path in snapshots if path.name.startswith(revision)]
         return matches[0] if len(matches) == 1 else None
     return None
@@ -102,14 +90,14 @@ def from_cache(
         IncompleteEntryError: only part of it is.
     """
     snapshot = find_snapshot(repo_id, revision, cache_dir)
-    at = f" at {revision[:8] if is_commit(revision) else revision}" if revision else ""
-    pull = f"keypoint-zoo pull hf:{repo_id}{'@' if revision else ''}{revision or ''}"
+    at_revision = f" at {revision[:8] if is_commit(revision) else revision}" if revision else ""
+    pull_command = f"keypoint-zoo pull hf:{repo_id}{'@' if revision else ''}{revision or ''}"
     if snapshot is None:
         reason = "HF_HUB_OFFLINE=1" if constants.HF_HUB_OFFLINE else "offline=True"
         raise NotCachedError(
-            f"'{repo_id}'{at} is not in the cache {cache_root(cache_dir)}, and offline mode is on "
-            f"({reason}). On a connected machine run `{pull} --dest DIR`, copy DIR here, then "
-            f"load 'dir:DIR'. {_cached_entries(repo_id, cache_dir)}"
+            f"'{repo_id}'{at_revision} is not in the cache {cache_root(cache_dir)}, and offline "
+            f"mode is on ({reason}). On a connected machine run `{pull_command} --dest DIR`, copy "
+            f"DIR here, then load 'dir:DIR'. {_describe_cache(repo_id, cache_dir)}"
         )
     commit = snapshot.name
     missing, count = missing_files(snapshot, weights)
@@ -117,13 +105,13 @@ def from_cache(
         raise IncompleteEntryError(
             f"'{repo_id}' at {commit[:8]}: {len(missing)} of {count} files are missing "
             f"({', '.join(missing[:3])}{', ...' if len(missing) > 3 else ''}) in {snapshot}; a "
-            f"download was probably interrupted. On a connected machine run `{pull}`."
+            f"download was probably interrupted. On a connected machine run `{pull_command}`."
         )
     return snapshot, commit
 
 
 def known_commit(repo_id: str, revision: str | None, cache_dir: str | Path | None) -> str:
-    """Return a sentence on which commit is in the cache, and how to use it."""
+    """Return a sentence for error messages: which commit is cached, and how to use it."""
     snapshot = find_snapshot(repo_id, revision, cache_dir)
     if snapshot is None or missing_files(snapshot)[0]:
         return "It is not in the cache; try again later."
@@ -134,7 +122,7 @@ def known_commit(repo_id: str, revision: str | None, cache_dir: str | Path | Non
     )
 
 
-def _snapshots(cache_dir: str | Path | None) -> list[tuple[hf.CachedRepoInfo, Path]]:
+def _list_snapshots(cache_dir: str | Path | None) -> list[tuple[hf.CachedRepoInfo, Path]]:
     """Return (repository, snapshot) for all cached packages that the client can list."""
     try:
         repos = hf.scan_cache_dir(cache_root(cache_dir)).repos
@@ -144,14 +132,14 @@ def _snapshots(cache_dir: str | Path | None) -> list[tuple[hf.CachedRepoInfo, Pa
         (repo, revision.snapshot_path)
         for repo in repos
         for revision in repo.revisions
-        if repo.repo_type == "model" and _is_ours(revision.snapshot_path)
+        if repo.repo_type == "model" and _is_package(revision.snapshot_path)
     ]
     return sorted(snapshots, key=lambda pair: pair[1])
 
 
-def _cached_entries(repo_id: str, cache_dir: str | Path | None) -> str:
-    """Return a sentence on what the cache holds instead."""
-    snapshots = _snapshots(cache_dir)
+def _describe_cache(repo_id: str, cache_dir: str | Path | None) -> str:
+    """Return a sentence for error messages: what the cache holds instead."""
+    snapshots = _list_snapshots(cache_dir)
     if commits := [path.name for repo, path in snapshots if repo.repo_id == repo_id]:
         return f"Its cached commits: {', '.join(commits[:5])}."
     names = sorted({repo.repo_id for repo, _ in snapshots})
@@ -159,29 +147,29 @@ def _cached_entries(repo_id: str, cache_dir: str | Path | None) -> str:
 
 
 def cached_problems(cache_dir: str | Path | None = None) -> list[tuple[Path, str]]:
-    """Search the cache for what interrupted downloads of packages left behind.
+    """Search the cache for leftovers of interrupted package downloads.
 
     Returns:
         Pairs of a path and its problem. If the problem begins with ``left over``, the path is a
         file that is not needed and has not been touched by a download for an hour.
     """
-    found = []
-    snapshots = _snapshots(cache_dir)
+    problems = []
+    snapshots = _list_snapshots(cache_dir)
     for folder in sorted({repo.repo_path for repo, _ in snapshots}):
         # .ref-* are temporary files of earlier releases of keypoint-zoo
         for path in sorted([*folder.rglob("*.incomplete"), *folder.glob(".ref-*")]):
             with contextlib.suppress(FileNotFoundError):  # its download has just finished
-                if time.time() - path.stat().st_mtime > STALE:
-                    found.append((path, "left over from an interrupted download"))
+                if time.time() - path.stat().st_mtime > STALE_DOWNLOAD_S:
+                    problems.append((path, "left over from an interrupted download"))
     for _, snapshot in snapshots:
         missing, count = missing_files(snapshot)
         if missing and missing != [WEIGHTS]:  # reading the description does not fetch weights
-            found.append((snapshot, f"{len(missing)} of {count} files missing"))
-    return found
+            problems.append((snapshot, f"{len(missing)} of {count} files missing"))
+    return problems
 
 
-def _is_ours(snapshot: Path) -> bool:
+def _is_package(snapshot: Path) -> bool:
     with contextlib.suppress(OSError, ZooError, AttributeError):
-        stated = read_json(snapshot / "config.json", "").get("format")
-        return (snapshot / "manifest.json").is_file() or stated == FORMAT
+        package_format = read_json(snapshot / "config.json", "").get("format")
+        return (snapshot / "manifest.json").is_file() or package_format == FORMAT
     return (snapshot / "manifest.json").is_file()

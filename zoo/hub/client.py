@@ -1,4 +1,4 @@
-"""The Hub's client, with its errors turned into ours.
+"""Calls to ``huggingface_hub``: retries, limits on responses, and translation of its errors.
 
 The token is passed on to the client and never appears in a message.
 """
@@ -18,10 +18,13 @@ from typing import Any, TypeVar
 
 import huggingface_hub as hf
 from huggingface_hub import constants
-from huggingface_hub import errors as client
+from huggingface_hub import errors as hf_errors
 from huggingface_hub.utils import get_session, parse_ratelimit_headers  # type: ignore[attr-defined]
-from huggingface_hub.utils.tqdm import are_progress_bars_disabled as hidden_already
-from huggingface_hub.utils.tqdm import disable_progress_bars, enable_progress_bars
+from huggingface_hub.utils.tqdm import (
+    are_progress_bars_disabled,
+    disable_progress_bars,
+    enable_progress_bars,
+)
 
 from zoo.errors import (
     AccessError,
@@ -37,12 +40,12 @@ from zoo.package.reader import MAX_FILES, PATTERNS
 log = logging.getLogger("keypoint_zoo")
 T = TypeVar("T")
 
-MAX_ANSWER = 16 << 20  # bytes of an answer other than a file
-MAX_SECONDS = 60.0  # that reading such an answer may take
+MAX_RESPONSE_BYTES = 16 << 20  # for API responses, as opposed to files
+MAX_RESPONSE_S = 60.0  # to read an API response
 # The statuses that the client retries in its own downloads, and its waits in seconds.
-TRANSIENT = (408, 429, 500, 502, 503, 504)
-BACKOFF = (1, 2, 4, 8, 8)
-MAX_WAIT = 600  # seconds; the Hub's rate limits have windows of five minutes
+TRANSIENT_STATUSES = (408, 429, 500, 502, 503, 504)
+BACKOFF_S = (1, 2, 4, 8, 8)
+MAX_WAIT_S = 600  # the Hub's rate limits have windows of five minutes
 
 
 def is_package_file(path: str) -> bool:
@@ -93,10 +96,10 @@ def has_content(file: Any, data: bytes) -> bool:
     return bool(file.blob_id == hashlib.sha1(b"blob %d\0" % len(data) + data).hexdigest())
 
 
-def with_retries(call: Callable[[], T], statuses: Container[int] = TRANSIENT) -> T:
+def with_retries(call: Callable[[], T], statuses: Container[int] = TRANSIENT_STATUSES) -> T:
     """Call the client, and repeat the call while the Hub is busy or limits the request rate.
 
-    Which requests the client retries depends on its version. Its attempts count as ours, so the
+    Which requests the client retries depends on its version. Its attempts are counted too, so the
     two never multiply. A wait that the server asks for replaces the exponential backoff.
 
     Args:
@@ -105,18 +108,18 @@ def with_retries(call: Callable[[], T], statuses: Container[int] = TRANSIENT) ->
     """
     failures: Counter[tuple[str, str]] = Counter()
 
-    def count(response: Any) -> None:
+    def count_failure(response: Any) -> None:
         if response.status_code in statuses:
             failures[response.request.method, str(response.request.url)] += 1
 
-    for backoff in BACKOFF:
+    for backoff in BACKOFF_S:
         try:
-            with _response_hook(count):
+            with _response_hook(count_failure):
                 return call()
         except Exception as error:
             status, requested = http_status(error), _requested_wait(error)
-            exhausted = max(failures.values(), default=0) > len(BACKOFF)
-            if status not in statuses or exhausted or (requested or 0) > MAX_WAIT:
+            exhausted = max(failures.values(), default=0) > len(BACKOFF_S)
+            if status not in statuses or exhausted or (requested or 0) > MAX_WAIT_S:
                 raise
         wait = backoff if requested is None else requested + 1  # the server rounds down
         log.warning(
@@ -142,52 +145,53 @@ def translate_hub_errors(
     revision: str | None,
     token: str | None,
     *,
-    most: int = MAX_ANSWER,
+    max_bytes: int = MAX_RESPONSE_BYTES,
     listing: bool = False,
 ) -> Iterator[None]:
-    """Turn errors of the client into ours, with the cause chained.
+    """Turn errors of the client into those of ``zoo.errors``, with the cause chained.
 
     Args:
-        repo_id, revision, token: what is asked for, and by whom.
-        most: bytes that one answer may have; answers that are not files also end after a time.
-        listing: answers are lists; the client takes {} for an empty one.
+        repo_id, revision, token: what is requested and with which token, for error messages.
+        max_bytes: size limit of one response; with the default, reading also has a time limit.
+        listing: responses must be JSON lists; the client would read {} as an empty list.
     """
     try:
-        with _bounded(most, listing):
+        with _limit_responses(max_bytes, listing):
             yield
     except ZooError:
         raise
     except Exception as error:
-        ours = _translated(error, repo_id, revision, token)
-        if ours is None:
+        translated = _translate_error(error, repo_id, revision, token)
+        if translated is None:
             raise
-        raise ours from error
+        raise translated from error
 
 
 @contextlib.contextmanager
-def _bounded(most: int, listing: bool) -> Iterator[None]:
-    """Stop answers that do not end, which the client would read into memory, or onto the disk."""
+def _limit_responses(max_bytes: int, listing: bool) -> Iterator[None]:
+    """Abort endless responses, which the client would read into memory or onto the disk."""
 
-    def bound(response: Any) -> None:
-        read, begun = response.iter_bytes, time.monotonic()
+    def wrap_response(response: Any) -> None:
+        iter_bytes = response.iter_bytes
+        start = time.monotonic()
 
-        def pieces(*args: Any, **kwargs: Any) -> Iterator[bytes]:
-            done = 0
-            for piece in read(*args, **kwargs):
-                if listing and not done and piece[:1] == b"{" and response.is_success:
+        def iter_limited(*args: Any, **kwargs: Any) -> Iterator[bytes]:
+            num_bytes = 0
+            for chunk in iter_bytes(*args, **kwargs):
+                if listing and not num_bytes and chunk[:1] == b"{" and response.is_success:
                     raise invalid_response_error("an answer is not a list")
-                done += len(piece)
-                if done > most:
-                    raise invalid_response_error(f"an answer has more than {most} bytes")
-                if most == MAX_ANSWER and time.monotonic() - begun > MAX_SECONDS:
+                num_bytes += len(chunk)
+                if num_bytes > max_bytes:
+                    raise invalid_response_error(f"an answer has more than {max_bytes} bytes")
+                if max_bytes == MAX_RESPONSE_BYTES and time.monotonic() - start > MAX_RESPONSE_S:
                     raise invalid_response_error(
-                        f"an answer takes more than {MAX_SECONDS:g} seconds"
+                        f"an answer takes more than {MAX_RESPONSE_S:g} seconds"
                     )
-                yield piece
+                yield chunk
 
-        response.iter_bytes = pieces
+        response.iter_bytes = iter_limited
 
-    with _response_hook(bound):
+    with _response_hook(wrap_response):
         yield
 
 
@@ -205,7 +209,7 @@ def _response_hook(hook: Callable[[Any], None]) -> Iterator[None]:
 
 
 def invalid_response_error(reason: str) -> HubUnreachableError:
-    """Return the error for an answer that no Hub gives."""
+    """Return the error for a response that cannot have come from a Hub."""
     return HubUnreachableError(
         f"{constants.ENDPOINT} does not answer like a Hub: {reason}. Check HF_ENDPOINT and the "
         "proxy, or try again later."
@@ -214,7 +218,7 @@ def invalid_response_error(reason: str) -> HubUnreachableError:
 
 def root_cause(error: BaseException) -> BaseException:
     """Return the original error, which the client wraps in its own."""
-    wrappers = (client.LocalEntryNotFoundError, RuntimeError)
+    wrappers = (hf_errors.LocalEntryNotFoundError, RuntimeError)
     while isinstance(error, wrappers) and error.__cause__ is not None:
         error = error.__cause__
     return error
@@ -226,63 +230,66 @@ def http_status(error: BaseException | None) -> int | None:
     return getattr(response, "status_code", None)
 
 
-def _translated(
+def _translate_error(
     error: BaseException, repo_id: str, revision: str | None, token: str | None
 ) -> ZooError | None:
-    """Return our error for one of the client's, or None if it is not the client's."""
+    """Return the ``ZooError`` for an error of the client, or None for any other error."""
     error = root_cause(error)
-    status, hub = http_status(error), constants.ENDPOINT
-    if isinstance(error, client.GatedRepoError):
+    status, endpoint = http_status(error), constants.ENDPOINT
+    if isinstance(error, hf_errors.GatedRepoError):
         return AccessError(
-            f"{repo_id} is gated, and {_account(token)} does not have access. Request it at "
-            f"{hub}/{repo_id}, then run `hf auth login`."
+            f"{repo_id} is gated, and {_describe_account(token)} does not have access. Request it "
+            f"at {endpoint}/{repo_id}, then run `hf auth login`."
         )
-    if isinstance(error, client.RepositoryNotFoundError):
+    if isinstance(error, hf_errors.RepositoryNotFoundError):
         return UnknownEntryError(
-            f"There is no repository {repo_id} on {hub}, or it is private and {_account(token)} "
-            "does not have access. Check the name, or run `hf auth login`."
+            f"There is no repository {repo_id} on {endpoint}, or it is private and "
+            f"{_describe_account(token)} does not have access. Check the name, or run "
+            "`hf auth login`."
         )
-    if isinstance(error, client.RevisionNotFoundError):
+    if isinstance(error, hf_errors.RevisionNotFoundError):
         return UnknownEntryError(
             f"{repo_id} has no revision '{revision}'. Choose one of its branches and tags: "
-            f"{hub}/{repo_id}/tree/main."
+            f"{endpoint}/{repo_id}/tree/main."
         )
-    if isinstance(error, client.OfflineModeIsEnabled):
+    if isinstance(error, hf_errors.OfflineModeIsEnabled):
         return HubUnreachableError("HF_HUB_OFFLINE=1 forbids requests to the Hub.")
-    reason = _reason(getattr(error, "server_message", None), token)
+    reason = _format_reason(getattr(error, "server_message", None), token)
     if status in (401, 403):
         return AccessError(
-            f"{hub} refuses access to {repo_id} for {_account(token)} (status {status}){reason}. "
-            "To use another token, run `hf auth login`."
+            f"{endpoint} refuses access to {repo_id} for {_describe_account(token)} "
+            f"(status {status}){reason}. To use another token, run `hf auth login`."
         )
     if status == 412:
         return PublishConflictError(f"{repo_id} has changed in the meantime.")
     if status in (400, 413, 422):
         return PublishRefusedError(
-            f"{hub} refuses this for {repo_id}{reason or ': no reason given'}"
+            f"{endpoint} refuses this for {repo_id}{reason or ': no reason given'}"
         )
     if status is not None:
         wait = _requested_wait(error)
         advice = "" if wait is None else f" It asks to wait {wait} s."
-        return HubUnreachableError(f"{hub} answered with status {status}{reason}.{advice}")
+        return HubUnreachableError(f"{endpoint} answered with status {status}{reason}.{advice}")
     if isinstance(error, (ValueError, LookupError, TypeError, AttributeError)) and not isinstance(
-        error, client.HFValidationError
+        error, hf_errors.HFValidationError
     ):
-        # of the client, reading an answer
+        # raised by the client while parsing a response
         return invalid_response_error(f"the client cannot read its answer ({type(error).__name__})")
     library = type(error).__module__.partition(".")[0]
-    lost = isinstance(error, (ConnectionError, TimeoutError, RuntimeError)) or (
-        isinstance(error, OSError) and error.errno is None  # the client's, not the system's
+    connection_lost = isinstance(error, (ConnectionError, TimeoutError, RuntimeError)) or (
+        isinstance(error, OSError) and error.errno is None  # raised by the client, not the OS
     )
     if library == "hf_xet" or type(error) in (ConnectionError, RuntimeError):
         # hf_xet sends its own requests; only the text of its errors has the status
-        return HubUnreachableError(f"The transfer with {hub} failed{_reason(error, token)}.")
-    if lost or library.startswith(("http", "huggingface_hub")):
-        return HubUnreachableError(f"{hub} does not answer ({type(error).__name__}).")
+        return HubUnreachableError(
+            f"The transfer with {endpoint} failed{_format_reason(error, token)}."
+        )
+    if connection_lost or library.startswith(("http", "huggingface_hub")):
+        return HubUnreachableError(f"{endpoint} does not answer ({type(error).__name__}).")
     return None
 
 
-def _reason(message: object, token: str | None) -> str:
+def _format_reason(message: object, token: str | None) -> str:
     """Return ``": "`` and a server's message as one short line without the token, or ``""``."""
     text = str(message or "")
     if secret := token or hf.get_token():
@@ -291,8 +298,8 @@ def _reason(message: object, token: str | None) -> str:
     return f": {' '.join(words)[:200].rstrip('.')}" if words else ""
 
 
-def _account(token: str | None) -> str:
-    """Return a description of the account; asking for its name may fail too."""
+def _describe_account(token: str | None) -> str:
+    """Describe the account for an error message; looking up its name may fail too."""
     if not (token or hf.get_token()):
         return "your machine (no token was found)"
     with contextlib.suppress(Exception):
@@ -303,13 +310,13 @@ def _account(token: str | None) -> str:
 @contextlib.contextmanager
 def progress_bars(progress: bool | None) -> Iterator[None]:
     """Show or hide the client's progress bars; its environment variable has priority."""
-    shown = sys.stderr.isatty() if progress is None else progress
-    change = constants.HF_HUB_DISABLE_PROGRESS_BARS is None
-    hidden = change and not shown and not hidden_already()
-    if hidden:
+    show = sys.stderr.isatty() if progress is None else progress
+    configurable = constants.HF_HUB_DISABLE_PROGRESS_BARS is None
+    hide = configurable and not show and not are_progress_bars_disabled()
+    if hide:
         disable_progress_bars()
     try:
         yield
     finally:
-        if hidden:
+        if hide:
             enable_progress_bars()

@@ -1,4 +1,4 @@
-"""A model's fingerprint: a stored input, and the output of every stage for it."""
+"""Golden outputs: a stored input and the output of every stage of a model, to verify it later."""
 
 from __future__ import annotations
 
@@ -15,23 +15,23 @@ from components.data.media.resize import fit_image
 from registry.contract import Batch
 from zoo.package.safetensors_io import Buffer, read_header, read_tensors
 
-TOLERANCE = 1e-3  # other processors and thread counts round differently
-SAMPLES = 1024  # values that a fingerprint keeps of each stage, evenly spaced
+TOLERANCE = 1e-3  # other CPUs and thread counts round differently
+MAX_SAMPLES = 1024  # evenly spaced values stored per stage
 
 
 def compute_golden(
-    model: Any, stated: Mapping[str, Any]
+    model: Any, preprocess: Mapping[str, Any]
 ) -> tuple[dict[str, Tensor], Any, int | None]:
-    """Return an input with its outputs, the landmarks, and the FLOPs of one prediction.
+    """Return the golden tensors, the landmarks, and the FLOPs of one prediction.
 
-    The input is two frames of a generated puppet and, to test ``stated``, the preprocessing of
-    config.json, a picture of another shape. Of every stage's output, evenly spaced values are kept.
+    The input is two frames of a generated puppet, plus a non-square image that exercises
+    ``preprocess``, the section of that name in config.json. Each stage's output is subsampled.
     """
     from torch.utils.flop_counter import FlopCounterMode
 
-    image_size = stated["image_size"]
-    inputs = _inputs(model, image_size or 64)
-    outputs = {f"output.{k}": v for k, v in _stages(model, inputs).items()}
+    image_size = preprocess["image_size"]
+    inputs = _make_inputs(model, image_size or 64)
+    outputs = {f"output.{k}": v for k, v in _run_stages(model, inputs).items()}
     landmarks = probe_landmarks(model, image_size)
     flops = None
     if hasattr(model, "predict"):
@@ -39,30 +39,31 @@ def compute_golden(
             probe_landmarks(model, image_size)
         flops = int(counter.get_total_flops())
     golden = {**{f"input.{k}": v for k, v in inputs.items()}, **outputs}
-    if image_size is not None and stated.get("crop") is None and "poses" not in inputs:
+    if image_size is not None and preprocess.get("crop") is None and "poses" not in inputs:
         photo = next(iter(inputs.values())).flatten(0, -4)[0, :, :21, :29].permute(1, 2, 0)
         golden["photo"] = photo.contiguous()
-        prepared, _ = fit_image(golden["photo"].numpy(), image_size, stated["fit"])
-        channels_first = torch.from_numpy(prepared).permute(2, 0, 1)
-        golden["output.preprocess"] = _samples(channels_first.float() / 255)
+        resized, _ = fit_image(golden["photo"].numpy(), image_size, preprocess["fit"])
+        channels_first = torch.from_numpy(resized).permute(2, 0, 1)
+        golden["output.preprocess"] = _subsample(channels_first.float() / 255)
     return golden, landmarks, flops
 
 
-def _samples(value: Tensor) -> Tensor:
+def _subsample(value: Tensor) -> Tensor:
+    """Return at most ``MAX_SAMPLES`` evenly spaced values of a tensor, on the CPU."""
     flat = value.detach().float().cpu().flatten()
-    return flat[:: math.ceil(len(flat) / SAMPLES)].clone()
+    return flat[:: math.ceil(len(flat) / MAX_SAMPLES)].clone()
 
 
-def _poses(model: Any) -> Tensor:
-    """Return poses (1, K, 2) in [-0.8, 0.8], for a model that draws poses and sees no images."""
-    count = len(model.rasterizer.edges())
-    angles = 2.4 * np.arange(2 * count, dtype=np.float32).reshape(1, count, 2)
+def _make_poses(model: Any) -> Tensor:
+    """Return poses (1, K, 2) in [-0.8, 0.8], for a model whose input is poses, not images."""
+    num_points = len(model.rasterizer.edges())
+    angles = 2.4 * np.arange(2 * num_points, dtype=np.float32).reshape(1, num_points, 2)
     return torch.from_numpy(0.8 * np.sin(angles))
 
 
-def _inputs(model: Any, size: int) -> dict[str, Tensor]:
+def _make_inputs(model: Any, size: int) -> dict[str, Tensor]:
     if not hasattr(model, "predict"):
-        return {"poses": _poses(model)}
+        return {"poses": _make_poses(model)}
     from components.datasets.puppets import Puppets
 
     length = max(model.frames, 2)
@@ -74,73 +75,80 @@ def _inputs(model: Any, size: int) -> dict[str, Tensor]:
     return {"source": images[:1], "driving": images[1:2]}
 
 
-def _stages(model: Any, inputs: Mapping[str, Tensor]) -> dict[str, Tensor]:
-    """Return samples, on the CPU, of everything that the model computes from stored inputs."""
+def _run_stages(model: Any, inputs: Mapping[str, Tensor]) -> dict[str, Tensor]:
+    """Run the model on stored inputs; return each output tensor, subsampled, by dotted name."""
     device = next(model.parameters()).device
-    ready = {
+    scaled = {
         key: value.to(device).float() / (255 if value.dtype == torch.uint8 else 1)
         for key, value in inputs.items()
     }
     with torch.no_grad():
-        if "poses" in ready:
-            outputs = {"": model(Batch(poses=ready["poses"]))}
-        elif "frames" in ready:
-            first = ready["frames"][:, 0]
-            outputs = {"": model.predict(first), "forecast": model.forecast(ready["frames"], 2)}
+        if "poses" in scaled:
+            outputs = {"": model(Batch(poses=scaled["poses"]))}
+        elif "frames" in scaled:
+            first_frame = scaled["frames"][:, 0]
+            outputs = {
+                "": model.predict(first_frame),
+                "forecast": model.forecast(scaled["frames"], 2),
+            }
         else:
-            batch = Batch(source=ready["source"], driving=ready["driving"])
+            batch = Batch(source=scaled["source"], driving=scaled["driving"])
             outputs = {"": model.infer(batch)}
-    found: dict[str, Tensor] = {}
+    stages: dict[str, Tensor] = {}
     for name, value in outputs.items():
-        for place, tensor in _tensors(value, name):
-            found[place] = _samples(tensor)
-    return found
+        for key, tensor in _iter_tensors(value, name):
+            stages[key] = _subsample(tensor)
+    return stages
 
 
-def _tensors(value: Any, place: str) -> Iterator[tuple[str, Tensor]]:
+def _iter_tensors(value: Any, prefix: str) -> Iterator[tuple[str, Tensor]]:
+    """Yield the non-empty tensors in nested dataclasses, with their dotted names."""
     if isinstance(value, Tensor):
-        if value.numel():  # not the landmarks of a model without any
-            yield place, value
+        if value.numel():  # skips the empty landmarks of a model that has none
+            yield prefix, value
     elif dataclasses.is_dataclass(value):
         for field in dataclasses.fields(value):
-            inner = getattr(value, field.name)
-            yield from _tensors(inner, f"{place}.{field.name}".lstrip("."))
+            child = getattr(value, field.name)
+            yield from _iter_tensors(child, f"{prefix}.{field.name}".lstrip("."))
 
 
 def compare_golden(model: Any, golden: Mapping[str, Tensor]) -> dict[str, float]:
-    """Return, per stage of a stored fingerprint, the maximum difference of the model's output.
+    """Return the maximum absolute difference from the golden output, per stage.
 
     Preprocessing is a stage of models that have ``preprocess``.
     """
     inputs = {k.removeprefix("input."): v for k, v in golden.items() if k.startswith("input.")}
-    found, worst = _stages(model, inputs), {}
-    prepare = getattr(model, "preprocess", None)
-    if "photo" in golden and prepare is not None:
-        found["preprocess"] = _samples(prepare(golden["photo"].numpy()).images)
+    actual = _run_stages(model, inputs)
+    differences = {}
+    preprocess = getattr(model, "preprocess", None)
+    if "photo" in golden and preprocess is not None:
+        actual["preprocess"] = _subsample(preprocess(golden["photo"].numpy()).images)
     for key, expected in golden.items():
         stage = key.removeprefix("output.")
-        if stage != key and (stage != "preprocess" or prepare is not None):
-            same = stage in found and found[stage].shape == expected.shape
-            worst[stage] = (found[stage] - expected).abs().max().item() if same else math.inf
-    return worst
+        if stage != key and (stage != "preprocess" or preprocess is not None):
+            comparable = stage in actual and actual[stage].shape == expected.shape
+            differences[stage] = (
+                (actual[stage] - expected).abs().max().item() if comparable else math.inf
+            )
+    return differences
 
 
 def read_golden(data: Buffer) -> tuple[dict[str, Tensor], float]:
     """Return the tensors of ``golden.safetensors`` and its tolerance, at most 0.1."""
-    stored, metadata = read_header(data, "golden.safetensors")
+    infos, metadata = read_header(data, "golden.safetensors")
     tolerance = min(float(metadata.get("tolerance", TOLERANCE)), 0.1)
-    return read_tensors(data, stored), tolerance
+    return read_tensors(data, infos), tolerance
 
 
 def probe_landmarks(model: Any, image_size: int | None) -> Any:
-    """Return the landmarks of a grey image, or of drawn poses if the model sees no images."""
-    device, training = next(model.parameters()).device, model.training
+    """Return the landmarks of a grey image, or of fixed poses if the model takes poses."""
+    device, was_training = next(model.parameters()).device, model.training
     model.eval()
     try:
         with torch.no_grad():
             if not hasattr(model, "predict"):
-                return model(Batch(poses=_poses(model).to(device))).prior_landmarks
+                return model(Batch(poses=_make_poses(model).to(device))).prior_landmarks
             size = image_size or 64
             return model.predict(torch.full((1, 3, size, size), 0.5, device=device)).landmarks
     finally:
-        model.train(training)
+        model.train(was_training)

@@ -1,9 +1,9 @@
-"""The package format: a folder of plain files that describe, and prove, one model.
+"""Reading and verifying a package: a folder of plain files that holds one model.
 
-``config.json`` says what to build, ``model.safetensors`` has its weights, ``evaluation.json`` the
-measured numbers, ``golden.safetensors`` an input with its outputs, ``README.md`` is the card, and
-``manifest.json``, written last, has size and sha256 of all the others. Nothing is executed or
-unpickled, or trusted before it is checked. All of this module works without torch.
+``config.json`` describes the architecture, ``model.safetensors`` has the weights,
+``evaluation.json`` the scores, ``golden.safetensors`` an input with its outputs, and ``README.md``
+is the model card. ``manifest.json``, written last, has the size and sha256 of all the others.
+Nothing is executed or unpickled, or trusted before it is verified. This module needs no torch.
 """
 
 from __future__ import annotations
@@ -24,31 +24,42 @@ from zoo import errors
 from zoo.errors import IncompleteEntryError, IntegrityError, PublishRefusedError, ZooError
 from zoo.package import schema
 from zoo.package.safetensors_io import DTYPES, Buffer, TensorInfo, read_header
+from zoo.package.strict_json import canonical_json, parse_json, read_json, validate_schema
 from zoo.package.writer import folder_state, temporary_folders
 
 REQUIRED = (
-    *("README.md", "config.json", "model.safetensors", "evaluation.json", "golden.safetensors"),
+    "README.md",
+    "config.json",
+    "model.safetensors",
+    "evaluation.json",
+    "golden.safetensors",
 )
 PATTERNS = (*REQUIRED, "LICENSE", "manifest.json", "assets/*.png")
 PICKLES = ("*.bin", "*.pt", "*.pth", "*.pkl", "*.pickle", "*.ckpt", "*.tar")
 
 MAX_FILES = 64
-MAX_SMALL = 32 << 20  # bytes of a file that does not hold tensors
-PIECE = 8 << 20  # bytes read at a time
+MAX_SMALL_FILE_BYTES = 32 << 20  # for files that do not hold tensors
+CHUNK_BYTES = 8 << 20  # read at a time
+
+
+TOKEN_PATTERN = re.compile(rb"hf_[A-Za-z0-9]{30,}")
+HOME_PATH_PATTERN = re.compile(
+    rb"(?:/home/|/Users/|/root/|[A-Z]:[\\/]{1,2}Users[\\/]{1,2})[A-Za-z0-9._-]*"
+)
 
 
 @dataclass(frozen=True, slots=True)
 class Package:
-    """A checked package."""
+    """A package whose files have been verified against its manifest."""
 
     root: Path  # its folder
-    config: dict[str, Any] = field(repr=False)  # the files of these names
+    config: dict[str, Any] = field(repr=False)  # this and the next two: the parsed JSON files
     evaluation: dict[str, Any] = field(repr=False)
     manifest: dict[str, Any] = field(repr=False)
     digest: str  # sha256 of the manifest, which identifies the whole content
     # name -> what model.safetensors stores, in the order of its bytes
     tensors: dict[str, TensorInfo] = field(default_factory=dict, repr=False)
-    # the checked bytes of the two files of tensors; empty if not requested
+    # the verified bytes of the two safetensors files; empty if the weights were not requested
     weights: Buffer = field(default_factory=bytearray, repr=False)
     golden: Buffer = field(default_factory=bytearray, repr=False)
 
@@ -61,14 +72,14 @@ def open_package(
     links: Path | bool | None = None,
     edited: str | None = None,
 ) -> Package:
-    """Check a package folder byte by byte and return its content.
+    """Verify a package folder against its manifest and return its content.
 
     Args:
         root: its folder.
         name: the entry's name in messages; default: that of the folder.
         weights: also read and check the weights.
         links: True for a snapshot in the Hub client's cache, whose files may be links to anywhere;
-            their digests prove the content. A folder allows only links into it. Default: none.
+            their digests verify the content. A folder allows links into it only. Default: no links.
         edited: a file that its owner has changed; it is not checked.
 
     Raises:
@@ -80,79 +91,77 @@ def open_package(
     while True:
         before = folder_state(Path(root))
         try:
-            return _open(Path(root), name, weights, links, edited)
+            return _read_package(Path(root), name, weights, links, edited)
         except (ZooError, OSError):
-            if folder_state(Path(root)) == before:  # else a writer has replaced it: try again
+            if folder_state(Path(root)) == before:  # otherwise a writer replaced it: retry
                 raise
 
 
-def _open(
+def _read_package(
     root: Path, name: str | None, weights: bool, links: Path | bool | None, edited: str | None
 ) -> Package:
-    where = f"'{name or root.absolute().name}'"  # of dir:. too
-    root = _present(root)
+    where = f"'{name or root.absolute().name}'"  # absolute(), so that "dir:." has a name
+    root = _resolve_folder(root)
     manifest_file = root / "manifest.json"
     if not manifest_file.is_file():
-        _refuse_without_manifest(root, where)
-    manifest = schema.read_json(_unlinked(manifest_file, links, where), where)
+        _raise_missing_manifest(root, where)
+    manifest = read_json(_check_regular_file(manifest_file, links, where), where)
     schema.check_version(manifest, where)
-    schema.validate_schema(manifest, schema.MANIFEST, f"{where}: manifest.json")
-    if schema.canonical_json(manifest) != manifest_file.read_bytes():
+    validate_schema(manifest, schema.MANIFEST, f"{where}: manifest.json")
+    if canonical_json(manifest) != manifest_file.read_bytes():
         raise IntegrityError(
             f"{where}: manifest.json is damaged or was modified. Fetch the package again."
         )
-    _check_names(manifest["files"], where)
-    _check_presence(root, manifest["files"], where, links, weights)
-    found: dict[str, Buffer] = {}
-    for path, stated in sorted(manifest["files"].items()):
+    _check_file_names(manifest["files"], where)
+    _check_files_present(root, manifest["files"], where, links, weights)
+    contents: dict[str, Buffer] = {}
+    for path, record in sorted(manifest["files"].items()):
         if path != edited and (weights or path != "model.safetensors"):
-            found[path] = _read_checked(root / path, stated, where)
-    config = schema.parse_json(bytes(found["config.json"]), f"{where}: config.json")
+            contents[path] = _read_verified(root / path, record, where)
+    config = parse_json(bytes(contents["config.json"]), f"{where}: config.json")
     schema.check_version(config, where)
-    schema.validate_schema(config, schema.CONFIG, f"{where}: config.json")
+    validate_schema(config, schema.CONFIG, f"{where}: config.json")
     schema.check_config(config, where)
     if config["name"] != manifest["name"]:
         raise IntegrityError(
             f"{where}: manifest.json belongs to '{manifest['name']}', config.json to "
             f"'{config['name']}'. Fetch the package again."
         )
-    evaluation = schema.parse_json(bytes(found["evaluation.json"]), f"{where}: evaluation.json")
+    evaluation = parse_json(bytes(contents["evaluation.json"]), f"{where}: evaluation.json")
     schema.check_evaluation(evaluation, where)
-    digest = hashlib.sha256(schema.canonical_json(manifest)).hexdigest()
+    digest = hashlib.sha256(canonical_json(manifest)).hexdigest()
     if not weights:
         return Package(root, config, evaluation, manifest, digest)
-    data, golden = found["model.safetensors"], found["golden.safetensors"]
+    data, golden = contents["model.safetensors"], contents["golden.safetensors"]
     read_header(golden, f"{where}: golden.safetensors")
     tensors, metadata = read_header(data, f"{where}: model.safetensors")
-    own = hashlib.sha256(bytes(found["config.json"])).hexdigest()
-    if metadata.get("config_sha256") != own:
+    config_sha256 = hashlib.sha256(bytes(contents["config.json"])).hexdigest()
+    if metadata.get("config_sha256") != config_sha256:
         raise IntegrityError(
             f"{where}: config.json does not belong to these weights (they were made for config "
-            f"{str(metadata.get('config_sha256'))[:8]}, found {own[:8]})."
+            f"{str(metadata.get('config_sha256'))[:8]}, found {config_sha256[:8]})."
         )
-    stated, numbers = (
-        config["weights"]["model.safetensors"],
-        [math.prod(one.shape) for one in tensors.values()],
-    )
-    # only the model itself knows which of them are learned
-    if len(tensors) != stated["tensors"] or sum(numbers) < stated["parameters"]:
+    declared = config["weights"]["model.safetensors"]
+    num_values = sum(math.prod(info.shape) for info in tensors.values())
+    # a lower bound only: the file also holds buffers, which are not parameters
+    if len(tensors) != declared["tensors"] or num_values < declared["parameters"]:
         raise IntegrityError(
-            f"{where}: model.safetensors has {len(tensors)} tensors with {sum(numbers)} numbers, "
-            f"but config.json states {stated['tensors']} with {stated['parameters']}."
+            f"{where}: model.safetensors has {len(tensors)} tensors with {num_values} numbers, "
+            f"but config.json states {declared['tensors']} with {declared['parameters']}."
         )
     return Package(root, config, evaluation, manifest, digest, tensors, data, golden)
 
 
-def _present(root: Path) -> Path:
-    """Return the folder, or the old one set aside by an interrupted replacement."""
+def _resolve_folder(root: Path) -> Path:
+    """Return the folder, or its backup if a replacement was interrupted."""
     if root.is_dir():
         return root
-    if aside := temporary_folders(root, "old"):
-        return aside[0]
+    if backups := temporary_folders(root, "old"):
+        return backups[0]
     raise errors.UnknownEntryError(f"there is no folder '{root}'. Give the folder of a package.")
 
 
-def _refuse_without_manifest(root: Path, where: str) -> None:
+def _raise_missing_manifest(root: Path, where: str) -> None:
     files = [path.name for path in root.iterdir()]
     if is_run(root):
         raise errors.NotAPackageError(
@@ -170,24 +179,24 @@ def _refuse_without_manifest(root: Path, where: str) -> None:
     )
 
 
-def _check_names(files: Mapping[str, Any], where: str) -> None:
+def _check_file_names(files: Mapping[str, Any], where: str) -> None:
     if len(files) > MAX_FILES:
         raise IntegrityError(
             f"{where}: it has {len(files)} files; at most {MAX_FILES} are allowed."
         )
     for path in files:
-        plain = re.fullmatch(r"[A-Za-z0-9_.-]+(/[A-Za-z0-9_.-]+)?", path) and ".." not in path
-        if not plain or not any(fnmatchcase(path, pattern) for pattern in PATTERNS):
+        is_safe = re.fullmatch(r"[A-Za-z0-9_.-]+(/[A-Za-z0-9_.-]+)?", path) and ".." not in path
+        if not is_safe or not any(fnmatchcase(path, pattern) for pattern in PATTERNS):
             raise IntegrityError(f"{where}: {path!r} cannot be a file of a package.")
     if missing := [path for path in REQUIRED if path not in files]:
         raise IncompleteEntryError(f"{where}: the manifest does not list {', '.join(missing)}.")
 
 
-def _check_presence(
+def _check_files_present(
     root: Path, files: Mapping[str, Any], where: str, links: Path | bool | None, weights: bool
 ) -> None:
-    needed = [path for path in files if weights or path != "model.safetensors"]
-    if missing := [path for path in needed if not os.path.lexists(root / path)]:
+    required = [path for path in files if weights or path != "model.safetensors"]
+    if missing := [path for path in required if not os.path.lexists(root / path)]:
         raise IncompleteEntryError(
             f"{where}: {len(missing)} of {len(files) + 1} files are missing "
             f"({', '.join(missing[:3])}{', ...' if len(missing) > 3 else ''}) in {root}; a "
@@ -206,11 +215,11 @@ def _check_presence(
                 raise IntegrityError(
                     f"{where}: '{path}' is in {root} but not in the manifest. Remove it."
                 )
-            _unlinked(file, links, where)
+            _check_regular_file(file, links, where)
 
 
-def _unlinked(file: Path, links: Path | bool | None, where: str) -> Path:
-    """Return a file after checking that it is not a link, except as ``links`` allows."""
+def _check_regular_file(file: Path, links: Path | bool | None, where: str) -> Path:
+    """Return ``file`` after checking that it is a regular file, or a link that ``links`` allows."""
     real, expected = file.resolve(), file.parent.resolve() / file.name
     allowed = real == expected or links is True or real.parent == links
     if file.parent.is_symlink() or not allowed:
@@ -220,40 +229,39 @@ def _unlinked(file: Path, links: Path | bool | None, where: str) -> Path:
     return file
 
 
-def _hashed(file: Path, size: int) -> tuple[Buffer, str]:
-    """Read a file, hashing one piece while the next is read; return its content and hash."""
-    if size <= PIECE:
-        small = bytearray(file.read_bytes())
-        return small, hashlib.sha256(small).hexdigest()
-    found, data, done = hashlib.sha256(), mmap(-1, size), 0  # memory that is not zeroed first
+def _read_and_hash(file: Path, size: int) -> tuple[Buffer, str]:
+    """Return a file's content and sha256; one chunk is hashed while the next is read."""
+    if size <= CHUNK_BYTES:
+        content = bytearray(file.read_bytes())
+        return content, hashlib.sha256(content).hexdigest()
+    hasher = hashlib.sha256()
+    data = mmap(-1, size)  # unlike a bytearray, it is not zero-filled up front
+    offset = 0
     with file.open("rb", buffering=0) as stream, ThreadPoolExecutor(1) as worker:
         view = memoryview(data)
-        while count := stream.readinto(view[done : done + PIECE]):
-            worker.submit(found.update, view[done : done + count])
-            done += count
-    return data, found.hexdigest()
+        while count := stream.readinto(view[offset : offset + CHUNK_BYTES]):
+            worker.submit(hasher.update, view[offset : offset + count])
+            offset += count
+    return data, hasher.hexdigest()
 
 
-def _read_checked(file: Path, stated: Mapping[str, Any], where: str) -> Buffer:
-    expected, actual = stated["sha256"], file.stat().st_size
-    if file.suffix != ".safetensors" and actual > MAX_SMALL:
-        raise IntegrityError(f"{where}: {file.name} is larger than {MAX_SMALL} bytes.")
-    state = f"it has {actual} bytes instead of {stated['size']}"
-    if actual == stated["size"]:
-        data, found = _hashed(file, actual)
-        if found == expected:
+def _read_verified(file: Path, record: Mapping[str, Any], where: str) -> Buffer:
+    """Read a file and compare its size and sha256 with its record in the manifest."""
+    expected_sha256, size = record["sha256"], file.stat().st_size
+    if file.suffix != ".safetensors" and size > MAX_SMALL_FILE_BYTES:
+        raise IntegrityError(f"{where}: {file.name} is larger than {MAX_SMALL_FILE_BYTES} bytes.")
+    problem = f"it has {size} bytes instead of {record['size']}"
+    if size == record["size"]:
+        data, sha256 = _read_and_hash(file, size)
+        if sha256 == expected_sha256:
             return data
-        state = f"its sha256 is {found[:8]}... instead of {expected[:8]}..."
+        problem = f"its sha256 is {sha256[:8]}... instead of {expected_sha256[:8]}..."
     if file.name == "README.md":
-        state += "; if you edited its notes, run keypoint-zoo card DIR --write"
+        problem += "; if you edited its notes, run keypoint-zoo card DIR --write"
     raise IntegrityError(
-        f"{where}: {file.name} is damaged or was modified: {state}. Remove {file} and fetch it "
+        f"{where}: {file.name} is damaged or was modified: {problem}. Remove {file} and fetch it "
         "again; if this happens again, do not use it, and tell its publisher."
     )
-
-
-SECRET = re.compile(rb"hf_[A-Za-z0-9]{30,}")
-PERSONAL = re.compile(rb"(?:/home/|/Users/|/root/|[A-Z]:[\\/]{1,2}Users[\\/]{1,2})[A-Za-z0-9._-]*")
 
 
 def check_publishable(package: Package) -> None:
@@ -273,24 +281,35 @@ def check_publishable(package: Package) -> None:
     for path in package.manifest["files"]:
         if path.endswith((".md", ".json", "LICENSE")):
             text = (package.root / path).read_bytes()
-            for what, pattern in (("an access token", SECRET), ("a private path", PERSONAL)):
-                if found := pattern.search(text):
-                    shown = "" if pattern is SECRET else f" ({found[0].decode(errors='replace')})"
-                    raise PublishRefusedError(f"{name}: {path} contains {what}{shown}. Remove it.")
+            for description, pattern in (
+                ("an access token", TOKEN_PATTERN),
+                ("a private path", HOME_PATH_PATTERN),
+            ):
+                if match := pattern.search(text):
+                    excerpt = (
+                        ""
+                        if pattern is TOKEN_PATTERN
+                        else f" ({match[0].decode(errors='replace')})"
+                    )
+                    raise PublishRefusedError(
+                        f"{name}: {path} contains {description}{excerpt}. Remove it."
+                    )
     _check_finite(package, name)
 
 
 def _check_finite(package: Package, name: str) -> None:
     import numpy as np
 
-    for key, one in package.tensors.items():
-        kind = DTYPES[one.dtype][0]
-        if "float" not in kind:
+    for key, info in package.tensors.items():
+        dtype = DTYPES[info.dtype][0]
+        if "float" not in dtype:
             continue
         # numpy has no bfloat16; all bits of the exponent set means infinite or NaN
-        half = kind == "bfloat16"
-        values = np.frombuffer(package.weights[one.begin : one.end], "uint16" if half else kind)
-        finite = (values & 0x7F80) != 0x7F80 if half else np.isfinite(values)
+        is_bfloat16 = dtype == "bfloat16"
+        values = np.frombuffer(
+            package.weights[info.begin : info.end], "uint16" if is_bfloat16 else dtype
+        )
+        finite = (values & 0x7F80) != 0x7F80 if is_bfloat16 else np.isfinite(values)
         if not finite.all():
             raise PublishRefusedError(f"{name}: the weights of '{key}' are not all finite.")
 
@@ -300,6 +319,6 @@ def is_run(path: str | Path) -> bool:
     path = Path(path)
     if path.suffix == ".pth":
         return not path.is_dir()
-    files = ("manifest.json", "model.safetensors")  # of packages, complete or not
-    there = (path / "config.json").is_file()
-    return there and not any((path / name).exists() for name in files)
+    package_files = ("manifest.json", "model.safetensors")  # of packages, complete or not
+    has_config = (path / "config.json").is_file()
+    return has_config and not any((path / name).exists() for name in package_files)

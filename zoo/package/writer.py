@@ -1,4 +1,4 @@
-"""Package folders: written atomically, and cleaned up after writers that were killed."""
+"""Writing package folders atomically, and cleaning up after writers that were killed."""
 
 from __future__ import annotations
 
@@ -15,9 +15,11 @@ from pathlib import Path
 from typing import Any
 
 from zoo.errors import IntegrityError, ZooError
-from zoo.package.schema import FORMAT_VERSION, canonical_json, read_json
+from zoo.package.schema import FORMAT_VERSION
+from zoo.package.strict_json import canonical_json, read_json
 
-HIDDEN = re.compile(r"\.(.+)\.(\d+-)?[0-9a-f]{8}\.(staging|old)")  # name, process, kind
+# A writer's temporary folder. Groups: the destination's name, a process id (optional), the suffix.
+HIDDEN = re.compile(r"\.(.+)\.(\d+-)?[0-9a-f]{8}\.(staging|old)")
 
 
 def write_package(
@@ -48,31 +50,29 @@ def write_package(
         IntegrityError: its digest is not the expected one.
         OSError: the disk is full or not writable; ``dest`` is unchanged.
     """
-    from registry.io.atomic import (  # not sooner, here and below: it imports mmengine
-        move,
-        translate_disk_errors,
-    )
+    # registry is imported inside functions throughout this module, because it loads mmengine
+    from registry.io.atomic import move, translate_disk_errors
 
     dest = Path(dest).absolute()
-    with staging_folder(dest) as made:
+    with staging_folder(dest) as staging:
         _require_free(dest, overwrite)
         with translate_disk_errors(dest):
-            stated = {path: _write(made / path, files[path]) for path in sorted(files)}
-            name = json.loads((made / "config.json").read_bytes())["name"]
-            manifest = {"format_version": FORMAT_VERSION, "name": name, "files": stated}
-            _write(made / "manifest.json", canonical_json(manifest))
-            _sync(made)
+            records = {path: _write(staging / path, files[path]) for path in sorted(files)}
+            name = json.loads((staging / "config.json").read_bytes())["name"]
+            manifest = {"format_version": FORMAT_VERSION, "name": name, "files": records}
+            _write(staging / "manifest.json", canonical_json(manifest))
+            _fsync_folder(staging)
         digest = hashlib.sha256(canonical_json(manifest)).hexdigest()
         if expected not in (None, digest):
             raise IntegrityError(f"Files changed while being copied to '{dest}'. Copy them again.")
-        old = _beside(dest, "old")
+        backup = _temporary_path(dest, "old")
         try:
             if dest.exists():
-                move(os.rename, dest, old)
-            move(os.rename, made, dest)
-            _sync(dest.parent)
+                move(os.rename, dest, backup)
+            move(os.rename, staging, dest)
+            _fsync_folder(dest.parent)
         finally:
-            _recover(old, dest)
+            _restore_or_delete(backup, dest)
     return digest
 
 
@@ -80,55 +80,55 @@ def write_package(
 def staging_folder(dest: Path) -> Iterator[Path]:
     """Yield a new folder beside ``dest``, deleted afterwards; other writers of ``dest`` wait.
 
-    What dead writers of ``dest`` left is removed first.
+    Temporary folders left by killed writers of ``dest`` are removed first.
     """
     from registry.io.locks import exclusive_lock
 
-    with exclusive_lock(_claim_of(dest)) as alone:
-        _tidy(dest, alone)
-        made = _beside(dest, "staging")
-        made.mkdir()
+    with exclusive_lock(_lock_path(dest)) as locked:
+        _clean_up(dest, locked)
+        staging = _temporary_path(dest, "staging")
+        staging.mkdir()
         try:
-            yield made
+            yield staging
         finally:
-            shutil.rmtree(made, ignore_errors=True)
+            shutil.rmtree(staging, ignore_errors=True)
 
 
 def check_destination(dest: Path, overwrite: bool) -> None:
     """Check that ``dest`` is free, or a package that may be replaced, and can be written.
 
     Raises:
-        FileExistsError: it is neither; the text names what is there.
-        OSError: the folder that holds it does not permit it.
+        FileExistsError: it is neither; the message says what it holds.
+        OSError: its parent folder is not writable.
     """
     with staging_folder(dest):
         _require_free(dest, overwrite)
 
 
 def _require_free(dest: Path, overwrite: bool) -> None:
-    if problem := _problem(dest, overwrite):
+    if problem := _destination_problem(dest, overwrite):
         raise FileExistsError(f"'{dest}' {problem}")
 
 
-def _claim_of(dest: Path) -> Path:
+def _lock_path(dest: Path) -> Path:
     return dest.with_name(f".{dest.name}.claim")
 
 
-def _beside(dest: Path, kind: str) -> Path:
-    """Return a new hidden name."""
-    return dest.with_name(f".{dest.name}.{uuid.uuid4().hex[:8]}.{kind}")
+def _temporary_path(dest: Path, suffix: str) -> Path:
+    """Return a new hidden path next to ``dest``."""
+    return dest.with_name(f".{dest.name}.{uuid.uuid4().hex[:8]}.{suffix}")
 
 
-def _recover(path: Path, dest: Path) -> None:
-    """Rename the old package back if nothing took its place, else delete what a writer left."""
+def _restore_or_delete(path: Path, dest: Path) -> None:
+    """Move a backup back to ``dest`` if that is missing; otherwise delete the temporary folder."""
     if path.name.endswith(".old") and not dest.exists():
         with suppress(OSError):
             os.rename(path, dest)
         return
-    going = _beside(dest, "staging")
+    trash = _temporary_path(dest, "staging")
     with suppress(OSError):  # it does not exist, or the system refuses
-        os.rename(path, going)  # so that readers do not use what is half deleted
-        shutil.rmtree(going, ignore_errors=True)
+        os.rename(path, trash)  # readers must never see a half-deleted backup
+        shutil.rmtree(trash, ignore_errors=True)
 
 
 def folder_state(dest: Path) -> tuple[Any, ...]:
@@ -137,33 +137,34 @@ def folder_state(dest: Path) -> tuple[Any, ...]:
     The inode alone is not enough: a new folder may reuse that of a deleted one.
     """
     with suppress(FileNotFoundError):
-        found = os.lstat(dest)
-        return found.st_ino, found.st_ctime_ns, found.st_mtime_ns, *temporary_folders(dest, "old")
+        stat = os.lstat(dest)
+        return stat.st_ino, stat.st_ctime_ns, stat.st_mtime_ns, *temporary_folders(dest, "old")
     return None, *temporary_folders(dest, "old")
 
 
-def _problem(dest: Path, overwrite: bool) -> str | None:
+def _destination_problem(dest: Path, overwrite: bool) -> str | None:
+    """Return why ``dest`` cannot be written, or None if it can."""
     if not os.path.lexists(dest):
         return None
     if not dest.is_dir() or dest.is_symlink():
         return "exists and is not a folder. Give another path."
-    inside = any(dest.iterdir())
-    if inside and not overwrite:
+    has_files = any(dest.iterdir())
+    if has_files and not overwrite:
         return "already exists. Give another folder, or (in Python) overwrite=True."
-    if inside and (foreign := _foreign(dest)):
+    if has_files and (unlisted := _find_unlisted_file(dest)):
         return (
-            f"contains {foreign}, so it is not replaced. Give another folder, or remove the file."
+            f"contains {unlisted}, so it is not replaced. Give another folder, or remove the file."
         )
     return None
 
 
-def _foreign(dest: Path) -> str | None:
+def _find_unlisted_file(dest: Path) -> str | None:
     """Return a file that is not part of the package; replacing the folder would delete it."""
     listed: set[str] = set()
     with suppress(OSError, ZooError, KeyError, TypeError):
         listed = {*read_json(dest / "manifest.json", dest.name)["files"], "manifest.json"}
-    found = (path.relative_to(dest).as_posix() for path in dest.rglob("*") if not path.is_dir())
-    return next((path for path in sorted(found) if path not in listed), None)
+    paths = (path.relative_to(dest).as_posix() for path in dest.rglob("*") if not path.is_dir())
+    return next((path for path in sorted(paths) if path not in listed), None)
 
 
 def _write(file: Path, content: bytes | Path) -> dict[str, Any]:
@@ -177,7 +178,7 @@ def _write(file: Path, content: bytes | Path) -> dict[str, Any]:
     return {"size": len(data), "sha256": hashlib.sha256(data).hexdigest()}
 
 
-def _sync(folder: Path) -> None:
+def _fsync_folder(folder: Path) -> None:
     if os.name == "posix":
         handle = os.open(folder, os.O_RDONLY)
         try:
@@ -186,43 +187,47 @@ def _sync(folder: Path) -> None:
             os.close(handle)
 
 
-def temporary_folders(dest: Path, kinds: str = "staging|old") -> Sequence[Path]:
-    """Return the hidden folders of writers of ``dest`` itself, not of ``dest.more``."""
-    there = sorted(dest.parent.iterdir()) if dest.parent.is_dir() else []
-    found = ((path, HIDDEN.fullmatch(path.name)) for path in there)
-    return [path for path, m in found if m and m[1] == dest.name and re.fullmatch(kinds, m[3])]
+def temporary_folders(dest: Path, suffixes: str = "staging|old") -> Sequence[Path]:
+    """Return the temporary folders of ``dest``, not those of a sibling ``dest.suffix``."""
+    siblings = sorted(dest.parent.iterdir()) if dest.parent.is_dir() else []
+    matches = ((path, HIDDEN.fullmatch(path.name)) for path in siblings)
+    return [path for path, m in matches if m and m[1] == dest.name and re.fullmatch(suffixes, m[3])]
 
 
-def find_unfinished(top: Path) -> Sequence[Path]:
-    """Return the packages below a folder, there or not, beside which hidden folders lie."""
-    walked = ((Path(at), HIDDEN.fullmatch(name)) for at, names, _ in os.walk(top) for name in names)
-    return sorted({at / m[1] for at, m in walked if m})
+def find_unfinished(root: Path) -> Sequence[Path]:
+    """Return the destinations below ``root``, existing or not, that have temporary folders."""
+    destinations = set()
+    for parent, folders, _ in os.walk(root):
+        for folder in folders:
+            if match := HIDDEN.fullmatch(folder):
+                destinations.add(Path(parent) / match[1])
+    return sorted(destinations)
 
 
 def find_stale_folders(dest: Path) -> Sequence[Path]:
-    """Return what dead writers of ``dest`` left beside it; nothing while another writes there."""
+    """Return the temporary folders of killed writers; none while a writer holds the lock."""
     from registry.io.locks import is_stale
 
-    file = _claim_of(dest)
-    if file.exists() and not is_stale(file):
+    lock_file = _lock_path(dest)
+    if lock_file.exists() and not is_stale(lock_file):
         return []
     return temporary_folders(dest)
 
 
 def recover(dest: Path) -> Sequence[Path]:
-    """Complete or undo what dead writers of ``dest`` left behind; return what was found."""
+    """Restore or delete the temporary folders of killed writers, and return them."""
     from registry.io.locks import exclusive_lock
 
-    with exclusive_lock(_claim_of(dest)) as alone:
-        return _tidy(dest, alone)
+    with exclusive_lock(_lock_path(dest)) as locked:
+        return _clean_up(dest, locked)
 
 
-def _tidy(dest: Path, alone: bool) -> Sequence[Path]:
+def _clean_up(dest: Path, locked: bool) -> Sequence[Path]:
     from registry.io.locks import HOUR
 
-    found = temporary_folders(dest)
-    if not alone:  # a file system without locks
-        found = [path for path in found if time.time() - path.stat().st_mtime > HOUR]
-    for path in found:
-        _recover(path, dest)
-    return found
+    folders = temporary_folders(dest)
+    if not locked:  # without file locks, a recent folder may belong to a running writer
+        folders = [path for path in folders if time.time() - path.stat().st_mtime > HOUR]
+    for path in folders:
+        _restore_or_delete(path, dest)
+    return folders

@@ -11,10 +11,11 @@ import numpy as np
 import pytest
 import torch
 
+from components.data.binary.encodings import masked_crc32c
 from registry.errors import ConfigError
 from tests.support.golden_file import GOLDEN
 from zoo.convert import imm
-from zoo.convert.tensorflow_checkpoint import MAX_INDEX, masked_crc32c, read
+from zoo.convert.tensorflow_checkpoint import MAX_INDEX, read
 
 REAL = GOLDEN / "imm_tensorflow.ckpt"
 

@@ -1,10 +1,18 @@
 """The page about a model: whole in one file, and plain about what is wrong."""
 
+import io
 import re
+from base64 import b64decode
+from pathlib import Path
 
-from tests.support.runs import write_config
+import numpy as np
+import pytest
+from PIL import Image
+
+from tests.support.runs import THREE_POINTS, write_config
 from zoo.cli import main
-from zoo.experiments.html_report import diagnose
+from zoo.experiments.html_pages import write_tables
+from zoo.experiments.html_report import diagnose, report
 
 
 def row(protocol, value, baselines=None, **extra):
@@ -24,25 +32,23 @@ def test_a_simple_method_that_does_as_well_is_named():
         ],
         [],
     )
-    assert (
-        better == "a: 3 %, better than ridge on pixels (4), the best of what it was compared with."
-    )
+    assert better == "a: 3 %, better than ridge on pixels (4), the best baseline."
     assert worse == "b: 5 %, no better than ridge on pixels (4). Do not rely on it."
     assert ridged.startswith("c: 2 %, better than ridge on pixels (4)")
 
 
-def test_useless_landmarks_are_told():
+def test_useless_landmarks_are_reported():
     bad = row("health", 50.0, **{"dead": 2.0, "duplicates": 0.0, "on the background": 1.0})
     shaky = row("jitter", 1.0, **{"jitter per movement": 1.6})
     lines = [*diagnose([], [bad, shaky, row("equivariance", 60.0)])]
     assert [line.split(":")[0] for line in lines] == [
         "Landmarks that hardly move",
         "Landmarks on the background",
-        "Landmarks tremble from frame to frame. Smooth them",
-        "Landmarks leave their places when the picture is turned or shifted. Train longer.",
+        "Landmarks jitter from frame to frame. Smooth them",
+        "Landmarks do not follow when the image is rotated or shifted. Train longer.",
     ]
-    fine = row("health", 0.0, **{"dead": 0.0, "duplicates": 0.0, "on the background": 0.0})
-    assert [*diagnose([], [fine])] == ["Every landmark moves, with what moves in the picture."]
+    healthy = row("health", 0.0, **{"dead": 0.0, "duplicates": 0.0, "on the background": 0.0})
+    assert [*diagnose([], [healthy])] == ["Every landmark moves with the foreground."]
 
 
 def test_the_page_of_a_run_and_of_an_entry(tmp_path, monkeypatch, capsys):
@@ -51,13 +57,46 @@ def test_the_page_of_a_run_and_of_an_entry(tmp_path, monkeypatch, capsys):
     assert main([*words, "--cfg-options", "train.iterations=2"]) == 0
     assert main(["report", "run<1>"]) == 0
     assert main(["report", "keypointgan-puppets", "--out", "entry.html"]) == 0
-    for file, title, pictures in (
+    for file, title, num_images in (
         (tmp_path / "run<1>" / "report.html", "run&lt;1&gt;", 4),
         (tmp_path / "entry.html", "keypointgan-puppets", 1),
     ):
         text = file.read_text()
         assert f"<h1>{title}</h1>" in text
-        assert text.count('src="data:image/') == text.count("src=") == pictures
+        assert text.count('src="data:image/') == text.count("src=") == num_images
         assert not re.search(r"https?://|href=", text)  # nothing is fetched
         assert "mean pose" in text or "predict mean" in text
     assert "Do not rely on it." in capsys.readouterr().out  # after two iterations
+
+
+@pytest.mark.parametrize(("fit", "aspect_ratio"), [("stretch", 2), ("pad", 1)])
+def test_frames_keep_their_aspect_ratio(tmp_path, monkeypatch, fit, aspect_ratio):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("zoo.experiments.html_report.score", lambda *_, **__: [])
+    Path("frames/clip").mkdir(parents=True)
+    frames = np.random.default_rng(0).integers(256, size=(3, 32, 64, 3), dtype=np.uint8)
+    for index, frame in enumerate(frames):
+        Image.fromarray(frame).save(f"frames/clip/{index}.png")
+    sections = f"""
+data = dict(train=dict(type="datasets/frames", root="frames", image_size=32, fit="{fit}"))
+train = dict(iterations=1, batch_size=2)
+"""
+    config = write_config(tmp_path, text=THREE_POINTS + sections)
+    assert main(["train", str(config), "--work-dir", "run"]) == 0
+    page = report("run")[0].read_text()
+    attributes, data = re.search(r'<img([^>]*)src="data:image/gif;base64,([^"]+)"', page).groups()
+    style = re.search(r"aspect-ratio:(\d+)/(\d+)", attributes)
+    gif = Image.open(io.BytesIO(b64decode(data)))
+    width, height = map(int, style.groups()) if style else gif.size
+    num_tiles = gif.width // gif.height
+    assert width / num_tiles / height == aspect_ratio
+
+
+def test_names_stay_text_in_html(tmp_path):
+    name = '<b>"a"&b</b>'
+    Image.new("RGB", (2, 2)).save(tmp_path / "plot.png")
+    tables = {name: [[name], [name]]}
+    write_tables(tmp_path / "page", name, tables, [name], {name: tmp_path / "plot.png"})
+    page = (tmp_path / "page.html").read_text()
+    assert "<b>" not in page
+    assert page.count("&lt;b&gt;&quot;a&quot;&amp;b&lt;/b&gt;") == 7

@@ -68,7 +68,7 @@ def test_scores_of_different_frames_are_told_apart(data, tmp_path):
 def test_figures_per_frame_and_per_landmark_are_drawn(monkeypatch):
     drawn = {}
     monkeypatch.setattr(
-        "zoo.experiments.leaderboard.curve",
+        "zoo.experiments.leaderboard.plot_curves",
         lambda lines, title, across: drawn.update({(title, across): lines}),
     )
     row = {"protocol": "psnr", "unit": "dB", "extra": {"frame 12": 20.0, "frame 11": 30.0, "n": 1}}

@@ -7,17 +7,17 @@ import re
 
 import pytest
 
-import zoo.experiments.sweep as comparing
 from registry.errors import ConfigError
 from registry.training.runner import Interrupted
 from tests.support.runs import CONFIG, write_config
 from zoo.cli import main
+from zoo.experiments import sweep
 from zoo.experiments.result_tables import comparison_tables, label_free_agreement, plot_settings
 
 
 def test_every_value_between_commas_is_a_choice_and_a_list_has_brackets():
     words = ["a=1e-3,2", "b=(8,4),[16]", "c='x,y',z", "d=true", "e={'type': 'f', 'g': 1},none"]
-    assert comparing.choices(words) == {
+    assert sweep.parse_grid(words) == {
         "a": [0.001, 2],
         "b": [[8, 4], [16]],
         "c": ["x,y", "z"],
@@ -26,17 +26,17 @@ def test_every_value_between_commas_is_a_choice_and_a_list_has_brackets():
     }
     for wrong in ("a", "a=", "a=1,,2"):
         with pytest.raises(ConfigError, match="must have the form key=value,value"):
-            comparing.choices([wrong])
+            sweep.parse_grid([wrong])
 
 
 def test_runs_are_all_combinations(tmp_path):
-    found = comparing.plans(["one.py", "two.py"], tmp_path, 1, ["train.lr=1,2"], 3)
+    found = sweep.plan_runs(["one.py", "two.py"], tmp_path, 1, ["train.lr=1,2"], 3)
     assert len(found) == 12
     assert len({plan.group for plan in found}) == 4
     assert found[0].name == "one_lr=1_seed=0"
     assert found[-1].options == {"train.lr": 2, "train.seed": 2}
     with pytest.raises(ConfigError, match="the same name"):
-        comparing.plans(["one.py", "one.py"], tmp_path, 1)
+        sweep.plan_runs(["one.py", "one.py"], tmp_path, 1)
 
 
 def row(protocol, value, baselines=(), higher=False, **extra):
@@ -84,7 +84,7 @@ def test_tables_put_the_best_first_and_name_what_failed():
 def test_scores_are_drawn_against_whole_numbers(monkeypatch):
     drawn = {}
     monkeypatch.setattr(
-        "zoo.experiments.result_tables.curve",
+        "zoo.experiments.result_tables.plot_curves",
         lambda lines, title, across: drawn.update({(title, across): lines}),
     )
     sizes, errors = [50, 500, 50, 5000], [9.0, 4.0, 5.0, 3.0]
@@ -102,18 +102,18 @@ def test_scores_are_drawn_against_whole_numbers(monkeypatch):
 
 def test_a_comparison_is_resumed_and_finished_runs_are_kept(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("zoo.experiments.label_free_scores.FRAMES", 6)
+    monkeypatch.setattr("zoo.experiments.label_free_scores.MAX_FRAMES", 6)
     monkeypatch.setattr("components.hooks.summary.write_gif", lambda *_, **__: None)
     write_config(tmp_path, text=CONFIG.replace("clips=2)", "clips=1, frames_per_clip=9)"))
     words = ["compare", "tiny.py", "--minutes", "0.01", "--set", "train.lr=1e-3,1e-4", "--out", "o"]
-    scored = comparing.label_free
+    scored = sweep.score_without_labels
 
     def stopped(pipeline, cfg, datasets):
         if cfg["train"]["lr"] == 1e-4:
             raise Interrupted(tmp_path / "last.pth")
         return scored(pipeline, cfg, datasets)
 
-    monkeypatch.setattr(comparing, "label_free", stopped)
+    monkeypatch.setattr(sweep, "score_without_labels", stopped)
     assert main(words) == 130
     first, second = (tmp_path / f"o/tiny_lr={lr}" for lr in ("0.001", "0.0001"))
     kept = [(first / "result.json").stat().st_mtime_ns, (second / "plan.json").stat().st_mtime_ns]
@@ -121,7 +121,7 @@ def test_a_comparison_is_resumed_and_finished_runs_are_kept(tmp_path, monkeypatc
     assert not (second / "result.json").exists()
     assert not (tmp_path / "o/compare.html").exists()
 
-    monkeypatch.setattr(comparing, "label_free", scored)
+    monkeypatch.setattr(sweep, "score_without_labels", scored)
     assert main(words) == 0
     assert kept == [
         (first / "result.json").stat().st_mtime_ns,
@@ -148,13 +148,13 @@ def test_a_comparison_is_resumed_and_finished_runs_are_kept(tmp_path, monkeypatc
 def test_what_a_run_starts_from_is_trained_within_its_time(tmp_path, monkeypatch):
     """The configs say 16 iterations and then 8, so the first has two of every three."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("zoo.experiments.label_free_scores.FRAMES", 6)
+    monkeypatch.setattr("zoo.experiments.label_free_scores.MAX_FRAMES", 6)
     monkeypatch.setattr("components.hooks.summary.write_gif", lambda *_, **__: None)
-    monkeypatch.setattr(comparing, "_pace", lambda cfg, plan: 0.1)
+    monkeypatch.setattr(sweep, "_measure_step_time", lambda cfg, plan: 0.1)
     write_config(tmp_path)
     text = CONFIG.replace("iterations=16", 'init=dict(pipeline="tiny"), iterations=8')
     write_config(tmp_path, "later.py", text)
-    (result,) = comparing.compare(["later.py"], "o", minutes=0.02)["runs"]
+    (result,) = sweep.compare(["later.py"], "o", minutes=0.02)["runs"]
     saved = (tmp_path / f"o/later/{name}/config.json" for name in ("tiny", "run"))
     first, later = (json.loads(file.read_text())["train"] for file in saved)
     assert (first["iterations"], later["iterations"]) == (8, 4)

@@ -97,7 +97,7 @@ def test_what_is_not_a_hub_is_said_to_be_none(name, hub, client, package, tmp_pa
         ("zoo.models.locate.pull", "hf:eve/x", cache),
         ("zoo.models.locate.info", "hf:eve/x", cache),
         ("locate", "hf:eve/x", cache),  # which load uses
-        ("zoo.hub.repository.push", package, "alice/x", {"token": ALICE}),
+        ("zoo.hub.upload.push", package, "alice/x", {"token": ALICE}),
     ]
     if name != "empty list":  # of models: a Hub without any
         calls.append(("zoo.hub.repository.list_hub", {}))
@@ -140,7 +140,7 @@ def test_a_row_of_a_listing_of_a_wrong_kind(row, hub, client, tmp_path):
 def test_a_commit_is_looked_up_if_its_answer_is_not_one(hub, client, package):
     for raw in (http(b"{}"), http(HTML), http(b"[]")):
         hub.fault("POST .*/commit/", raw=raw)
-        error = client.fail("zoo.hub.repository.push", package, "alice/x", token=ALICE)
+        error = client.fail("zoo.hub.upload.push", package, "alice/x", token=ALICE)
         assert "Nothing was published: main is still at" in said(error)
         hub.faults.clear()
 
@@ -229,14 +229,14 @@ def test_a_file_in_the_cache_of_a_wrong_kind(path, hub, client, tmp_path):
 def test_what_is_sent_is_what_was_checked(tmp_path):
     """A package is replaced after its check and before, or while, its files are read again."""
     from zoo.errors import IntegrityError
-    from zoo.hub import repository
+    from zoo.hub import upload
     from zoo.package.reader import open_package
 
     first, second = (make_package(tmp_path / name, value=v) for name, v in (("a", 1.0), ("b", 2.0)))
     checked = open_package(first)
     before = {path.name: path.read_bytes() for path in first.iterdir() if path.is_file()}
     (first / "manifest.json").write_bytes((second / "manifest.json").read_bytes())
-    assert repository._content(checked) == before
+    assert upload._read_files(checked) == before
     for change in (
         lambda: first.rename(tmp_path / "away"),
         lambda: second.rename(first),
@@ -244,4 +244,4 @@ def test_what_is_sent_is_what_was_checked(tmp_path):
     ):
         change()
         with pytest.raises(IntegrityError, match=r"changed while it was being read .*Nothing was"):
-            repository._content(checked)
+            upload._read_files(checked)

@@ -43,9 +43,9 @@ def version_of(dest):
 
 def present(dest):
     """Return the folder a reader opens."""
-    from zoo.package.reader import _present
+    from zoo.package.reader import _resolve_folder
 
-    return _present(dest)
+    return _resolve_folder(dest)
 
 
 @pytest.fixture(scope="module")
@@ -109,7 +109,7 @@ def test_kills_of_save_leave_the_old_or_the_new_model(models, tmp_path):
 STEPS = """
 import os, signal, sys
 sys.path.insert(0, {root!r})
-from zoo import folder
+from zoo.package import writer
 count = 0
 def counted(function):
     def wrapper(*args, **kwargs):
@@ -122,7 +122,7 @@ def counted(function):
 for name in ("rename", "fsync", "open"):
     setattr(os, name, counted(getattr(os, name)))
 folder.shutil.rmtree = counted(folder.shutil.rmtree)
-folder.write_folder({dest!r}, {{"config.json": b'{{"name": "demo"}}', "README.md": b"\\2" * 2000}},
+writer.write_package({dest!r}, {{"config.json": b'{{"name": "demo"}}', "README.md": b"\\2" * 2000}},
                     overwrite=True)
 sys.stdout.write(str(count))
 """
@@ -172,7 +172,7 @@ def test_writers_at_once_all_succeed_and_one_is_there(tmp_path):
 
 def test_a_writer_waits_for_the_other_one(tmp_path, monkeypatch):
     """Nobody looks at a folder that somebody else is about to replace."""
-    dest, look, second = tmp_path / "demo", package_writer._foreign, []
+    dest, look, second = tmp_path / "demo", package_writer._find_unlisted_file, []
     write_package(dest, content(1))
 
     def other():
@@ -187,7 +187,7 @@ def test_a_writer_waits_for_the_other_one(tmp_path, monkeypatch):
             assert version_of(dest) == 1
         return look(path)
 
-    monkeypatch.setattr(package_writer, "_foreign", looking)
+    monkeypatch.setattr(package_writer, "_find_unlisted_file", looking)
     write_package(dest, content(2), overwrite=True)
     second[0].join()
     assert version_of(dest) == 3
@@ -196,14 +196,14 @@ def test_a_writer_waits_for_the_other_one(tmp_path, monkeypatch):
 
 def test_a_reader_of_a_package_that_is_replaced_gets_the_new_one(tmp_path, monkeypatch):
     dest = make_package(tmp_path / "demo", value=1.0)
-    files, new, read = package_files(value=2.0), [], package_reader._read_checked
+    files, new, read = package_files(value=2.0), [], package_reader._read_verified
 
     def replaced_meanwhile(file, *stated):
         if file.name == "golden.safetensors" and not new:
             new.append(write_package(dest, files, overwrite=True))
         return read(file, *stated)
 
-    monkeypatch.setattr(package_reader, "_read_checked", replaced_meanwhile)
+    monkeypatch.setattr(package_reader, "_read_verified", replaced_meanwhile)
     found = open_package(dest)
     assert [found.digest] == new
     (dest / "README.md").write_text("damaged")
@@ -231,10 +231,10 @@ def test_a_full_disk_leaves_the_old_one(tmp_path):
     code = f"""
 import resource, signal, sys
 sys.path.insert(0, {str(ROOT)!r})
-from zoo.package.writer import write_package as write_folder
+from zoo.package.writer import write_package
 signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
 resource.setrlimit(resource.RLIMIT_FSIZE, (100_000, 100_000))
-write_folder({str(dest)!r}, {{"config.json": b'{{"name": "demo"}}', "README.md": b"2" * 200_000}},
+write_package({str(dest)!r}, {{"config.json": b'{{"name": "demo"}}', "README.md": b"2" * 200_000}},
              overwrite=True)
 """
     result = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True)
@@ -309,16 +309,16 @@ def test_a_living_writer_of_another_container_keeps_its_staging_folder(tmp_path)
 import os, sys, time
 os.getpid = lambda: 999999999
 from pathlib import Path
-from zoo import folder
-write = folder._write
+from zoo.package import writer
+write = writer._write
 def slow(file, data):
     Path({str(marks[0])!r}).touch()
     while not Path({str(marks[1])!r}).exists():
         time.sleep(0.01)
     time.sleep(0.2)
     return write(file, data)
-folder._write = slow
-folder.write_folder({str(dest)!r}, {{"config.json": b'{{"name": "demo"}}', "README.md": b"22"}})
+writer._write = slow
+writer.write_package({str(dest)!r}, {{"config.json": b'{{"name": "demo"}}', "README.md": b"22"}})
 """
     env = {**os.environ, "PYTHONPATH": str(ROOT)}
     with subprocess.Popen([sys.executable, "-c", code], env=env, stderr=subprocess.PIPE) as other:

@@ -1,0 +1,308 @@
+"""Publishing packages on the Hugging Face Hub.
+
+Publishing makes one commit, which fails if the branch has moved since it was read.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import huggingface_hub as hf
+from huggingface_hub import constants
+
+from zoo import errors
+from zoo.errors import HubUnreachableError, IntegrityError, PublishConflictError, ZooError
+from zoo.hub import cache
+from zoo.hub.client import (
+    has_content,
+    is_package_file,
+    list_tree,
+    progress_bars,
+    translate_hub_errors,
+    with_retries,
+)
+from zoo.hub.repository import check_commit, get_repo_info
+from zoo.package.reader import Package, check_publishable, open_package
+from zoo.package.strict_json import canonical_json
+
+RATE_LIMIT_STATUSES = (429,)  # the only status after which a commit or a tag was certainly not made
+
+
+def verify_remote(
+    repo_id: str, commit: str, package: Package, token: str | None = None
+) -> list[str]:
+    """Compare a package with a commit on the Hub, and return a line per difference."""
+    where = f"{repo_id} at {commit[:8]}"
+    content, tree = _read_files(package), list_tree(repo_id, commit, token)
+    problems = [f"{path}: not in {where}" for path in content if path not in tree]
+    for path, file in tree.items():
+        if path not in content:
+            problems += [f"{path}: only in {where}"] if is_package_file(path) else []
+        elif not has_content(file, content[path]):
+            problems.append(f"{path}: differs from {where} ({file.size} bytes there)")
+    return sorted(problems)
+
+
+@dataclass(frozen=True, slots=True)
+class PushResult:
+    """What :func:`push` published, or would publish."""
+
+    repo_id: str
+    commit: str  # that holds the package; empty after a dry run that would make one
+    url: str  # of the commit, the pull request or the repository
+    files: dict[str, int]  # file sent -> bytes; unchanged files are not sent again
+    visibility: str  # private or public
+    changed: bool  # whether a commit was made, or would be
+    deleted: tuple[str, ...] = ()  # files of the old package that the new one does not have
+
+
+@dataclass(frozen=True, slots=True)
+class _BranchHead:
+    """The head of a branch; no commit means that the repository does not exist or is hidden."""
+
+    repo_id: str
+    branch: str | None
+    token: str | None
+    commit: str = ""
+    private: bool = True
+    new_branch: bool = False
+    tree: dict[str, Any] = field(default_factory=dict)  # path -> the client's file info
+
+
+def push(
+    source: str | Path,
+    repo_id: str,
+    *,
+    private: bool | None = None,
+    branch: str | None = None,
+    tag: str | None = None,
+    create_pr: bool = False,
+    parent: str | None = None,
+    message: str | None = None,
+    dry_run: bool = False,
+    token: str | None = None,
+    announce: Callable[[str], None] | None = None,
+) -> PushResult:
+    """Publish a package as one commit; what others publish in the meantime is not overwritten.
+
+    Publishing the same package again changes nothing, so after an interruption just repeat it.
+    Files of the repository that do not belong to a package are left alone.
+
+    Args:
+        source: folder of the package.
+        repo_id: ``owner/name``; created if missing.
+        private: visibility of a new repository, private by default; an existing repository must
+            have the visibility given here, if any.
+        branch: instead of main; created from main if missing.
+        tag: tag for the commit; must not exist yet.
+        create_pr: open a pull request instead.
+        parent: the commit that you started from, if not the current head.
+        message: first line of the commit message.
+        dry_run: only return what would be sent; the whole package, if the Hub cannot be reached.
+        token: instead of the stored one.
+        announce: called with one line, visibility and URL, before anything is sent; and with
+            another line if the Hub cannot be reached.
+
+    Raises:
+        PublishRefusedError: the package cannot be published, or the Hub refuses it.
+        PublishConflictError: the repository has changed in the meantime, or the tag exists.
+        AccessError, HubUnreachableError: the Hub refuses the account, or does not respond.
+    """
+    cache.check_names(repo_id, branch)
+    cache.check_names(repo_id, tag)
+    if create_pr and tag:
+        raise errors.PublishRefusedError("a pull request cannot have a tag. Leave out one of them.")
+    package = open_package(source)
+    check_publishable(package)
+    content = _read_files(package)
+    repo_url = f"{constants.ENDPOINT}/{repo_id}"
+    new_prefix = "New "
+    try:
+        head = _get_head(repo_id, branch, token)
+    except HubUnreachableError as error:
+        if not dry_run:
+            raise
+        head = _BranchHead(repo_id, branch, token)
+        parent, new_prefix = None, ""
+        if announce is not None:
+            announce(f"{error} So it is unknown whether {repo_url} exists, and what it contains.")
+    _check_visibility(head, private)
+    if parent is not None and not head.commit:
+        raise PublishConflictError(f"{repo_id} does not exist, so it has no commit {parent[:8]}.")
+    if parent is not None and not (len(parent) >= 7 and head.commit.startswith(parent)):
+        raise _conflict_error(repo_id, parent, head.commit)
+    files, deleted = _diff_files(content, head)
+    tagged_commit = _get_tagged_commit(repo_id, tag, token) if tag and head.commit else None
+    if tagged_commit and (files or deleted or tagged_commit != head.commit):
+        raise PublishConflictError(
+            f"Tag '{tag}' of {repo_id} already exists, at {tagged_commit[:8]}. Nothing was "
+            "published. Choose another tag."
+        )
+    is_private = head.private if head.commit else private is not False
+    visibility = "private" if is_private else "public"
+    if announce is not None:
+        announce(
+            f"{'' if head.commit else new_prefix}{visibility} repository {repo_url}, "
+            f"{'pull request to ' if create_pr else ''}branch {branch or 'main'}: "
+            f"{len(files)} files, {sum(files.values()) / 1e6:.1f} MB"
+            + (f"; deletes {', '.join(deleted)}" if deleted else "")
+            + (f"; tag {tag}" if tag else "")
+        )
+    if dry_run:
+        changed = bool(files or deleted)
+        known_commit = "" if changed else head.commit
+        return PushResult(repo_id, known_commit, repo_url, files, visibility, changed, deleted)
+    if not head.commit:
+        with translate_hub_errors(repo_id, None, token):
+            with_retries(
+                partial(hf.create_repo, repo_id, private=is_private, exist_ok=True, token=token)
+            )
+        head = _get_head(repo_id, branch, token)
+        if not head.commit:
+            raise HubUnreachableError(f"{repo_url} was created but is not visible yet. Push again.")
+        _check_visibility(head, is_private)  # somebody else may just have created it
+        files, deleted = _diff_files(content, head)
+    commit, url = head.commit, f"{repo_url}/commit/{head.commit}"
+    if files or deleted:
+        if head.new_branch and branch:
+            create = partial(hf.create_branch, repo_id, branch=branch, revision=head.commit)
+            with translate_hub_errors(repo_id, branch, token):
+                with_retries(partial(create, exist_ok=True, token=token))
+        operations: list[Any] = [hf.CommitOperationAdd(path, content[path]) for path in files]
+        operations += [hf.CommitOperationDelete(path, is_folder=False) for path in deleted]
+        title = message or f"Publish {package.config['name']} ({package.digest[:8]})"
+        commit, url = _create_commit(head, operations, content, title, create_pr)
+    if tag and not tagged_commit:
+        try:
+            with translate_hub_errors(repo_id, commit, token):
+                with_retries(
+                    partial(hf.create_tag, repo_id, tag=tag, revision=commit, token=token),
+                    RATE_LIMIT_STATUSES,
+                )
+        except ZooError as error:
+            raise type(error)(
+                f"{repo_id} is published as {commit[:8]}, but without the tag '{tag}': {error} "
+                "Push again to set the tag."
+            ) from error.__cause__
+    return PushResult(repo_id, commit, url, files, visibility, bool(files or deleted), deleted)
+
+
+def _read_files(package: Package) -> dict[str, bytes]:
+    """Read the files again, and make sure that what is sent is what was checked."""
+    content = {"manifest.json": canonical_json(package.manifest)}
+    for path, record in package.manifest["files"].items():
+        with contextlib.suppress(OSError):
+            content[path] = (package.root / path).read_bytes()
+        if hashlib.sha256(content.get(path, b"")).hexdigest() != record["sha256"]:
+            raise IntegrityError(
+                f"{package.root} changed while it was being read ({path}). Nothing was sent; try "
+                "again."
+            )
+    return content
+
+
+def _get_head(repo_id: str, branch: str | None, token: str | None) -> _BranchHead:
+    """Look up the head of a branch, or of main if the branch does not exist yet."""
+    new_branch = False
+    with translate_hub_errors(repo_id, branch, token):
+        try:
+            info = get_repo_info(repo_id, branch, token)
+        except hf.errors.RevisionNotFoundError:
+            new_branch = True
+            info = get_repo_info(repo_id, None, token)
+        except hf.errors.GatedRepoError:
+            raise  # a subclass of the next one
+        except hf.errors.RepositoryNotFoundError:
+            return _BranchHead(repo_id, branch, token)
+    commit, private = check_commit(repo_id, info.sha), bool(info.private)
+    tree = list_tree(repo_id, commit, token)
+    return _BranchHead(repo_id, branch, token, commit, private, new_branch, tree)
+
+
+def _check_visibility(head: _BranchHead, private: bool | None) -> None:
+    if head.commit and private not in (None, head.private):
+        raise errors.PublishRefusedError(
+            f"{head.repo_id} exists and is {'private' if head.private else 'public'}, which "
+            f"publishing does not change. Change it at {constants.ENDPOINT}/{head.repo_id}/"
+            "settings, or leave out the visibility."
+        )
+
+
+def _get_tagged_commit(repo_id: str, tag: str, token: str | None) -> str | None:
+    """Return the commit that a tag points to, or None if there is no such tag."""
+    with (
+        translate_hub_errors(repo_id, tag, token),
+        contextlib.suppress(hf.errors.RevisionNotFoundError),
+    ):
+        info = get_repo_info(repo_id, tag, token)
+        return check_commit(repo_id, info.sha)
+    return None
+
+
+def _diff_files(
+    content: Mapping[str, bytes], head: _BranchHead
+) -> tuple[dict[str, int], tuple[str, ...]]:
+    """Return the files to upload, with their sizes in bytes, and the files to delete."""
+    tree = head.tree
+    changed = [
+        path for path in content if path not in tree or not has_content(tree[path], content[path])
+    ]
+    deleted = (path for path in tree if is_package_file(path) and path not in content)
+    return {path: len(content[path]) for path in changed}, tuple(sorted(deleted))
+
+
+def _create_commit(
+    head: _BranchHead,
+    operations: list[Any],
+    content: Mapping[str, bytes],
+    title: str,
+    create_pr: bool,
+) -> tuple[str, str]:
+    """Make the commit; if the response is lost, check whether it was made before failing."""
+    repo_id, branch, token = head.repo_id, head.branch, head.token
+    try:
+        with translate_hub_errors(repo_id, branch, token), progress_bars(None):
+            create = partial(
+                hf.create_commit,
+                repo_id,
+                operations,
+                commit_message=title,
+                revision=branch,
+                create_pr=create_pr,
+                parent_commit=head.commit,
+                token=token,
+            )
+            info: Any = with_retries(create, RATE_LIMIT_STATUSES)
+        return str(info.oid), str(info.pr_url or info.commit_url)
+    except (HubUnreachableError, PublishConflictError) as error:
+        failure, cause = error, error.__cause__
+    current = _BranchHead(repo_id, branch, token)
+    with contextlib.suppress(ZooError):
+        current = _get_head(repo_id, branch, token)
+    if not current.commit or create_pr:
+        raise HubUnreachableError(
+            f"{failure} It is unknown whether the commit was made. Push again: if it was, that "
+            f"changes nothing{' (but look for the pull request first)' if create_pr else ''}."
+        ) from cause
+    if current.commit != head.commit and _diff_files(content, current) == ({}, ()):
+        return current.commit, f"{constants.ENDPOINT}/{repo_id}/commit/{current.commit}"
+    if current.commit != head.commit:
+        raise _conflict_error(repo_id, head.commit, current.commit) from cause
+    raise HubUnreachableError(
+        f"{failure} Nothing was published: {branch or 'main'} is still at {head.commit[:8]}. Push "
+        "again."
+    ) from cause
+
+
+def _conflict_error(repo_id: str, old_commit: str, new_commit: str) -> PublishConflictError:
+    return PublishConflictError(
+        f"{repo_id} has changed since you started (was {old_commit[:8]}, is "
+        f"{new_commit[:8]}). Nothing was published. Pull, compare and push again, or open a pull "
+        "request."
+    )
