@@ -82,7 +82,7 @@ def train_step_variants(setup: Setup, name: str, batch_size: int) -> Variants:
     variants = {
         REFERENCE_VARIANT: shortcuts(False)(make_step(torch.contiguous_format)),
         "default": make_step(torch.channels_last),
-        "train.checkpointing": make_step(torch.channels_last, again=True),
+        "train.checkpointing": make_step(torch.channels_last, checkpointing=True),
     }
     if setup.bfloat16:
         variants["bfloat16 (train.amp)"] = make_step(torch.channels_last, amp=True)

@@ -27,7 +27,7 @@ from zoo.experiments.label_free_scores import score_without_labels
 from zoo.experiments.process_pool import run_in_processes
 from zoo.experiments.result_tables import write_comparison
 
-# Before a run, its speed is measured for this fraction of its time budget, up to LONGEST seconds.
+# Before a run, its speed is measured for this fraction of its time budget, up to a limit.
 CALIBRATION_FRACTION = 0.05
 LONGEST = 30.0
 PANELS_PER_RUN = 4
@@ -245,14 +245,12 @@ def _train_and_score(run: SweepRun) -> dict[str, Any]:
     except (FloatingPointError, RunError) as error:
         write_line(f"{run.name} failed: {error}")
         return {**result, "failed": str(error)}
+    seconds = sum(_training_seconds(run.folder / name / "scalars.jsonl") for name in step_times)
     panels = sorted((work_dir / "panels").glob("*.png"))
     return {
         **result,
         "iterations": cfg["train"]["iterations"],
-        "minutes": sum(
-            _training_seconds(run.folder / name / "scalars.jsonl") for name in step_times
-        )
-        / 60,
+        "minutes": seconds / 60,
         "panel": panels[-1].relative_to(run.folder.parent).as_posix() if panels else None,
         "scores": job.rows,
         "label_free": label_free,

@@ -18,7 +18,7 @@ TEXT, NUMBER, NOTHING = str, (int, float), type(None)
 
 
 def read_small_file(file: Path, where: str, *, inside: Path | None = None) -> bytes:
-    """Read a regular file of at most ``MAX_JSON`` bytes from an untrusted folder.
+    """Read a regular file of at most 1 MiB from an untrusted folder.
 
     Args:
         file: the file to read.

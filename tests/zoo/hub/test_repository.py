@@ -1,4 +1,4 @@
-"""zoo/hub/repository.py with the real client against a small Hub: what is sent, fetched, refused and said."""
+"""Downloads and uploads with the real client against a small Hub: transfers, refusals, messages."""
 
 from __future__ import annotations
 
