@@ -189,7 +189,7 @@ def _find_peer_failure(error: Exception) -> Exception | None:
     """Return an error naming the dead process of a distributed run that caused ``error``."""
     distributed = sys.modules.get("registry.runtime.distributed")
     heartbeat = distributed.get_heartbeat() if distributed is not None else None
-    reason = heartbeat.lost(error) if heartbeat is not None else ""
+    reason = heartbeat.diagnose(error) if heartbeat is not None else ""
     return distributed.RunError(f"{reason}.") if distributed is not None and reason else None
 
 

@@ -2,13 +2,14 @@
 
 Every variant runs once per round, so drift in the machine's speed affects all
 alike. Prints medians and ratios to the first variant of each group; only
-numbers of the same run are comparable. Suites: ops (the papers' special operations),
-train (steps of the published networks), infer (landmarks, animation), zoo
-(time to the first prediction), data (pairs of frames from sets, files, videos).
+numbers of the same run are comparable. Suites: ops (the papers' special
+operations), train (steps of the published networks), infer (landmarks,
+animation), zoo (time to the first prediction), data (pairs of frames from sets,
+files, videos).
 
 `benchmark serve CONFIG` trains a config step by step on request, so that
-another program can be timed alternately with it. It reads the lines info, time N,
-flops, peak, quit; and answers each with a line of JSON.
+another program can be timed alternately with it. It reads the lines info, time
+N, flops, peak, quit; and answers each with a line of JSON.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Turn an official checkpoint into a package, or install it under a name.
+"""Turn an official checkpoint into a package, or install it.
 
 `keypoint-zoo info NAME` says where the authors offer their checkpoint. With
 --install alone, neither --out nor --license is needed.

@@ -6,7 +6,7 @@ another config. A config with --checkpoint REF must be of the same model.
 or, with "all", in every way that the shipped configs score such data.
 --table keypointgan:1 puts the scores below those that the paper prints; without
 REF it shows the table and the configs of its rows.
---landmark-cache DIR stores the landmarks of each image: the same command resumes
+--landmark-cache DIR stores each image's landmarks: the same command resumes
 after an interruption, and other metrics reuse them.
 --predictions scores images that another program generated: CONFIG --predictions
 DIR first writes that program's inputs to DIR, then scores its outputs there.

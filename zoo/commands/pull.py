@@ -1,4 +1,4 @@
-"""Download an entry and check it; install or remove weights under a name.
+"""Download and verify an entry; install or remove its weights.
 
 With --install, any package (hf:owner/name, or a folder) becomes the weights of
 an entry on this machine, so that its name loads them. They must fit the

@@ -553,9 +553,10 @@ def test_help_fits_80_columns(ask, monkeypatch, words):
 def test_every_tool_is_its_command():
     for tool in (ROOT / "tools").glob("*.py"):
         text = tool.read_text()
-        assert f'sys.argv.insert(1, "{tool.stem}")\n    sys.exit(main())' in text
+        command = "check-data" if tool.stem == "check" else tool.stem
+        assert f'sys.argv.insert(1, "{command}")\n    sys.exit(main())' in text
         assert text.count("\n") < 20
-        assert tool.stem in SUBCOMMANDS
+        assert command in SUBCOMMANDS
 
 
 def test_an_answer_goes_into_a_file(ask, tmp_path, monkeypatch):

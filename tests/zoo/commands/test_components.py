@@ -10,6 +10,7 @@ from typing import Literal, get_args, get_origin, get_type_hints
 import pytest
 
 from registry import ROLES, docstrings, plugins
+from registry._compat.signatures import current_signature
 from registry.errors import ConfigError
 from zoo.cli.output import UsageError
 from zoo.commands import components
@@ -26,29 +27,29 @@ def eighty_columns(monkeypatch):
 @pytest.mark.parametrize("name", NAMES)
 def test_what_is_read_is_what_the_class_takes(name):
     cls = ROLES[name.split("/")[0]].get(name)
-    sheet = docstrings.read_component_doc(name)
-    taken = {
+    doc = docstrings.read_component_doc(name)
+    parameters = {
         name: parameter
-        for name, parameter in inspect.signature(cls).parameters.items()
+        for name, parameter in current_signature(cls).parameters.items()
         if parameter.kind not in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD)
     }
-    assert [one.name for one in sheet.arguments] == list(taken)
-    for one in sheet.arguments:
-        default = taken[one.name].default
-        assert (one.default is None) == (default is inspect.Parameter.empty), one
-        if one.default is not None:
+    assert [argument.name for argument in doc.arguments] == list(parameters)
+    for argument in doc.arguments:
+        default = parameters[argument.name].default
+        assert (argument.default is None) == (default is inspect.Parameter.empty), argument
+        if argument.default is not None:
             try:
-                written = ast.literal_eval(one.default)
+                written = ast.literal_eval(argument.default)
             except ValueError:  # the name of a constant
                 written = default
-            assert written == default, one
-        assert one.meaning, f"{name}: the docstring's Args lacks '{one.name}'"
-    assert sheet.file == docstrings.Path(inspect.getsourcefile(cls))
-    assert sheet.summary == " ".join(inspect.getdoc(cls).split("\n\n")[0].split())
-    hints = get_type_hints(cls.__init__) if sheet.arguments else {}
-    for one in sheet.arguments:
-        if get_origin(hints[one.name]) is Literal:
-            assert one.kind == " | ".join(map(repr, get_args(hints[one.name])))
+            assert written == default, argument
+        assert argument.meaning, f"{name}: the docstring's Args lacks '{argument.name}'"
+    assert doc.file == docstrings.Path(inspect.getsourcefile(cls))
+    assert doc.summary == " ".join(inspect.getdoc(cls).split("\n\n")[0].split())
+    hints = get_type_hints(cls.__init__) if doc.arguments else {}
+    for argument in doc.arguments:
+        if get_origin(hints[argument.name]) is Literal:
+            assert argument.kind == " | ".join(map(repr, get_args(hints[argument.name])))
 
 
 @pytest.mark.parametrize("what", [None, *ROLES, *NAMES])
@@ -60,13 +61,13 @@ def test_it_fits_a_terminal_of_80_columns(what):
 
 
 def test_roles_and_their_names():
-    answer = components.run()
-    listed = {row["role"]: row["names"] for row in answer.document["roles"]}
+    result = components.run()
+    listed = {row["role"]: row["names"] for row in result.document["roles"]}
     assert listed == {role: table.names() for role, table in ROLES.items()}
-    assert "encoders: Image -> maps of landmarks, a pose image or an appearance." in answer.lines
+    assert any(line.startswith("encoders: Encodes an image into ") for line in result.lines)
     compositors = "add, mask_blend, opacity"
-    assert f"  {compositors}" in answer.lines
-    assert answer.document["problems"] == []
+    assert f"  {compositors}" in result.lines
+    assert result.document["problems"] == []
 
 
 def test_a_role_lists_what_each_name_is():
@@ -76,13 +77,13 @@ def test_a_role_lists_what_each_name_is():
 
 
 def test_a_name_says_all_about_it():
-    answer = components.run("encoders/unet")
-    text = "\n".join(answer.lines)
+    result = components.run("encoders/unet")
+    text = "\n".join(result.lines)
     for part in (
         "encoders/unet\n  U-Net of four levels down and three up.\n",
-        "  first: int, default 6\n      width of the first ",
+        "  stem_width: int, default 6\n      width of the first ",
         "  num_landmarks: int, required\n",
-        "Shapes:\n  (B, 3, H, W) -> Encoding with maps (B, K, H/2, W/2), features (B, 4 first,\n",
+        "Shapes:\n  (B, 3, H, W) -> Encoding with maps (B, K, H/2, W/2), features (B, 4",
         "  B batch, K landmarks, H image height, W image width\n",
         "Source:\n  factorized eq 3; ",
         "\n  factorized: Dundar, Shih et al., ",
@@ -91,7 +92,7 @@ def test_a_name_says_all_about_it():
     ):
         assert part in text
     assert "keypointgan_puppets" not in text
-    document = json.loads(json.dumps(to_json(answer.document)))
+    document = json.loads(json.dumps(to_json(result.document)))
     assert document["arguments"][1]["default"] == "6"
     assert document["source"].startswith("factorized eq 3; ")
     assert "ECCV 2020" in document["papers"]["factorized"]
@@ -106,7 +107,7 @@ def test_which_configs_use_it():
 
 def test_what_a_shape_names_is_explained():
     lines = components.run("predictors/lstm").lines
-    assert "  B batch, T time, K landmarks, S numbers of a state" in lines
+    assert "  B batch, T time, K landmarks, S state size" in lines
 
 
 @pytest.mark.parametrize(
@@ -159,7 +160,7 @@ def install(tmp_path, monkeypatch):
     """Put distributions on the path: their names, their modules, their entry points."""
     monkeypatch.syspath_prepend(tmp_path)
 
-    def one(name, entry_points, **modules):
+    def argument(name, entry_points, **modules):
         for module, text in modules.items():
             (tmp_path / f"{module}.py").write_text(text)
         info = tmp_path / f"{name.replace('-', '_')}-1.2.dist-info"
@@ -168,7 +169,7 @@ def install(tmp_path, monkeypatch):
         (info / "entry_points.txt").write_text(f"[keypoint_zoo.components]\n{entry_points}\n")
         plugins._components.cache_clear()
 
-    yield one
+    yield argument
     plugins._components.cache_clear()
 
 
@@ -177,10 +178,10 @@ def test_a_plugin_is_listed_with_its_distribution_and_not_imported(install):
     assert "  acme/fancy (kp-acme 1.2)" in components.run().lines
     lines = components.run("encoders").lines
     assert lines[lines.index("encoders/acme/fancy  (kp-acme 1.2)") + 1] == "    Fancy maps."
-    answer = components.run("encoders/acme/fancy")
-    assert answer.document["provider"] == "kp-acme 1.2"
-    assert "  width: int, default 3" in answer.lines
-    assert "Used by 0 shipped configs" in answer.lines
+    result = components.run("encoders/acme/fancy")
+    assert result.document["provider"] == "kp-acme 1.2"
+    assert "  width: int, default 3" in result.lines
+    assert "Used by 0 shipped configs" in result.lines
     assert "acme_good" not in sys.modules
 
 

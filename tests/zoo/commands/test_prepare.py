@@ -9,26 +9,27 @@ import cv2
 import numpy as np
 import pytest
 
+from components.data.media.video import write_video
 from components.data.store.reader import FILE, FrameStore
 from components.datasets.frames import Frames
 from registry.roles import READERS
 from zoo.cli import main
 
 
-def told(capsys, *words):
-    code = main([str(word) for word in words])
-    said = capsys.readouterr()
-    return code, said.out, said.err
+def run_cli(capsys, *args):
+    code = main([str(word) for word in args])
+    message = capsys.readouterr()
+    return code, message.out, message.err
 
 
 def test_a_data_set_is_prepared_and_checked(release, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    words = ("prepare", "kth", "--raw", release("kth"), "--size", 32, "--workers", 0)
-    code, out, _ = told(capsys, *words)
+    args = ("prepare", "kth", "--raw", release("kth"), "--size", 32, "--workers", 0)
+    code, out, _ = run_cli(capsys, *args)
     assert (code, out) == (0, "data/kth: 176 frames in 7 clips, 7 new\n")
-    code, out, _ = told(capsys, *words)
+    code, out, _ = run_cli(capsys, *args)
     assert (code, out) == (0, "data/kth: 176 frames in 7 clips, 0 new\n")
-    code, out, _ = told(capsys, "check-data", "data/kth")
+    code, out, _ = run_cli(capsys, "check-data", "data/kth")
     assert code == 0
     assert "train  4      85      0\n" in out
     assert "note: the set has 7 of the 2391 clips of the release." in out
@@ -46,7 +47,7 @@ def test_check_finds_damage_and_points_outside(prepared, tmp_path, capsys):
         broken = image[:200] + b"\0" + image[201:]
         database.execute("UPDATE frames SET image = ? WHERE number = 5", (broken,))
         database.execute("UPDATE frames SET points = replace(points, '[20', '[2000')")
-    code, out, _ = told(capsys, "check-data", tmp_path / "set")
+    code, out, _ = run_cli(capsys, "check-data", tmp_path / "set")
     assert code == 1
     assert "error: 1 images are damaged, such as frame 1 of 'squat/0002'." in out
     assert "keypoints lie outside what is shown" in out
@@ -57,30 +58,30 @@ def test_an_interrupted_set_is_called_incomplete(prepared, tmp_path, capsys):
     shutil.copytree(prepared("mgif"), tmp_path / "set")
     with sqlite3.connect(tmp_path / "set" / FILE) as database:
         database.execute("DELETE FROM about WHERE key = 'complete'")
-    code, out, _ = told(capsys, "check-data", tmp_path / "set")
+    code, out, _ = run_cli(capsys, "check-data", tmp_path / "set")
     assert code == 1
     assert "error: it is not complete" in out
 
 
 def test_data_read_as_released_are_tried_and_linked(release, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    code, out, _ = told(capsys, "prepare", "celeba", "--raw", release("celeba"))
+    code, out, _ = run_cli(capsys, "prepare", "celeba", "--raw", release("celeba"))
     assert code == 0
     assert "data/celeba: mafl_test has 2 items" in out
     assert (tmp_path / "data/celeba").resolve() == release("celeba").resolve()
-    assert told(capsys, "check-data", "data/celeba")[0] == 0
-    code, _, err = told(capsys, "prepare", "celeba", "--raw", release("kth"), "--out", "other")
+    assert run_cli(capsys, "check-data", "data/celeba")[0] == 0
+    code, _, err = run_cli(capsys, "prepare", "celeba", "--raw", release("kth"), "--out", "other")
     assert code == 2
     assert "Download CelebA's aligned images" in err
 
 
 def test_the_list_has_every_data_set(capsys):
-    code, out, _ = told(capsys, "prepare", "--list", "--json")
+    code, out, _ = run_cli(capsys, "prepare", "--list", "--json")
     assert code == 0
     rows = {row["name"]: row for row in json.loads(out)["sets"]}
     assert len(rows) == len(READERS.names()) + 4
     assert "keypointgan_h36m_full" in rows["h36m"]["configs"]
-    code, out, _ = told(capsys, "prepare", "--list", "bair")
+    code, out, _ = run_cli(capsys, "prepare", "--list", "bair")
     assert "  then     keypoint-zoo prepare bair --raw FOLDER --out data/bair" in out
     assert max(map(len, out.splitlines())) <= 80
 
@@ -91,13 +92,16 @@ def test_the_list_has_every_data_set(capsys):
 )
 def test_a_config_without_its_data_names_the_command(config, name, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    code, _, err = told(capsys, "train", config)
+    monkeypatch.setattr(
+        "registry.training.preflight._check_weights", lambda *_: None
+    )  # no download
+    code, _, err = run_cli(capsys, "train", config)
     assert code == 2
     assert f"Run `keypoint-zoo prepare {name} --raw FOLDER --out data/{name}`" in err
 
 
 @pytest.mark.parametrize(
-    ("words", "said"),
+    ("args", "message"),
     [
         (("prepare",), "no data set is named"),
         (("prepare", "kht"), "there is no name 'kht'. Did you mean 'kth'?"),
@@ -110,11 +114,11 @@ def test_a_config_without_its_data_names_the_command(config, name, tmp_path, mon
         (("check-data", "."), "'.' is not a prepared set. Make one with `keypoint-zoo prepare`."),
     ],
 )
-def test_wrong_words(words, said, tmp_path, monkeypatch, capsys):
+def test_wrong_words(args, message, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    code, _, err = told(capsys, *words)
+    code, _, err = run_cli(capsys, *args)
     assert code == 2
-    assert said in err
+    assert message in err
     assert not (tmp_path / "data").exists()
 
 
@@ -124,9 +128,9 @@ def test_clips_of_one_name_are_not_confused(tmp_path, monkeypatch, capsys):
 
     for day in ("monday", "tuesday"):
         write_video(tmp_path / day / "cam.mp4", [animal(floor(), *walk(t)) for t in range(20)], 25)
-    words = ("prepare", "video", "--out", "set", "--workers", 0)
-    assert told(capsys, *words, "monday/cam.mp4")[0] == 0
-    code, _, err = told(capsys, *words, "tuesday/cam.mp4")
+    args = ("prepare", "video", "--out", "set", "--workers", 0)
+    assert run_cli(capsys, *args, "monday/cam.mp4")[0] == 0
+    code, _, err = run_cli(capsys, *args, "tuesday/cam.mp4")
     assert code == 2
     assert "'set' has a clip 'cam' of another file" in err
     assert FrameStore("set", 16).lengths.tolist() == [20]
@@ -139,8 +143,8 @@ def test_options_may_be_given_one_by_one(tmp_path, monkeypatch, capsys):
     for t in range(2):
         cv2.imwrite(f"walk/{t}.png", np.full((20, 24, 3), 40 * t, np.uint8))
     Path("points.csv").write_text("file,nose_x,nose_y\nwalk/1.png,3,4\n")
-    words = ("--set", "annotations=points.csv", "--set", "follow=false")
-    assert main(["prepare", "video", "walk", *words, "--out", "set"]) == 0
+    args = ("--set", "annotations=points.csv", "--set", "follow=false")
+    assert main(["prepare", "video", "walk", *args, "--out", "set"]) == 0
     capsys.readouterr()
     assert len(Frames(root="set", image_size=16, labelled_only=True, pair="same")) == 1
     with pytest.raises(ValueError, match=r"no frame of 'set' \(half='first'\) is annotated"):
@@ -155,22 +159,35 @@ def test_labelled_frames_beside_a_recording_without_labels(tmp_path, monkeypatch
         for t in range(3):
             cv2.imwrite(f"{folder}/{folder[0]}{t}.png", np.full((20, side, 3), 40 * t, np.uint8))
     Path("points.csv").write_text("file,nose_x,nose_y\nl1.png,3,4\n")
-    words = ("--set", "annotations=points.csv", "follow=false", "--out", "set")
-    assert main(["prepare", "video", "walk", "labelled", *words]) == 0
+    args = ("--set", "annotations=points.csv", "follow=false", "--out", "set")
+    assert main(["prepare", "video", "walk", "labelled", *args]) == 0
     data = FrameStore("set", 16)
     assert data.lengths.tolist() == [3, 3]
     assert data.labelled.tolist() == [4]
 
 
-def test_pictures_of_several_sizes_are_no_recording(tmp_path, monkeypatch, capsys):
+def test_images_of_several_sizes_are_no_recording(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     Path("album").mkdir()
     for side in (20, 24):
         cv2.imwrite(f"album/{side}.png", np.zeros((20, side, 3), np.uint8))
     Path("album/notes.txt").write_text("no picture")
-    code, _, err = told(capsys, "prepare", "video", "album", "--out", "set")
+    code, _, err = run_cli(capsys, "prepare", "video", "album", "--out", "set")
     assert code == 2
-    assert "the pictures of album have different sizes" in err
+    assert "the images of album have different sizes" in err
     whole = ("prepare", "video", "album", "--out", "set", "--set", "follow=false")
-    assert told(capsys, *whole)[0] == 0
+    assert run_cli(capsys, *whole)[0] == 0
     assert FrameStore("set", 16).lengths.tolist() == [2]
+
+
+def test_every_unreadable_recording_is_named(tmp_path, capsys):
+    folder = tmp_path / "videos"
+    folder.mkdir()
+    write_video(folder / "good.mp4", [np.full((32, 32, 3), 8 * t, np.uint8) for t in range(8)], 25)
+    broken = [f"broken_{number}.mp4" for number in range(7)]
+    for name in broken:
+        (folder / name).write_bytes(b"not a video")
+    flags = ["--out", tmp_path / "set", "--workers", "0", "--set", "autocrop=false"]
+    code, out, err = run_cli(capsys, "prepare", "video", folder, *flags)
+    assert code == 0
+    assert [name for name in broken if name not in out + err] == []

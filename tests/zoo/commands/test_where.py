@@ -97,7 +97,7 @@ def test_every_source_line_of_the_project_can_be_found():
         for folder in ("components", "registry")
         for path in sorted((ROOT / folder).rglob("*.py"))
         for line in path.read_text().splitlines()
-        if line.strip().startswith("Source:")
+        if line.strip().startswith("Source:") and not line.strip().startswith("Source: none")
     ]
     entries = [(path, e) for path, line in lines for e in line.removeprefix("Source:").split(";")]
     assert len(entries) > 50

@@ -1,0 +1,1 @@
+"""The commands of ``keypoint-zoo``, one module each; zoo/cli/app.py lists and runs them."""
