@@ -19,13 +19,12 @@ Part: TypeAlias = Annotated[Mapping[str, Any], "component"]  # in a config: a di
 MAX_NUMBER = 2**62  # of any number in a config: beyond it, seeds and indices overflow
 MAX_NESTING = 50  # depth of nested dicts and lists
 MAX_COUNT = 2**16
-# Smallest and largest value of arguments of these names; counts of components may also be 0 if they
-# default to 0. The upper limits are beyond what fits into memory, and keep mistakes from hanging.
+# Argument name -> (minimum, maximum). A component's count may also be 0 if that is its default.
+# The maxima exceed what fits into memory; they turn a typo into an error instead of a hang.
 LIMITS: dict[str, tuple[float, float]] = {
     **dict.fromkeys(("num_landmarks", "width", "max_width", "in_channels"), (1, MAX_COUNT)),
-    **dict.fromkeys(
-        ("out_channels", "hidden", "first", "stride", "seen", "length"), (1, MAX_COUNT)
-    ),
+    **dict.fromkeys(("out_channels", "hidden", "stem_width", "stride"), (1, MAX_COUNT)),
+    **dict.fromkeys(("train_context", "length"), (1, MAX_COUNT)),
     **dict.fromkeys(("frames_per_clip", "batch_size", "micro_batches"), (1, MAX_COUNT)),
     **dict.fromkeys(("depth", "blocks"), (1, 99)),
     **dict.fromkeys(("num_down_blocks", "down_widths", "scales", "group_blocks"), (0, 999)),

@@ -243,6 +243,7 @@ from registry.config.sections import SECTIONS as SECTIONS  # noqa  # isort: skip
 from registry.config.sections import parse_section as parse_section  # noqa  # isort: skip  # TEMP
 from registry.config.options import parse_options as parse_options  # noqa  # isort: skip  # TEMP
 from registry.config.files import config_name as config_name  # noqa  # isort: skip  # TEMP
+from registry.config.files import find_config as find_config  # noqa  # isort: skip  # TEMP
 from registry.config.files import ROOT as ROOT  # noqa  # isort: skip  # TEMP
 from registry.config.files import MAX_CONFIG_BYTES as MAX_CONFIG_BYTES  # noqa  # isort: skip  # TEMP
 

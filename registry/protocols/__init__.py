@@ -38,12 +38,13 @@ from registry.protocols.networks import (
     Prior,
     Rasterizer,
 )
-from registry.protocols.training import Hook, Loss, Pipeline
+from registry.protocols.training import BatchPredictor, Hook, Loss, Pipeline
 
 __all__ = [
     "PROTOCOLS",
     "AppearanceEncoder",
     "BackgroundMotion",
+    "BatchPredictor",
     "Bottleneck",
     "ClipDataset",
     "Competitors",
@@ -73,4 +74,5 @@ __all__ = [
     "role_defaults",
 ]
 
+Player = BatchPredictor  # TEMP
 keep_old_names(__name__)

@@ -16,7 +16,7 @@ if TYPE_CHECKING:  # registering a dataset must not import torch
         Outputs,
     )
 
-    BatchPredictor = Callable[[Batch], Outputs]
+BatchPredictor = Callable[["Batch"], "Outputs"]  # a model or a baseline, in evaluation
 
 
 class Pipeline(Network, Protocol):

@@ -357,3 +357,18 @@ def test_a_checkpoint_survives_a_failing_write(tmp_path):
         checkpoint.save({"model": lambda: None}, path)
     assert checkpoint.load(path)["iteration"] == 1
     assert os.listdir(tmp_path) == ["last.pth"]
+
+
+@pytest.mark.parametrize(
+    ("name", "arguments", "limit"),
+    [
+        ("encoders/unet", {"stem_width": 0}, "at least 1"),
+        ("encoders/unet", {"first": 0}, "at least 1"),  # the former name of stem_width
+        ("encoders/unet", {"down_widths": [8, 1000]}, "at most 999"),
+        ("decoders/occlusion_aware", {"num_down_blocks": 1000}, "at most 999"),
+        ("pipelines/forecast", {"train_context": 0}, "at least 1"),
+    ],
+)
+def test_an_argument_beyond_its_limit_is_refused(name, arguments, limit):
+    with pytest.raises(ConfigError, match=f"must be an integer of {limit}"):
+        build({"type": name, **arguments})

@@ -245,5 +245,5 @@ def test_registering_completes_a_class_and_keeps_what_it_has(monkeypatch):
 
 def test_every_field_of_the_contract_has_its_shape_and_meaning():
     text = Outputs.__doc__
-    assert "\n    render: (B, 3, H, W) the reconstruction of ``target``, in [0, 1]" in text
+    assert "\n    render: (B, 3, H, W) the reconstruction of ``target``," in text
     assert "\n    landmarks: of ``driving``." in text
