@@ -1,10 +1,11 @@
-"""Animate a picture with the motion of a video.
+"""Animate an image with the motion of a video.
 
-Both are resized like the model's training data. The picture moves relative to
+Both are resized like the model's training data. The image moves relative to
 the driving video's first frame, which should show the same pose; its shape and
 place are kept. --best-frame starts from the driving frame whose landmarks are
-closest to the picture's instead, at any place and scale. --absolute copies the
-driving poses. An .mp4 keeps the driving video's sound.
+closest to the image's instead, at any place and scale. --absolute copies the
+driving poses. The result keeps the image's aspect ratio; an .mp4 keeps the
+driving video's sound.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from zoo.errors import OK, PARTIAL
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what follows the command."""
+    """Add the command's arguments."""
     parser.add_argument("ref", metavar="REF", help=REF)
     parser.add_argument("source", metavar="SOURCE_IMAGE", type=Path)
     parser.add_argument(
@@ -31,34 +32,34 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
     mode.add_argument("--absolute", action="store_true", help="copy the driving poses")
     mode.add_argument(
-        "--best-frame", action="store_true", help="relative to the frame closest to the picture"
+        "--best-frame", action="store_true", help="relative to the frame closest to the image"
     )
     parser.add_argument(
-        "--side-by-side", action="store_true", help="show picture | driving frame | result"
+        "--side-by-side", action="store_true", help="show image | driving frame | result"
     )
     parser.add_argument(
         "--adapt-scale",
         action="store_true",
-        help="scale the motion if the picture's landmarks spread wider than the video's",
+        help="scale the motion if the image's landmarks spread wider than the video's",
     )
     parser.add_argument("--batch-size", type=int, default=8, metavar="N")
     parser.add_argument("--device", **DEVICE)
 
 
 def run(relative: bool, device: str | None = None, **options: Any) -> CommandResult:
-    """Answer the command."""
+    """Run the command."""
     notice("importing torch ...", passing=True)
     from registry.runtime.device import use_device
     from zoo.inference.animate import animate
 
     try:
         with use_device(device):
-            done = animate(**options)
+            result = animate(**options)
     except KeyboardInterrupt:
         out = options["out"]
         raise KeyboardInterrupt(f"interrupted; {out} was not written") from None
-    lines = [f"{done.out}: {done.frames} frames"]
-    if done.best_frame is not None:
+    lines = [f"{result.out}: {result.frames} frames"]
+    if result.best_frame is not None:
         driving, source = options["driving"], options["source"]
-        lines.insert(0, f"{driving}: frame {done.best_frame} is closest to {source}")
-    return CommandResult(done, lines, PARTIAL if done.frames < done.stated else OK)
+        lines.insert(0, f"{driving}: frame {result.best_frame} is closest to {source}")
+    return CommandResult(result, lines, PARTIAL if result.frames < result.stated else OK)

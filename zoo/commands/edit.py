@@ -1,7 +1,7 @@
-"""Move a picture's landmarks and see it redrawn, in your browser.
+"""Move an image's landmarks and see it reconstructed, in your browser.
 
-Give pictures, folders of pictures or a video. Without a browser, move landmarks
-by pixels of one picture and write the result:
+Give images, folders of images or a video. Without a browser, move landmarks
+by pixels of one image and write the result:
 
   keypoint-zoo edit factorized-puppets me.png --move 3:10,-4 --out moved.png
 """
@@ -16,9 +16,9 @@ from zoo.cli.output import DEVICE, REF, CommandResult, UsageError, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what follows the command."""
+    """Add the command's arguments."""
     parser.add_argument("ref", metavar="REF", help=REF)
-    parser.add_argument("inputs", nargs="+", metavar="INPUT", help="picture, folder or video")
+    parser.add_argument("inputs", nargs="+", metavar="INPUT", help="image, folder or video")
     parser.add_argument(
         "--move",
         action="extend",
@@ -27,7 +27,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         metavar="K:X,Y",
         help="landmark K to the right by X and down by Y pixels",
     )
-    parser.add_argument("--out", metavar="FILE", help="the redrawn picture, .png")
+    parser.add_argument("--out", metavar="FILE", help="the reconstructed image, .png")
     parser.add_argument("--port", type=int, default=0, help="of the page; default: any free one")
     parser.add_argument("--no-browser", action="store_true", help="only print its address")
     parser.add_argument("--device", **DEVICE)
@@ -42,15 +42,15 @@ def run(
     no_browser: bool,
     device: str | None = None,
 ) -> CommandResult:
-    """Answer the command."""
+    """Run the command."""
     number = r"-?\d+(?:\.\d+)?"
-    found = [re.fullmatch(rf"(\d+):({number}),({number})", text) for text in move]
-    if None in found:
-        raise UsageError(f"--move {move[found.index(None)]}: write 3:10,-4, for example.")
+    matches = [re.fullmatch(rf"(\d+):({number}),({number})", text) for text in move]
+    if None in matches:
+        raise UsageError(f"--move {move[matches.index(None)]}: write 3:10,-4, for example.")
     if out is not None and len(inputs) > 1:
-        raise UsageError("--out takes one picture. Leave it out to open the page.")
+        raise UsageError("--out takes one image. Leave it out to open the page.")
     if move and out is None:
-        raise UsageError("--move needs --out, the file of the redrawn picture.")
+        raise UsageError("--move needs --out, the file of the reconstructed image.")
     notice("importing torch ...", passing=True)
     from registry.runtime.device import use_device
     from zoo.cli.web_server import create_server, run_server
@@ -59,9 +59,9 @@ def run(
     if out is None:
         with use_device(device):
             editor = Editor(ref, inputs)
-        run_server(create_server(PAGE, editor.answer, port), browser=not no_browser)
+        run_server(create_server(PAGE, editor.handle_request, port), browser=not no_browser)
         return CommandResult({"frames": len(editor.frames)}, [])
-    moves = {int(m[1]): (float(m[2]), float(m[3])) for m in found if m}
+    moves = {int(m[1]): (float(m[2]), float(m[3])) for m in matches if m}
     with use_device(device):
         landmarks = edit(ref, inputs[0], moves, out)
     lines = [f"{k}: {x:.1f}, {y:.1f}" for k, (x, y) in enumerate(landmarks)]

@@ -13,7 +13,7 @@ from zoo.cli.output import DEVICE, REF, CommandResult, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what follows the command."""
+    """Add the command's arguments."""
     parser.add_argument("ref", metavar="REF", help=REF)
     parser.add_argument("clip", metavar="CLIP", help="video, GIF or folder of images")
     parser.add_argument("--out", required=True, metavar="FILE", help=".mp4 or .gif")
@@ -22,13 +22,13 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(device: str | None = None, **options: Any) -> CommandResult:
-    """Answer the command."""
+    """Run the command."""
     notice("importing torch ...", passing=True)
     from registry.runtime.device import use_device
-    from zoo.inference.animate import forecast
+    from zoo.inference.forecast import forecast
 
     with use_device(device):
-        seen = forecast(**options)
+        num_context = forecast(**options)
     out, frames = options["out"], options["frames"]
-    line = f"{out}: {seen} frames seen, {frames} predicted"
-    return CommandResult({"out": out, "seen": seen, "predicted": frames}, [line])
+    line = f"{out}: {num_context} frames seen, {frames} predicted"
+    return CommandResult({"out": out, "seen": num_context, "predicted": frames}, [line])

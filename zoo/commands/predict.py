@@ -1,13 +1,16 @@
 """Find landmarks in images, folders and videos.
 
-Results are NAME_landmarks.csv, with a row per frame and pixels of the original,
-and drawings. Repeat the command after an interruption: what was found in a
-video is kept. Formats of other programs, several at a time:
+Results are NAME_landmarks.csv, with a row per frame in pixels of the original,
+and overlays. Repeat the command after an interruption: a video resumes where it
+stopped. Times are the recording's own; give --fps for inputs that have none.
+Formats of other programs, several at a time:
 
   tidy       CSV with a row per point        dlc      DeepLabCut's CSV
   coco       COCO keypoints                  dlc-h5   DeepLabCut's HDF5
   npz        NumPy                           slp      SLEAP
   nwb        Neurodata Without Borders       sleap-h5 SLEAP's analysis file
+
+For DeepLabCut, SimBA and keypoint-MoSeq, use the folder DIR/dlc or DIR/dlc-h5.
 """
 
 from __future__ import annotations
@@ -20,7 +23,7 @@ from zoo.errors import OK, PARTIAL
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare what follows the command."""
+    """Add the command's arguments."""
     parser.add_argument("ref", metavar="REF", help=REF)
     parser.add_argument(
         "inputs", nargs="+", metavar="INPUT", help="image, folder, video, or prepared set"
@@ -29,10 +32,16 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--crop",
         action="store_true",
-        help="first cut out what moves in each recording, for a model that learned from such crops",
+        help="first crop to the moving subjects, for a model that was trained on such crops",
     )
     parser.add_argument(
         "--format", action="extend", nargs="+", default=[], dest="formats", metavar="FORMAT"
+    )
+    parser.add_argument(
+        "--fps",
+        type=float,
+        metavar="RATE",
+        help="frames per second of inputs without timestamps: folders, TIFF stacks, raw streams",
     )
     parser.add_argument(
         "--smooth", type=int, default=0, metavar="N", help="median over N frames of a video"
@@ -41,15 +50,16 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "--min-score",
         type=float,
         default=0.0,
-        dest="sure",
         metavar="S",
         help="leave out points with a lower score",
     )
     parser.add_argument(
-        "--no-video", action="store_false", dest="video", help="do not draw on videos"
+        "--no-video", action="store_false", dest="video", help="write no overlay videos"
     )
     parser.add_argument(
-        "--amp", action="store_true", help="compute in bfloat16, on devices that are faster in it"
+        "--amp",
+        action="store_true",
+        help="compute in bfloat16, on devices that support it natively",
     )
     parser.add_argument("--batch-size", type=int, default=16, metavar="N")
     parser.add_argument("--launcher", **LAUNCHER)
@@ -57,20 +67,20 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(device: str | None = None, **options: Any) -> CommandResult:
-    """Answer the command."""
+    """Run the command."""
     notice("importing torch ...", passing=True)
     from registry.runtime.device import use_device
-    from zoo.inference.predict import predict
+    from zoo.inference.predict import predict_to_files
 
-    done = []
+    results = []
     with use_device(device):
-        for one in predict(**options):
-            text = f"{one.table}: {one.frames} frames, {one.landmarks} landmarks"
-            if one.absent:
-                text += f"; {one.absent} frames are empty, since nobody was seen there"
-            if one.smoothed is not None:
-                text += f"; smoothing moved them by {one.smoothed:.2g} pixels"
-            notice(text)
-            done.append(one)
-    partial = any(one.frames < one.stated for one in done)
-    return CommandResult(done, (), PARTIAL if partial else OK)
+        for result in predict_to_files(**options):
+            summary = f"{result.table}: {result.frames} frames, {result.landmarks} landmarks"
+            if result.absent:
+                summary += f"; {result.absent} frames are empty, since no subject was detected"
+            if result.smoothed is not None:
+                summary += f"; smoothing moved them by {result.smoothed:.2g} pixels"
+            notice(summary)
+            results.append(result)
+    has_damaged_input = any(result.frames < result.stated for result in results)
+    return CommandResult(results, (), PARTIAL if has_damaged_input else OK)

@@ -1,8 +1,7 @@
-"""Videos that a model draws: a picture that moves like another video, and what follows a clip."""
+"""Motion transfer: animate a source image with the motion of a driving video."""
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import islice
@@ -14,21 +13,21 @@ import torch
 from numpy.typing import NDArray
 from torch import Tensor
 
-from components.data.media.video import (
-    VideoReader,
-    is_image,
-    iter_frames,
-    read_image,
-    write_gif,
-    write_video,
-)
+from components.data.media.files import is_image
+from components.data.media.images import read_image
+from components.data.media.video import VideoReader, iter_frames
+from components.data.media.video_writer import write_gif, write_video
 from components.steps.relative_motion import pose_distance
-from components.visualization.draw import add_border
 from registry.errors import ConfigError
 from registry.runtime.progress import track_progress
+from zoo.inference.aspect_ratio import display_size, resize, scale_to_height
+from zoo.inference.frame_sources import is_single_image
 from zoo.models.load import best_device, load
 
 Frame = NDArray[np.uint8]  # (H, W, 3) RGB
+
+PLAYBACK_FPS = 25.0  # of a video that is made from images, which have no frame rate
+SILENT_SUFFIXES = (".gif", ".tif", ".tiff")
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,8 +36,8 @@ class AnimationResult:
 
     out: Path
     frames: int
-    stated: int  # of the driving video; more than ``frames`` if it is damaged or cut short
-    best_frame: int | None  # number of the driving frame closest to the picture, if requested
+    stated: int  # frames that the driving video declares; more than ``frames`` if it is damaged
+    best_frame: int | None  # index of the driving frame closest to the source, if requested
 
 
 def animate(
@@ -53,19 +52,20 @@ def animate(
     adapt_scale: bool = False,
     batch_size: int = 8,
 ) -> AnimationResult:
-    """Write a video in which a picture moves like another video; frames are streamed.
+    """Write a video in which an image moves like the driving video; frames are streamed.
 
-    Of a damaged video, the frames that can be read are used, and there is a warning.
+    The result has the aspect ratio of what the model sees of the image. Of a damaged video, the
+    readable frames are used, with a warning.
 
     Args:
         ref: as for ``zoo.load``.
-        source: the picture.
+        source: the image.
         driving: video, GIF or folder of images.
         out: .mp4 or .gif. An input is never overwritten.
         absolute: copy the driving poses instead of moving relative to the first one.
-        best_frame: move relative to the driving frame whose pose is closest to the picture's.
-        side_by_side: picture, driving frame and result in one frame.
-        adapt_scale: scale the motion by the spread of the picture's landmarks over the video's.
+        best_frame: move relative to the driving frame whose pose is closest to the source's.
+        side_by_side: show source, driving frame and result next to each other.
+        adapt_scale: scale the motion by the spread of the source's landmarks over the video's.
         batch_size: frames in memory at a time.
 
     Raises:
@@ -77,90 +77,61 @@ def animate(
     if batch_size < 1:
         raise ValueError(f"batch_size must be at least 1, not {batch_size}.")
     model = load(ref, device=best_device())
-    taken = model.preprocess
-    if not hasattr(model, "animator") or taken is None:
+    preprocess = model.preprocess
+    if not hasattr(model, "animator") or preprocess is None:
         raise ConfigError(
             f"{ref} does not animate images. Give a motion transfer model with an image_size."
         )
-
-    def fitted(frame: Frame) -> Frame:
-        image: Frame = taken.fitted(frame)[0]
-        return image
-
-    still = fitted(read_image(source))
+    source_image, source_affine = preprocess.fitted(read_image(source))
     reader = None
     if driving.is_dir():
-        fps, total = 25.0, sum(map(is_image, driving.iterdir()))
-    elif is_image(driving):
-        fps, total = 25.0, 1
+        fps, total = PLAYBACK_FPS, sum(map(is_image, driving.iterdir()))
+    elif is_single_image(driving):
+        fps, total = PLAYBACK_FPS, 1
     else:
         reader = VideoReader(driving)
         fps, total = reader.fps, reader.stated_length
 
-    def moves() -> Iterator[Frame]:
-        return map(fitted, iter_frames(driving) if reader is None else reader)
+    def iter_driving_frames() -> Iterator[Frame]:
+        frames = iter_frames(driving) if reader is None else reader
+        return (preprocess.fitted(frame)[0] for frame in frames)
 
-    initial, number = None, None
+    initial, best_index = None, None
     if best_frame:
-        frames = track_progress(moves(), total, "comparing poses")
-        number, initial = nearest_frame(model, still, frames, batch_size)
+        candidates = track_progress(iter_driving_frames(), total, "comparing poses")
+        best_index, initial = nearest_frame(model, source_image, candidates, batch_size)
     elif not absolute:
-        initial = next(moves())
+        initial = next(iter_driving_frames())
 
-    moving = moves()
-    pairs = iter_animated_frames(model, still, moving, initial, batch_size, adapt_scale)
-    written = 0
+    source_size = display_size(source_affine, preprocess.image_size)
+    if side_by_side:
+        driving_affine = preprocess.fitted(next(iter_frames(driving)))[1]
+        driving_size = display_size(driving_affine, preprocess.image_size)
+        height = max(source_size[1], driving_size[1])
+        source_size = scale_to_height(source_size, height)
+        driving_size = scale_to_height(driving_size, height)
+        source_panel = resize(source_image, source_size)
+    pairs = iter_animated_frames(
+        model, source_image, iter_driving_frames(), initial, batch_size, adapt_scale
+    )
+    num_written = 0
 
-    def pictures() -> Iterator[Frame]:
-        nonlocal written
-        for pair in track_progress(pairs, total, str(out)):
-            yield np.concatenate((still, *pair), axis=1) if side_by_side else pair[1]
-            written += 1
+    def iter_output_frames() -> Iterator[Frame]:
+        nonlocal num_written
+        for driving_frame, animated in track_progress(pairs, total, str(out)):
+            frame = resize(animated, source_size)
+            if side_by_side:
+                frame = np.hstack((source_panel, resize(driving_frame, driving_size), frame))
+            yield frame
+            num_written += 1
 
     if out.suffix.lower() == ".gif":
-        write_gif(out, pictures(), fps)
+        write_gif(out, iter_output_frames(), fps)
     else:
-        heard = reader is not None and driving.suffix.lower() != ".gif"
-        write_video(out, pictures(), fps, sound=driving if heard else None)
-    stated = written + (reader.missing if reader else 0)
-    return AnimationResult(out, written, stated, number)
-
-
-def forecast(ref: str | Path, clip: str | Path, out: str | Path, *, frames: int = 10) -> int:
-    """Write the last frames of a clip and, in a red border, those that a model expects next.
-
-    Args:
-        ref: as for ``zoo.load``.
-        clip: video, GIF or folder of images.
-        out: .mp4 or .gif. The input is never overwritten.
-        frames: number of frames to predict.
-
-    Returns:
-        The number of frames that the model has seen.
-
-    Raises:
-        ZooError, ConfigError: the model does not exist, or does not forecast.
-        OSError, ValueError: the clip is too short or cannot be read, or the result not be written.
-    """
-    clip, out = Path(clip), Path(out)
-    check_paths(out, clip)
-    if frames < 1:
-        raise ValueError(f"--frames must be at least 1, not {frames}.")
-    model = load(ref, device=best_device())
-    taken = model.preprocess
-    if not hasattr(model, "forecast") or taken is None:
-        raise ConfigError(f"{ref} does not forecast. Give a model such as forecast-puppets.")
-    last = deque((taken.fitted(frame)[0] for frame in iter_frames(clip)), maxlen=model.frames)
-    if len(last) < model.frames:
-        raise ValueError(f"'{clip}' has {len(last)} frames, but {ref} must see {model.frames}.")
-    ((_, seen),) = iter_batches(last, len(last), next(model.parameters()).device)
-    predicted = model.forecast(seen[None], frames)[0]
-    scale = max(1, 256 // seen.shape[-1])
-    shown = [add_border(image, scale) for image in seen]
-    shown += [add_border(image, scale, new=True) for image in predicted]
-    fps = 25.0 if clip.is_dir() or is_image(clip) else VideoReader(clip).fps
-    (write_gif if out.suffix.lower() == ".gif" else write_video)(out, shown, fps)
-    return len(seen)
+        may_have_audio = reader is not None and driving.suffix.lower() not in SILENT_SUFFIXES
+        write_video(out, iter_output_frames(), fps, sound=driving if may_have_audio else None)
+    num_unreadable = reader.missing if reader else 0
+    return AnimationResult(out, num_written, num_written + num_unreadable, best_index)
 
 
 def check_paths(out: Path, *inputs: Path) -> None:
@@ -187,19 +158,19 @@ def iter_batches(
 def nearest_frame(
     model: Any, source: Frame, frames: Iterable[Frame], batch_size: int
 ) -> tuple[int, Frame]:
-    """Return number and pixels of the frame whose landmarks are closest to the source's."""
+    """Return the index and the pixels of the frame whose landmarks are closest to the source's."""
     device = next(model.parameters()).device
     ((_, image),) = iter_batches([source], 1, device)
-    own = model.predict(image).landmarks
-    best: tuple[float, int, Frame] | None = None
-    seen = 0
+    source_landmarks = model.predict(image).landmarks
+    best: tuple[float, int, Frame] | None = None  # distance, index, frame
+    offset = 0
     for batch, images in iter_batches(frames, batch_size, device):
-        distance = pose_distance(model.predict(images).landmarks, own)
-        place = int(distance.argmin())
-        nearest = float(distance[place])
-        if best is None or nearest < best[0]:
-            best = nearest, seen + place, batch[place]
-        seen += len(batch)
+        distances = pose_distance(model.predict(images).landmarks, source_landmarks)
+        row = int(distances.argmin())
+        distance = float(distances[row])
+        if best is None or distance < best[0]:
+            best = distance, offset + row, batch[row]
+        offset += len(batch)
     if best is None:
         raise ValueError("the driving video has no frames. Give another one.")
     return best[1:]
@@ -216,8 +187,8 @@ def iter_animated_frames(
     """Yield each driving frame with the source in its pose, both (H, W, 3) uint8."""
     device = next(model.parameters()).device
     stills = [source] if initial is None else [source, initial]
-    pair = [next(iter_batches([still], 1, device))[1][0] for still in stills]
-    move = model.animator(*pair, adapt_scale=adapt_scale)
+    tensors = [next(iter_batches([still], 1, device))[1][0] for still in stills]
+    animator = model.animator(*tensors, adapt_scale=adapt_scale)
     for batch, images in iter_batches(frames, batch_size, device):
-        pixels = move(images).clamp(0, 1).mul(255).round().byte()
+        pixels = animator(images).clamp(0, 1).mul(255).round().byte()
         yield from zip(batch, pixels.permute(0, 2, 3, 1).cpu().numpy())

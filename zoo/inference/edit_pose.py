@@ -1,4 +1,4 @@
-"""Pictures redrawn by a model: with moved landmarks, or in each other's poses."""
+"""Reconstruct images in another pose: with moved landmarks, or in each other's poses."""
 
 from __future__ import annotations
 
@@ -17,164 +17,189 @@ from numpy.typing import NDArray
 
 from components.data.media.resize import to_normalized, to_pixels
 from components.data.media.video import iter_frames
-from components.visualization.draw import enlarge, to_uint8, write_png
+from components.visualization.images import to_uint8, write_png
+from registry._compat.signatures import accepts_old_names
 from registry.contract import Landmarks
 from registry.errors import ConfigError
+from zoo.inference.aspect_ratio import display_size, resize
 from zoo.models.load import best_device, load
 
 PAGE = Path(__file__).with_name("edit_pose.html")
-MOST = 600  # frames that the page takes
+MAX_FRAMES = 600  # that an editor holds in memory
 LAYERS = ("mask", "foreground", "background")
-SHOWN = 256  # pixels of a picture in a table, at least
+CELL_SIZE = 256  # pixels; smaller images of a grid are enlarged by a whole factor, up to this size
 
 Frame = NDArray[np.uint8]  # (H, W, 3) RGB
 
 
+@accepts_old_names
 class Editor:
-    """Frames that a model redraws.
+    """Frames that a model reconstructs in poses of one's choice.
 
     Args:
         ref: as for ``zoo.load``.
-        inputs: pictures, folders of pictures, videos; of all frames, the first `MOST` are taken.
+        inputs: images, folders of images and videos; their first `MAX_FRAMES` frames are used.
 
     Attributes:
         frames: as the model sees them, (S, S, 3) uint8 RGB.
-        affines: from pixels of the originals to contract coordinates, (2, 3) each.
+        affines: from pixels of the originals to [-1, 1], (2, 3) each.
+        layers: those of `LAYERS` that the model has.
+        landmarks: a function from a frame's index to its landmarks.
 
     Raises:
-        ZooError, ConfigError: the model does not exist, or does not redraw images.
+        ZooError, ConfigError: the model does not exist, or does not reconstruct images.
         OSError, ValueError: an input cannot be read.
     """
 
     def __init__(self, ref: str | Path, inputs: Iterable[str | Path]) -> None:
         self.model: Any = load(ref, device=best_device())
-        taken = self.model.preprocess
-        if not hasattr(self.model, "edit") or taken is None:
-            raise ConfigError(f"{ref} does not redraw images. Give a model that has a decoder.")
-        every = (frame for path in inputs for frame in iter_frames(path))
-        self.frames, self.affines = zip(*(taken.fitted(frame) for frame in islice(every, MOST)))
+        preprocess = self.model.preprocess
+        if not hasattr(self.model, "edit") or preprocess is None:
+            raise ConfigError(
+                f"{ref} does not reconstruct images. Give a model that has a decoder."
+            )
+        frames = (frame for path in inputs for frame in iter_frames(path))
+        self.frames, self.affines = zip(*map(preprocess.fitted, islice(frames, MAX_FRAMES)))
         compositor = getattr(self.model, "compositor", None)
-        has = () if compositor is None else compositor.fills
-        self.layers = [name for name in LAYERS if name in has]
-        self.find = lru_cache(maxsize=64)(self._find)
+        available = () if compositor is None else compositor.fills
+        self.layers = [name for name in LAYERS if name in available]
+        self.landmarks = lru_cache(maxsize=64)(self._predict_landmarks)
 
-    def _find(self, number: int) -> Landmarks:
-        """Return the landmarks of a frame."""
-        found: Landmarks = self.model.predict(self._image(number)).landmarks
-        return found
+    def _predict_landmarks(self, number: int) -> Landmarks:
+        landmarks: Landmarks = self.model.predict(self._to_tensor(number)).landmarks
+        return landmarks
 
-    def _image(self, number: int) -> torch.Tensor:
-        at = next(self.model.parameters())
-        image = torch.from_numpy(self.frames[number]).to(at.device)
-        return image.permute(2, 0, 1)[None].to(at.dtype) / 255
+    def _to_tensor(self, number: int) -> torch.Tensor:
+        parameter = next(self.model.parameters())
+        image = torch.from_numpy(self.frames[number]).to(parameter.device)
+        return image.permute(2, 0, 1)[None].to(parameter.dtype) / 255
 
     @torch.no_grad()
-    def redraw(
+    def reconstruct(
         self, number: int, xy: Any = None, *, appearance: int | None = None, layer: str = "render"
     ) -> torch.Tensor:
-        """Draw a frame anew.
+        """Render a frame from its landmarks.
 
         Args:
-            number: of the frame whose pose is drawn.
-            xy: where its landmarks are moved to, in contract coordinates; None leaves them.
-            appearance: number of the frame whose colours are used; None for the same one.
-            layer: ``render``, or one of `LAYERS` that the model has (``self.layers``).
+            number: index of the frame that gives the pose.
+            xy: new positions of its landmarks, in [-1, 1]; None leaves them where they are.
+            appearance: index of the frame that gives the appearance; None for the same frame.
+            layer: ``render``, or one of ``self.layers``.
 
         Shapes: xy (K, 2) -> (3 or 1, S, S) in [0, 1]
 
         Raises:
-            ValueError: there are not as many landmarks, or no such layer.
+            ValueError: ``xy`` has the wrong shape, or the model has no such layer.
         """
-        pose = self.find(number)
+        pose = self.landmarks(number)
         if xy is not None:
-            moved = torch.as_tensor(xy, dtype=pose.xy.dtype, device=pose.xy.device)[None]
-            if moved.shape != pose.xy.shape or not moved.isfinite().all():
+            new_xy = torch.as_tensor(xy, dtype=pose.xy.dtype, device=pose.xy.device)[None]
+            if new_xy.shape != pose.xy.shape or not new_xy.isfinite().all():
                 raise ValueError(f"a frame has {pose.xy.shape[1]} landmarks, each with x and y.")
-            pose = replace(pose, xy=moved)
-        source = self._image(number if appearance is None else appearance)
+            pose = replace(pose, xy=new_xy)
+        source = self._to_tensor(number if appearance is None else appearance)
         if layer != "render" and layer not in self.layers:
             raise ValueError(f"this model has no layer '{layer}'.")
         if layer == "render":
-            drawn: torch.Tensor = self.model.edit(source, pose)
+            images: torch.Tensor = self.model.edit(source, pose)
         else:
-            drawn = getattr(self.model.compose(source, self.model.rasterizer(pose)).layers, layer)
-        return drawn[0].clamp(0, 1)
+            images = getattr(self.model.compose(source, self.model.rasterizer(pose)).layers, layer)
+        return images[0].clamp(0, 1)
 
-    def answer(self, path: str, sent: Any) -> Any:
-        """Answer the page: ``/state``, ``/image/N``, ``/points/N``, ``/redraw/N``.
+    def restore_aspect_ratio(self, image: Frame, number: int) -> Frame:
+        """Resize a square image to the aspect ratio of frame ``number``."""
+        return resize(image, display_size(self.affines[number], len(image)))
 
-        See zoo/cli/web_server.py. ``/redraw`` is sent ``points``, ``appearance`` and ``layer``.
+    def handle_request(self, path: str, body: Any) -> Any:
+        """Serve the page's ``/state``, ``/image/N``, ``/points/N`` and ``/redraw/N``.
+
+        See zoo/cli/web_server.py. The body of ``/redraw`` has ``points`` in [0, 1], ``appearance``
+        and ``layer``.
         """
         if path == "/state":
             return {"frames": len(self.frames), "layers": self.layers}
-        found = re.fullmatch(r"/(image|points|redraw)/(\d+)", path)
-        if not found or int(found[2]) >= len(self.frames):
+        match = re.fullmatch(r"/(image|points|redraw)/(\d+)", path)
+        if not match or int(match[2]) >= len(self.frames):
             raise LookupError(path)
-        number = int(found[2])
-        if found[1] == "points":
-            return ((self.find(number).xy[0] + 1) / 2).tolist()
-        if found[1] == "image":
-            return _png(self.frames[number])
-        points = 2 * np.array(sent["points"], np.float32) - 1
-        look, layer = int(sent["appearance"]), str(sent["layer"])
-        if not 0 <= look < len(self.frames):
-            raise ValueError(f"there is no frame {look}.")
-        return _png(to_uint8(self.redraw(number, points, appearance=look, layer=layer)))
+        route, number = match[1], int(match[2])
+        if route == "points":
+            return ((self.landmarks(number).xy[0] + 1) / 2).tolist()
+        image = self.frames[number]
+        if route == "redraw":
+            xy = 2 * np.array(body["points"], np.float32) - 1
+            appearance, layer = int(body["appearance"]), str(body["layer"])
+            if not 0 <= appearance < len(self.frames):
+                raise ValueError(f"there is no frame {appearance}.")
+            image = to_uint8(self.reconstruct(number, xy, appearance=appearance, layer=layer))
+        image = self.restore_aspect_ratio(image, number)
+        return cv2.imencode(".png", image[..., ::-1])[1].tobytes()
 
 
-def _png(image: Frame) -> bytes:
-    return cv2.imencode(".png", image[..., ::-1])[1].tobytes()
-
-
+@accepts_old_names
 def edit(
-    ref: str | Path, picture: str | Path, moves: Mapping[int, Sequence[float]], out: str | Path
+    ref: str | Path, image: str | Path, moves: Mapping[int, Sequence[float]], out: str | Path
 ) -> list[list[float]]:
-    """Write a picture redrawn with moved landmarks, as a PNG of the model's size.
+    """Write an image reconstructed with moved landmarks, at the model's resolution.
 
     Args:
-        ref, picture: see :class:`Editor`.
-        moves: landmark -> (x, y) by which it moves, in pixels of the picture.
-        out: the file.
+        ref, image: see :class:`Editor`.
+        moves: landmark index -> (x, y) by which it moves, in pixels of the image.
+        out: the PNG file; it has the aspect ratio of what the model sees of the image.
 
     Returns:
-        The new landmarks in pixels of the picture, (K, 2).
+        The new landmarks in pixels of the image, (K, 2).
 
     Raises:
         ValueError: there is no such landmark.
     """
-    editor = Editor(ref, [picture])
+    editor = Editor(ref, [image])
     affine = editor.affines[0]
-    pixels = to_pixels(editor.find(0).xy[0].cpu().numpy(), affine)
+    pixels = to_pixels(editor.landmarks(0).xy[0].cpu().numpy(), affine)
     for landmark, offset in moves.items():
         if not 0 <= landmark < len(pixels):
             raise ValueError(f"--move: landmarks are 0 to {len(pixels) - 1}, not {landmark}.")
         pixels[landmark] += offset
-    write_png(Path(out), to_uint8(editor.redraw(0, to_normalized(pixels, affine))))
-    moved: list[list[float]] = pixels.tolist()
-    return moved
+    reconstruction = to_uint8(editor.reconstruct(0, to_normalized(pixels, affine)))
+    write_png(Path(out), editor.restore_aspect_ratio(reconstruction, 0))
+    landmarks: list[list[float]] = pixels.tolist()
+    return landmarks
 
 
-def swap(ref: str | Path, pictures: Sequence[str | Path], out: str | Path) -> int:
-    """Write a table of pictures, each drawn in the pose of every other, as a PNG.
+@accepts_old_names
+def swap(ref: str | Path, images: Sequence[str | Path], out: str | Path) -> int:
+    """Write a PNG grid in which each image is rendered in the pose of every other.
 
-    The first row has the poses, the first column the appearances.
+    The first row shows the poses, the first column the appearances. A rendering has the aspect
+    ratio of its appearance, and is centred on white if the images differ in shape.
 
     Args:
-        ref, pictures: see :class:`Editor`.
+        ref, images: see :class:`Editor`.
         out: the file.
 
     Returns:
-        The number of pictures.
+        The number of images.
 
     Source: factorized fig 5; keypointgan fig 11
     """
-    editor = Editor(ref, pictures)
-    count, side = len(editor.frames), editor.frames[0].shape[0]
-    scale = max(1, SHOWN // side)
-    own = [frame.repeat(scale, axis=0).repeat(scale, axis=1) for frame in editor.frames]
-    rows = [np.hstack([np.full_like(own[0], 255), *own])]
-    for look in range(count):
-        drawn = [enlarge(editor.redraw(pose, appearance=look), scale) for pose in range(count)]
-        rows.append(np.hstack([own[look], *drawn]))
+    editor = Editor(ref, images)
+    indices, side = range(len(editor.frames)), len(editor.frames[0])
+    scale = max(1, CELL_SIZE // side)
+    cell_width, cell_height = scale * np.max([display_size(a, side) for a in editor.affines], 0)
+    blank = np.full((cell_height, cell_width, 3), 255, np.uint8)
+
+    def make_cell(image: Frame, number: int) -> Frame:
+        image = editor.restore_aspect_ratio(image, number).repeat(scale, 0).repeat(scale, 1)
+        height, width = image.shape[:2]
+        top, left = (cell_height - height) // 2, (cell_width - width) // 2
+        cell = blank.copy()
+        cell[top : top + height, left : left + width] = image
+        return cell
+
+    originals = [make_cell(editor.frames[i], i) for i in indices]
+    rows = [np.hstack([blank, *originals])]
+    for appearance in indices:
+        renderings = [editor.reconstruct(pose, appearance=appearance) for pose in indices]
+        cells = [make_cell(to_uint8(rendering), appearance) for rendering in renderings]
+        rows.append(np.hstack([originals[appearance], *cells]))
     write_png(Path(out), np.vstack(rows))
-    return count
+    return len(indices)

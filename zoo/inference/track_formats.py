@@ -1,288 +1,403 @@
-"""Landmarks through time, in the files that programs for behaviour and pose read."""
+"""Write tracks in the file formats that pose and behaviour analysis tools read.
+
+Long recordings have millions of frames, so no writer keeps Python objects for each point.
+"""
 
 from __future__ import annotations
 
+import contextlib
 import csv
+import json
+import math
 import shutil
 import tempfile
-import warnings
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime, timezone
+from importlib import util
 from pathlib import Path
-from typing import Any
+from typing import Any, TextIO
 from uuid import uuid4
 
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.formats.annotations import VISIBLE, make_annotations
-from components.data.formats.coco import write_coco
-from components.data.formats.csv_tables import write_csv
+from components.data.formats.annotations import MISSING, VISIBLE
+from components.data.formats.csv_tables import escape_cell, write_csv
+from components.data.formats.text import portable_name
 from registry.errors import ConfigError
 from registry.io.atomic import atomic_write
+from zoo.inference.tracks import Tracks
 
 Array = NDArray[Any]
+
 SCORER = "keypoint-zoo"
+DEEPLABCUT_SCORER = f"DLC_{SCORER}"  # SimBA finds the video's name by splitting at "DLC_"
+MAX_JITTER_S = 1e-6  # timestamps this close to an even spacing are stored as a rate in NWB
 
 
-@dataclass(frozen=True, eq=False)
-class Tracks:
-    """Where the landmarks of one recording are, frame by frame.
-
-    Attributes:
-        names: of the K landmarks.
-        edges: pairs of landmarks that form limbs.
-        frames: name of each frame: an image, or ``video/000012``.
-        xy: pixels of the recording, centres at integers; NaN where an individual is not seen.
-        scores: in [0, 1]; None if the model has none.
-        source: the video, or the images.
-        sizes: width and height of each frame, if known.
-        fps: frames per second.
-
-    Shapes: xy (T, N, K, 2) float32 of N individuals; scores (T, N, K); sizes (T, 2)
-    """
-
-    names: Sequence[str]
-    edges: Sequence[tuple[int, int]]
-    frames: Sequence[str]
-    xy: Array
-    scores: Array | None
-    source: str | Sequence[str]
-    sizes: Array | None = None
-    fps: float = 25.0
-
-    def smoothed(self, length: int) -> tuple[Tracks, float]:
-        """Return the median over ``length`` frames, and how far that moved a point on average.
-
-        A landmark that is elsewhere for less than half of these frames jumps no more. Gaps stay.
-        """
-        beside = length // 2
-        ends = [(beside, length - 1 - beside), *[(0, 0)] * 3]
-        padded = np.pad(self.xy, ends, constant_values=np.nan)
-        windows = np.lib.stride_tricks.sliding_window_view(padded, length, axis=0)
-        with warnings.catch_warnings():
-            warnings.simplefilter("ignore", RuntimeWarning)  # nothing but gaps
-            middle = np.nanmedian(windows, axis=-1).astype(np.float32)
-        xy = np.where(np.isnan(self.xy), self.xy, middle)
-        moved = np.linalg.norm(xy - self.xy, axis=-1)
-        return replace(self, xy=xy), float(np.nanmean(moved)) if np.isfinite(moved).any() else 0.0
-
-    def rows(self) -> tuple[Any, list[int]]:
-        """Return a row for each frame and individual, and the numbers of these, from 1."""
-        count, own = len(self.frames), self.xy.shape[1]
-        sizes = None if self.sizes is None else np.repeat(self.sizes, own, axis=0)
-        scores = None if self.scores is None else np.nan_to_num(self.scores).round(4)
-        found = make_annotations(
-            self.names,
-            [name for name in self.frames for _ in range(own)],
-            self.xy.reshape(count * own, -1, 2),
-            np.full((count * own, len(self.names)), VISIBLE),
-            sizes,
-            self.edges,
-            None if scores is None else scores.reshape(count * own, -1),
-        )
-        return found, list(range(1, own + 1)) * count
+def _write_wide_csv(path: Path, tracks: Tracks) -> None:
+    annotations, individuals = tracks.rows()
+    write_csv(path, annotations, individuals if tracks.xy.shape[1] > 1 else ())
 
 
-def _wide(path: Path, tracks: Tracks) -> None:
-    found, individuals = tracks.rows()
-    write_csv(path, found, individuals if tracks.xy.shape[1] > 1 else ())
-
-
-def _tidy(path: Path, tracks: Tracks) -> None:
-    """A row per landmark, for data frames."""
-    options: dict[str, Any] = {"encoding": "utf-8", "errors": "surrogateescape", "newline": ""}
-    scores = np.ones(tracks.xy.shape[:3]) if tracks.scores is None else tracks.scores
-    with path.open("w", **options) as file:
+def _write_tidy_csv(path: Path, tracks: Tracks) -> None:
+    """Write one row per point; the column ``time`` is empty if the times are unknown."""
+    scores = np.broadcast_to(1.0, tracks.xy.shape[:3]) if tracks.scores is None else tracks.scores
+    names = [escape_cell(name) for name in tracks.names]
+    decimals = _time_decimals(tracks.times)
+    with path.open("w", encoding="utf-8", errors="surrogateescape", newline="") as file:
         writer = csv.writer(file)
         writer.writerow(["file", "time", "individual", "keypoint", "x", "y", "score"])
-        for t, (name, people, sure) in enumerate(zip(tracks.frames, tracks.xy, scores)):
-            for own, (points, certain) in enumerate(zip(people, sure), 1):
-                head = [name, f"{t / tracks.fps:.4f}", own]
-                for label, (x, y), score in zip(tracks.names, points, certain):
-                    cells = (
-                        ["", "", ""] if np.isnan(x) else [f"{x:.3f}", f"{y:.3f}", f"{score:.4f}"]
-                    )
-                    writer.writerow([*head, label, *cells])
+        for t, frame in enumerate(tracks.frames):
+            time = "" if tracks.times is None else f"{tracks.times[t]:.{decimals}f}"
+            frame_cells = [escape_cell(portable_name(frame)), time]
+            instances = zip(tracks.xy[t].tolist(), scores[t].tolist())
+            for individual, (xy, confidences) in enumerate(instances, 1):
+                for name, (x, y), score in zip(names, xy, confidences):
+                    cells = [""] * 3 if math.isnan(x) else [f"{x:.3f}", f"{y:.3f}", f"{score:.4f}"]
+                    writer.writerow([*frame_cells, individual, name, *cells])
 
 
-def _coco(path: Path, tracks: Tracks) -> None:
-    write_coco(path, tracks.rows()[0])
+def _time_decimals(times: Array | None) -> int:
+    """Return decimals of a second that resolve 1 % of the shortest frame interval; at least 4."""
+    intervals = np.diff([] if times is None else times)
+    shortest = intervals[intervals > 0].min(initial=1.0)
+    return max(4, math.ceil(2 - math.log10(shortest) - 1e-6))
 
 
-def _npz(path: Path, tracks: Tracks) -> None:
-    scores: dict[str, Any] = {} if tracks.scores is None else {"scores": tracks.scores}
+def _write_coco(path: Path, tracks: Tracks) -> None:
+    """Stream the layout of `components.data.formats.coco.write_coco`; one image per frame."""
+    sizes = np.broadcast_to(0, (len(tracks.xy), 2)) if tracks.sizes is None else tracks.sizes
+    images = (
+        {"id": t + 1, "file_name": portable_name(name), "width": int(w), "height": int(h)}
+        for t, (name, (w, h)) in enumerate(zip(tracks.frames, sizes))
+    )
+    category = {
+        "id": 1,
+        "name": "object",
+        "keypoints": list(tracks.names),
+        "skeleton": [[a + 1, b + 1] for a, b in tracks.edges],
+    }
+    with path.open("w", encoding="utf-8") as file:
+        file.write('{"images": ')
+        _write_json_list(file, images)
+        file.write(', "annotations": ')
+        _write_json_list(file, _iter_coco_annotations(tracks))
+        file.write(f', "categories": {json.dumps([category])}}}')
+
+
+def _write_json_list(file: TextIO, items: Iterable[Any]) -> None:
+    file.write("[")
+    for index, item in enumerate(items):
+        file.write((", " if index else "") + json.dumps(item))
+    file.write("]")
+
+
+def _iter_coco_annotations(tracks: Tracks) -> Iterator[dict[str, Any]]:
+    """Yield an annotation for each individual that has a point in a frame."""
+    present = np.isfinite(tracks.xy).all(axis=-1)
+    for number, (t, individual) in enumerate(np.argwhere(present.any(axis=-1)), 1):
+        xy, has_point = tracks.xy[t, individual], present[t, individual]
+        box = [*xy[has_point].min(axis=0).tolist(), *np.ptp(xy[has_point], axis=0).tolist()]
+        keypoints: list[float] = []
+        for (x, y), is_present in zip(xy, has_point):
+            keypoints += [_shortest(x), _shortest(y), VISIBLE] if is_present else [0, 0, MISSING]
+        annotation = {
+            "id": number,
+            "image_id": int(t) + 1,
+            "category_id": 1,
+            "iscrowd": 0,
+            "bbox": box,
+            "area": box[2] * box[3],
+            "keypoints": keypoints,
+            "num_keypoints": int(has_point.sum()),
+        }
+        if tracks.scores is not None:
+            scores = np.nan_to_num(tracks.scores[t, individual]).round(4)
+            annotation["keypoint_scores"] = [_shortest(score) for score in scores]
+            annotation["score"] = _shortest(scores.mean())
+        yield annotation
+
+
+def _shortest(value: np.float32) -> float:
+    """Return the shortest decimal that reads back as the same float32."""
+    return float(str(value))
+
+
+def _write_npz(path: Path, tracks: Tracks) -> None:
+    """Write the arrays; ``scores`` and ``times`` only if known, ``fps`` as NaN if not."""
+    arrays: dict[str, Any] = {
+        "xy": tracks.xy,
+        "names": np.array(tracks.names),
+        "edges": np.array(tracks.edges, int).reshape(-1, 2),
+        "frames": np.fromiter(tracks.frames, f"U{max(map(len, tracks.frames))}", len(tracks.xy)),
+        "fps": tracks.fps or math.nan,
+        "scores": tracks.scores,
+        "times": tracks.times,
+    }
     with path.open("wb") as file:
-        np.savez_compressed(
-            file,
-            xy=tracks.xy,
-            names=np.array(tracks.names),
-            edges=np.array(tracks.edges, int).reshape(-1, 2),
-            frames=np.array(tracks.frames),
-            fps=tracks.fps,
-            **scores,
-        )
+        np.savez_compressed(file, **{k: v for k, v in arrays.items() if v is not None})
 
 
-def _with_scores(tracks: Tracks) -> Array:
-    """Return x, y and score (T, N, K, 3); the score is 1 if the model has none."""
-    there = np.where(np.isnan(tracks.xy[..., 0]), np.nan, 1.0)
-    scores = there if tracks.scores is None else tracks.scores * there
-    return np.concatenate((tracks.xy, scores[..., None]), axis=-1)
+def _stack_scores(tracks: Tracks) -> Array:
+    """Return x, y and score (T, N, K, 3) float64; the score is 1 if the model has none."""
+    points = np.empty((*tracks.xy.shape[:3], 3))
+    points[..., :2] = tracks.xy
+    points[..., 2] = 1.0 if tracks.scores is None else tracks.scores
+    points[np.isnan(tracks.xy[..., 0])] = np.nan
+    return points
 
 
-def _deeplabcut(tracks: Tracks) -> Any:
-    """Return DeepLabCut's table: a row per frame; individuals only if there are several."""
+def _deeplabcut_table(tracks: Tracks, names: Sequence[str], scorer: str) -> Any:
+    """Return DeepLabCut's data frame: a row per frame; individuals only if there are several."""
     import pandas
 
-    points = _with_scores(tracks)
-    levels = {
-        "scorer": [SCORER],
-        "bodyparts": list(tracks.names),
-        "coords": ["x", "y", "likelihood"],
-    }
+    points = _stack_scores(tracks)
+    levels = {"scorer": [scorer]}
     if points.shape[1] > 1:
-        individuals = [f"individual{n}" for n in range(1, points.shape[1] + 1)]
-        levels = {"scorer": [SCORER], "individuals": individuals, **levels}
+        levels["individuals"] = _individual_names(tracks)
+    levels |= {"bodyparts": list(names), "coords": ["x", "y", "likelihood"]}
     columns = pandas.MultiIndex.from_product(levels.values(), names=list(levels))
-    return pandas.DataFrame(points.reshape(len(points), -1), columns=columns)
+    return pandas.DataFrame(points.reshape(len(points), -1), columns=columns, copy=False)
 
 
-def _dlc_csv(path: Path, tracks: Tracks) -> None:
-    _deeplabcut(tracks).to_csv(path)
+def _individual_names(tracks: Tracks) -> list[str]:
+    return [f"individual{index + 1}" for index in range(tracks.xy.shape[1])]
 
 
-def _dlc_h5(path: Path, tracks: Tracks) -> None:
-    _deeplabcut(tracks).to_hdf(path, key="df_with_missing", format="table", mode="w")
+def _write_deeplabcut_csv(path: Path, tracks: Tracks, scorer: str = SCORER) -> None:
+    _deeplabcut_table(tracks, [escape_cell(name) for name in tracks.names], scorer).to_csv(path)
 
 
-def _sleap(tracks: Tracks) -> Any:
-    """Return the labels of sleap-io, which writes SLEAP's files."""
+def _write_deeplabcut_h5(path: Path, tracks: Tracks, scorer: str = SCORER) -> None:
+    table = _deeplabcut_table(tracks, tracks.names, scorer)
+    table.to_hdf(path, key="df_with_missing", format="table", mode="w")
+
+
+def _absolute_paths(tracks: Tracks) -> list[str]:
+    paths = [tracks.source] if isinstance(tracks.source, str) else tracks.source
+    return [str(Path(path).absolute()) for path in paths]
+
+
+def _sleap_template(tracks: Tracks, open_video: bool) -> Any:
+    """Return sleap-io's labels with the video, skeleton and tracks, and one placeholder frame.
+
+    sleap-io needs kilobytes of objects per frame. So it writes the file's structure from this
+    template, and the arrays in the file are then replaced with the real ones.
+    """
     import sleap_io
 
     edges = [list(edge) for edge in tracks.edges]
     skeleton = sleap_io.Skeleton(list(tracks.names), edges=edges, name="landmarks")
-    source = tracks.source if isinstance(tracks.source, str) else list(tracks.source)
-    individuals = [sleap_io.Track(f"individual{n + 1}") for n in range(tracks.xy.shape[1])]
+    paths = _absolute_paths(tracks)
+    is_video = isinstance(tracks.source, str)
+    video = sleap_io.Video(paths[0] if is_video else paths, open_backend=open_video)
+    if tracks.fps is not None:
+        video.fps = tracks.fps
+    individuals = [sleap_io.Track(name) for name in _individual_names(tracks)]
+    placeholder = np.ones((1, *tracks.xy.shape[1:3], 3))
     return sleap_io.Labels.from_numpy(
-        _with_scores(tracks),
-        [sleap_io.Video(source)],
-        [skeleton],
-        individuals,
-        return_confidence=True,
+        placeholder, [video], [skeleton], individuals, return_confidence=True
     )
 
 
-def _slp(path: Path, tracks: Tracks) -> None:
+def _replace_dataset(file: Any, name: str, data: Array) -> None:
+    """Replace an HDF5 dataset, keeping its attributes and compression."""
+    attributes, compression = dict(file[name].attrs), file[name].compression
+    del file[name]
+    file.create_dataset(name, data=data, compression=compression).attrs.update(attributes)
+
+
+def _write_slp(path: Path, tracks: Tracks) -> None:
+    import h5py
     import sleap_io
 
-    sleap_io.save_slp(_sleap(tracks), str(path), verbose=False)
+    sleap_io.save_slp(_sleap_template(tracks, open_video=True), str(path), verbose=False)
+    present = np.isfinite(tracks.xy[..., 0]).any(axis=-1)
+    points = _stack_scores(tracks)[present].reshape(-1, 3)
+    frame_of_instance, track_of_instance = present.nonzero()
+    frame_indices, starts, counts = np.unique(
+        frame_of_instance, return_index=True, return_counts=True
+    )
+    instance_ids, frame_ids = np.arange(present.sum()), np.arange(len(frame_indices))
+    tables: dict[str, dict[str, Array]] = {
+        "frames": {
+            "frame_id": frame_ids,
+            "frame_idx": frame_indices,
+            "instance_id_start": starts,
+            "instance_id_end": starts + counts,
+        },
+        "instances": {
+            "instance_id": instance_ids,
+            "frame_id": np.repeat(frame_ids, counts),
+            "track": track_of_instance,
+            "point_id_start": instance_ids * len(tracks.names),
+            "point_id_end": (instance_ids + 1) * len(tracks.names),
+        },
+        "pred_points": {
+            "x": points[:, 0],
+            "y": points[:, 1],
+            "visible": np.isfinite(points[:, 0]),
+            "score": np.nan_to_num(points[:, 2]),
+        },
+    }
+    with h5py.File(path, "r+") as file:
+        for name, columns in tables.items():
+            num_rows = len(next(iter(columns.values())))
+            rows = np.repeat(file[name][:1], num_rows)  # other columns are as in the template
+            for column, values in columns.items():
+                rows[column] = values
+            _replace_dataset(file, name, rows)
 
 
-def _sleap_h5(path: Path, tracks: Tracks) -> None:
+def _write_sleap_analysis(path: Path, tracks: Tracks) -> None:
+    import h5py
     import sleap_io
 
-    sleap_io.save_analysis_h5(_sleap(tracks), str(path))
+    sleap_io.save_analysis_h5(_sleap_template(tracks, open_video=False), str(path))
+    points = _stack_scores(tracks)
+    present = np.isfinite(points[..., 0]).any(axis=-1)
+    arrays = {
+        "tracks": points[..., :2],
+        "point_scores": points[..., 2],
+        "track_occupancy": present.astype(np.uint8),
+        "instance_scores": np.where(present, 1.0, np.nan),
+        "tracking_scores": np.full(present.shape, np.nan),
+    }
+    with h5py.File(path, "r+") as file:
+        for name, array in arrays.items():
+            dims = json.loads(file[name].attrs["dims"])
+            axes = [("frame", "track", "node", "xy").index(dim) for dim in dims]
+            _replace_dataset(file, name, array.transpose(axes))
 
 
-def _nwb(path: Path, tracks: Tracks) -> None:
-    """Neurodata Without Borders, with its extension for poses."""
+def _nwb_timing(tracks: Tracks) -> dict[str, Any]:
+    """Return the arguments of a TimeSeries: a rate if frames are evenly spaced, else timestamps."""
+    if tracks.times is None:  # NWB requires one of the two, and NaN is its mark for unknown
+        return {"rate": math.nan, "starting_time": 0.0}
+    if tracks.fps is not None:
+        evenly_spaced = tracks.times[0] + np.arange(len(tracks.times)) / tracks.fps
+        if np.abs(tracks.times - evenly_spaced).max() <= MAX_JITTER_S:
+            return {"rate": float(tracks.fps), "starting_time": float(tracks.times[0])}
+    return {"timestamps": np.asarray(tracks.times, np.float64)}
+
+
+def _write_nwb(path: Path, tracks: Tracks) -> None:
+    """Write Neurodata Without Borders with the extension ndx-pose.
+
+    Its readers expect one individual per file; several are numbered ``PoseEstimation1``, ...
+    """
     from ndx_pose import PoseEstimation, PoseEstimationSeries, Skeleton, Skeletons
     from pynwb import NWBHDF5IO, NWBFile
+    from pynwb.image import ImageSeries
 
-    now = datetime.now(timezone.utc)
-    file = NWBFile("Landmarks found in a video", str(uuid4()), now)
+    description = "Landmarks found in a recording. The session's start is the time of the export."
+    file = NWBFile(description, str(uuid4()), datetime.now(timezone.utc))
     module = file.create_processing_module("behavior", "landmarks")
-    edges = np.array(tracks.edges, np.uint8).reshape(-1, 2)
+    edges = np.array(tracks.edges, np.min_scalar_type(len(tracks.names))).reshape(-1, 2)
     skeleton = Skeleton(name="landmarks", nodes=list(tracks.names), edges=edges)
     module.add(Skeletons(skeletons=[skeleton]))
-    source = tracks.source if isinstance(tracks.source, str) else ", ".join(tracks.source)
-    points = _with_scores(tracks).astype(np.float64)
-    for own in range(points.shape[1]):
+    timing = _nwb_timing(tracks)
+    # HDF5 strings are UTF-8, which a file name need not be
+    paths = [path.encode("utf-8", "replace").decode() for path in _absolute_paths(tracks)]
+    size = None if tracks.sizes is None else np.array(tracks.sizes[0], np.uint32)
+    video = ImageSeries(
+        name="source_video",
+        description="the recording in which the landmarks were found",
+        external_file=paths,
+        format="external",
+        starting_frame=list(range(len(paths))),
+        dimension=None if size is None else size.tolist(),
+        num_samples=len(tracks.xy),
+        **timing,
+    )
+    file.add_acquisition(video)
+    points = _stack_scores(tracks)
+    num_individuals = points.shape[1]
+    for index in range(num_individuals):
         series = [
             PoseEstimationSeries(
                 name=name,
-                description=f"where {name} is",
-                data=points[:, own, k, :2],
+                description=f"position of {name}",
+                data=points[:, index, k, :2],
                 unit="pixels",
                 reference_frame="(0, 0) is the centre of the top left pixel, y points down",
-                rate=float(tracks.fps),
-                starting_time=0.0,
-                confidence=points[:, own, k, 2],
+                confidence=points[:, index, k, 2],
                 confidence_definition="0 to 1, not calibrated",
+                **timing,
             )
             for k, name in enumerate(tracks.names)
         ]
-        several = str(own + 1) if points.shape[1] > 1 else ""
-        module.add(
-            PoseEstimation(
-                name=f"PoseEstimation{several}",
-                pose_estimation_series=series,
-                description=f"landmarks of one individual in {source}",
-                source_software=SCORER,
-                skeleton=skeleton,
-            )
+        pose = PoseEstimation(
+            name=f"PoseEstimation{index + 1 if num_individuals > 1 else ''}",
+            pose_estimation_series=series,
+            description="landmarks of one individual",
+            source_software=SCORER,
+            skeleton=skeleton,
+            source_video=video,
         )
+        # Readers older than source_video use these; as arguments, they are deprecated.
+        pose.original_videos = paths
+        pose.dimensions = None if size is None else np.tile(size, (len(paths), 1))
+        module.add(pose)
     with NWBHDF5IO(str(path), "w") as writer:
         writer.write(file)
 
 
-FORMATS: dict[str, tuple[str, Callable[[Path, Tracks], None]]] = {  # how the names end, and how
-    "csv": (".csv", _wide),
-    "tidy": ("_tidy.csv", _tidy),
-    "coco": (".json", _coco),
-    "npz": (".npz", _npz),
-    "dlc": ("_dlc.csv", _dlc_csv),
-    "dlc-h5": ("_dlc.h5", _dlc_h5),
-    "slp": (".slp", _slp),
-    "sleap-h5": (".analysis.h5", _sleap_h5),
-    "nwb": (".nwb", _nwb),
+# name -> the end of its file name, and its writer
+FORMATS: dict[str, tuple[str, Callable[[Path, Tracks], None]]] = {
+    "csv": (".csv", _write_wide_csv),
+    "tidy": ("_tidy.csv", _write_tidy_csv),
+    "coco": (".json", _write_coco),
+    "npz": (".npz", _write_npz),
+    "dlc": ("_dlc.csv", _write_deeplabcut_csv),
+    "dlc-h5": ("_dlc.h5", _write_deeplabcut_h5),
+    "slp": (".slp", _write_slp),
+    "sleap-h5": (".analysis.h5", _write_sleap_analysis),
+    "nwb": (".nwb", _write_nwb),
 }
-NEED = {"dlc": "pandas", "dlc-h5": "tables", "slp": "sleap_io", "sleap-h5": "sleap_io"}
-NEED["nwb"] = "ndx_pose"
+FORMATS_WITH_TIMES = frozenset({"tidy", "npz", "nwb"})
+REQUIRED_MODULES = {
+    "dlc": ("pandas",),
+    "dlc-h5": ("pandas", "tables"),
+    "slp": ("sleap_io",),
+    "sleap-h5": ("sleap_io",),
+    "nwb": ("ndx_pose",),
+}
 
 
 def check_formats(formats: Sequence[str]) -> None:
-    """Check, before anything is computed, that these files can be written.
+    """Check, before anything is computed, that these formats can be written.
 
     Raises:
         ConfigError: a format is unknown, or its library is not installed.
     """
-    from importlib.util import find_spec
-
     for name in formats:
         if name not in FORMATS:
             raise ConfigError(f"there is no format '{name}'. There are {', '.join(FORMATS)}.")
-        if name in NEED and find_spec(NEED[name]) is None:
-            packages = "pandas tables" if name == "dlc-h5" else NEED[name].replace("_", "-")
+        modules = REQUIRED_MODULES.get(name, ())
+        if not all(map(util.find_spec, modules)):
+            packages = " ".join(modules).replace("_", "-")
             raise ConfigError(f"format '{name}' needs a further package: pip install {packages}")
 
 
 def write_tracks(tracks: Tracks, name: str, target: Path) -> None:
-    """Write the file of a format, all or nothing."""
-    write = FORMATS[name][1]
+    """Write tracks atomically in the format ``name``, a key of `FORMATS`."""
+    with (_staged_write if name in REQUIRED_MODULES else atomic_write)(target) as temporary:
+        FORMATS[name][1](temporary, tracks)
+
+
+def write_deeplabcut(tracks: Tracks, target: Path) -> None:
+    """Write DeepLabCut's .csv or .h5 atomically, with the scorer `DEEPLABCUT_SCORER`."""
+    write = _write_deeplabcut_csv if target.suffix == ".csv" else _write_deeplabcut_h5
+    with _staged_write(target) as temporary:
+        write(temporary, tracks, DEEPLABCUT_SCORER)
+
+
+@contextlib.contextmanager
+def _staged_write(target: Path) -> Iterator[Path]:
+    """Like `atomic_write`, for HDF5 libraries, which want the lock that its file already holds."""
     with atomic_write(target) as temporary, tempfile.TemporaryDirectory() as folder:
-        if name not in NEED:
-            write(temporary, tracks)
-            return
-        own = Path(folder, target.name)  # HDF5 wants the lock that `temporary` already has
-        write(own, tracks)
-        shutil.copyfile(own, temporary)
-
-
-def assign_individuals(spans: Sequence[tuple[int, int]], places: Sequence[Array]) -> Iterator[int]:
-    """Yield the individual of each stretch of frames.
-
-    Of those that are not seen at the time, it is the one that was last seen nearest.
-
-    Args:
-        spans: (start, end) of the stretches, in order of start.
-        places: where each begins and ends, (2, 2).
-    """
-    last: list[tuple[int, Array]] = []  # from when each individual is free, and where it was
-    for (start, end), (first, final) in zip(spans, places):
-        free = (n for n, (since, _) in enumerate(last) if since <= start)
-        own = min(free, key=lambda n: float(np.hypot(*(last[n][1] - first))), default=len(last))
-        last[own : own + 1] = [(end, final)]
-        yield own
+        staged = Path(folder, target.name)
+        yield staged
+        shutil.copyfile(staged, temporary)

@@ -1,4 +1,4 @@
-"""Pictures that move as videos do: the landmarks, the streaming, and the command."""
+"""Images that move as videos do: the landmarks, the streaming, and the command."""
 
 from __future__ import annotations
 
@@ -58,8 +58,10 @@ def tiny() -> torch.nn.Module:
     return pipeline
 
 
-def pictures(count: int, seed: int = 0, width: int = SIDE, height: int = SIDE) -> list[np.ndarray]:
-    """Smooth random pictures."""
+def make_images(
+    count: int, seed: int = 0, width: int = SIDE, height: int = SIDE
+) -> list[np.ndarray]:
+    """Smooth random images."""
     rng = np.random.default_rng(seed)
     small = rng.integers(0, 256, (count, 5, 7, 3), np.uint8)
     return [cv2.resize(one, (width, height)) for one in small]
@@ -130,8 +132,8 @@ def test_repeated_reaches_into_everything_without_copying():
 
 
 def test_an_animator_reads_the_source_once(monkeypatch):
-    pipeline, frames = tiny(), tensor(pictures(5))
-    source = tensor(pictures(1, seed=1))[0]
+    pipeline, frames = tiny(), tensor(make_images(5))
+    source = tensor(make_images(1, seed=1))[0]
     read = []
     encode = pipeline.decoder.encode
     monkeypatch.setattr(pipeline.decoder, "encode", lambda x: read.append(len(x)) or encode(x))
@@ -157,7 +159,7 @@ def test_the_other_family_moves_relative_to_a_frame():
     for layer in pipeline.modules():
         if isinstance(layer, torch.nn.Conv2d):
             torch.nn.init.kaiming_normal_(layer.weight)
-    frames, source = tensor(pictures(4)), tensor(pictures(1, seed=1))
+    frames, source = tensor(make_images(4)), tensor(make_images(1, seed=1))
     found = pipeline.transfer(source[0], frames, frames[1])
     own, start, driving = (pipeline.predict(x).landmarks for x in (source, frames[1:2], frames))
     for image, xy in zip(found, relative_motion(own, driving, start).xy):
@@ -167,7 +169,7 @@ def test_the_other_family_moves_relative_to_a_frame():
 
 
 def test_a_source_that_is_the_first_frame_moves_as_the_video_does():
-    pipeline, frames = tiny(), tensor(pictures(5))
+    pipeline, frames = tiny(), tensor(make_images(5))
     relative = pipeline.transfer(frames[0], frames, frames[0])
     absolute = pipeline.transfer(frames[0], frames)
     torch.testing.assert_close(relative, absolute, atol=1e-4, rtol=1e-4)
@@ -189,7 +191,7 @@ def counted(frames: list[np.ndarray], alive: list[int]) -> Iterator[np.ndarray]:
 
 def test_frames_come_and_go_in_batches():
     """Of 40 frames never more exist than those of two batches of 4, and the best so far."""
-    pipeline, source, frames, alive = tiny(), pictures(1, seed=1)[0], pictures(40), []
+    pipeline, source, frames, alive = tiny(), make_images(1, seed=1)[0], make_images(40), []
     assert (
         sum(1 for _ in iter_animated_frames(pipeline, source, counted(frames, alive), source, 4))
         == 40
@@ -204,9 +206,9 @@ def test_frames_come_and_go_in_batches():
 
 @pytest.mark.parametrize("size", [1, 3, 7])
 def test_the_batch_size_changes_nothing(size):
-    pipeline, source, frames = tiny(), pictures(1, seed=1)[0], pictures(7)
+    pipeline, source, frames = tiny(), make_images(1, seed=1)[0], make_images(7)
     one, other = (
-        [picture for _, picture in iter_animated_frames(pipeline, source, frames, frames[0], n)]
+        [image for _, image in iter_animated_frames(pipeline, source, frames, frames[0], n)]
         for n in (2, size)
     )
     difference = np.abs(np.stack(one).astype(int) - np.stack(other))
@@ -236,15 +238,15 @@ def test_a_file_is_written_frame_by_frame(tmp_path, name):
 
 @pytest.fixture
 def folder(tmp_path, monkeypatch):
-    """A run, a picture and a video."""
+    """A run, an image and a video."""
     run = tmp_path / "run"
     run.mkdir()
     (tmp_path / "tiny.py").write_text(CONFIG)
     cfg = load_config(tmp_path / "tiny.py")
     checkpoint_of(tiny(), cfg, run / "last.pth")
     (run / "config.json").write_text(json.dumps(cfg))
-    assert cv2.imwrite(str(tmp_path / "face.png"), pictures(1, seed=1, width=50)[0])
-    video.write_video(tmp_path / "talk.mp4", pictures(7, width=48, height=40), fps=10)
+    assert cv2.imwrite(str(tmp_path / "face.png"), make_images(1, seed=1, width=50)[0])
+    video.write_video(tmp_path / "talk.mp4", make_images(7, width=48, height=40), fps=10)
     monkeypatch.chdir(tmp_path)
     return tmp_path
 
@@ -293,7 +295,7 @@ def test_the_command_writes_videos_and_gifs(folder, command):
 
 def test_the_driving_frames_may_be_a_folder_or_a_gif(folder, command):
     Path("frames").mkdir()
-    frames = pictures(4, width=48, height=40)
+    frames = make_images(4, width=48, height=40)
     for i, frame in enumerate(frames):
         assert cv2.imwrite(f"frames/{i + 8}.png", frame[..., ::-1])
     video.write_gif("talk.gif", frames, fps=5)
@@ -307,9 +309,9 @@ def test_the_driving_frames_may_be_a_folder_or_a_gif(folder, command):
 
 
 def test_the_best_frame_is_where_motion_starts(folder, command):
-    """The picture is frame 4 of the folder: there the result is the picture in its own pose."""
+    """The image is frame 4 of the folder: there the result is the image in its own pose."""
     Path("frames").mkdir()
-    frames = pictures(6)
+    frames = make_images(6)
     for i, frame in enumerate(frames):
         assert cv2.imwrite(f"frames/{i}.png", frame[..., ::-1])
     assert cv2.imwrite("face.png", frames[4][..., ::-1])
@@ -322,7 +324,7 @@ def test_the_best_frame_is_where_motion_starts(folder, command):
     ]
     best = colours("out.gif")
     assert command(*words, "--absolute")[0] == 0
-    assert np.abs(best - colours("out.gif")).mean() < 1  # the picture is of that video
+    assert np.abs(best - colours("out.gif")).mean() < 1  # the image is of that video
     code, text = command(*words, "--best-frame", "--absolute")
     assert code == 2
     assert "not allowed with argument" in text
@@ -391,10 +393,10 @@ def test_the_command_refuses(folder, command, words, text):
     Path("link.mp4").symlink_to("talk.mp4")
     Path("empty").mkdir()
     before = {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
-    code, said = command(*words)
+    code, message = command(*words)
     assert code == 2
-    assert said.startswith("error: ")
-    assert text in said
+    assert message.startswith("error: ")
+    assert text in message
     assert {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()} == before
 
 
@@ -404,10 +406,10 @@ def test_a_model_of_the_other_family_moves_too(folder, command):
     checkpoint_of(build(cfg["model"], "model"), cfg, folder / "other.pth")
     code, text = command("other.pth", "face.png", "talk.mp4", "--out", "out.gif")
     assert code == 0, text
-    assert colours("out.gif").shape == (7, SIDE, SIDE, 3)
+    assert colours("out.gif").shape == (7, SIDE, 50, 3)  # as face.png, which it stretches
 
 
-def test_a_package_moves_pictures_as_its_run_does(folder, command):
+def test_a_package_moves_images_as_its_run_does(folder, command):
     """Also how images are fitted comes from the package: the config crops."""
     words = ("face.png", "talk.mp4", "--side-by-side", "--out")
     assert command("run", *words, "run.gif")[0] == 0

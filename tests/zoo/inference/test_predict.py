@@ -1,4 +1,4 @@
-"""keypoint-zoo predict: files that other programs read, interruptions, gaps, several animals."""
+"""keypoint-zoo predict: interruptions, gaps, several animals."""
 
 from __future__ import annotations
 
@@ -13,17 +13,21 @@ import torch
 
 import zoo
 from components.data.media.frame_iterators import iter_video_frames
-from components.data.media.video import VideoReader, write_video
+from components.data.media.video import VideoReader
+from components.data.media.video_writer import write_video
 from components.data.store.writer import prepare
 from components.datasets.puppets import Puppets
-from components.visualization.draw import draw_landmarks
+from components.visualization.landmarks import draw_landmarks
 from registry.errors import ConfigError
 from registry.raw import About, RawClip
 from tests.support.zoo_packages import loadable_package
+from tests.zoo.inference.test_track_formats import make_tracks
 from zoo.cli import main
 from zoo.inference import predict as predict_module
-from zoo.inference.predict import _size, _with, predict
-from zoo.inference.track_formats import FORMATS, Tracks, assign_individuals, write_tracks
+from zoo.inference.overlays import draw_tracks, marker_reference_size
+from zoo.inference.predict import predict_to_files
+from zoo.inference.predictor import Predictor
+from zoo.inference.tracks import assign_individuals
 
 LENGTH, SIDE = 40, 32
 
@@ -42,153 +46,28 @@ def clip(tmp_path_factory):
     return file
 
 
-def numbers(table):
+def read_rows(table):
     with open(table) as file:
         return list(csv.DictReader(file))
 
 
-# ------------------------------------------------------------------------ other programs
-
-
-def tracks(individuals=1):
-    """Two points in 12 frames; the first individual is away in frames 4 and 5."""
-    t = np.arange(12.0)
-    xy = np.empty((12, individuals, 2, 2), np.float32)
-    for own in range(individuals):
-        xy[:, own, 0] = np.stack((10 + t, 20 + 2 * t + own), -1)
-        xy[:, own, 1] = np.stack((30.25 - t, 5 + t + own), -1)
-    xy[4:6, 0] = np.nan
-    scores = np.linspace(0.5, 1, 24 * individuals, dtype=np.float32).reshape(12, individuals, 2)
-    frames = [f"clip/{i:06d}" for i in range(12)]
-    return Tracks(["nose", "tail"], [(0, 1)], frames, xy, scores, "clip.mp4", fps=20.0)
-
-
-def written(folder, name, given):
-    file = folder / f"clip_landmarks{FORMATS[name][0]}"
-    write_tracks(given, name, file)
-    assert [path.name for path in folder.iterdir()] == [file.name]
-    return file
-
-
-@pytest.mark.parametrize("individuals", [1, 2])
-@pytest.mark.parametrize("name", ["dlc", "dlc-h5"])
-def test_deeplabcut(name, individuals, tmp_path):
-    import pandas
-
-    given = tracks(individuals)
-    file = written(tmp_path, name, given)
-    levels = list(range(3 + (individuals > 1)))
-    if name == "dlc":
-        table = pandas.read_csv(file, header=levels, index_col=0)
-    else:
-        table = pandas.read_hdf(file)
-    wanted = ["scorer", "individuals", "bodyparts", "coords"]
-    assert list(table.columns.names) == [n for n in wanted if individuals > 1 or n != "individuals"]
-    found = table.to_numpy().reshape(12, individuals, 2, 3)
-    np.testing.assert_allclose(found[..., :2], given.xy, atol=1e-4)
-    seen = ~np.isnan(given.xy[..., 0])
-    np.testing.assert_allclose(found[..., 2][seen], given.scores[seen], atol=1e-6)
-
-
-@pytest.mark.filterwarnings("default")
-@pytest.mark.parametrize("name", ["dlc", "dlc-h5", "slp", "sleap-h5", "nwb"])
-def test_movement_reads_them(name, tmp_path):
-    from movement.io import load_poses
-
-    given = tracks()
-    file = written(tmp_path, name, given)
-    if name == "nwb":
-        found = load_poses.from_nwb_file(file)
-    elif name.startswith("dlc"):
-        found = load_poses.from_dlc_file(file, fps=20)
-    else:
-        found = load_poses.from_sleap_file(file, fps=20)
-    # versions for older Python say "keypoints" and "individuals"
-    found = found.rename({name: name.rstrip("s") for name in found.dims if name.endswith("s")})
-    position = found.position.transpose("time", "individual", "keypoint", "space")
-    assert list(found["keypoint"].values) == given.names
-    np.testing.assert_allclose(position.values[:, :1], given.xy, atol=1e-3)
-
-
-@pytest.mark.filterwarnings("default")
-def test_sleap_io_reads_them(tmp_path):
-    import sleap_io
-
-    given = tracks(2)
-    for name, load in (("slp", sleap_io.load_slp), ("sleap-h5", sleap_io.load_analysis_h5)):
-        (tmp_path / name).mkdir()
-        labels = load(str(written(tmp_path / name, name, given)))
-        assert labels.skeletons[0].node_names == given.names
-        assert labels.skeletons[0].edge_inds == given.edges
-        np.testing.assert_allclose(labels.numpy()[:12], given.xy, atol=1e-3)
-
-
-@pytest.mark.filterwarnings("default")
-def test_pynwb_reads_it(tmp_path):
-    import ndx_pose
-    from pynwb import NWBHDF5IO
-
-    given = tracks()
-    with NWBHDF5IO(str(written(tmp_path, "nwb", given)), "r", load_namespaces=True) as file:
-        objects = file.read().objects.values()
-        (found,) = (one for one in objects if isinstance(one, ndx_pose.PoseEstimation))
-        for at, name in enumerate(given.names):
-            series = found.pose_estimation_series[name]
-            assert series.rate == given.fps
-            np.testing.assert_allclose(series.data, given.xy[:, 0, at], atol=1e-3)
-
-
-def test_coco_tools_read_it(tmp_path, capsys):
-    from pycocotools.coco import COCO
-
-    given = tracks(2)
-    found = COCO(str(written(tmp_path, "coco", given)))
-    capsys.readouterr()
-    assert len(found.getImgIds()) == 12
-    assert found.loadCats(1)[0]["skeleton"] == [[1, 2]]
-    image = found.loadImgs(found.getImgIds())[7]
-    assert image["file_name"] == "clip/000007"
-    first, second = found.loadAnns(found.getAnnIds(image["id"]))
-    for one, xy in zip((first, second), given.xy[7]):
-        np.testing.assert_allclose(np.reshape(one["keypoints"], (2, 3))[:, :2], xy)
-
-
-def test_tables_and_numpy(tmp_path):
-    import pandas
-
-    given = tracks(2)
-    for name in ("tidy", "csv", "npz"):
-        (tmp_path / name).mkdir()
-    tidy = pandas.read_csv(written(tmp_path / "tidy", "tidy", given))
-    assert len(tidy) == 12 * 2 * 2
-    row = tidy[(tidy.file == "clip/000007") & (tidy.individual == 2) & (tidy.keypoint == "tail")]
-    assert row[["time", "x", "y"]].to_numpy().tolist() == [[0.35, 23.25, 13.0]]
-    wide = pandas.read_csv(written(tmp_path / "csv", "csv", given))
-    assert list(wide.columns[:3]) == ["file", "individual", "nose_x"]
-    assert wide.tail_x[15] == 23.25
-    assert wide.nose_x.isna().sum() == 2
-    with np.load(written(tmp_path / "npz", "npz", given)) as found:
-        np.testing.assert_array_equal(found["xy"], given.xy)
-        assert found["names"].tolist() == given.names
-
-
 def test_what_cannot_be_written_is_said_before_anything_is_read(model, clip, tmp_path, monkeypatch):
     with pytest.raises(ConfigError, match=r"there is no format 'exel'\. There are csv, tidy"):
-        next(predict(model, [clip], tmp_path / "out", formats=["exel"]))
+        next(predict_to_files(model, [clip], tmp_path / "out", formats=["exel"]))
     monkeypatch.setattr("importlib.util.find_spec", lambda name: None)
     with pytest.raises(ConfigError, match=r"'nwb' needs .*pip install .*ndx-pose"):
-        next(predict(model, [clip], tmp_path / "out", formats=["nwb"]))
+        next(predict_to_files(model, [clip], tmp_path / "out", formats=["nwb"]))
     assert not (tmp_path / "out").exists()
 
 
 def test_points_of_small_animals_do_not_cover_them():
     """They are 60 pixels long; for one that fills the picture, a point is 40 wide."""
-    given = replace(tracks(), names=["0", "1"], edges=[])
+    given = replace(make_tracks(), names=["0", "1"], edges=[])
     given.xy[..., 1, :] = given.xy[..., 0, :] + (60, 0)
     frame = np.zeros((900, 1600, 3), np.uint8)
-    size = _size(given)
+    size = marker_reference_size(given)
     assert size == 180
-    drawn = _with(frame, given, 7, size, trail=0).max(axis=2)
+    drawn = draw_tracks(frame, given, 7, size, trail=0).max(axis=2)
     places = given.xy[7, 0].astype(int)
     assert (drawn[places[:, 1], places[:, 0]] == 255).all()
     assert 20 < (drawn > 0).sum() < 100
@@ -197,7 +76,7 @@ def test_points_of_small_animals_do_not_cover_them():
 def test_a_file_that_is_no_video_is_said_before_the_others_are_read(model, clip, tmp_path):
     (tmp_path / "bad.mp4").write_bytes(b"no video at all" * 99)
     with pytest.raises(OSError, match=r"bad\.mp4' cannot be opened as a video"):
-        next(predict(model, [clip, tmp_path / "bad.mp4"], tmp_path / "out"))
+        next(predict_to_files(model, [clip, tmp_path / "bad.mp4"], tmp_path / "out"))
     assert not (tmp_path / "out").exists()
 
 
@@ -209,28 +88,28 @@ def test_an_interruption_costs_one_batch(model, clip, tmp_path, monkeypatch, pre
     given = clip
     if prepared:
         prepare(Pieces(clip), given := tmp_path / "set", origin={"reader": "test", "options": {}})
-    (whole,) = predict(model, [given], tmp_path / "whole", batch_size=8)
+    (whole,) = predict_to_files(model, [given], tmp_path / "whole", batch_size=8)
     assert len(VideoReader(whole.drawn[0])) == LENGTH
     counts = []
-    found = predict_module._found
+    predict_batch = Predictor._predict_batch
 
-    def counted(model, images, to_original):
+    def counted(self, images):
         if sum(counts) == 24 and stops:
             raise KeyboardInterrupt
         counts.append(len(images))
-        return found(model, images, to_original)
+        return predict_batch(self, images)
 
-    monkeypatch.setattr(predict_module, "_found", counted)
+    monkeypatch.setattr(Predictor, "_predict_batch", counted)
     stops = True
     with pytest.raises(KeyboardInterrupt):
-        list(predict(model, [given], tmp_path / "cut", batch_size=8))
+        list(predict_to_files(model, [given], tmp_path / "cut", batch_size=8))
     *_, left = sorted((tmp_path / "cut").iterdir())
     with left.open("ab") as file:
         file.write(b"torn")  # a kill in the middle of a write
     stops = False
-    (done,) = predict(model, [given], tmp_path / "cut", batch_size=8)
+    (result,) = predict_to_files(model, [given], tmp_path / "cut", batch_size=8)
     assert counts == steps
-    assert done.table.read_bytes() == whole.table.read_bytes()
+    assert result.table.read_bytes() == whole.table.read_bytes()
     assert {path.name for path in (tmp_path / "cut").iterdir()} == {
         "clip_landmarks.csv",
         "clip_landmarks.mp4",
@@ -238,11 +117,11 @@ def test_an_interruption_costs_one_batch(model, clip, tmp_path, monkeypatch, pre
 
 
 def test_threads_change_neither_order_nor_points(model, clip, tmp_path):
-    [alone] = predict(model, [clip], tmp_path / "alone", batch_size=3, video=False)
+    [alone] = predict_to_files(model, [clip], tmp_path / "alone", batch_size=3, video=False)
     before = torch.get_num_threads()
     torch.set_num_threads(3)
     try:
-        [several] = predict(model, [clip], tmp_path / "several", batch_size=3, video=False)
+        [several] = predict_to_files(model, [clip], tmp_path / "several", batch_size=3, video=False)
         assert torch.get_num_threads() == 3
     finally:
         torch.set_num_threads(before)
@@ -257,14 +136,14 @@ def test_points_are_drawn_on_their_own_frame(model, tmp_path, monkeypatch):
     write_video(tmp_path / "square.avi", frames, 20)
     count, seen = len(zoo.load(model).keypoints["names"]), [0]
 
-    def found(_, images, to_original):
+    def predict_batch(_, images):
         at = np.arange(seen[0], seen[0] + len(images))
         seen[0] += len(images)
         xy = np.stack((4.0 * at + 15.5, np.full(len(at), 43.5), np.ones(len(at))), -1)
-        return np.repeat(xy[:, None], count, axis=1).astype(np.float32)
+        return torch.zeros(len(at), 3, SIDE, SIDE), np.repeat(xy[:, None], count, 1).astype("f4")
 
-    monkeypatch.setattr(predict_module, "_found", found)
-    [result] = predict(model, [tmp_path / "square.avi"], tmp_path / "out", batch_size=7)
+    monkeypatch.setattr(Predictor, "_predict_batch", predict_batch)
+    [result] = predict_to_files(model, [tmp_path / "square.avi"], tmp_path / "out", batch_size=7)
     drawn = np.stack(list(VideoReader(result.drawn[0]))).astype(int)
     assert len(drawn) == 30
     for t, frame in enumerate(drawn):
@@ -284,16 +163,16 @@ def test_each_recording_has_its_own_table(model, tmp_path):
     assert main(["prepare", "video", *paths, "--out", str(sets[1])]) == 0
     expected = {"cam_landmarks.csv": 8, "other_landmarks.csv": 9, "b_cam_landmarks.csv": 12}
     for number, given in enumerate((paths, sets[:1], sets[1:])):
-        found = predict(model, given, tmp_path / f"out_{number}", video=False)
+        found = predict_to_files(model, given, tmp_path / f"out_{number}", video=False)
         assert {each.table.name: each.frames for each in found} == expected
     assert main(["prepare", "video", paths[0], paths[0], "--out", str(tmp_path / "three")]) == 2
 
 
 def test_points_of_another_model_are_not_taken(model, clip, tmp_path):
-    (whole,) = predict(model, [clip], tmp_path / "out", video=False)
+    (whole,) = predict_to_files(model, [clip], tmp_path / "out", video=False)
     table = whole.table.read_bytes()
     (tmp_path / "out/clip_landmarks.unfinished").write_bytes(bytes(2000))
-    (again,) = predict(model, [clip], tmp_path / "out", video=False)
+    (again,) = predict_to_files(model, [clip], tmp_path / "out", video=False)
     assert again.table.read_bytes() == table
     assert not again.drawn
 
@@ -334,30 +213,30 @@ class Pieces:
 
 def test_a_recording_of_several_clips_is_one_table_with_gaps(model, clip, tmp_path):
     prepare(Pieces(clip), tmp_path / "set", origin={"reader": "test", "options": {}})
-    (done,) = predict(model, [tmp_path / "set"], tmp_path / "out", formats=["npz"])
-    assert (done.frames, done.absent) == (LENGTH, 12)
-    with np.load(done.files[0]) as found:
+    (result,) = predict_to_files(model, [tmp_path / "set"], tmp_path / "out", formats=["npz"])
+    assert (result.frames, result.absent) == (LENGTH, 12)
+    with np.load(result.files[0]) as found:
         xy = found["xy"]
     seen = np.isfinite(xy).all(axis=(2, 3))
     assert seen[:, 0].nonzero()[0].tolist() == [*range(2, 10), *range(20, 30)]
     assert seen[:, 1].nonzero()[0].tolist() == list(range(5, 25))
     assert ((xy[5:25, 1, :, 0] >= 23) & (xy[5:25, 1, :, 0] <= 65)).all()
-    rows = numbers(done.table)
+    rows = read_rows(result.table)
     assert len(rows) == 2 * LENGTH
     assert [rows[n]["individual"] for n in (0, 1)] == ["1", "2"]
-    assert len(VideoReader(done.drawn[0])) == LENGTH
+    assert len(VideoReader(result.drawn[0])) == LENGTH
 
 
 def test_smoothing_takes_away_jumps_and_says_by_how_much():
-    given = tracks()
+    given = make_tracks()
     given.xy[9, 0, 0] += 50  # for one frame
     smooth, moved = given.smoothed(3)
     np.testing.assert_allclose(smooth.xy[8:11, 0, 0, 0], [18, 20, 21])
     assert np.isnan(smooth.xy[4:6]).all()
     np.testing.assert_allclose(smooth.xy[7, 0], given.xy[7, 0])
     assert 50 / 20 < moved < 90 / 20
-    same, nothing = tracks().smoothed(1)
-    np.testing.assert_array_equal(same.xy, tracks().xy)
+    same, nothing = make_tracks().smoothed(1)
+    np.testing.assert_array_equal(same.xy, make_tracks().xy)
     assert nothing == 0
 
 
@@ -379,7 +258,7 @@ def test_points_of_low_score_are_left_out(clip, tmp_path):
         out = tmp_path / name
         words = ["predict", "keypointgan-puppets", str(clip), "--out", str(out), "--no-video"]
         assert main([*words, *options]) == 0
-        rows = numbers(out / "clip_landmarks.csv")
+        rows = read_rows(out / "clip_landmarks.csv")
         names = [key.removesuffix("_score") for key in rows[0] if key.endswith("_score")]
         return np.array(
             [
@@ -390,12 +269,12 @@ def test_points_of_low_score_are_left_out(clip, tmp_path):
 
     every = table("every")
     limit = float(np.median(every[..., 2]))
-    some = table("some", "--sure", str(limit))
-    unsure = every[..., 2] < limit - 1e-4  # the table has four digits
-    assert 0.3 < unsure.mean() < 0.6
-    assert np.isnan(some[unsure][:, :2]).all()
-    sure = every[..., 2] > limit + 1e-4
-    np.testing.assert_array_equal(some[sure], every[sure])
+    some = table("some", "--min-score", str(limit))
+    is_low = every[..., 2] < limit - 1e-4  # the table has four digits
+    assert 0.3 < is_low.mean() < 0.6
+    assert np.isnan(some[is_low][:, :2]).all()
+    is_high = every[..., 2] > limit + 1e-4
+    np.testing.assert_array_equal(some[is_high], every[is_high])
 
 
 def test_bfloat16_is_used_where_it_is_fast_and_hardly_moves_points(tmp_path, monkeypatch, capsys):
@@ -403,11 +282,11 @@ def test_bfloat16_is_used_where_it_is_fast_and_hardly_moves_points(tmp_path, mon
     write_video(clip, [puppets.image(t) for t in range(4)], 20)
 
     def points(name, **options):
-        [done] = predict("fomm-puppets", [clip], tmp_path / name, video=False, **options)
+        [result] = predict_to_files("fomm-puppets", [clip], tmp_path / name, video=False, **options)
         return np.array(
             [
                 [float(v) for k, v in row.items() if k[-2:] in ("_x", "_y")]
-                for row in numbers(done.table)
+                for row in read_rows(result.table)
             ]
         )
 

@@ -1,0 +1,37 @@
+"""Give a model's square images the aspect ratio of the frames that they stand for."""
+
+from __future__ import annotations
+
+from typing import Any, cast
+
+import cv2
+import numpy as np
+from numpy.typing import NDArray
+
+Image = NDArray[np.uint8]  # (H, W, 3) RGB
+
+
+def display_size(affine: NDArray[Any], side: int) -> tuple[int, int]:
+    """Return the (width, height) at which a model's image looks undistorted.
+
+    The shorter edge is ``side``, so no detail is lost. The longer one is even, as H.264 requires.
+
+    Args:
+        affine: (2, 3), from pixels of the original to [-1, 1], as ``Preprocess.fitted`` returns it.
+        side: of the square image.
+    """
+    ratio = float(affine[1, 1] / affine[0, 0])  # width / height of what the image shows
+    long_side = 2 * round(side * max(ratio, 1 / ratio) / 2) if ratio != 1 else side
+    return (long_side, side) if ratio >= 1 else (side, long_side)
+
+
+def resize(image: Image, size: tuple[int, int]) -> Image:
+    """Enlarge an image to (width, height)."""
+    return cast(
+        Image, cv2.resize(np.ascontiguousarray(image), size, interpolation=cv2.INTER_LINEAR)
+    )
+
+
+def scale_to_height(size: tuple[int, int], height: int) -> tuple[int, int]:
+    """Return the size with the same aspect ratio and a given height; a new width is even."""
+    return size if size[1] == height else (2 * round(size[0] * height / size[1] / 2), height)

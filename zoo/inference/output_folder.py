@@ -1,0 +1,101 @@
+"""Names of the files that ``predict`` writes, and the guard against overwriting inputs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from itertools import count
+from os.path import realpath  # unlike Path.resolve, it does not raise for a loop of links
+from pathlib import Path
+
+from zoo.inference.track_formats import (
+    DEEPLABCUT_SCORER,
+    FORMATS,
+    write_deeplabcut,
+    write_tracks,
+)
+from zoo.inference.tracks import Tracks
+
+
+class OutputFolder:
+    """The folder ``--out``, in which no file is written twice or over an input.
+
+    Args:
+        root: the folder; it need not exist.
+        inputs: paths that must not be written.
+    """
+
+    def __init__(self, root: Path, inputs: Iterable[str | Path]) -> None:
+        self.root = root
+        self._protected = set(map(realpath, inputs))
+        self._recordings: dict[str, Path] = {}  # by the name of their results
+
+    def protect(self, paths: Iterable[Path]) -> None:
+        """Add inputs that must not be written."""
+        self._protected.update(map(realpath, paths))
+
+    def result_name(self, recording: Path) -> str:
+        """Return a recording's stem, prefixed with its folders if another one has that stem."""
+        path, name = recording.absolute(), ""
+        for part in reversed(path.with_suffix("").parts[1:]):
+            name = f"{part}_{name}" if name else part
+            if self._recordings.setdefault(name, path) == path:
+                break
+        return name
+
+    def reserve(self, file_name: str) -> Path:
+        """Return the path of a result.
+
+        Raises:
+            ValueError: it is an input, or was reserved before.
+        """
+        path = self.root / file_name
+        if realpath(path) in self._protected:
+            raise ValueError(
+                f"'{path}' is an input, or the result of another one. Give another --out, or "
+                "rename the input."
+            )
+        self.protect([path])
+        return path
+
+    def write(self, name: str, tracks: Tracks, formats: Sequence[str]) -> list[Path]:
+        """Write the CSV and one file per format, then the further files that some formats have."""
+        formats = list(dict.fromkeys(("csv", *formats)))
+        paths = []
+        for format_name in formats:
+            paths.append(self.reserve(f"{name}_landmarks{FORMATS[format_name][0]}"))
+            is_single = format_name == "nwb"
+            write_tracks(tracks.individual(0) if is_single else tracks, format_name, paths[-1])
+        for format_name in formats:
+            if format_name == "nwb":
+                paths += self._write_other_nwb_files(name, tracks)
+            elif format_name in ("dlc", "dlc-h5"):
+                paths.append(self._write_as_deeplabcut_does(name, tracks, format_name))
+        return paths
+
+    def _write_other_nwb_files(self, name: str, tracks: Tracks) -> list[Path]:
+        """Give each individual after the first its own file, as ndx-pose's readers require."""
+        paths = []
+        for index in count(1):
+            file_name = f"{name}_landmarks_individual{index + 1}.nwb"
+            path = self.root / file_name
+            if index < tracks.xy.shape[1]:
+                paths.append(self.reserve(file_name))
+                write_tracks(tracks.individual(index), "nwb", path)
+            elif path.is_file() and realpath(path) not in self._protected:
+                path.unlink()  # an earlier result with more individuals would be read with this one
+            else:
+                break
+        return paths
+
+    def _write_as_deeplabcut_does(self, name: str, tracks: Tracks, format_name: str) -> Path:
+        """Write ``FORMAT/<video><scorer>.*``.
+
+        DeepLabCut looks for that name, with ``_el`` (its default tracker) for several animals.
+        SimBA takes what precedes ``DLC_`` as the video's name. keypoint-MoSeq reads every table in
+        a folder, so each format has a folder to itself.
+        """
+        tracker = "_el" if tracks.xy.shape[1] > 1 else ""
+        suffix = ".csv" if format_name == "dlc" else ".h5"
+        path = self.reserve(f"{format_name}/{name}{DEEPLABCUT_SCORER}{tracker}{suffix}")
+        write_deeplabcut(tracks, path)
+        return path

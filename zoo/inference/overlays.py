@@ -1,0 +1,85 @@
+"""Draw predicted landmarks on the video or the images that they were found in."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Iterator
+from pathlib import Path
+
+import numpy as np
+from numpy.typing import NDArray
+
+from components.data.media.video import VideoReader
+from components.data.media.video_writer import write_video
+from components.visualization.images import write_png
+from components.visualization.landmarks import draw_landmarks
+from registry.runtime.progress import track_progress
+from zoo.inference.frame_sources import FrameSource, ImageSource
+from zoo.inference.output_folder import OutputFolder
+from zoo.inference.tracks import Tracks
+
+Image = NDArray[np.uint8]  # (H, W, 3) RGB
+
+CROP_SIZE_IN_POSES = 3  # markers are sized for an image this many times as wide as a pose
+TRAIL_FRAMES = 12  # length of the line that shows where a landmark came from
+
+
+def write_overlays(
+    source: FrameSource, tracks: Tracks, folder: OutputFolder, name: str
+) -> tuple[Path, ...]:
+    """Write ``NAME_landmarks.mp4``, or a PNG per image; nothing if the recording is gone."""
+    if source.reader is not None:
+        path = folder.reserve(f"{name}_landmarks.mp4")
+        # At the mean rate, a recording with a variable rate keeps its duration.
+        write_video(path, _iter_overlays(source.reader, tracks), tracks.fps or source.reader.fps)
+        return (path,)
+    size, paths = marker_reference_size(tracks), []
+    for t, file in enumerate(track_progress(source.images, len(source.images), "drawing")):
+        if not file.is_file():
+            continue
+        if isinstance(source, ImageSource):
+            image = draw_landmarks(source.read_image(t), tracks.xy[t, 0], tracks.edges)
+        else:
+            image = draw_tracks(source.read_image(t), tracks, t, size, trail=0)
+        stem = name if file == source.path else f"{name}_landmarks/{file.stem}"
+        paths.append(folder.reserve(f"{stem}_landmarks.png"))
+        write_png(paths[-1], image)
+    return tuple(paths)
+
+
+def marker_reference_size(tracks: Tracks) -> int:
+    """Return the side in pixels of an image that one individual would fill; 0 if none is seen."""
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore", RuntimeWarning)  # frames that are all NaN
+        extents = np.nanmax(tracks.xy, axis=2) - np.nanmin(tracks.xy, axis=2)
+        pose_length = float(np.nanmedian(extents.max(axis=-1)))
+    return round(CROP_SIZE_IN_POSES * pose_length) if pose_length > 0 else 0
+
+
+def draw_tracks(
+    image: Image, tracks: Tracks, t: int, size: int, trail: int = TRAIL_FRAMES
+) -> Image:
+    """Return frame ``t`` with landmarks, limbs and trails.
+
+    A single individual's landmarks are labelled with their names, several with their numbers.
+
+    Args:
+        image: (H, W, 3) uint8 RGB; it is not changed.
+        tracks, t: the recording's tracks, and the index of this frame.
+        size: from :func:`marker_reference_size`.
+        trail: number of earlier frames that a trail covers.
+    """
+    history = tracks.xy[max(t - trail, 0) : t + 1]
+    num_individuals = history.shape[1]
+    for index in range(num_individuals):
+        names = tracks.names if num_individuals == 1 else [f"#{index + 1}"]
+        image = draw_landmarks(
+            image, history[-1, index], tracks.edges, names=names, past=history[:, index], size=size
+        )
+    return image
+
+
+def _iter_overlays(reader: VideoReader, tracks: Tracks) -> Iterator[Image]:
+    size, num_frames = marker_reference_size(tracks), len(tracks.xy)
+    for t, image in enumerate(track_progress(reader, num_frames, "drawing")):
+        yield draw_tracks(image, tracks, t, size) if t < num_frames else image

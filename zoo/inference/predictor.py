@@ -1,0 +1,291 @@
+"""The inference loop: frames of a source go through a model in batches and become tracks."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import math
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from concurrent.futures import Future, ThreadPoolExecutor
+from dataclasses import dataclass
+from functools import cached_property, partial
+from itertools import islice
+from pathlib import Path
+from typing import Any, TypeVar
+
+import numpy as np
+import torch
+from numpy.typing import NDArray
+from torch import Tensor
+
+from components.data.media.resize import to_pixels
+from registry.data.loader import evenly_spaced
+from registry.data.out_of_distribution import CHECKED, warn_out_of_distribution
+from registry.errors import ConfigError
+from registry.io.atomic import translate_disk_errors
+from registry.io.locks import exclusive_lock
+from registry.runtime.progress import write_line
+from zoo.inference.frame_sources import (
+    Frame,
+    FrameSource,
+    ImageSource,
+    PreparedSource,
+    VideoSource,
+    is_single_image,
+)
+from zoo.inference.tracks import Tracks
+from zoo.models.model import Model
+
+Array = NDArray[Any]
+Item = TypeVar("Item")
+Result = TypeVar("Result")
+
+MAX_PARALLEL_BATCHES = 4  # bounds the memory; a single decoding thread cannot feed more
+TIMESTAMP_RESOLUTION_S = 1e-3  # of the coarsest common container, Matroska
+
+
+@dataclass(frozen=True, slots=True)
+class Prediction:
+    """The tracks of one recording, and what was noticed while finding them."""
+
+    tracks: Tracks
+    num_absent: int  # frames without any point
+    smoothing_distance: float | None  # mean, in pixels; None if the tracks were not smoothed
+    ood_remarks: list[str]  # per frame that was checked: why it is out of distribution, or ""
+
+
+class Predictor:
+    """Runs a model on sources of frames.
+
+    Args:
+        model: a loaded model; it runs on the device that it is on.
+        name: of the model, for messages.
+        batch_size, fps, min_score, smooth: see :func:`zoo.inference.predict.predict`.
+        amp: autocast to bfloat16.
+
+    Raises:
+        ConfigError: the model does not find landmarks in images.
+        ValueError: ``fps`` is not a positive number.
+    """
+
+    def __init__(
+        self,
+        model: Model,
+        name: str,
+        *,
+        batch_size: int = 16,
+        fps: float | None = None,
+        min_score: float = 0.0,
+        smooth: int = 0,
+        amp: bool = False,
+    ) -> None:
+        if fps is not None and not 0 < fps < math.inf:
+            raise ValueError(f"--fps must be a positive number of frames per second, not {fps}.")
+        preprocess = model.preprocess
+        if preprocess is None or not model.keypoints["count"] or not hasattr(model, "predict"):
+            raise ConfigError(
+                f"{name} does not find landmarks in images. Give a model of images with an "
+                "image_size."
+            )
+        self.model, self.preprocess = model, preprocess
+        self.batch_size, self.amp = max(batch_size, 1), amp
+        self.fps, self.min_score, self.smooth = fps, min_score, smooth
+
+    @property
+    def crop_scale(self) -> float | None:
+        """Side of the training crops in lengths of their subject; None if it saw whole frames."""
+        detector = self.model.ood_detector
+        return None if detector is None else detector.room
+
+    def run(
+        self, source: FrameSource, name: str, resume_files: Mapping[int, Path] | None = None
+    ) -> Prediction:
+        """Find the landmarks in all frames of a recording.
+
+        Args:
+            source: the recording.
+            name: begins the names of its frames.
+            resume_files: by clip, a file to which points are appended as they are found, and from
+                which an interrupted call resumes. The caller deletes them.
+
+        Raises:
+            ConfigError: ``min_score`` is set, but the model has no scores.
+        """
+        remarks: list[str] = []
+        clip_points = []
+        for clip in source.clips:
+            iter_points = partial(self._iter_points, source, clip, remarks)
+            if resume_files and clip in resume_files:
+                key, num_landmarks = self._resume_key(source, clip), self.model.keypoints["count"]
+                points = _collect_resumably(resume_files[clip], key, num_landmarks, iter_points)
+            else:
+                points = np.concatenate(list(iter_points(0)))
+            points[points[..., 2] < self.min_score, :2] = np.nan
+            clip_points.append(points)
+        tracks = self._make_tracks(source, name, source.merge_clips(clip_points))
+        num_absent = int(np.isnan(tracks.xy[..., 0]).all(axis=(1, 2)).sum())
+        distance = None
+        if self.smooth > 1 and isinstance(source, ImageSource) and self.fps is None:
+            write_line(f"{source.path}: images are smoothed only as a recording, with --fps.")
+        elif self.smooth > 1:
+            tracks, distance = tracks.smoothed(self.smooth)
+        can_crop = self.crop_scale and not is_single_image(source.path)
+        hint = "Add --crop: it was trained on crops around the moving subject." if can_crop else ""
+        warn_out_of_distribution(remarks, str(source.path), hint)
+        return Prediction(tracks, num_absent, distance, remarks)
+
+    def _iter_points(
+        self, source: FrameSource, clip: int, remarks: list[str], start: int
+    ) -> Iterator[Array]:
+        """Yield points (B, K, 3) from frame ``start`` on; add the OOD check to ``remarks``."""
+        detector = self.model.ood_detector
+        to_check = _frames_to_check(source)
+        frames = source.iter_frames(clip, start)
+        batches = iter(lambda: list(islice(frames, self.batch_size)), [])
+        for images, points in thread_map(self._predict_batch, batches):
+            if self.min_score and np.isnan(points[..., 2]).all():
+                raise ConfigError("this model has no confidence scores. Leave out --min-score.")
+            yield points
+            rows = [row for row in range(len(images)) if start + row in to_check]
+            if detector is not None and rows:
+                remarks.extend(detector.remarks(self.model, images[rows]))
+            start += len(images)
+
+    def _predict_batch(self, frames: list[Frame]) -> tuple[Tensor, Array]:
+        """Return the model's input, and x, y in pixels and score (B, K, 3), NaN without scores."""
+        resized = [
+            self.preprocess.fitted(image) if affine is None else (image, affine)
+            for image, affine in frames
+        ]
+        parameter = next(self.model.parameters())
+        pixels = torch.from_numpy(np.stack([image for image, _ in resized])).to(parameter.device)
+        images = (pixels.permute(0, 3, 1, 2).float() / 255).to(parameter.dtype)
+        with contextlib.ExitStack() as stack:
+            if self.amp:  # autocast is thread-local, so each worker enters it
+                stack.enter_context(torch.autocast(images.device.type, torch.bfloat16))
+            landmarks = self.model.predict(images).landmarks
+        assert landmarks is not None
+        normalized = landmarks.xy.detach().float().cpu().numpy()
+        points = np.full((*normalized.shape[:2], 3), np.nan, np.float32)
+        points[..., :2] = [to_pixels(xy, affine) for xy, (_, affine) in zip(normalized, resized)]
+        if landmarks.score is not None:
+            points[..., 2] = landmarks.score.detach().float().cpu().numpy()
+        return images, points
+
+    def _make_tracks(self, source: FrameSource, name: str, points: Array) -> Tracks:
+        num_frames = len(points)
+        times, fps = source.timestamps(), self.fps
+        if times is not None:
+            if fps is not None:
+                write_line(f"{source.path}: --fps is ignored, since it has its own timestamps.")
+            fps = _frame_rate(times, source.reader.native_fps if source.reader else None)
+        elif fps is not None and (indices := source.frame_indices(num_frames)) is not None:
+            times = indices / fps
+        elif fps is not None:
+            write_line(f"{source.path}: --fps is ignored, since the folder's frames are gone.")
+            fps = None
+        return Tracks(
+            names=self.model.keypoints["names"],
+            edges=[(int(a), int(b)) for a, b in self.model.keypoints["edges"]],
+            frames=source.frame_names(name, num_frames),
+            xy=points[..., :2],
+            scores=None if np.isnan(points[..., 2]).all() else points[..., 2],
+            source=source.media(),
+            sizes=source.frame_sizes(num_frames),
+            fps=fps,
+            times=times,
+        )
+
+    @cached_property
+    def _weights_digest(self) -> str:
+        digest = hashlib.sha256()
+        for name, value in sorted(self.model.state_dict().items()):
+            digest.update(name.encode() + value.detach().cpu().contiguous().numpy().tobytes())
+        return digest.hexdigest()
+
+    def _resume_key(self, source: FrameSource, clip: int) -> str:
+        """Return what a clip's points depend on. Stored files hold its digest: do not change it."""
+        file = source.database if isinstance(source, PreparedSource) else source.path
+        status = file.stat()
+        key = f"{self._weights_digest} {file.absolute()} {status.st_size} {status.st_mtime_ns}"
+        return f"{key} {clip}" if isinstance(source, PreparedSource) else key
+
+
+def _frames_to_check(source: FrameSource) -> set[int]:
+    """Return the frames to compare with the training images; none of a prepared set."""
+    if isinstance(source, VideoSource):
+        return set(evenly_spaced(source.reader.stated_length or 10 * CHECKED, CHECKED))
+    if isinstance(source, ImageSource):
+        return set(evenly_spaced(len(source.images), CHECKED))
+    return set()
+
+
+def _frame_rate(times: Array, declared_fps: float | None) -> float | None:
+    """Return the declared rate if the timestamps agree with it, else their mean rate."""
+    duration = float(times[-1] - times[0])
+    if declared_fps is not None:
+        tolerance = min(TIMESTAMP_RESOLUTION_S, 0.5 / declared_fps)
+        if abs(duration - (len(times) - 1) / declared_fps) <= tolerance:
+            return declared_fps
+    return float(f"{(len(times) - 1) / duration:.9g}") if duration > 0 else None
+
+
+def _collect_resumably(
+    file: Path, key: str, num_landmarks: int, iter_points: Callable[[int], Iterable[Array]]
+) -> Array:
+    """Return the points (T, K, 3) of a clip, appending each batch to a file as it is found.
+
+    The file holds the SHA-256 of the key, then the points as little-endian float32.
+
+    Args:
+        file: where an earlier call may have left points.
+        key: what the points depend on; a file with another key is started anew.
+        num_landmarks: K.
+        iter_points: given a frame index, yields the points from there on.
+    """
+    header = hashlib.sha256(key.encode("utf-8", "replace")).digest()
+    frame_bytes = 3 * num_landmarks * 4
+    lock = file.with_name(f".{file.name}.claim")
+    busy_message = f"'{file}' is being written by {{}}. Wait for it, or choose another --out."
+    with exclusive_lock(lock, busy_message), translate_disk_errors(file):
+        stored = file.read_bytes() if file.is_file() else b""
+        start = (len(stored) - len(header)) // frame_bytes if stored.startswith(header) else 0
+        end = len(header) + start * frame_bytes  # drops a frame that was only partly written
+        data = bytearray(memoryview(stored)[len(header) : end])
+        del stored
+        with contextlib.ExitStack() as stack:
+            writer = None
+            for points in iter_points(start):
+                if writer is None:  # opened late, so that an unreadable input leaves no file
+                    writer = stack.enter_context(file.open("r+b" if start else "wb"))
+                    writer.write(header)
+                    writer.seek(end)
+                    writer.truncate()
+                chunk = points.astype("<f4").tobytes()
+                data += chunk
+                writer.write(chunk)
+                writer.flush()
+    return np.frombuffer(data, "<f4").reshape(-1, num_landmarks, 3).astype(np.float32, copy=False)
+
+
+def thread_map(function: Callable[[Item], Result], items: Iterable[Item]) -> Iterator[Result]:
+    """Yield ``function(item)`` in order, computed ahead by threads that divide torch's cores.
+
+    Networks of this size run faster with one core per batch than with all cores on one batch.
+    """
+    num_cores = torch.get_num_threads()
+    num_workers = min(num_cores, MAX_PARALLEL_BATCHES)
+    cores_per_worker = max(num_cores // num_workers, 1)
+    pending = deque[Future[Result]]()
+    pool = ThreadPoolExecutor(num_workers, "predict", torch.set_num_threads, (cores_per_worker,))
+    try:
+        for item in items:
+            pending.append(pool.submit(function, item))
+            if len(pending) > num_workers:
+                yield pending.popleft().result()
+        while pending:
+            yield pending.popleft().result()
+    finally:
+        pool.shutdown(cancel_futures=True)
+        torch.set_num_threads(num_cores)  # the workers' setting would apply to later threads

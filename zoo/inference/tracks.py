@@ -1,0 +1,151 @@
+"""The result of a prediction: landmarks of one recording through time."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, overload
+
+import numpy as np
+from numpy.typing import NDArray
+
+from components.data.formats.annotations import VISIBLE, Annotations, make_annotations
+
+Array = NDArray[Any]
+
+MAX_MEDIAN_VALUES = 2**20  # values that the median filter sorts at a time, which bounds its memory
+
+
+@dataclass(frozen=True)
+class FrameNames(Sequence[str]):
+    """The names ``PREFIX/000000``, ``PREFIX/000001``, ... of a video's frames, made on demand."""
+
+    prefix: str
+    length: int
+
+    def __len__(self) -> int:
+        return self.length
+
+    @overload
+    def __getitem__(self, index: int) -> str: ...
+
+    @overload
+    def __getitem__(self, index: slice) -> list[str]: ...
+
+    def __getitem__(self, index: int | slice) -> str | list[str]:
+        if isinstance(index, slice):
+            return [self[t] for t in range(self.length)[index]]
+        return f"{self.prefix}/{range(self.length)[index]:06d}"
+
+
+@dataclass(frozen=True, eq=False, repr=False)
+class Tracks:
+    """K landmarks of N individuals in the T frames of one recording.
+
+    N is 1 unless the recording was cropped to several animals, so ``xy[:, 0]`` is usually all
+    that is needed.
+
+    Attributes:
+        names: the K landmark names.
+        edges: pairs of landmark indices that form limbs.
+        frames: the T frame names: an image's file name, or ``video/000012``.
+        xy: (T, N, K, 2) float32, in pixels of the recording, with pixel centres at integers and y
+            pointing down. NaN where an individual is absent or a point was below ``min_score``.
+        scores: (T, N, K) in [0, 1], or None if the model has no scores. See also `confidence`.
+        source: path of the video, or paths of the images.
+        sizes: (T, 2) width and height of each frame, or None if unknown.
+        fps: frames per second, the mean if the rate varies; None if unknown.
+        times: (T,) float64, seconds since the first frame; None if unknown. Given only ``fps``,
+            frames are evenly spaced.
+    """
+
+    names: Sequence[str]
+    edges: Sequence[tuple[int, int]]
+    frames: Sequence[str]
+    xy: Array
+    scores: Array | None
+    source: str | Sequence[str]
+    sizes: Array | None = None
+    fps: float | None = None
+    times: Array | None = None
+
+    def __post_init__(self) -> None:
+        if self.times is None and self.fps is not None:
+            object.__setattr__(self, "times", np.arange(len(self.xy)) / self.fps)
+
+    def __repr__(self) -> str:
+        frames, individuals, landmarks, _ = self.xy.shape
+        return f"Tracks({frames=}, {individuals=}, {landmarks=}, fps={self.fps})"
+
+    @property
+    def confidence(self) -> Array:
+        """(T, N, K) float32 in [0, 1]; NaN for absent individuals, or if the model has none."""
+        if self.scores is None:
+            return np.full(self.xy.shape[:3], np.nan, np.float32)
+        return self.scores
+
+    def individual(self, index: int) -> Tracks:
+        """Return the tracks of one individual, counted from 0; their N is 1."""
+        scores = None if self.scores is None else self.scores[:, index, None]
+        return replace(self, xy=self.xy[:, index, None], scores=scores)
+
+    def smoothed(self, length: int) -> tuple[Tracks, float]:
+        """Apply a running median over ``length`` frames; gaps remain gaps.
+
+        This removes jumps that last less than half of the window.
+
+        Returns:
+            The smoothed tracks, and the mean distance in pixels by which a point moved.
+        """
+        before = length // 2
+        padding = [(before, length - 1 - before), (0, 0), (0, 0), (0, 0)]
+        padded = np.pad(self.xy, padding, constant_values=np.nan)
+        windows = np.lib.stride_tricks.sliding_window_view(padded, length, axis=0)
+        xy = np.empty(self.xy.shape, np.float32)
+        step = max(MAX_MEDIAN_VALUES // windows[0].size, 1)
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore", RuntimeWarning)  # a window that is all NaN
+            for start in range(0, len(xy), step):
+                xy[start : start + step] = np.nanmedian(windows[start : start + step], axis=-1)
+        xy[np.isnan(self.xy)] = np.nan
+        distances = np.linalg.norm(xy - self.xy, axis=-1)
+        mean_distance = float(np.nanmean(distances)) if np.isfinite(distances).any() else 0.0
+        return replace(self, xy=xy), mean_distance
+
+    def rows(self) -> tuple[Annotations, list[int]]:
+        """Return one row per frame and individual, and each row's individual, counted from 1."""
+        num_frames, num_individuals, num_landmarks, _ = self.xy.shape
+        shape = num_frames * num_individuals, num_landmarks
+        annotations = make_annotations(
+            self.names,
+            (name for name in self.frames for _ in range(num_individuals)),
+            self.xy.reshape(*shape, 2),
+            np.full(shape, VISIBLE, np.uint8),
+            None if self.sizes is None else np.repeat(self.sizes, num_individuals, axis=0),
+            self.edges,
+            None if self.scores is None else np.nan_to_num(self.scores).round(4).reshape(shape),
+        )
+        return annotations, list(range(1, num_individuals + 1)) * num_frames
+
+
+def assign_individuals(spans: Sequence[tuple[int, int]], places: Sequence[Array]) -> Iterator[int]:
+    """Yield the index of the individual that each clip continues.
+
+    Among the individuals that are absent when a clip starts, it is the one last seen nearest to
+    the clip's start. If none is absent, the clip is a new individual.
+
+    Args:
+        spans: (start, end) frame of each clip, sorted by start.
+        places: first and last position of each clip, (2, 2) in pixels.
+    """
+    last_seen: dict[int, tuple[int, Array]] = {}  # individual -> end frame and position
+    for (start, end), (first_xy, last_xy) in zip(spans, places):
+        distances = {
+            individual: float(np.hypot(*(xy - first_xy)))
+            for individual, (absent_since, xy) in last_seen.items()
+            if absent_since <= start
+        }
+        nearest = min(distances, key=distances.__getitem__, default=len(last_seen))
+        last_seen[nearest] = end, last_xy
+        yield nearest
