@@ -28,11 +28,7 @@ from zoo._compat.tables import ENTRIES
 from zoo.catalog.entry import BUILTIN_PROVIDER
 from zoo.catalog.entry import Entry as Entry
 from zoo.catalog.index_file import ZOO_DIR, Index, describe_error, read_index, warn_at_caller
-from zoo.errors import (
-    PluginError,
-    UnknownEntryError,
-    ZooError,
-)
+from zoo.errors import PluginError, UnknownEntryError, ZooError
 from zoo.package import schema
 
 if TYPE_CHECKING:

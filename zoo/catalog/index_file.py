@@ -27,11 +27,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple
 
 from zoo.catalog.entry import Entry
-from zoo.errors import (
-    IntegrityError,
-    ZooError,
-    escape_control_characters,
-)
+from zoo.errors import IntegrityError, ZooError, escape_control_characters
 from zoo.package import schema
 from zoo.package.schema import NOTHING, NUMBER, TEXT
 

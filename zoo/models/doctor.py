@@ -8,9 +8,7 @@ import shutil
 from pathlib import Path
 
 from zoo.catalog import index
-from zoo.errors import (
-    ZooError,
-)
+from zoo.errors import ZooError
 from zoo.models.installed import store
 from zoo.models.locate import open_installed
 from zoo.package import reader as package_reader

@@ -10,11 +10,7 @@ from typing import Any
 
 from zoo.catalog.entry import Entry
 from zoo.catalog.references import Access
-from zoo.errors import (
-    HubUnreachableError,
-    NotCachedError,
-    NoWeightsError,
-)
+from zoo.errors import HubUnreachableError, NotCachedError, NoWeightsError
 from zoo.models.locate import file_sizes, locate, resolve_weights
 
 log = logging.getLogger("keypoint_zoo")

@@ -44,8 +44,8 @@ def list_entries(
             next five are globs, or lists of globs of which one must match; case is ignored.
         exclude: the names to leave out.
         task, dataset, license, architecture: filters on these attributes.
-        metric: a filter on measured results: ``("regression", "<=", 5)`` or ``"regression<=5"``, with the
-            name of a protocol or of a metric; entries without such a result are left out.
+        metric: a filter on measured results: ``("regression", "<=", 5)`` or ``"regression<=5"``,
+            with the name of a protocol or of a metric; entries without such a result are left out.
         source: ``index`` for the entries of the installed indices, ``hub`` to ask the Hub.
         cached: True for entries that load without network, False for the others.
         sort: ``name`` (2 before 10), or a metric, best first and entries without it last.
@@ -118,7 +118,7 @@ def _with_namespace_weights(entry: Entry, namespace: str) -> Entry:
     repo_id = f"{namespace}/{entry.name}"
     with suppress(OSError, ZooError):  # loading reports what is damaged
         if snapshot := cache.find_snapshot(repo_id, None, None):
-            entry, commit = installed.described(entry, snapshot), snapshot.name
+            entry, commit = installed.with_package_metadata(entry, snapshot), snapshot.name
             origin = f"hf:{repo_id}@{commit[:8]}"
             return entry._replace(weights="hub", repo_id=repo_id, commit=commit, origin=origin)
     return entry

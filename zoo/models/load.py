@@ -17,10 +17,7 @@ from registry.io import checkpoint
 from registry.runtime.device import select_device
 from zoo.catalog.entry import Entry
 from zoo.catalog.references import Access, parse_reference
-from zoo.errors import (
-    IntegrityError,
-    UnknownEntryError,
-)
+from zoo.errors import IntegrityError, UnknownEntryError
 from zoo.models import metadata
 from zoo.models.architecture import apply_overrides, build_architecture, get_architecture
 from zoo.models.locate import entry_from_package, locate, resolve_reference
@@ -256,7 +253,7 @@ def _build_preprocess(section: Mapping[str, Any]) -> Preprocess | None:
 
 
 def _prepare_for_inference(model: Model) -> None:
-    model.eval().to(memory_format=torch.channels_last)  # type: ignore[call-overload]
+    model.eval().to(memory_format=torch.channels_last)
 
 
 def _count_elements(package: Package) -> int:

@@ -11,13 +11,7 @@ from zoo.catalog import index
 from zoo.catalog.advice import no_weights_message
 from zoo.catalog.entry import Entry
 from zoo.catalog.references import Access, Reference, parse_reference
-from zoo.errors import (
-    IntegrityError,
-    NotAPackageError,
-    NoWeightsError,
-    UnknownEntryError,
-    ZooError,
-)
+from zoo.errors import IntegrityError, NotAPackageError, NoWeightsError, UnknownEntryError, ZooError
 from zoo.models.installed import matching, store
 from zoo.package import reader as package_reader
 from zoo.package import schema
@@ -165,7 +159,9 @@ def _download_from_namespace(
     origin = f"hf:{repo_id}@{commit[:8]}"
     matching.check_package(package, entry, origin, f"To use them anyway, load hf:{repo_id}.")
     entry = entry._replace(weights="hub", commit=commit, digest=package.digest, origin=origin)
-    return LocatedPackage(store.described(entry, package.root), package, repo_id, commit)
+    return LocatedPackage(
+        store.with_package_metadata(entry, package.root), package, repo_id, commit
+    )
 
 
 def entry_from_package(

@@ -72,7 +72,7 @@ class Model(nn.Module):
         # A wrapper module would change the state-dict keys and hide the pipeline's methods, so the
         # object changes its class instead, as with torch.nn.utils.parametrize.
         if not isinstance(pipeline, Model):
-            pipeline.__class__ = _model_class(type(pipeline))
+            pipeline.__class__ = _model_class(cast(type, type(pipeline)))
         model = cast(Model, pipeline)
         model.entry = entry
         model.keypoints = keypoints
@@ -115,7 +115,7 @@ class Model(nn.Module):
 
 
 @cache
-def _model_class(pipeline_class: type[nn.Module]) -> type[Model]:
+def _model_class(pipeline_class: type) -> type[Model]:
     """Return the subclass of ``Model`` and a pipeline's class, named like the latter."""
     attributes: dict[str, Any] = {
         "pipeline_class": pipeline_class,
@@ -128,6 +128,6 @@ def _model_class(pipeline_class: type[nn.Module]) -> type[Model]:
     return new_class(pipeline_class.__name__, bases, exec_body=lambda body: body.update(attributes))
 
 
-def _empty_model(pipeline_class: type[nn.Module]) -> Model:
+def _empty_model(pipeline_class: type) -> Model:
     """Return an uninitialised model, whose state pickle or copy then restores."""
     return object.__new__(_model_class(pipeline_class))

@@ -132,6 +132,7 @@ def render_card(
     data_terms = (
         f" The training data: {_escape(about['data_licence'])}" if about["data_licence"] else ""
     )
+    backbone_terms = _render_backbone_licences(config)
     sections = [
         f"# {_escape(name)}",
         *(_render_image(file) for file in pictures),
@@ -145,7 +146,7 @@ def render_card(
         "## Landmarks\n\n" + _render_landmarks(config["keypoints"]),
         "## Images and coordinates\n\n" + _render_coordinates(config),
         "## Limits\n\n" + _render_limits(config, results),
-        f"## Licence\n\nThe weights: {weights_terms}{data_terms}{_render_backbone_licences(config)}",
+        f"## Licence\n\nThe weights: {weights_terms}{data_terms}{backbone_terms}",
         "## Integrity\n\n"
         + INTEGRITY_SECTION.format(reference=json.dumps(_single_line(reference))),
     ]
@@ -352,9 +353,8 @@ def _render_protocols(rows: Sequence[Mapping[str, Any]]) -> str:
         source = [_escape(row["date"]), _escape(row["library"]), _inline_code(row["command"])]
         provenance = f" ({', '.join(filter(None, source))})" if any(source) else ""
         definition = _escape(row["definition"]) or "no definition was given"
-        lines[
-            f"- {_inline_code(row['protocol'])}, {_inline_code(row['metric'])}: {definition}{provenance}"
-        ] = None
+        label = f"{_inline_code(row['protocol'])}, {_inline_code(row['metric'])}"
+        lines[f"- {label}: {definition}{provenance}"] = None
     return "\n".join(lines)
 
 
@@ -441,8 +441,8 @@ def _render_training_statistics(config: Mapping[str, Any]) -> str:
         ranges.append(f"{_escape(name.replace('_', ' '))} {low} to {high}")
     return (
         f" `predict` warns about photographs unlike the training images: 98 % of "
-        f"{statistics['images']} of these have {', '.join(ranges)} (values in [0, 1]; the image is 2 "
-        "wide)."
+        f"{statistics['images']} of these have {', '.join(ranges)} (values in [0, 1]; the image "
+        "is 2 wide)."
     )
 
 

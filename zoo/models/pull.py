@@ -8,9 +8,7 @@ from typing import Any
 
 from zoo.catalog import index
 from zoo.catalog.references import Access
-from zoo.errors import (
-    InstallRefusedError,
-)
+from zoo.errors import InstallRefusedError
 from zoo.models.installed import installer
 from zoo.models.locate import (
     LocatedPackage,
@@ -57,7 +55,7 @@ def pull(
     """
     options = Access(**access)
     if install and isinstance(install, str):
-        installer.installable(install)  # before any download
+        installer.find_installable_entry(install)  # before any download
     reference, entry = resolve_weights(ref, options) if dry_run else (None, None)
     if reference and (reference.kind == "hub" or (entry is not None and entry.repo_id)):
         from zoo.hub import repository

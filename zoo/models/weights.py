@@ -8,9 +8,7 @@ from typing import Any
 
 from torch import Tensor, nn
 
-from zoo.errors import (
-    WeightsMismatchError,
-)
+from zoo.errors import WeightsMismatchError
 
 MAX_LISTED_KEYS = 3  # per type of mismatch, in a message
 

@@ -169,9 +169,9 @@ def test_the_entry_of_a_run_is_found_whatever_its_folder_is_called(monkeypatch):
     monkeypatch.setattr(index, "all_entries", lambda: family)
     assert len(family) > 1
     for name, entry in family.items():
-        assert installed.entry_of_run(load_config(entry.config), Path("out")).name == name
+        assert installed.find_entry_for_run(load_config(entry.config), Path("out")).name == name
     with pytest.raises(InstallRefusedError, match="Give one: --install NAME"):
-        installed.entry_of_run(load_config("fomm_vox"), Path("out"))
+        installed.find_entry_for_run(load_config("fomm_vox"), Path("out"))
 
 
 def test_install_replace_and_remove_a_package(packages, command):

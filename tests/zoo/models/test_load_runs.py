@@ -16,6 +16,7 @@ from registry.build import build_model
 from registry.evaluation.evaluator import evaluate
 from registry.io import checkpoint
 from tests.support.runs import write_config
+from zoo.catalog.index_file import ZOO_DIR
 from zoo.errors import NotAPackageError, WeightsMismatchError
 from zoo.experiments.evaluate import score
 from zoo.models import save as save_module
@@ -197,5 +198,5 @@ def test_an_entry_is_scored_by_the_config_it_was_trained_with():
     rows = score("factorized-puppets", options=options)
     assert rows[0]["selection"] == "factorized-puppets"
     shipped = zoo.info("factorized-puppets").config["training"]["config"]
-    protocols = load_config(zoo.catalog.ZOO_DIR.parent / "configs" / shipped)["evaluate"]["metrics"]
+    protocols = load_config(ZOO_DIR.parent / "configs" / shipped)["evaluate"]["metrics"]
     assert [row["protocol"] for row in rows] == list(protocols)

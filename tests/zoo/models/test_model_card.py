@@ -1,4 +1,4 @@
-"""zoo/models/model_card.py: read back by the Hub client's own parser, with strings meant to break it."""
+"""Model cards, read back by the Hub client's own parser, with strings meant to break it."""
 
 import copy
 import json

@@ -136,7 +136,7 @@ def test_a_render_that_overshoots_a_little_is_an_image(model, batch):
         (lambda p: [None], "NoneType is not an image. Give paths of images, PIL images, or NumPy"),
         (lambda p: [], "no images to prepare."),
         (lambda p: "no.png", "no file 'no.png'. Check the path."),
-        (lambda p: __file__, "test_predict_inputs.py' cannot be decoded as an image."),
+        (lambda p: __file__, "test_preprocess.py' cannot be decoded as an image."),
     ],
 )
 def test_images_that_are_none(model, photo, make, text):

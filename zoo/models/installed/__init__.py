@@ -5,35 +5,43 @@ Listing them needs neither torch nor mmengine; installing and the architecture c
 
 from zoo.models.installed.installer import (
     UNKNOWN_LICENSE,
-    confirmation,
+    find_installable_entry,
     install,
-    installable,
+    installed_message,
     uninstall,
 )
-from zoo.models.installed.matching import check_config, check_package, entry_of_run, install_hint
+from zoo.models.installed.matching import (
+    check_config,
+    check_package,
+    find_entry_for_run,
+    install_hint,
+)
 from zoo.models.installed.store import (
-    described,
     home,
     hub_namespace,
     names,
     package_folder,
     with_installed,
+    with_package_metadata,
 )
 
 __all__ = [
     "UNKNOWN_LICENSE",
     "check_config",
     "check_package",
-    "confirmation",
-    "described",
-    "entry_of_run",
+    "find_entry_for_run",
+    "find_installable_entry",
     "home",
     "hub_namespace",
     "install",
     "install_hint",
-    "installable",
+    "installed_message",
     "names",
     "package_folder",
     "uninstall",
     "with_installed",
+    "with_package_metadata",
 ]
+installable = find_installable_entry  # TEMP
+confirmation = installed_message  # TEMP
+entry_of_run = find_entry_for_run  # TEMP

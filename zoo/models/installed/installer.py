@@ -9,11 +9,7 @@ from typing import TYPE_CHECKING
 
 from zoo.catalog import index
 from zoo.catalog.entry import Entry
-from zoo.errors import (
-    InstallRefusedError,
-    UnknownEntryError,
-    ZooError,
-)
+from zoo.errors import InstallRefusedError, UnknownEntryError, ZooError
 from zoo.models.installed.matching import NOTHING_INSTALLED, check_package
 from zoo.models.installed.store import home, names, origin_file, package_folder, read_digest
 
@@ -23,7 +19,7 @@ if TYPE_CHECKING:
 UNKNOWN_LICENSE = "unknown"  # the Hub's identifier, for weights that stay on this machine
 
 
-def installable(name: str) -> Entry:
+def find_installable_entry(name: str) -> Entry:
     """Return the entry of that name if weights may be installed under it.
 
     Raises:
@@ -55,7 +51,7 @@ def install(package: Package, name: str, origin: str, *, dry_run: bool = False) 
         ZooError: the name takes no weights, or the package does not fit it or does not load.
             Earlier weights are untouched.
     """
-    entry = installable(name)
+    entry = find_installable_entry(name)
     from registry.io.atomic import atomic_write
     from zoo.models.load import load_package
     from zoo.package.writer import write_package
@@ -84,7 +80,7 @@ def install(package: Package, name: str, origin: str, *, dry_run: bool = False) 
     return root
 
 
-def confirmation(name: str) -> str:
+def installed_message(name: str) -> str:
     """Return the line that a command prints after installing weights."""
     return f'installed in {package_folder(name)}; load it with zoo.load("{name}")'
 

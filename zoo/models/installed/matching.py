@@ -10,10 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from zoo.catalog import index
 from zoo.catalog.entry import Entry
-from zoo.errors import (
-    InstallRefusedError,
-    WeightsMismatchError,
-)
+from zoo.errors import InstallRefusedError, WeightsMismatchError
 from zoo.models.installed.store import names
 
 if TYPE_CHECKING:
@@ -59,7 +56,7 @@ def check_config(cfg: Mapping[str, Any], entry: Entry, origin: str) -> None:
         _raise_on_differences(differences, entry, origin, NOTHING_INSTALLED)
 
 
-def entry_of_run(cfg: Mapping[str, Any], work_dir: Path) -> Entry:
+def find_entry_for_run(cfg: Mapping[str, Any], work_dir: Path) -> Entry:
     """Return the entry that a run's config belongs to: the closest with its model and dataset.
 
     The variants of the config that the run's folder is named after are tried first.

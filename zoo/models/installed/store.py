@@ -16,10 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from zoo.catalog.entry import Entry
-from zoo.errors import (
-    AmbiguousReferenceError,
-    ZooError,
-)
+from zoo.errors import AmbiguousReferenceError, ZooError
 from zoo.package import schema
 
 if TYPE_CHECKING:
@@ -101,7 +98,7 @@ def _with_installed_weights(entry: Entry) -> Entry:
     root = package_folder(entry.name)
     entry = entry._replace(weights="installed", folder=root, origin="unknown")
     with suppress(OSError, ZooError):
-        entry = described(entry, root)
+        entry = with_package_metadata(entry, root)
     with suppress(OSError, ZooError, KeyError, TypeError):
         digest = read_digest(root)
         record = schema.read_json(origin_file(root, digest), entry.name)
@@ -109,7 +106,7 @@ def _with_installed_weights(entry: Entry) -> Entry:
     return entry
 
 
-def described(entry: Entry, root: Path) -> Entry:
+def with_package_metadata(entry: Entry, root: Path) -> Entry:
     """Return an entry with the licence and the measured results of the package in ``root``.
 
     Raises:
