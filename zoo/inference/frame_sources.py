@@ -270,7 +270,7 @@ def open_sources(path: Path, preprocess: Preprocess) -> Iterator[FrameSource]:
     """Yield the recordings at a path; only a prepared set can hold several."""
     if is_prepared(path):
         store = FrameStore(path, preprocess.image_size)
-        store._few = False  # each frame is read once, so a cache would only take memory
+        store._fits_cache = False  # each frame is read once, so a cache would only take memory
         clips_by_file: dict[str, list[int]] = {}
         for clip in range(len(store.lengths)):
             clips_by_file.setdefault(store.file(clip), []).append(clip)
