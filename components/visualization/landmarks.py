@@ -82,16 +82,8 @@ def _write_names(image: np.ndarray, names: Sequence[tuple[str, list[int]]], scal
     for name, (x, y) in sorted(names, key=lambda item: item[1][1]):
         width = text_width(name, scale)
         x = min(x, image.shape[1] - width - 2)  # not cut off
-        row = max(
-            [
-                y,
-                *(
-                    top + line_height
-                    for left, right, top in occupied
-                    if left < x + width and x < right
-                ),
-            ]
-        )
+        overlapping = [top for left, right, top in occupied if left < x + width and x < right]
+        row = max([y, *(top + line_height for top in overlapping)])
         if row <= y + 2 * line_height:
             occupied.append((x, x + width, row))
             # an outline of shifted copies: from OpenCV 5 on, thicker letters are also wider

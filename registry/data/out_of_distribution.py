@@ -101,7 +101,7 @@ class OodDetector:
             (B, 3, H, W) in [0, 1] -> B texts
 
         Example:
-            ``model.usual.remarks(model, model.preprocess("photo.jpg").images)``
+            ``model.ood_detector.remarks(model, model.preprocess("photo.jpg").images)``
         """
         statistics = {
             k: v for k, v in image_statistics(pipeline, images).items() if k in self.quantiles
@@ -115,9 +115,8 @@ class OodDetector:
             scale = torch.where(values < median, median - low, high - median)
             columns.append((values - median).abs() / scale.clamp_min(max(min_scale, 1e-6)))
         deviations = torch.stack(columns, dim=1)  # (B, statistics)
-        is_unusual = ~(
-            deviations.square().mean(dim=1).sqrt() <= MAX_DEVIATION
-        )  # NaN counts as unusual
+        # NaN counts as unusual
+        is_unusual = ~(deviations.square().mean(dim=1).sqrt() <= MAX_DEVIATION)
         texts = []
         for i, worst in enumerate(deviations.argmax(dim=1).tolist()):
             _, low, _, high, _ = self.quantiles[names[worst]]

@@ -180,9 +180,10 @@ class FrameSample:
                 for candidates in (other_images, other_images.flip(2))
             ]
         )
+        # blank images would all match each other
         is_duplicate = (correlation.amax(dim=0) > DUPLICATE_CORRELATION) & (
             norms > 0.1 * norms.median()
-        )  # blank ones match
+        )
         if not is_duplicate.any():
             return ""
         mirrored = ", mirrored" if (correlation[1] > correlation[0])[is_duplicate].all() else ""

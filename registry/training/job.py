@@ -213,8 +213,10 @@ class Job:
         )
         parameters = [p for group in optimizer.param_groups for p in group["params"]]
         for index, moments in state["optimizer"]["state"].items():
-            for key in moments.keys() - {"step"}:
-                moments[key] = self._match_layout(parameters[index], moments[key])
+            # sharding is a collective call, so all ranks must use the same order
+            for key, value in moments.items():
+                if key != "step":
+                    moments[key] = self._match_layout(parameters[index], value)
         if self.ema is not None:
             self.ema.module.load_state_dict(state["ema"])
             self.ema.n_averaged.fill_(state["ema_count"])

@@ -23,7 +23,7 @@ STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM)
 class Interrupted(Exception):
     """Training was stopped by Ctrl-C or SIGTERM.
 
-    The message says how to resume in Python; :func:`resume_command` returns the shell command.
+    The message says how to resume in Python; ``resume_command`` returns the shell command.
 
     Attributes:
         checkpoint: the checkpoint to resume from.
@@ -67,10 +67,8 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
             self.iter = self.saved_iter = job.restore(runner)
         self.dataloader.sampler.start = self.iter
         if self.heartbeat is not None:
-            self.heartbeat.timeout, self.heartbeat.resume_hint = (
-                job.settings.timeout,
-                self._resume_hint,
-            )
+            self.heartbeat.timeout = job.settings.timeout
+            self.heartbeat.resume_hint = self._resume_hint
         in_main_thread = threading.current_thread() is threading.main_thread()
         previous_handlers = {
             s: signal.signal(s, self._on_interrupt) for s in STOP_SIGNALS if in_main_thread

@@ -18,7 +18,7 @@ from components.datasets.puppets import Puppets
 from registry import load_config
 from registry.contract import Landmarks, Outputs
 from registry.data.out_of_distribution import (
-    LIMIT,
+    MAX_DEVIATION,
     OodDetector,
     fit_ood_detector,
     image_statistics,
@@ -76,7 +76,7 @@ def _plain(numbers):
 def test_what_is_unusual_by_hand():
     five = [0.1, 0.2, 0.4, 0.5, 0.6]  # a unit is 0.2 downwards, 0.1 upwards
     usual = OodDetector(8, {"brightness": five, "later": five})
-    up, down = 0.4 + 0.1 * LIMIT, 0.4 - 0.2 * LIMIT
+    up, down = 0.4 + 0.1 * MAX_DEVIATION, 0.4 - 0.2 * MAX_DEVIATION
     values = (0.4, up - 0.001, up + 0.001, down + 0.001, down - 0.001)
     images = torch.tensor(values)[:, None, None, None].expand(-1, 3, 4, 4)
     found = usual.remarks(Finding(), images)

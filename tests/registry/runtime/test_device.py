@@ -80,6 +80,8 @@ class FakeAccelerator(TorchFunctionMode):
         on_device = any(map(self.holds, inputs))
         if on_device and func == torch.Tensor.device.__get__:
             return self.DEVICE
+        if on_device and func == torch.Tensor.is_mps.__get__:
+            return True
         if on_device and func in (torch.Tensor.numpy, torch.Tensor.__array__):
             raise TypeError("the device does not support numpy()")
         result = func(*args, **kwargs)
@@ -104,16 +106,10 @@ def test_training_and_evaluation_make_no_float64_on_the_device(tmp_path, monkeyp
     monkeypatch.setattr(device, "_requested", ContextVar("device", default=FakeAccelerator.DEVICE))
     monkeypatch.setattr(torch.cuda, "device", nullcontext)
     annotated = {"type": "datasets/puppets", "image_size": 32, "clips": 2, "frames_per_clip": 6}
-    options = {
-        "train.iterations": 2,
-        "train.ema": None,
-        "data.fit": annotated,
-        "data.test": {**annotated, "split": "test"},
-        "evaluate.metrics.regression": {"type": "metrics/regression"},
-        "evaluate.metrics.psnr": {"type": "metrics/psnr"},
-        "evaluate.metrics.ssim": {"type": "metrics/ssim"},
-    }
-    cfg = load_config(write_config(tmp_path), options)
+    cfg = load_config(write_config(tmp_path), {"train.iterations": 2, "train.ema": None})
+    cfg["data"] |= {"fit": annotated, "test": {**annotated, "split": "test"}}
+    for name in ("regression", "psnr", "ssim"):
+        cfg["evaluate"]["metrics"][name] = {"type": f"metrics/{name}"}
     with FakeAccelerator() as accelerator:
         job = runner.train_and_evaluate(cfg, tmp_path / "work")
         assert all(map(accelerator.holds, job.module.parameters()))
