@@ -1,4 +1,4 @@
-"""Any folder of photographs, or of clips as folders of frames: whole images."""
+"""Any folder of photographs, or of clips as folders of frames, without cropping."""
 
 from __future__ import annotations
 
@@ -7,17 +7,25 @@ from functools import partial
 from pathlib import Path
 
 from components.data.media.frame_iterators import iter_images, iter_video_frames
-from components.data.sources.find_clips import find_clips
+from components.data.sources.find_clips import (
+    RecordedClip,
+    describe_skipped,
+    find_clips,
+    make_names_unique,
+)
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
 
 @READERS.register_module("readers/images")
 class Images:
-    """One clip per folder that holds images, and per video; nothing is cut out.
+    """One clip per folder that holds images, and per video; nothing is cropped.
 
     Args:
         raw: the folder.
+
+    Attributes:
+        notes: the files that were skipped.
 
     Raises:
         FileNotFoundError: there is no image or video.
@@ -32,14 +40,26 @@ class Images:
     keypoint_names = edges = flip_pairs = ()
 
     def __init__(self, *, raw: str) -> None:
-        self.found = find_clips(Path(raw))
+        skipped: list[Path] = []
+        self._clips = find_clips(Path(raw), skipped=skipped)
+        make_names_unique(self._clips)
+        self.notes = describe_skipped(skipped)
 
     def clips(self) -> Iterator[RawClip]:
         """Yield the clips in natural order."""
-        for clip in self.found:
-            images, names = partial(iter_images, clip.paths), [path.name for path in clip.paths]
-            file = clip.paths[0].parent
-            if clip.one_file:
-                file, names = clip.paths[0], []
-                images = partial(iter_video_frames, file)
-            yield RawClip(name=clip.name, images=images, file=str(file.absolute()), frames=names)
+        for clip in self._clips:
+            if clip.reader is None:
+                yield RawClip(
+                    name=clip.name,
+                    images=partial(iter_images, clip.paths),
+                    file=str(clip.paths[0].parent.absolute()),
+                    frames=[path.name for path in clip.paths],
+                )
+            else:
+                clip.reader.warn = False  # missing frames are reported as skipped
+                yield RecordedClip(
+                    name=clip.name,
+                    images=partial(iter_video_frames, clip.reader),
+                    file=str(clip.paths[0].absolute()),
+                    reader=clip.reader,
+                )

@@ -1,4 +1,4 @@
-"""Your own recordings: cropped to what moves, which the crop follows."""
+"""Your own recordings, with a crop that follows each moving subject."""
 
 from __future__ import annotations
 
@@ -16,10 +16,17 @@ from components.data.formats.instances import InstanceAnnotations
 from components.data.formats.pose_files import read_annotations
 from components.data.media.frame_iterators import iter_images, iter_video_frames
 from components.data.media.resize import ROOM
+from components.data.media.video import DEFAULT_FPS
 from components.data.motion.autocrop import Crop, autocrop
 from components.data.motion.foreground import isolate_subject
 from components.data.sources.file_frames import match_frames
-from components.data.sources.find_clips import Clip, find_clips, make_names_unique
+from components.data.sources.find_clips import (
+    Clip,
+    RecordedClip,
+    describe_skipped,
+    find_clips,
+    make_names_unique,
+)
 from components.data.sources.instance_crops import instance_boxes
 from registry.raw import About, RawClip
 from registry.roles import READERS
@@ -27,22 +34,22 @@ from registry.roles import READERS
 
 @READERS.register_module("readers/video")
 class Video:
-    """One clip per thing that moves, as long as it is seen; without `autocrop`, one per recording.
+    """One clip per tracked subject, while it is visible; without `autocrop`, one per recording.
 
-    If there are several things, a clip shows one of them, and the empty scene where others are.
+    With several subjects, each clip shows one of them, and the background replaces the others.
 
     Args:
-        raw: a video, a folder of frames, a folder of either, or a list of these.
-        autocrop: crop to what moves, with a square that follows it.
-        crop_scale: side of the square, in lengths of what moves.
+        raw: a video, a TIFF stack, a folder of frames, a folder of these, or a list.
+        autocrop: crop to a square that follows the moving subject.
+        crop_scale: side of the square, relative to the subject's length.
         annotations: keypoints of some frames: CSV, COCO, DeepLabCut, SLEAP or imglab. Of several
             animals, each instance goes to the crop that shows it, or else to a clip of its own.
         predictions: also use the predicted instances of a SLEAP project; if None, only when it has
             no labels.
-        split: name of the part of the set that these recordings are.
+        split: the split that these recordings belong to.
 
     Attributes:
-        notes: what was noticed about each recording, once `clips` has reached it.
+        notes: skipped files, and warnings about each recording once `clips` has reached it.
 
     Raises:
         FileNotFoundError: there is no video or image.
@@ -72,6 +79,7 @@ class Video:
         self.autocrop, self.crop_scale, self.split = autocrop, crop_scale, split
         self.notes: list[str] = []
         self.recordings: list[Clip] = []
+        self._skipped_files: list[Path] = []
         self.rows: list[dict[int, list[int]]] = []  # of the annotations, by recording and frame
         self.labels: Annotations | None = None
         labels = read_annotations(annotations, predictions) if annotations else None
@@ -79,11 +87,11 @@ class Video:
         for path in paths:
             if not path.exists():
                 raise FileNotFoundError(f"readers/video: there is no '{path}'.")
-            self.recordings += find_clips(path)
+            self.recordings += find_clips(path, skipped=self._skipped_files)
         make_names_unique(self.recordings)
         for clip in self.recordings:
             if clip.reader is not None:
-                clip.reader.warn = False  # what is missing is among the notes
+                clip.reader.warn = False  # missing frames are reported in the notes
         self._roots = paths
         if annotations and labels is not None:
             self.annotate(labels, annotations)
@@ -95,47 +103,56 @@ class Video:
             ValueError: they name no frame, or a match is ambiguous.
         """
         self.labels, self.keypoint_names, self.edges = labels, labels.names, labels.edges
-        self.rows = _rows(self.recordings, labels, file, self._roots)
+        self.rows = _match_rows(self.recordings, labels, file, self._roots)
+        label_stem = Path(file).resolve().with_suffix("")  # DeepLabCut writes a .csv and an .h5
+        self._skipped_files = [
+            path for path in self._skipped_files if path.resolve().with_suffix("") != label_stem
+        ]
         if isinstance(labels, InstanceAnnotations):
             self.notes += labels.notes
 
     def clips(self) -> Iterator[RawClip]:
-        """Yield ``<recording>`` or, if there are several things or gaps, ``<recording>/1`` ..."""
+        """Yield ``<recording>`` or, with several subjects or gaps, ``<recording>/1`` ..."""
+        self.notes += describe_skipped(self._skipped_files)
         for number, clip in enumerate(self.recordings):
             crops: list[Crop] | None = None
-            scene, threshold = None, 0.0
+            background, threshold = None, 0.0
             if self.autocrop:
-                found = autocrop(partial(self._readable, clip), _fps(clip), self.crop_scale)
-                self.notes += [f"{clip.name}: {note}" for note in found.notes]
-                crops, total, scene = found.crops, found.frames, found.scene
-                threshold = found.threshold
-            else:
-                total = sum(1 for _ in self._readable(clip))
-            rows = self.rows[number] if self.rows else {}
-            if beyond := [frame for frame in rows if frame >= total]:
-                self.notes.append(
-                    f"{clip.name}: it has {total} frames, so the labels of {len(beyond)} later "
-                    f"frames, such as {min(beyond)}, are left out."
+                result = autocrop(
+                    partial(self._iter_readable, clip), _get_fps(clip), self.crop_scale
                 )
-            rows = {frame: found for frame, found in rows.items() if frame < total}
+                self.notes += [f"{clip.name}: {note}" for note in result.notes]
+                crops, num_frames, background = result.crops, result.frames, result.scene
+                threshold = result.threshold
+            else:
+                num_frames = sum(1 for _ in self._iter_readable(clip))
+            rows = self.rows[number] if self.rows else {}
+            if late_frames := [frame for frame in rows if frame >= num_frames]:
+                self.notes.append(
+                    f"{clip.name}: it has {num_frames} frames, so the labels of {len(late_frames)} "
+                    f"later frames, such as {min(late_frames)}, are left out."
+                )
+            rows = {frame: matched for frame, matched in rows.items() if frame < num_frames}
             assigned, remaining = self._assign(rows, crops)
-            for part, crop in enumerate(crops or [Crop(0, np.empty((0, 4)))], 1):
-                frames = range(crop.start, crop.start + len(crop.boxes)) if crops else range(total)
-                images = _images(clip, frames)
-                if crop.things:
-                    images = partial(_alone, images, crop.things, scene, threshold)
-                yield RawClip(
-                    name=clip.name if len(crops or "1") == 1 else f"{clip.name}/{part}",
+            for crop_index, crop in enumerate(crops or [Crop(0, np.empty((0, 4)))], 1):
+                frames = (
+                    range(crop.start, crop.start + len(crop.boxes)) if crops else range(num_frames)
+                )
+                images = _make_image_source(clip, frames)
+                if crop.blobs:
+                    images = partial(_iter_isolated, images, crop.blobs, background, threshold)
+                yield RecordedClip(
+                    name=clip.name if not crops or len(crops) == 1 else f"{clip.name}/{crop_index}",
                     images=images,
                     split=self.split,
-                    **_origin(clip, frames),
+                    **_source_fields(clip, frames),
                     boxes=crop.boxes if crops else None,
-                    scene=scene,
-                    **self._points(assigned[part - 1], frames),
+                    scene=background,
+                    **self._keypoint_fields(assigned[crop_index - 1], frames),
                 )
             yield from self._instance_clips(clip, remaining)
 
-    def _xy(self, rows: Sequence[int]) -> Any:
+    def _get_xy(self, rows: Sequence[int]) -> Any:
         """Return the keypoints (T, J, 2) of annotation rows, NaN where missing."""
         assert self.labels is not None
         visible = self.labels.visible[list(rows), :, None] > MISSING
@@ -150,23 +167,25 @@ class Video:
         several_instances = any(len(candidates) > 1 for candidates in rows.values())
         for frame, candidates in sorted(rows.items()):
             points = {
-                r: xy for r, xy in zip(candidates, self._xy(candidates)) if np.isfinite(xy).any()
+                r: xy
+                for r, xy in zip(candidates, self._get_xy(candidates))
+                if np.isfinite(xy).any()
             }
             boxes = {
-                part: crop.boxes[frame - crop.start]
-                for part, crop in enumerate(crops or ())
+                crop_index: crop.boxes[frame - crop.start]
+                for crop_index, crop in enumerate(crops or ())
                 if 0 <= frame - crop.start < len(crop.boxes)
             }
             pairs = [] if crops else [(0.0, 0, row) for row in points]
-            for part, box in boxes.items():
+            for crop_index, box in boxes.items():
                 for row, xy in points.items():
                     offsets = np.abs(xy - box[:2] - box[2:] / 2) / (box[2:] / 2)
                     is_only_animal = len(boxes) == 1 and not several_instances
                     if is_only_animal or np.nanmax(offsets) <= 1:
-                        pairs.append((float(np.nanmean(offsets)), part, row))
-            for _, part, row in sorted(pairs):
-                if row in points and frame not in assigned[part]:
-                    assigned[part][frame] = row
+                        pairs.append((float(np.nanmean(offsets)), crop_index, row))
+            for _, crop_index, row in sorted(pairs):
+                if row in points and frame not in assigned[crop_index]:
+                    assigned[crop_index][frame] = row
                     del points[row]
             remaining += [(frame, row) for row in points]
         return assigned, remaining
@@ -174,13 +193,13 @@ class Video:
     def _instance_clips(self, clip: Clip, instances: list[tuple[int, int]]) -> Iterator[RawClip]:
         """Yield ``<recording>/instances/<individual>``, cropped around their own keypoints."""
         groups: dict[str, dict[int, int]] = defaultdict(dict)
-        seen: Counter[tuple[int, str]] = Counter()
+        counts: Counter[tuple[int, str]] = Counter()
         for frame, row in instances:
             individual = ""
             if isinstance(self.labels, InstanceAnnotations):
                 individual = self.labels.instances[row].individual
-            seen[frame, individual] += 1
-            count = seen[frame, individual]
+            counts[frame, individual] += 1
+            count = counts[frame, individual]
             name = individual if individual and count == 1 else f"{individual}/{count}".lstrip("/")
             groups[name][frame] = row
         if groups:
@@ -190,24 +209,25 @@ class Video:
             )
         for name, rows in groups.items():
             frames = list(rows)
-            xy = self._xy(list(rows.values()))
-            yield RawClip(
+            xy = self._get_xy(list(rows.values()))
+            yield RecordedClip(
                 name=f"{clip.name}/instances/{name}",
-                images=_images(clip, frames),
+                images=_make_image_source(clip, frames),
                 split=self.split,
                 boxes=instance_boxes(xy, self.crop_scale) if self.autocrop else None,
-                **_origin(clip, frames),
-                **self._points(rows, frames),
+                **_source_fields(clip, frames),
+                **self._keypoint_fields(rows, frames),
             )
 
-    def _readable(self, clip: Clip) -> Iterator[Any]:
-        """Yield the frames; instead of one that cannot be read, the next one of its folder."""
-        frame, missing = None, 0
-        found = iter_images(clip.paths) if clip.reader is None else iter_video_frames(clip.reader)
-        for image in found:
+    def _iter_readable(self, clip: Clip) -> Iterator[Any]:
+        """Yield the frames; an unreadable image of a folder is replaced by its neighbour."""
+        frame, missing, reported = None, 0, set(self.notes)
+        images = iter_images(clip.paths) if clip.reader is None else iter_video_frames(clip.reader)
+        for image in images:
             if isinstance(image, Exception):
                 note = f"{clip.name}: {image}"
-                self.notes += [note] if note not in self.notes else []
+                if note not in reported:
+                    self.notes.append(note)
                 missing += not clip.one_file
             else:
                 if self.autocrop and frame is not None and frame.shape != image.shape:
@@ -220,7 +240,7 @@ class Video:
         if frame is not None:
             yield from [frame] * missing
 
-    def _points(self, rows: dict[int, int], frames: Sequence[int]) -> dict[str, Any]:
+    def _keypoint_fields(self, rows: dict[int, int], frames: Sequence[int]) -> dict[str, Any]:
         """Return the keypoints of some frames of a recording, as `RawClip` takes them."""
         if self.labels is None:
             return {}
@@ -235,36 +255,36 @@ class Video:
         return {"xy": xy, "visible": visible}
 
 
-def _fps(clip: Clip) -> float:
-    """Return the frames per second of a recording; 25 if it does not say, or cannot be read."""
+def _get_fps(clip: Clip) -> float:
+    """Return the playback rate of a recording, which sets the time scale of the tracking."""
     try:
-        return 25.0 if clip.reader is None else clip.reader.fps
+        return DEFAULT_FPS if clip.reader is None else clip.reader.fps
     except OSError:
-        return 25.0
+        return DEFAULT_FPS
 
 
-def _origin(clip: Clip, frames: Sequence[int]) -> dict[str, Any]:
-    """Return the file and the frame names of a `RawClip`."""
+def _source_fields(clip: Clip, frames: Sequence[int]) -> dict[str, Any]:
+    """Return the file, the frame names and the reader of a `RecordedClip`."""
     file = clip.paths[0] if clip.one_file else clip.paths[0].parent
     names = [f"{t:06d}" if clip.one_file else clip.paths[t].name for t in frames]
-    return {"file": str(file.absolute()), "frames": names}
+    return {"file": str(file.absolute()), "frames": names, "reader": clip.reader}
 
 
-def _images(clip: Clip, frames: Sequence[int]) -> Any:
+def _make_image_source(clip: Clip, frames: Sequence[int]) -> Any:
     if clip.reader is not None:
         return partial(iter_video_frames, clip.reader, frames)
     return partial(iter_images, [clip.paths[t] for t in frames])
 
 
-def _alone(images: Any, *others: Any) -> Iterator[Any]:
-    return isolate_subject(images(), *others)
+def _iter_isolated(images: Any, *arguments: Any) -> Iterator[Any]:
+    return isolate_subject(images(), *arguments)
 
 
-def _rows(
+def _match_rows(
     clips: Sequence[Clip], labels: Annotations, annotations: str, roots: Sequence[Path]
 ) -> list[dict[int, list[int]]]:
     """Return the annotation rows of each annotated frame, for each recording."""
-    numbers = sorted({0, *_numbers(labels)})  # the length of a video is not known yet
+    numbers = sorted({0, *_parse_frame_numbers(labels)})  # the length of a video is not known yet
     frames = [
         (index, t)
         for index, clip in enumerate(clips)
@@ -279,6 +299,6 @@ def _rows(
     return rows
 
 
-def _numbers(labels: Annotations) -> list[int]:
+def _parse_frame_numbers(labels: Annotations) -> list[int]:
     """Return the frame numbers in names such as video/000012."""
-    return [int(found[0]) for file in labels.files if (found := re.search(r"\d+$", file))]
+    return [int(match[0]) for file in labels.files if (match := re.search(r"\d+$", file))]

@@ -11,7 +11,7 @@ Array = NDArray[Any]
 
 
 def to_squares(boxes: Array, scale: float = 1.0) -> Array:
-    """Return squares around the middles of boxes; their sides are the longer ones times `scale`.
+    """Return concentric squares whose side is the longer side of each box times `scale`.
 
     Shapes: boxes (T, 4) -> (T, 4).
     """
@@ -27,18 +27,18 @@ def squares_around(xy: Array, scale: float) -> Array:
 
     Args:
         xy: NaN where missing.
-        scale: side of the square, in longer sides of the keypoints' bounding box.
+        scale: side of the square, relative to the longer side of the keypoints' bounding box.
     """
-    there: Array = np.any(np.isfinite(xy), axis=(1, 2))
+    has_keypoints: Array = np.any(np.isfinite(xy), axis=(1, 2))
     low = np.where(np.isfinite(xy), xy, np.inf).min(axis=1)
     high = np.where(np.isfinite(xy), xy, -np.inf).max(axis=1)
-    low, high = (np.where(there[:, None], corner, 0) for corner in (low, high))
+    low, high = (np.where(has_keypoints[:, None], corner, 0) for corner in (low, high))
     return to_squares(np.hstack((low, high - low)), scale)
 
 
 def equalize_sizes(squares: Array) -> Array:
-    """Return squares (T, 4) of one size with the same middles; a width of 0 stays."""
+    """Return squares (T, 4) of one size with the same centers; empty ones stay empty."""
     side = np.percentile(squares[squares[:, 2] > 0, 2], 90) if squares[:, 2].any() else 0.0
-    middles = squares[:, :2] + squares[:, 2:] / 2
+    centers = squares[:, :2] + squares[:, 2:] / 2
     sides = np.where(squares[:, 2:] > 0, side, 0.0)
-    return np.hstack((middles - sides / 2, sides))
+    return np.hstack((centers - sides / 2, sides))

@@ -1,4 +1,4 @@
-"""Frames one after the other, or the errors in their place: what `RawClip.images` yields."""
+"""Iterators for `RawClip.images`: they yield each frame, or the error that reading it raised."""
 
 from __future__ import annotations
 
@@ -6,14 +6,15 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from components.data.media.video import VideoReader, read_image
+from components.data.media.images import read_frame
+from components.data.media.video import VideoReader
 
 
 def iter_images(paths: Sequence[str | Path]) -> Iterator[Any]:
     """Yield the image of each path, or the error that occurred."""
     for path in paths:
         try:
-            yield read_image(path)
+            yield read_frame(path)
         except (OSError, ValueError) as error:
             yield error
 
@@ -21,9 +22,9 @@ def iter_images(paths: Sequence[str | Path]) -> Iterator[Any]:
 def iter_video_frames(
     video: str | Path | VideoReader, numbers: Sequence[int] | None = None
 ) -> Iterator[Any]:
-    """Yield frames of a video in order, by ascending number, or all.
+    """Yield the frames of a video with these ascending numbers, or all of them.
 
-    A reader that has read them all finds later ones without decoding what is before.
+    A reader that has made a full pass seeks to late frames instead of decoding the earlier ones.
     """
     try:
         reader = video if isinstance(video, VideoReader) else VideoReader(video, warn=False)

@@ -11,22 +11,22 @@ from numpy.typing import NDArray
 from components.ops.pixel_coordinates import from_pixel
 
 FITS = ("stretch", "pad", "crop")
-ROOM = 1.25  # side of the square that is cut out around what moves, in its lengths
+ROOM = 1.25  # default side of the square crop around a subject, relative to its length
 
 Array = NDArray[Any]
 Crop = tuple[int, int, int, int]
 
 
 def check_crop(crop: Crop | None, size: tuple[int, int], place: str) -> None:
-    """Refuse a user's crop that does not lie inside the picture.
+    """Refuse a user's crop that does not lie inside the image.
 
     Args:
-        crop: (left, top, width, height) in original pixels; None is fine.
-        size: (width, height) of the picture.
-        place: name of the setting, which begins the error.
+        crop: (left, top, width, height) in original pixels; None passes.
+        size: (width, height) of the image.
+        place: name of the setting, for the error message.
 
     Raises:
-        ValueError: the crop is not a rectangle, or extends beyond the picture.
+        ValueError: the crop is not a rectangle, or extends beyond the image.
     """
     if crop is None:
         return
@@ -37,7 +37,7 @@ def check_crop(crop: Crop | None, size: tuple[int, int], place: str) -> None:
     left, top, w, h = crop
     if left < 0 or top < 0 or left + w > size[0] or top + h > size[1]:
         raise ValueError(
-            f"{place}={crop} (left, top, width, height) extends beyond a picture of {size[0]} x "
+            f"{place}={crop} (left, top, width, height) extends beyond an image of {size[0]} x "
             f"{size[1]} pixels. Keep it inside, or leave it out."
         )
 
@@ -56,32 +56,32 @@ def fit_image(
     Args:
         image: the original, uint8.
         image_size: side of the result in pixels.
-        fit: "stretch" both axes, "pad" the short one with black, or "crop" to the middle of the
+        fit: "stretch" both axes, "pad" the short one with black, or "crop" to the center of the
             long one.
         crop: (left, top, width, height) in original pixels, cut out first.
-        border: what is outside the image: black, or another of OpenCV's borders.
+        border: OpenCV's border mode for pixels outside the image; black by default.
 
     Returns:
-        The resized image, and the affine from original pixels to contract coordinates.
+        The resized image, and the affine from original pixels to normalized coordinates.
     """
     height, width = image.shape[:2]
     left, top, w, h = source_window((width, height), fit, crop)
     right, bottom = left + w, top + h
-    inside = image[max(top, 0) : max(bottom, 0), max(left, 0) : max(right, 0)]
-    if inside.size == 0:
+    region = image[max(top, 0) : max(bottom, 0), max(left, 0) : max(right, 0)]
+    if region.size == 0:
         raise ValueError(
             f"crop={crop} lies outside the image of {width} x {height} pixels. Move it."
         )
-    if inside.shape[:2] != (h, w):
+    if region.shape[:2] != (h, w):
         above, below = max(-top, 0), max(bottom - height, 0)
         before, after = max(-left, 0), max(right - width, 0)
-        inside = cv2.copyMakeBorder(inside, above, below, before, after, border)
+        region = cv2.copyMakeBorder(region, above, below, before, after, border)
     # each axis separately: averaged when shrinking, interpolated when enlarging
     while min(w, h) >= 8 * image_size and not (w % 2 or h % 2):  # 4 times as fast, nearly equal
         w, h = w // 2, h // 2
-        inside = cv2.resize(inside, (w, h), interpolation=cv2.INTER_AREA)
-    smaller = min(w, image_size), min(h, image_size)
-    resized = cv2.resize(inside, smaller, interpolation=cv2.INTER_AREA)
+        region = cv2.resize(region, (w, h), interpolation=cv2.INTER_AREA)
+    reduced_size = min(w, image_size), min(h, image_size)
+    resized = cv2.resize(region, reduced_size, interpolation=cv2.INTER_AREA)
     resized = cv2.resize(resized, (image_size, image_size), interpolation=cv2.INTER_LINEAR)
     return resized, fit_affine((width, height), fit, crop)
 
@@ -97,13 +97,13 @@ def fit_size(size: tuple[int, int], fit: str = "stretch", crop: Crop | None = No
 
     Args:
         size: (width, height) of the original.
-        fit, crop: as of `fit_image`.
+        fit, crop: as in `fit_image`.
     """
     return np.array(source_window(size, fit, crop)[2:], np.float32)
 
 
 def to_normalized(xy: Array, affine: Array) -> Array:
-    """Map points from original pixels, centres at integers, to contract coordinates.
+    """Map points from original pixels, centres at integers, to normalized coordinates.
 
     Shapes: xy (..., 2), affine (2, 3); returns float32 (..., 2).
     """
@@ -111,7 +111,7 @@ def to_normalized(xy: Array, affine: Array) -> Array:
 
 
 def to_pixels(xy: Array, affine: Array) -> Array:
-    """Map points from contract coordinates back to original pixels: the inverse of `to_normalized`.
+    """Map points from normalized coordinates to original pixels; inverts `to_normalized`.
 
     Shapes: xy (..., 2), affine (2, 3); returns float32 (..., 2).
     """
@@ -120,11 +120,11 @@ def to_pixels(xy: Array, affine: Array) -> Array:
 
 
 def source_window(size: tuple[int, int], fit: str, crop: Crop | None) -> Crop:
-    """Return the rectangle (left, top, width, height) that becomes the whole result.
+    """Return the rectangle (left, top, width, height) that `fit_image` resizes.
 
     Args:
         size: (width, height) of the original.
-        fit, crop: as of `fit_image`.
+        fit, crop: as in `fit_image`.
     """
     left, top, w, h = crop or (0, 0, *size)
     if fit == "stretch":

@@ -1,8 +1,8 @@
-"""What video files state about themselves, to notice that frames are missing.
+"""What container formats declare about a video, to notice that frames are missing.
 
-The number of frames in a header is not enough: honest files have fewer. An editor hides frames of
-an .mp4 with an edit list, an .avi repeats frames by empty entries, the sound of an .mkv lasts
-longer than its pictures, and frames of varying duration are counted as if it were constant.
+The frame count in a header is not enough, since intact files can have fewer frames: an edit list
+hides frames of an .mp4, an .avi repeats frames by empty entries, the audio of an .mkv can outlast
+its video, and frames of varying duration are counted as if the rate were constant.
 """
 
 from __future__ import annotations
@@ -15,111 +15,138 @@ from typing import BinaryIO
 
 import numpy as np
 
-END = 2  # frames: decoders keep back one or two at the end of some files
-HOLE = 5.5  # in frame periods: cameras that cannot keep up leave out a few frames
-SOUND = 1.0  # seconds by which the sound of a Matroska file may outlast its pictures
-_UNKNOWN = (0, 2**32 - 1)  # sizes in the .avi of a program that could not go back
+from components.data.media.files import read_signature
+from components.data.media.tiff import TIFF_SIGNATURES
+
+END_SLACK_FRAMES = 2  # decoders withhold one or two frames at the end of some files
+END_SLACK_S = 0.002  # containers round their duration to milliseconds
+MAX_GAP_FRAMES = 5.5  # shorter gaps are frames that a busy camera dropped, not damage
+AUDIO_SLACK_S = 1.0  # by which the audio of a Matroska file may outlast its video
+_UNKNOWN_SIZES = (0, 2**32 - 1)  # in an .avi whose writer could not seek back
 _EBML, _SEGMENT = b"\x1a\x45\xdf\xa3", b"\x18\x53\x80\x67"
-_SOUND_TRACK = re.compile(rb"\x86[\x80-\xff]A_[A-Z]")  # Matroska's element CodecID
+_AUDIO_TRACK = re.compile(rb"\x86[\x80-\xff]A_[A-Z]")  # Matroska's element CodecID
+_FIRST_BOX_TYPES = (b"ftyp", b"moov", b"mdat", b"wide", b"free", b"skip")
+# a start code of H.264, H.265 or MPEG video (0xBA begins a program stream, which has times), an AV1
+# temporal delimiter, or concatenated images
+_RAW_STREAM = re.compile(rb"\0{2,}\x01[^\xba]|\x12\0\x0a|\xff\xd8|\x89PNG")
+# MP4, AVI, Matroska, ASF, FLV, Ogg Theora, MXF, Y4M, an MPEG start code, MPEG-TS and M2TS
+_VIDEO_SIGNATURE = re.compile(
+    rb".{4}(ftyp|moov|mdat)|RIFF.{4}AVI |\x1a\x45\xdf\xa3|\x30\x26\xb2\x75|FLV\x01|OggS.{25}theora"
+    rb"|\x06\x0e\x2b\x34|YUV4MPEG2|\0{2,3}\x01[^\0]|(G.{187}){4}|(.{4}G.{187}){4}",
+    re.DOTALL,
+)
+
+
+def has_video_signature(path: Path) -> bool:
+    """Return whether a file begins like a common video format, whatever its suffix."""
+    return bool(_VIDEO_SIGNATURE.match(read_signature(path, 1024)))
+
+
+def is_raw_stream(path: Path) -> bool:
+    """Return whether a file holds frames without a container, and thus without timestamps."""
+    header = read_signature(path)
+    if header.startswith(TIFF_SIGNATURES):
+        return True
+    return bool(_RAW_STREAM.match(header)) and header[4:8] not in _FIRST_BOX_TYPES
 
 
 def is_truncated(path: Path) -> bool:
-    """Return whether a .avi, .mp4, .mov, .mkv, .webm or .gif does not reach its own end."""
+    """Return whether an .avi, .mp4, .mov, .mkv, .webm or .gif is shorter than it declares."""
     with path.open("rb") as file:
-        head = file.read(4096)
+        header = file.read(4096)
         size = path.stat().st_size
-        if head[:4] == b"GIF8":
+        if header[:4] == b"GIF8":
             file.seek(max(size - 4096, 0))
             return not file.read().rstrip(b"\0").endswith(b";")
-        if head[:4] == b"RIFF":
+        if header[:4] == b"RIFF":
             return _riff_end(file, size) > size + 1  # the last byte may be padding
-        if head[:4] == _EBML:
-            return _segment_end(head) > size
-        return any(end > size for _, _, end in _boxes(file, size))
+        if header[:4] == _EBML:
+            return _segment_end(header) > size
+        return any(end > size for _, _, end in _iter_boxes(file, size))
 
 
 def container_duration(path: Path) -> float | None:
-    """Return the playing time that an .mp4 or .mov states, without what an editor hid."""
+    """Return the seconds that an .mp4 or .mov plays, without the frames that an edit list hides."""
     with path.open("rb") as file:
-        for kind, start, end in _boxes(file, path.stat().st_size):
-            if kind == b"moov":
+        for box_type, start, end in _iter_boxes(file, path.stat().st_size):
+            if box_type == b"moov":
                 file.seek(start)
-                _, found, header = file.read(end - start).partition(b"mvhd")
-                where, form = (20, ">IQ") if header[:1] == b"\1" else (12, ">II")
-                if found and len(header) >= where + struct.calcsize(form):
-                    scale, length = struct.unpack_from(form, header, where)
-                    return length / scale if scale and length else None
+                _, marker, header = file.read(end - start).partition(b"mvhd")
+                offset, layout = (20, ">IQ") if header[:1] == b"\1" else (12, ">II")
+                if marker and len(header) >= offset + struct.calcsize(layout):
+                    timescale, duration = struct.unpack_from(layout, header, offset)
+                    return duration / timescale if timescale and duration else None
     return None
 
 
-def has_missing_frames(path: Path, stated: int, fps: float, times: Sequence[float]) -> bool:
-    """Return whether frames are missing of those that a video states.
+def has_missing_frames(path: Path, expected: int, fps: float, times_ms: Sequence[float]) -> bool:
+    """Return whether fewer frames were decoded than an intact file would have given.
 
     Args:
         path: the file.
-        stated: its number of frames, 0 if unknown.
+        expected: the frame count in its header, 0 if unknown.
         fps: frames per second.
-        times: when each decoded frame is shown, in milliseconds.
+        times_ms: presentation time of each decoded frame.
     """
-    with path.open("rb") as file:
-        head = file.read(2**16)
-    is_gif = head[:4] == b"GIF8"  # its frames are counted, not stated
-    if is_truncated(path) and (is_gif or not stated or len(times) < stated):
-        return True  # else it lacks only an index
-    sound = head[:4] == _EBML and _SOUND_TRACK.search(head)
-    slack = max(END, fps * SOUND) if sound else 0 if is_gif else END
-    if stated - len(times) <= slack:
+    header, decoded = read_signature(path, 2**16), len(times_ms)
+    if header.startswith((b"GIF8", *TIFF_SIGNATURES)):  # their frame counts are exact
+        return decoded < expected or is_truncated(path)
+    if is_truncated(path) and (not expected or decoded < expected):
+        return True  # otherwise only its index is lost
+    has_audio = header[:4] == _EBML and _AUDIO_TRACK.search(header)
+    slack = max(END_SLACK_FRAMES, fps * (AUDIO_SLACK_S if has_audio else END_SLACK_S))
+    if expected - decoded <= slack:
         return False
-    steps = np.diff(times) * fps / 1000  # in frame periods
-    if max(len(times), max(times) * fps / 1000 + 1) < stated - slack:
+    if max(decoded, max(times_ms) * fps / 1000 + 1) < expected - slack:
         return True  # it ends early
-    regular = np.abs(steps - np.round(steps)) < 0.1
-    return bool(regular.mean() > 0.9 and np.max(steps) > HOLE)
+    steps = np.diff(times_ms) * fps / 1000  # in frame periods
+    is_regular = np.abs(steps - np.round(steps)) < 0.1
+    return bool(is_regular.mean() > 0.9 and np.max(steps) > MAX_GAP_FRAMES)
 
 
 def _riff_end(file: BinaryIO, size: int) -> int:
-    """Return where the last RIFF list ends: large files have several."""
+    """Return the offset at which the last RIFF list ends; large files have several."""
     end = 0
     while end < size:
         file.seek(end)
-        kind, length = struct.unpack("<4sI", file.read(8).ljust(8, b"\0"))
-        if kind != b"RIFF" or length in _UNKNOWN:
+        chunk_type, length = struct.unpack("<4sI", file.read(8).ljust(8, b"\0"))
+        if chunk_type != b"RIFF" or length in _UNKNOWN_SIZES:
             break
         end += 8 + length + length % 2
     return end
 
 
-def _segment_end(head: bytes) -> int:
-    """Return where the segment of a Matroska file ends; 0 if it does not say."""
+def _segment_end(header: bytes) -> int:
+    """Return the offset at which the segment of a Matroska file ends; 0 if it does not say."""
     try:
-        length, at = _number(head, 4)
-        if length is None or head[at + length : at + length + 4] != _SEGMENT:
+        length, offset = _read_varint(header, 4)
+        if length is None or header[offset + length : offset + length + 4] != _SEGMENT:
             return 0
-        length, at = _number(head, at + length + 4)
+        length, offset = _read_varint(header, offset + length + 4)
     except IndexError:
         return 0
-    return 0 if length is None else at + length
+    return 0 if length is None else offset + length
 
 
-def _number(data: bytes, at: int) -> tuple[int | None, int]:
-    """Return Matroska's variable-length number, None for unknown, and where it ends."""
-    length = 9 - data[at].bit_length()
-    value = int.from_bytes(data[at : at + length], "big") & (most := 2 ** (7 * length) - 1)
-    return None if value == most else value, at + length
+def _read_varint(data: bytes, offset: int) -> tuple[int | None, int]:
+    """Return Matroska's variable-length integer, None for "unknown", and the offset after it."""
+    length = 9 - data[offset].bit_length()
+    mask = 2 ** (7 * length) - 1
+    value = int.from_bytes(data[offset : offset + length], "big") & mask
+    return None if value == mask else value, offset + length
 
 
-def _boxes(file: BinaryIO, size: int) -> Iterator[tuple[bytes, int, int]]:
-    """Yield kind, start and end of the outermost boxes of an .mp4 or .mov; none of other files."""
-    at = 0
-    while at + 8 <= size:
-        file.seek(at)
-        head = file.read(16).ljust(16, b"\0")
-        length, kind, long = struct.unpack(">I4sQ", head)
-        if not at and kind not in (b"ftyp", b"moov", b"mdat", b"wide", b"free", b"skip"):
+def _iter_boxes(file: BinaryIO, size: int) -> Iterator[tuple[bytes, int, int]]:
+    """Yield type, start and end of the top-level boxes of an .mp4 or .mov; none of other files."""
+    offset = 0
+    while offset + 8 <= size:
+        file.seek(offset)
+        length, box_type, large_length = struct.unpack(">I4sQ", file.read(16).ljust(16, b"\0"))
+        if not offset and box_type not in _FIRST_BOX_TYPES:
             return
-        skipped = 16 if length == 1 else 8
-        length = {0: size - at, 1: long}.get(length, length)
-        if length < skipped:
+        header_size = 16 if length == 1 else 8
+        length = {0: size - offset, 1: large_length}.get(length, length)
+        if length < header_size:
             return
-        yield kind, at + skipped, at + length
-        at += length
+        yield box_type, offset + header_size, offset + length
+        offset += length

@@ -247,7 +247,7 @@ class Crop(NamedTuple):
 
     start: int
     boxes: Array
-    things: list[Blob | None] | None = None
+    blobs: list[Blob | None] | None = None
 
 
 class AutocropResult(NamedTuple):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
@@ -14,10 +15,27 @@ from numpy.typing import NDArray
 
 from components.data.formats.csv_tables import read_rows
 from components.data.formats.text import native_name
-from components.data.media import video
+from components.data.media.files import (
+    check_readable,
+    is_image,
+    is_still_image,
+    is_video,
+    natural_sort_key,
+)
+from components.data.media.images import image_size, read_frame, read_image
+from components.data.media.video import VideoReader
+from components.data.media.video_container import has_video_signature
 from registry.errors import ConfigError
+from registry.raw import RawClip
 
 Array = NDArray[Any]
+
+MAX_LISTED_FILES = 20  # per suffix
+# audio, photographs, cameras' previews and incomplete copies, which use the containers of videos
+NOT_RECORDING_SUFFIXES = (
+    *(".m4a", ".mka", ".wma", ".heic", ".heif", ".avif", ".cr3"),
+    *(".lrv", ".lrf", ".part", ".crdownload", ".bak"),
+)
 
 
 @dataclass(eq=False)
@@ -28,16 +46,18 @@ class Clip:
         name: path of the clip below the root, without suffix.
         paths: one image per frame, or the one file.
         strip: the file is one image that holds all frames side by side, each square.
+        force_video: the file is a video, whatever its suffix.
     """
 
     name: str
     paths: list[Path]
     strip: bool = False
+    force_video: bool = False
 
     def __post_init__(self) -> None:
         self.reader = None
-        if not self.strip and video.is_video(self.paths[0]):
-            self.reader = video.VideoReader(self.paths[0])
+        if self.force_video or (not self.strip and is_video(self.paths[0])):
+            self.reader = VideoReader(self.paths[0])
         self._size: tuple[int, int] | None = None
 
     @property
@@ -52,10 +72,10 @@ class Clip:
             OSError: a file is empty or cannot be decoded.
             ValueError: a strip is not a row of square frames.
         """
-        if self.reader is not None:  # its length would be counted
+        if self.reader is not None:
             yield from self.reader
         elif self.strip:
-            image = video.read_image(self.paths[0])
+            image = read_image(self.paths[0])
             height, width = image.shape[:2]
             if width % height:
                 raise ValueError(
@@ -64,21 +84,21 @@ class Clip:
                 )
             yield from np.split(image, width // height, axis=1)
         else:
-            yield from map(video.read_image, self.paths)
+            yield from map(read_frame, self.paths)
 
     def read(self, t: int) -> Array:
         """Return frame `t`, (H, W, 3) uint8 RGB."""
-        if self.reader is not None:  # its length would be counted
+        if self.reader is not None:
             return self.reader.read(t)
         if self.strip:
-            image = video.read_image(self.paths[0])
+            image = read_image(self.paths[0])
             return image[:, t * len(image) : (t + 1) * len(image)]
-        return video.read_image(self.paths[t])
+        return read_frame(self.paths[t])
 
     def size(self, t: int) -> tuple[int, int]:
         """Return (width, height) of frame `t`, decoding at most one frame per clip."""
         if not self.one_file:
-            return video.image_size(self.paths[t])
+            return image_size(self.paths[t])
         if self._size is None:
             height, width = next(self.frames()).shape[:2]
             self._size = width, height
@@ -89,50 +109,109 @@ class Clip:
         return self.paths[0].with_suffix("") / f"{t:06d}" if self.one_file else self.paths[t]
 
 
-def find_clips(root: Path, strip: bool = False) -> list[Clip]:
+@dataclass(frozen=True, eq=False)
+class RecordedClip(RawClip):
+    """A `RawClip` that is cut from a user's recording.
+
+    Args:
+        reader: the video, whose timestamps are stored with the clip; None for a folder of frames.
+    """
+
+    reader: VideoReader | None = None
+
+
+def find_clips(root: Path, strip: bool = False, skipped: list[Path] | None = None) -> list[Clip]:
     """Return the clips at `root` in natural order.
 
     A file is one clip. Within a folder, every folder that holds images (including the root) and
-    every video is a clip; with `strip`, every image is one. Hidden files and folders are skipped.
+    every video is a clip. Hidden files and folders are ignored.
+
+    Args:
+        root: a file or a folder.
+        strip: every image is a clip, with its frames side by side.
+        skipped: if given, files with other suffixes are examined too: those that begin like a
+            video are clips, and the rest are appended to this list.
 
     Raises:
         FileNotFoundError: no image or video was found.
     """
     if root.is_file():
-        return [Clip(root.stem, [root], strip)]
+        is_other = not strip and not is_image(root) and not is_still_image(check_readable(root))
+        return [Clip(root.stem, [root], strip, force_video=is_other)]
     clips = []
-    for folder, folders, files in os.walk(root, followlinks=True):
-        folders[:] = [name for name in folders if not name.startswith(".")]
-        paths = [Path(folder, file) for file in files]
-        images = sorted(filter(video.is_image, paths), key=video.natural_sort_key)
-        if images and not strip:
+    for folder, subfolders, files in os.walk(root, followlinks=True):
+        subfolders[:] = [name for name in subfolders if not name.startswith(".")]
+        images = []
+        for path in (Path(folder, file) for file in sorted(files) if not file.startswith(".")):
+            is_image_file = is_image(path)
+            if is_image_file and not strip:
+                images.append(path)
+            elif is_image_file or (not strip and _is_recording(path, skipped is not None)):
+                name = path.relative_to(root).with_suffix("").as_posix()
+                clips.append(Clip(name, [path], strip, force_video=not strip))
+            elif skipped is not None:
+                skipped.append(path)
+        if images:
             name = Path(folder).relative_to(root).as_posix()
+            images.sort(key=natural_sort_key)
             clips.append(Clip(root.resolve().name if name == "." else name, images))
-        for path in images if strip else filter(video.is_video, paths):
-            clips.append(Clip(path.relative_to(root).with_suffix("").as_posix(), [path], strip))
     if not clips:
+        detail = f" {describe_skipped(skipped)[0]}" if skipped else ""
         raise FileNotFoundError(
             f"no image or video in folder '{root}' or below. Set root= to a "
-            "folder of images, a folder of clips, or a video file."
+            f"folder of images, a folder of clips, or a video file.{detail}"
         )
-    return sorted(clips, key=lambda clip: video.natural_sort_key(clip.name))
+    return sorted(clips, key=lambda clip: natural_sort_key(clip.name))
+
+
+def _is_recording(path: Path, examine_content: bool) -> bool:
+    if is_video(path):
+        return True
+    if not examine_content or path.suffix.lower() in NOT_RECORDING_SUFFIXES or not path.is_file():
+        return False
+    with contextlib.suppress(OSError):
+        return has_video_signature(path)
+    return False
+
+
+def describe_skipped(paths: Sequence[Path]) -> list[str]:
+    """Return notes that name the files which `find_clips` skipped, one note per suffix."""
+    by_suffix = defaultdict(list)
+    for path in sorted(paths, key=natural_sort_key):
+        by_suffix[path.suffix.lower()].append(f"'{path}'")
+    notes = []
+    for suffix, names in by_suffix.items():
+        listing = ", ".join(names[:MAX_LISTED_FILES])
+        if len(names) > MAX_LISTED_FILES:
+            listing += f" and {len(names) - MAX_LISTED_FILES} more {suffix or 'such'} files"
+        notes.append(f"Skipped, as not recognized as an image or a video: {listing}.")
+    return notes
 
 
 def make_names_unique(clips: Sequence[Clip]) -> None:
-    """Put folders before the names of clips that would have the same one.
+    """Distinguish clips of the same name by their parent folders or, within one, by their suffix.
 
     Raises:
         ConfigError: a clip is given twice.
     """
-    paths = [clip.paths[0] if clip.one_file else clip.paths[0].parent for clip in clips]
-    parts, depth = [path.absolute().with_suffix("").parts for path in paths], 1
-    while repeated := [k for k, n in Counter(clip.name for clip in clips).items() if n > 1]:
+    paths = [
+        (clip.paths[0] if clip.one_file else clip.paths[0].parent).absolute() for clip in clips
+    ]
+    stems = Counter(path.with_suffix("") if path.name else path for path in set(paths))
+    all_parts = []
+    for clip, path in zip(clips, paths):
+        stem = path.with_suffix("") if path.name else path
+        if stems[stem] > 1 and clip.one_file:
+            clip.name += path.suffix
+        all_parts.append((path if stems[stem] > 1 else stem).parts)
+    depth = 1
+    while repeated := {name for name, n in Counter(clip.name for clip in clips).items() if n > 1}:
         depth += 1
-        for clip, own in zip(clips, parts):
+        for clip, parts in zip(clips, all_parts):
             if clip.name in repeated:
-                if depth > len(own):
+                if depth > len(parts):
                     raise ConfigError(f"'{clip.paths[0]}' is given twice.")
-                clip.name = "/".join(own[-depth:])
+                clip.name = "/".join(parts[-depth:])
 
 
 def clips_from_table(root: Path, table: str, columns: tuple[str, ...]) -> list[Clip]:
@@ -142,11 +221,13 @@ def clips_from_table(root: Path, table: str, columns: tuple[str, ...]) -> list[C
         ValueError: the table lacks a column.
     """
     groups = defaultdict(list)
-    head, *rows = read_rows(table)
-    if missing := {"file", *columns} - set(head):
+    header, *rows = read_rows(table)
+    if missing := {"file", *columns} - set(header):
         raise ValueError(f"'{table}' has no column {', '.join(sorted(missing))}.")
-    at = [head.index(column) for column in columns]
+    indices = [header.index(column) for column in columns]
     for row in rows:
-        groups["/".join(row[i] for i in at)].append(root / native_name(row[head.index("file")]))
-    names = sorted(groups, key=video.natural_sort_key)
-    return [Clip(name, sorted(groups[name], key=video.natural_sort_key)) for name in names]
+        groups["/".join(row[i] for i in indices)].append(
+            root / native_name(row[header.index("file")])
+        )
+    names = sorted(groups, key=natural_sort_key)
+    return [Clip(name, sorted(groups[name], key=natural_sort_key)) for name in names]

@@ -1,47 +1,58 @@
-"""Contact sheets of a prepared set: what the model will see, to look at before training."""
+"""Contact sheets of a prepared set: a preview of the crops, to inspect before training."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
 from pathlib import Path
 
+import cv2
 import numpy as np
 
 from components.data.store.reader import FrameStore
 from components.ops.pixel_coordinates import to_pixel
 from components.visualization.draw import draw_landmarks, title_strip, write_png
 
-COLUMNS, ROWS, SIDE = 8, 4, 128
-CLIPS = 20  # sheets of the longest clips
+NUM_COLUMNS, NUM_ROWS = 8, 4
+TILE_SIZE = 128  # pixels
+MAX_SHEETS = 20
 
 
 def write_contact_sheets(root: str | Path) -> list[Path]:
-    """Write ``sheets/<clip>.png`` for the longest clips of a set: frames, evenly spaced in time.
+    """Write ``sheets/<clip>.png`` for the longest clips of a set, with evenly spaced frames.
 
-    Keypoints are drawn where they are known.
+    Frames have the aspect ratio of the recording. Keypoints are drawn where they are annotated.
     """
-    found = FrameStore(root, SIDE)
-    longest = np.sort(np.argsort(-found.lengths, kind="stable")[:CLIPS])
-    written = []
+    store = FrameStore(root, TILE_SIZE)
+    longest = np.sort(np.argsort(-store.lengths, kind="stable")[:MAX_SHEETS])
+    paths = []
     for clip in longest.tolist():
-        name = found.name(clip)
-        frames = np.unique(np.linspace(0, found.lengths[clip] - 1, COLUMNS * ROWS).round())
-        images = list(_images(found, clip, frames.astype(int)))
-        images += [np.full((SIDE, SIDE, 3), 255, np.uint8)] * (-len(images) % COLUMNS)
-        rows = [np.hstack(images[at : at + COLUMNS]) for at in range(0, len(images), COLUMNS)]
-        title = title_strip(f"{name}: {found.lengths[clip]} frames", COLUMNS * SIDE)
-        file = re.sub(r"[^\w.-]+", "_", name)
-        written.append(Path(root, "sheets", f"{file}.png"))
-        write_png(written[-1], np.vstack([title, *rows]))
-    return written
+        name, length = store.name(clip), store.lengths[clip]
+        frames = np.unique(np.linspace(0, length - 1, NUM_COLUMNS * NUM_ROWS).round())
+        tiles = [_draw_tile(store, clip, int(t)) for t in frames]
+        tiles += [_blank_tile()] * (-len(tiles) % NUM_COLUMNS)
+        rows = [np.hstack(tiles[i : i + NUM_COLUMNS]) for i in range(0, len(tiles), NUM_COLUMNS)]
+        title = title_strip(f"{name}: {length} frames", NUM_COLUMNS * TILE_SIZE)
+        stem = re.sub(r"[^\w.-]+", "_", name)
+        paths.append(Path(root, "sheets", f"{stem}.png"))
+        write_png(paths[-1], np.vstack([title, *rows]))
+    return paths
 
 
-def _images(found: FrameStore, clip: int, frames: np.ndarray) -> Iterator[np.ndarray]:
-    for t in frames.tolist():
-        image = found.image(clip, t)
-        xy, there = found.points(clip, t)
-        if there.any():
-            edges = found.edges if there.all() else ()
-            image = draw_landmarks(image, to_pixel(xy[there], SIDE), edges)
-        yield image
+def _blank_tile() -> np.ndarray:
+    return np.full((TILE_SIZE, TILE_SIZE, 3), 255, np.uint8)
+
+
+def _draw_tile(store: FrameStore, clip: int, t: int) -> np.ndarray:
+    """Return a frame with its keypoints, unstretched and centered on a white square."""
+    original_size = store.size(clip, t)
+    size = np.maximum(np.rint(TILE_SIZE * original_size / original_size.max()), 1).astype(int)
+    width, height = size.tolist()
+    left, top = (TILE_SIZE - width) // 2, (TILE_SIZE - height) // 2
+    image = cv2.resize(store.image(clip, t), (width, height), interpolation=cv2.INTER_AREA)
+    tile = _blank_tile()
+    tile[top : top + height, left : left + width] = image
+    xy, annotated = store.points(clip, t)
+    if annotated.any():
+        edges = store.edges if annotated.all() else ()
+        tile = draw_landmarks(tile, to_pixel(xy[annotated], size) + np.array([left, top]), edges)
+    return tile

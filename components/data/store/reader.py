@@ -1,18 +1,20 @@
 """The prepared format: all frames of a data set as small images in one SQLite file.
 
-A prepared set is a folder with ``frames.sqlite``; any SQLite program shows what is in it::
+A prepared set is a folder with ``frames.sqlite``; any SQLite client can show its tables::
 
     about   key, value            JSON: format, reader, options, names, edges, ..., "complete" last
     clips   number, name, split, identity, file, first, frames
     frames  number, name, left, top, width, height, image, checksum, points
     skipped name, reason          what could not be read, or was left out
-    scenes  clip, width, height, image   the empty scene behind what moves, if it is known
+    scenes  clip, width, height, image   the static background, if it is known
+    sizes   clip, width, height   of the original frames, if they all have one size
+    timestamps  file, seconds     of all frames of a video that has times; little-endian float64
 
 Frames of a clip have consecutive numbers from ``first`` on. ``image`` is a square JPEG or PNG that
-shows the rectangle (left, top, width, height) of the original picture, ``checksum`` its CRC-32;
-``points`` is JSON, a row [x, y, flag] per keypoint in pixels of the original picture, centres at
+shows the rectangle (left, top, width, height) of the original image, ``checksum`` its CRC-32;
+``points`` is JSON, a row [x, y, flag] per keypoint in pixels of the original image, centres at
 integers, with COCO's flags, or NULL where nothing is annotated. Sets of poses have no images. A
-scene's image is a small picture of the whole original, which has this width and height.
+scene's image shows the whole original frame, downscaled from this width and height.
 """
 
 from __future__ import annotations
@@ -21,7 +23,7 @@ import contextlib
 import json
 import os
 import sqlite3
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -33,8 +35,9 @@ from numpy.typing import NDArray
 from components.data.formats.annotations import MISSING, Annotations, make_annotations
 from components.data.formats.penn_300w import flip_pairs_from_names
 from components.data.formats.pose_files import read_annotations
+from components.data.media.images import read_frame
 from components.data.media.resize import ROOM, Crop, fit_affine, fit_image, to_normalized
-from components.data.media.video import VideoReader, read_image
+from components.data.media.video import VideoReader
 from components.data.motion.background import Background
 from components.data.sources.file_frames import match_annotation_rows
 from registry.roles import READERS
@@ -42,18 +45,21 @@ from registry.roles import READERS
 Array = NDArray[Any]
 
 FILE = "frames.sqlite"
-FORMAT = 1
-FOLLOWING = ("video", "deeplabcut")  # readers that crop to what moves
-RIMS = 0.01  # of the animal: what differs beside hidden neighbours; 5 % or more if it moved
-FINEST = 2048  # pixels, of the side
-ALIKE = 6  # levels of brightness; 3 at most in the same frame, 12 or more if something moved
-KEPT = 256 * 2**20  # bytes of decoded images that are kept in memory, if all of them fit
-# apart from the others, because sets that were prepared before it existed can still grow
-SCENES = (
+FORMAT_VERSION = 1
+AUTOCROP_READERS = ("video", "deeplabcut")
+MAX_DETAIL_SIZE = 2048  # pixels per side
+MATCH_THRESHOLD = 6  # grey levels; the same frame differs by up to 3, a moved subject by 12 or more
+# of the foreground; the rims of masked neighbours stay below it, and motion changes 5 % or more
+MAX_CHANGED_FRACTION = 0.01
+MAX_CACHE_BYTES = 256 * 2**20  # decoded images are cached only if all of them fit
+# Sets of earlier versions lack these tables, and get them when they are extended.
+OPTIONAL_TABLES = (
     "CREATE TABLE IF NOT EXISTS scenes "
-    "(clip INTEGER PRIMARY KEY, width INTEGER, height INTEGER, image BLOB)"
+    "(clip INTEGER PRIMARY KEY, width INTEGER, height INTEGER, image BLOB)",
+    "CREATE TABLE IF NOT EXISTS sizes (clip INTEGER PRIMARY KEY, width INTEGER, height INTEGER)",
+    "CREATE TABLE IF NOT EXISTS timestamps (file TEXT PRIMARY KEY, seconds BLOB)",
 )
-INCOMPLETE = (
+INCOMPLETE_MESSAGE = (
     "'{}' is not complete: its preparation was interrupted. Run the same command again to continue."
 )
 TABLES = """
@@ -73,7 +79,7 @@ def is_prepared(root: str | os.PathLike[str]) -> bool:
 
 
 def prepare_hint(root: str | os.PathLike[str]) -> str:
-    """Return the command that makes a set that is missing, or '' if its name says nothing."""
+    """Return the command that prepares a missing set; '' if its name is not that of a reader."""
     name = Path(root).name
     if f"readers/{name}" not in READERS.names():
         return ""
@@ -92,19 +98,21 @@ def connect(root: str | os.PathLike[str]) -> sqlite3.Connection:
     """
     path = Path(root, FILE).absolute()
     try:
-        # read-only; a server's threads take turns
+        # read-only; a server's threads share the connection
         uri = f"{path.as_uri()}?mode=ro"
         database = sqlite3.connect(uri, uri=True, check_same_thread=False)
-        [found] = database.execute("SELECT value FROM about WHERE key = 'format'").fetchone() or [0]
+        row = database.execute("SELECT value FROM about WHERE key = 'format'").fetchone()
     except sqlite3.OperationalError as error:
         if path.with_name(f"{FILE}-journal").exists():
-            raise ValueError(INCOMPLETE.format(root)) from error
+            raise ValueError(INCOMPLETE_MESSAGE.format(root)) from error
         raise OSError(f"'{path}' cannot be read: {error}.") from error
     except sqlite3.DatabaseError as error:
         raise ValueError(f"'{path}' is damaged ({error}). Prepare the set again.") from error
-    if int(found) != FORMAT:
+    version = row[0] if row else 0
+    if int(version) != FORMAT_VERSION:
         raise ValueError(
-            f"'{path}' has format {found}, this version reads {FORMAT}. Prepare the set again."
+            f"'{path}' has format {version}, this version reads {FORMAT_VERSION}. "
+            "Prepare the set again."
         )
     return database
 
@@ -113,7 +121,7 @@ class FrameStore:
     """Frames of the clips of a prepared set that pass the filters.
 
     Opens in constant time per clip and holds 12 bytes per clip; images, names and points are read
-    when they are asked for.
+    on demand.
 
     Args:
         root: the folder.
@@ -121,11 +129,11 @@ class FrameStore:
         split: keep the clips of this split, or of these; all if None.
         include: keep clips whose name matches one of these patterns, or all.
         exclude: drop clips whose name matches one of these patterns.
-        annotations: file of keypoints, in original pixels, that count instead of those in the set;
+        annotations: file of keypoints, in original pixels, that replace those in the set;
             its images are named ``<clip>/<frame>``.
 
     Attributes:
-        about: what is recorded about the set, by key.
+        about: the set's metadata, by key.
         lengths: (C,) number of frames of each clip.
 
     Raises:
@@ -146,33 +154,33 @@ class FrameStore:
         self.root, self.image_size = Path(root), image_size
         self._database: sqlite3.Connection | None = None
         self._pid = -1
-        self._kept: dict[int, Array] = {}  # images by number
-        self._answers: dict[tuple[str, int], tuple[Any, ...]] = {}  # their names, crops, points
-        rows = self._rows("SELECT key, value FROM about")
+        self._image_cache: dict[int, Array] = {}  # images by number
+        self._row_cache: dict[tuple[str, int], tuple[Any, ...]] = {}  # their names, crops, points
+        rows = self._query("SELECT key, value FROM about")
         self.about: dict[str, Any] = {key: json.loads(value) for key, value in rows}
         if not self.about.get("complete"):
-            raise ValueError(INCOMPLETE.format(root))
+            raise ValueError(INCOMPLETE_MESSAGE.format(root))
         self.keypoint_names = tuple(self.about["names"])
         self.edges = tuple((a, b) for a, b in self.about["edges"])
-        stated = tuple((a, b) for a, b in self.about["flip_pairs"])
-        self.flip_pairs = stated or flip_pairs_from_names(self.keypoint_names)
-        chosen, values = ["1"], list[str]()
+        flip_pairs = tuple((a, b) for a, b in self.about["flip_pairs"])
+        self.flip_pairs = flip_pairs or flip_pairs_from_names(self.keypoint_names)
+        conditions, values = ["1"], list[str]()
         if split is not None:
             splits = [split] if isinstance(split, str) else list(split)
-            chosen.append(f"split IN ({', '.join('?' * len(splits))})")
+            conditions.append(f"split IN ({', '.join('?' * len(splits))})")
             values += splits
         for patterns, negated in ((include, ""), (exclude, "NOT ")):
             if patterns:
-                chosen.append(f"{negated}({' OR '.join(['name GLOB ?'] * len(patterns))})")
+                conditions.append(f"{negated}({' OR '.join(['name GLOB ?'] * len(patterns))})")
                 values += [pattern.replace("[!", "[^") for pattern in patterns]
-        found = self._rows(
-            f"SELECT number, first, frames FROM clips WHERE {' AND '.join(chosen)} ORDER BY number",
+        clips = self._query(
+            f"SELECT number, first, frames FROM clips WHERE {' AND '.join(conditions)} ORDER BY number",
             values,
         )
-        kind = np.dtype([("number", "u4"), ("first", "i8"), ("frames", "u4")])
-        self._clips = np.fromiter(found, kind)
+        dtype = np.dtype([("number", "u4"), ("first", "i8"), ("frames", "u4")])
+        self._clips = np.fromiter(clips, dtype)
         if not len(self._clips):
-            splits = [repr(s) for (s,) in self._rows("SELECT DISTINCT split FROM clips")]
+            splits = [repr(s) for (s,) in self._query("SELECT DISTINCT split FROM clips")]
             raise ValueError(
                 f"no clip of '{root}' has split={split!r}, include={tuple(include)} and "
                 f"exclude={tuple(exclude)}. Its splits are {', '.join(splits)}."
@@ -183,35 +191,37 @@ class FrameStore:
             self._annotate(annotations)
 
     def _annotate(self, file: str) -> None:
-        """Read keypoints from a file; its rows by number of the frame."""
+        """Read keypoints from a file, and map frame numbers to its rows."""
         labels, paths = read_annotations(file), []
         numbers: list[int] = []
         for clip, name in zip(self._clips.tolist(), self.names()):
             first = clip[1]
-            rows = self._rows(
+            rows = self._query(
                 "SELECT number, name FROM frames WHERE number BETWEEN ? AND ?",
                 (first, first + clip[2] - 1),
             )
             for number, frame in rows:
                 numbers.append(number)
                 paths.append(self.root / name / frame)
-        rows_by_place = match_annotation_rows(
+        rows_by_index = match_annotation_rows(
             labels, file, paths, [self.root], str(self.root), everything=True
         )
-        self._labels = labels, {numbers[at]: row for at, row in rows_by_place.items()}
+        self._labels = labels, {numbers[index]: row for index, row in rows_by_index.items()}
         self.keypoint_names, self.edges = labels.names, labels.edges
         self.flip_pairs = flip_pairs_from_names(labels.names)
 
     @property
     def room(self) -> float | None:
-        """Side of the squares around what moves, in its lengths; None if it was not cropped so."""
+        """Side of the crops relative to the subject's length; None without autocropping."""
         options: dict[str, Any] = self.about.get("options", {})
-        if self.about.get("reader") not in FOLLOWING or not options.get("follow", True):
+        # options are stored as they were given, possibly under their former names
+        is_autocropped = options.get("autocrop", options.get("follow", True))
+        if self.about.get("reader") not in AUTOCROP_READERS or not is_autocropped:
             return None
-        return float(options.get("room", ROOM))
+        return float(options.get("crop_scale", options.get("room", ROOM)))
 
     def __getstate__(self) -> dict[str, Any]:
-        return {**self.__dict__, "_database": None, "_kept": {}, "_answers": {}}
+        return {**self.__dict__, "_database": None, "_image_cache": {}, "_row_cache": {}}
 
     def __del__(self) -> None:
         database = getattr(self, "_database", None)
@@ -219,145 +229,174 @@ class FrameStore:
             database.close()
 
     def keep(self, clips: Array) -> None:
-        """Use only these clips from now on, given by position."""
+        """Restrict the store to the clips at these positions."""
         self._clips, self.lengths = self._clips[clips], self.lengths[clips]
 
-    def _rows(self, query: str, values: Sequence[Any] = ()) -> Iterator[tuple[Any, ...]]:
+    def _query(self, query: str, values: Sequence[Any] = ()) -> Iterator[tuple[Any, ...]]:
         if self._database is None or self._pid != os.getpid():  # not shared after a fork
             self._database, self._pid = connect(self.root), os.getpid()
         return self._database.execute(query, values)
 
-    def _one(self, columns: str, clip: int, t: int) -> tuple[Any, ...]:
+    def _frame_row(self, columns: str, clip: int, t: int) -> tuple[Any, ...]:
         number = int(self._clips["first"][clip]) + t
-        return self._row(f"SELECT {columns} FROM frames WHERE number = ?", number)
+        return self._cached_row(f"SELECT {columns} FROM frames WHERE number = ?", number)
 
-    def _row(self, query: str, number: int) -> tuple[Any, ...]:
-        """Return one row; of a small set only once, as asking takes longer than copying a frame."""
-        if (row := self._answers.get((query, number))) is None:
-            row = next(self._rows(query, (number,)))
-            if self._few:
-                self._answers[query, number] = row
+    def _cached_row(self, query: str, number: int) -> tuple[Any, ...]:
+        """Return one row; cached for small sets, as a query takes longer than copying a frame."""
+        if (row := self._row_cache.get((query, number))) is None:
+            row = next(self._query(query, (number,)))
+            if self._fits_cache:
+                self._row_cache[query, number] = row
         return row
 
     def name(self, clip: int) -> str:
         """Return the name of a clip."""
         number = int(self._clips["number"][clip])
-        return str(self._row("SELECT name FROM clips WHERE number = ?", number)[0])
+        return str(self._cached_row("SELECT name FROM clips WHERE number = ?", number)[0])
 
     def names(self) -> list[str]:
         """Return the names of all clips."""
-        kept = set(self._clips["number"].tolist())
-        rows = self._rows("SELECT number, name FROM clips ORDER BY number")
-        return [name for number, name in rows if number in kept]
+        selected = set(self._clips["number"].tolist())
+        rows = self._query("SELECT number, name FROM clips ORDER BY number")
+        return [name for number, name in rows if number in selected]
 
     def file(self, clip: int) -> str:
         """Return the path of the recording that a clip was cut from."""
         number = int(self._clips["number"][clip])
-        return str(next(self._rows("SELECT file FROM clips WHERE number = ?", (number,)))[0])
+        return str(next(self._query("SELECT file FROM clips WHERE number = ?", (number,)))[0])
 
     def identities(self) -> list[str]:
-        """Return who or what is seen in each clip; the empty string if that is unknown."""
-        kept = set(self._clips["number"].tolist())
-        rows = self._rows("SELECT number, identity FROM clips ORDER BY number")
-        return [identity or "" for number, identity in rows if number in kept]
+        """Return the identity of each clip's subject; the empty string if that is unknown."""
+        selected = set(self._clips["number"].tolist())
+        rows = self._query("SELECT number, identity FROM clips ORDER BY number")
+        return [identity or "" for number, identity in rows if number in selected]
 
     def frame_name(self, clip: int, t: int) -> str:
         """Return the name of a frame within its clip."""
-        return str(self._one("name", clip, t)[0])
+        return str(self._frame_row("name", clip, t)[0])
 
     def image(self, clip: int, t: int) -> Array:
         """Return a frame (image_size, image_size, 3), uint8 RGB."""
         number = int(self._clips["first"][clip]) + t
-        if number not in self._kept:
-            image = self._stored(clip, t)
+        if number not in self._image_cache:
+            image = self._decode(clip, t)
             if len(image) != self.image_size:
                 image = fit_image(image, self.image_size)[0]
-            if not self._few:
+            if not self._fits_cache:
                 return image
-            self._kept[number] = image
-        return self._kept[number].copy()
+            self._image_cache[number] = image
+        return self._image_cache[number].copy()
 
     def detailed(self, clip: int, t: int) -> Array:
-        """Return a frame as its recording shows it, or as `image` does if that is not there.
+        """Return a frame at the resolution of its recording; as `image` if that is unavailable.
 
-        Of the frames that were sought in a video, it is the one in which what is not background
-        looks most as in the stored one. Where that hides other animals, so does this.
+        Seeking in a video is inexact, so this takes the candidate whose foreground matches the
+        stored frame best. Other animals that are masked in the stored frame are masked here too.
 
         Returns:
-            (S, S, 3) with S from ``image_size`` to `FINEST`, uint8 RGB.
+            (S, S, 3) with S from ``image_size`` to `MAX_DETAIL_SIZE`, uint8 RGB.
         """
-        stored, window, name = self._stored(clip, t), self.window(clip, t), self.frame_name(clip, t)
-        file, side = Path(self.file(clip)), min(max(self.image_size, *window[2:]), FINEST)
+        stored = self._decode(clip, t)
+        window, name, file = self.window(clip, t), self.frame_name(clip, t), Path(self.file(clip))
+        side = min(max(self.image_size, *window[2:]), MAX_DETAIL_SIZE)
         half = max(len(stored) // 2, 1)
 
-        def small(image: Array) -> Array:
-            return cv2.resize(image, (half, half), interpolation=cv2.INTER_AREA).astype(np.float32)
+        def difference_to_stored(image: Array) -> Array:
+            first, second = (
+                cv2.resize(each, (half, half), interpolation=cv2.INTER_AREA).astype(np.float32)
+                for each in (image, stored)
+            )
+            return np.abs(first - second)
 
-        figure, scene = np.ones((half, half), bool), self.scene(clip)
-        if scene is not None:
-            empty = scene.behind(stored, np.array(window))
-            figure = np.abs(small(stored) - small(empty)).max(axis=2) > ALIKE
-            figure |= not figure.any()
-        best, least = self.image(clip, t), RIMS * figure.sum()
+        foreground, background = np.ones((half, half), bool), self.scene(clip)
+        if background is not None:
+            difference = difference_to_stored(background.behind(stored, np.array(window)))
+            foreground = difference.max(axis=2) > MATCH_THRESHOLD
+            foreground |= not foreground.any()
+        best, min_changed = self.image(clip, t), MAX_CHANGED_FRACTION * foreground.sum()
         with contextlib.suppress(OSError, ValueError):
-            picture = file / name
-            for frame in (
-                [read_image(picture)] if picture.is_file() else VideoReader(file).guesses(int(name))
-            ):
-                found = fit_image(frame, side, crop=window, border=cv2.BORDER_REPLICATE)[0]
-                apart = cv2.blur(np.abs(small(found) - small(stored)), (3, 3)).max(axis=2) >= ALIKE
-                if (moved := (apart & figure).sum()) < least:
-                    hidden = cv2.resize(apart.astype(np.uint8), (side, side)) > 0
-                    best = np.where(hidden[..., None], cv2.resize(stored, (side, side)), found)
-                    least = moved
-                if not moved:
+            if (file / name).is_file():
+                candidates: Iterable[Array] = [read_frame(file / name)]
+            else:
+                candidates = VideoReader(file).iter_candidates(int(name))
+            for frame in candidates:
+                crop = fit_image(frame, side, crop=window, border=cv2.BORDER_REPLICATE)[0]
+                changed = (
+                    cv2.blur(difference_to_stored(crop), (3, 3)).max(axis=2) >= MATCH_THRESHOLD
+                )
+                num_changed = (changed & foreground).sum()
+                if num_changed < min_changed:
+                    masked = cv2.resize(changed.astype(np.uint8), (side, side)) > 0
+                    best = np.where(masked[..., None], cv2.resize(stored, (side, side)), crop)
+                    min_changed = num_changed
+                if not num_changed:
                     break
         return best
 
     @cached_property
-    def _few(self) -> bool:
-        """Whether all images fit into the memory that is set aside for them."""
-        return 0 < int(self.lengths.sum()) * 3 * self.image_size**2 <= KEPT
+    def _fits_cache(self) -> bool:
+        """Whether all decoded images fit into `MAX_CACHE_BYTES`."""
+        return 0 < int(self.lengths.sum()) * 3 * self.image_size**2 <= MAX_CACHE_BYTES
 
-    def _stored(self, clip: int, t: int) -> Array:
+    def _decode(self, clip: int, t: int) -> Array:
         number = int(self._clips["first"][clip]) + t
-        [data] = next(self._rows("SELECT image FROM frames WHERE number = ?", (number,)))
+        [data] = next(self._query("SELECT image FROM frames WHERE number = ?", (number,)))
         image = None if data is None else cv2.imdecode(np.frombuffer(data, np.uint8), 1)
         if image is None:
-            what = "has no image" if data is None else "is damaged"
+            problem = "has no image" if data is None else "is damaged"
             raise OSError(
-                f"frame {t} of '{self.name(clip)}' in '{self.root}' {what}. "
-                f"`keypoint-zoo check {self.root}` says more."
+                f"frame {t} of '{self.name(clip)}' in '{self.root}' {problem}. "
+                f"`keypoint-zoo check-data {self.root}` says more."
             )
         return cv2.cvtColor(image, cv2.COLOR_BGR2RGB)
 
     def window(self, clip: int, t: int) -> Crop:
-        """Return (left, top, width, height), in original pixels, of what a frame shows."""
-        left, top, width, height = self._one('"left", top, width, height', clip, t)
+        """Return (left, top, width, height), in original pixels, of a frame's crop."""
+        left, top, width, height = self._frame_row('"left", top, width, height', clip, t)
         return left, top, width, height
 
     def windows(self, clip: int) -> Array:
-        """Return the same for all frames of a clip, (T, 4)."""
+        """Return `window` for all frames of a clip, (T, 4)."""
         first = int(self._clips["first"][clip])
         query = 'SELECT "left", top, width, height FROM frames WHERE number BETWEEN ? AND ?'
-        rows = self._rows(f"{query} ORDER BY number", (first, first + int(self.lengths[clip]) - 1))
+        rows = self._query(f"{query} ORDER BY number", (first, first + int(self.lengths[clip]) - 1))
         return np.array(list(rows), np.float64)
 
     def scene(self, clip: int) -> Background | None:
-        """Return the empty scene behind a clip; None if it was not found, or never sought."""
-        if not list(self._rows("SELECT 1 FROM sqlite_master WHERE name = 'scenes'")):
+        """Return the static background of a clip; None if it has not been estimated."""
+        row = self._optional_row("scenes", "width, image", "clip", int(self._clips["number"][clip]))
+        image = None if row is None else cv2.imdecode(np.frombuffer(row[1], np.uint8), 1)
+        if row is None or image is None:
             return None
+        rgb = cv2.cvtColor(image, cv2.COLOR_BGR2RGB)
+        return Background(rgb, np.ones(rgb.shape[:2], np.uint8), 0.0, 0.0, row[0] / rgb.shape[1])
+
+    def recording_size(self, clip: int) -> tuple[int, int] | None:
+        """Return (width, height) of a clip's original frames; None if unknown or not constant."""
         number = int(self._clips["number"][clip])
-        for width, data in self._rows("SELECT width, image FROM scenes WHERE clip = ?", (number,)):
-            picture = cv2.imdecode(np.frombuffer(data, np.uint8), 1)
-            if picture is not None:
-                rgb = cv2.cvtColor(picture, cv2.COLOR_BGR2RGB)
-                seen = np.ones(rgb.shape[:2], np.uint8)
-                return Background(rgb, seen, 0.0, 0.0, width / rgb.shape[1])
+        for table in ("sizes", "scenes"):
+            if (row := self._optional_row(table, "width, height", "clip", number)) is not None:
+                return row[0], row[1]
         return None
 
+    def recording_timestamps(self, clip: int) -> NDArray[np.float64] | None:
+        """Return the seconds of all frames of a clip's recording; None if it has no stored times.
+
+        Frame `t` of the clip is frame ``int(frame_name(clip, t))`` of the recording.
+        """
+        row = self._optional_row("timestamps", "seconds", "file", self.file(clip))
+        return None if row is None else np.frombuffer(row[0], "<f8").astype(np.float64)
+
+    def _optional_row(
+        self, table: str, columns: str, key: str, value: int | str
+    ) -> tuple[Any, ...] | None:
+        """Return a row of one of `OPTIONAL_TABLES`; None if the row or the table is absent."""
+        if not list(self._query("SELECT 1 FROM sqlite_master WHERE name = ?", (table,))):
+            return None
+        return next(self._query(f"SELECT {columns} FROM {table} WHERE {key} = ?", (value,)), None)
+
     def size(self, clip: int, t: int) -> Array:
-        """Return width and height (2,) float32, in original pixels, of what a frame shows."""
+        """Return width and height (2,) float32, in original pixels, of a frame's crop."""
         return np.array(self.window(clip, t)[2:], np.float32)
 
     def points(self, clip: int, t: int) -> tuple[Array, Array]:
@@ -367,10 +406,10 @@ class FrameStore:
             row = rows.get(int(self._clips["first"][clip]) + t)
             if row is None:
                 return decode_points(None, None, len(labels.names))
-            there = labels.visible[row] > MISSING
+            annotated = labels.visible[row] > MISSING
             xy = to_normalized(labels.xy[row], fit_affine((0, 0), crop=self.window(clip, t)))
-            return np.where(there[:, None], xy, np.float32(np.nan)), there
-        *window, points = self._one('"left", top, width, height, points', clip, t)
+            return np.where(annotated[:, None], xy, np.float32(np.nan)), annotated
+        *window, points = self._frame_row('"left", top, width, height, points', clip, t)
         return decode_points(points, tuple(window), len(self.keypoint_names))
 
     @cached_property
@@ -379,45 +418,45 @@ class FrameStore:
         if self._labels:
             numbers = np.array(sorted(self._labels[1]), np.int64)
         else:
-            rows = self._rows("SELECT number FROM frames WHERE points IS NOT NULL ORDER BY number")
+            rows = self._query("SELECT number FROM frames WHERE points IS NOT NULL ORDER BY number")
             numbers = np.fromiter((number for (number,) in rows), np.int64)
         ends = np.cumsum(self.lengths)
         clip = np.searchsorted(self._clips["first"], numbers, side="right") - 1
         inside = (clip >= 0) & (numbers < (self._clips["first"] + self.lengths)[clip])
         offset = numbers - self._clips["first"][clip]
-        found: Array = (ends[clip] - self.lengths[clip] + offset)[inside]
-        return found
+        positions: Array = (ends[clip] - self.lengths[clip] + offset)[inside]
+        return positions
 
 
 def decode_points(points: str | None, window: Any, count: int) -> tuple[Array, Array]:
-    """Return keypoints (J, 2) in contract coordinates of a window, and which are there (J,)."""
+    """Return keypoints (J, 2) normalized to a window, and which are annotated (J,)."""
     if points is None:
         return np.full((count, 2), np.nan, np.float32), np.zeros(count, bool)
     rows = np.array(json.loads(points), np.float64).reshape(-1, 3)
-    there = rows[:, 2] > MISSING
+    annotated = rows[:, 2] > MISSING
     xy = to_normalized(rows[:, :2], fit_affine((0, 0), crop=window))
-    return np.where(there[:, None], xy, np.float32(np.nan)), there
+    return np.where(annotated[:, None], xy, np.float32(np.nan)), annotated
 
 
 def read_prepared(
     root: str | os.PathLike[str], split: str | Sequence[str] | None = None
 ) -> Annotations:
-    """Return the keypoints of a prepared set; pixels and sizes are those of what its frames show.
+    """Return the keypoints of a prepared set; pixels and sizes are relative to the crops.
 
     Raises:
         OSError: the file cannot be opened.
         ValueError: the set is incomplete or damaged, or has no keypoints in this split.
     """
-    found = FrameStore(root, split=split)
+    store = FrameStore(root, split=split)
     files, rows, windows = [], [], []
-    count = len(found.keypoint_names)
-    kept = set(found.names())
+    count = len(store.keypoint_names)
+    selected = set(store.names())
     query = (
         'SELECT clips.name, frames.name, "left", top, width, height, points FROM clips JOIN frames '
         "ON frames.number BETWEEN first AND first + frames - 1 WHERE points IS NOT NULL"
     )
     for clip, name, *window, points in connect(root).execute(query):
-        if clip not in kept:
+        if clip not in selected:
             continue
         files.append(f"{clip}/{name}")
         windows.append(window)
@@ -426,10 +465,10 @@ def read_prepared(
         raise ValueError(f"'{root}' has no keypoints in split={split!r}.")
     points, corners = np.stack(rows), np.array(windows)
     return make_annotations(
-        found.keypoint_names,
+        store.keypoint_names,
         files,
         points[..., :2] - corners[:, None, :2],
         points[..., 2],
         corners[:, 2:],
-        found.edges,
+        store.edges,
     )

@@ -1,4 +1,4 @@
-"""Look through a prepared set: is everything there, and can it be decoded?"""
+"""Check that a prepared set is complete and that its images can be decoded."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from components.data.store.reader import connect, decode_points
 from registry.roles import READERS
 from registry.runtime.progress import progress_bar
 
-FRAMES = (
+FRAMES_QUERY = (
     'SELECT number, "left", top, width, height, image, checksum, points FROM frames '
     "WHERE number >= ? AND number < ?"
 )
 
 
 class SplitCounts(NamedTuple):
-    """One split of a set, counted."""
+    """The numbers of clips, frames and labelled frames of one split."""
 
     clips: int
     frames: int
@@ -31,13 +31,13 @@ class SplitCounts(NamedTuple):
 
 
 class ValidationReport(NamedTuple):
-    """What `validate_store` found.
+    """The result of `validate_store`.
 
     Attributes:
-        about: what is recorded about the set.
-        parts: by split.
-        faults: what makes the set unusable or wrong, in plain words.
-        remarks: what is worth knowing.
+        about: the set's metadata.
+        parts: the counts of each split.
+        faults: errors that make the set unusable or wrong.
+        remarks: warnings that do not prevent training.
         skipped: (name, reason) of what the preparation left out.
     """
 
@@ -58,9 +58,9 @@ def validate_store(root: str | Path) -> ValidationReport:
     database = connect(root)
     about = {key: json.loads(v) for key, v in database.execute("SELECT key, value FROM about")}
     skipped = database.execute("SELECT name, reason FROM skipped").fetchall()
-    faults, remarks = [], []
+    errors, notes = [], []
     if not about.get("complete"):
-        faults.append(
+        errors.append(
             "it is not complete: the preparation was interrupted. Run the same command again."
         )
     clips = database.execute("SELECT split, first, frames, name FROM clips").fetchall()
@@ -69,55 +69,58 @@ def validate_store(root: str | Path) -> ValidationReport:
     damaged = []
     with progress_bar(sum(frames for _, _, frames, _ in clips), "reading") as progress:
         for split, first, frames, name in clips:
-            rows = database.execute(FRAMES, (first, first + frames)).fetchall()
-            missing += frames - len(rows)
+            rows = database.execute(FRAMES_QUERY, (first, first + frames))
+            missing += frames
             for number, *window, image, checksum, text in rows:
-                if image is not None and not _is_whole(image, checksum):
+                missing -= 1
+                if image is not None and not _is_intact(image, checksum):
                     damaged.append(f"frame {number - first} of '{name}'")
                 if text is not None:
                     labelled[split] += 1
-                    xy, there = decode_points(text, tuple(window), len(about["names"]))
-                    points += int(there.sum())
-                    outside += int((np.abs(xy[there]) > 1).any(axis=1).sum())
+                    xy, annotated = decode_points(text, tuple(window), len(about["names"]))
+                    points += int(annotated.sum())
+                    outside += int((np.abs(xy[annotated]) > 1).any(axis=1).sum())
             progress.update(frames)
     database.close()
     if missing:
-        faults.append(f"{missing} frames that are listed are missing.")
+        errors.append(f"{missing} frames that are listed are missing.")
     if damaged:
-        faults.append(f"{len(damaged)} images are damaged, such as {damaged[0]}.")
+        errors.append(f"{len(damaged)} images are damaged, such as {damaged[0]}.")
     if outside:
-        remarks.append(f"{outside} of {points} keypoints lie outside what is shown.")
-    parts = _parts(about, clips, labelled)
-    for part, found in parts.items():
-        for what, has, whole in zip(("clips", "frames"), found[:2], found.expected):
-            if whole and has < whole:
-                remarks.append(
-                    f"{part or 'the set'} has {has} of the {whole} {what} of the release."
+        notes.append(f"{outside} of {points} keypoints lie outside what is shown.")
+    splits = _count_splits(about, clips, labelled)
+    for split, counts in splits.items():
+        for unit, actual, expected in zip(("clips", "frames"), counts[:2], counts.expected):
+            if expected and actual < expected:
+                notes.append(
+                    f"{split or 'the set'} has {actual} of the {expected} {unit} of the release."
                 )
-    remarks += [
-        f"{a} and {b} share {count} identities, such as {one}."
-        for a, b, count, one in about.get("shared", [])
+    notes += [
+        f"{a} and {b} share {count} identities, such as {example}."
+        for a, b, count, example in about.get("shared", [])
     ]
-    return ValidationReport(about, parts, faults, remarks, skipped)
+    return ValidationReport(about, splits, errors, notes, skipped)
 
 
-def _is_whole(image: bytes, checksum: int) -> bool:
+def _is_intact(image: bytes, checksum: int) -> bool:
     decoded = cv2.imdecode(np.frombuffer(image, np.uint8), cv2.IMREAD_GRAYSCALE)
     return zlib.crc32(image) == checksum and decoded is not None
 
 
-def _parts(
+def _count_splits(
     about: dict[str, Any], clips: list[tuple[Any, ...]], labelled: Counter[str]
 ) -> dict[str, SplitCounts]:
-    """Count clips and frames by split, beside those of the release."""
+    """Count clips and frames by split, together with the counts of the release."""
     name = f"readers/{about.get('reader')}"
-    known = READERS.get(name).about.counts if name in READERS.names() else None
-    found: defaultdict[str, list[int]] = defaultdict(lambda: [0, 0])
+    release_counts = READERS.get(name).about.counts if name in READERS.names() else None
+    counts: defaultdict[str, list[int]] = defaultdict(lambda: [0, 0])
     for split, _, frames, _ in clips:
-        for key in (split, "") if "" in (known or {}) else (split,):
-            found[key][0] += 1
-            found[key][1] += frames
+        for key in (split, "") if "" in (release_counts or {}) else (split,):
+            counts[key][0] += 1
+            counts[key][1] += frames
     return {
-        split: SplitCounts(count, frames, labelled[split], (known or {}).get(split, (0, 0)))
-        for split, (count, frames) in found.items()
+        split: SplitCounts(
+            count, frames, labelled[split], (release_counts or {}).get(split, (0, 0))
+        )
+        for split, (count, frames) in counts.items()
     }

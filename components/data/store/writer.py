@@ -1,4 +1,4 @@
-"""Turn the clips of a reader into a prepared set; an interrupted run continues where it stopped."""
+"""Turn the clips of a reader into a prepared set; an interrupted run can be resumed."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ import contextlib
 import json
 import multiprocessing
 import os
+import shutil
 import signal
 import sqlite3
-import zlib
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import BrokenExecutor, ProcessPoolExecutor
@@ -20,9 +20,9 @@ from typing import Any, NamedTuple
 import cv2
 import numpy as np
 
-from components.data.formats.annotations import MISSING, VISIBLE
-from components.data.media.resize import FITS, fit_image, source_window
-from components.data.store.reader import FILE, FORMAT, SCENES, TABLES
+from components.data.media.resize import FITS
+from components.data.store.encode import EncodedClip, encode_clip
+from components.data.store.reader import FILE, FORMAT_VERSION, OPTIONAL_TABLES, TABLES
 from registry._compat.configs import translate_component
 from registry.errors import ConfigError, RunError
 from registry.io.atomic import translate_disk_errors
@@ -31,11 +31,8 @@ from registry.raw import RawClip
 from registry.runtime.progress import progress_bar
 from registry.runtime.work_sharing import Mapper, init_work_sharing, map_distributed, map_local
 
-QUALITY = (cv2.IMWRITE_JPEG_QUALITY, 95, cv2.IMWRITE_JPEG_SAMPLING_FACTOR, 0x111111)  # 4:4:4
-PAGE = 8192  # bytes; an image of 128 pixels takes one or two
-BATCH = 32  # clips per transaction; a kill loses at most as many
-
-Frame = tuple[Any, ...]  # a row of the table frames, without its number
+PAGE_BYTES = 8192  # an image of 128 x 128 pixels takes one or two pages
+CLIPS_PER_TRANSACTION = 32  # an interruption loses at most this many clips
 
 
 class PrepareResult(NamedTuple):
@@ -54,12 +51,6 @@ class PrepareResult(NamedTuple):
     skipped: list[tuple[str, str]]
 
 
-class _Encoded(NamedTuple):
-    frames: list[Frame]
-    skipped: list[tuple[str, str]]
-    scene: tuple[int, int, bytes] | None = None  # width and height of the original, JPEG
-
-
 def prepare(
     reader: Any,
     out: str | os.PathLike[str],
@@ -72,15 +63,15 @@ def prepare(
 ) -> PrepareResult:
     """Write the clips of a reader into the prepared set ``out``.
 
-    Clips that are there already are left as they are, so that an interrupted run continues, and a
-    repeated one does nothing. The result does not depend on interruptions or ``workers``.
+    Clips that the set already has are left unchanged, so an interrupted run resumes, and a
+    repeated run does nothing. The result does not depend on interruptions or ``workers``.
 
     Args:
         reader: a component of the role ``readers``.
         out: folder of the set.
         origin: what identifies the data: the reader's name and options.
         image_size: side of the stored images; the reader's own if None.
-        fit: how what a frame shows becomes a square: "stretch", "pad" or "crop".
+        fit: how a frame's crop is made square: "stretch", "pad" or "crop".
         workers: processes that read images; 0 reads them in this one.
         launcher: none, pytorch (torchrun), slurm or mpi; its processes replace the workers. The
             first one writes the set, the others report no clips.
@@ -94,14 +85,15 @@ def prepare(
     if fit not in FITS:
         raise ConfigError(f"fit={fit!r} must be one of {', '.join(FITS)}.")
     size = image_size or reader.image_size
-    work = partial(encode_clip, size=size, fit=fit, suffix=".png" if reader.lossless else ".jpg")
-    rank, ranks = init_work_sharing(launcher)
-    if rank:
-        list(map_distributed(work, ()))
-        return PrepareResult(0, 0, 0, [])
     out = Path(out)
+    spool_dir, suffix = out.absolute() / ".spool", ".png" if reader.lossless else ".jpg"
+    encode = partial(encode_clip, size=size, fit=fit, suffix=suffix, spool_dir=spool_dir)
+    rank, world_size = init_work_sharing(launcher)
+    if rank:
+        list(map_distributed(encode, ()))
+        return PrepareResult(0, 0, 0, [])
     about = {
-        "format": FORMAT,
+        "format": FORMAT_VERSION,
         **origin,
         "image_size": size,
         "fit": fit,
@@ -111,25 +103,25 @@ def prepare(
         "title": reader.about.title,
         "licence": reader.about.licence,
     }
-    busy = f"'{out}' is being prepared by {{}}. Wait for it, or choose another --out."
-    with exclusive_lock(out / ".preparing", busy), translate_disk_errors(out / FILE):
-        database, count = _opened(out, about), 1
+    lock_message = f"'{out}' is being prepared by {{}}. Wait for it, or choose another --out."
+    with exclusive_lock(out / ".preparing", lock_message), translate_disk_errors(out / FILE):
+        database, count = _open_for_writing(out, about), 1
         try:
-            before = database.execute("SELECT count(*) FROM clips").fetchone()[0]
-            new = (clip for clip in reader.clips() if not _is_there(database, clip, out))
-            with _mapper(workers, ranks) as mapper:
-                _fill(database, mapper(work, new))
+            num_existing = database.execute("SELECT count(*) FROM clips").fetchone()[0]
+            pending = (clip for clip in reader.clips() if not _is_processed(database, clip, out))
+            with _spool_folder(spool_dir), _make_mapper(workers, world_size) as mapper:
+                _insert_clips(database, mapper(encode, pending))
             count, frames = database.execute("SELECT count(*), sum(frames) FROM clips").fetchone()
             skipped = database.execute("SELECT name, reason FROM skipped").fetchall()
             if not count:
-                first = f" First: {skipped[0][0]}: {skipped[0][1]}" if skipped else ""
-                raise ValueError(f"nothing of the data could be read.{first}")
-            if count > before or not _said(database, "complete"):
-                found = {"shared": _shared(database), "complete": True}
+                detail = f" First: {skipped[0][0]}: {skipped[0][1]}" if skipped else ""
+                raise ValueError(f"nothing of the data could be read.{detail}")
+            if count > num_existing or not _has_key(database, "complete"):
+                summary = {"shared": _find_shared_identities(database), "complete": True}
                 if reader.own_recordings:
-                    found = {"pair_range": estimate_pair_range(database), **found}
+                    summary = {"pair_range": estimate_pair_range(database), **summary}
                 with database:
-                    rows = [(key, json.dumps(value)) for key, value in found.items()]
+                    rows = [(key, json.dumps(value)) for key, value in summary.items()]
                     database.executemany("INSERT OR REPLACE INTO about VALUES (?, ?)", rows)
         except BrokenExecutor as error:
             raise RunError(
@@ -142,34 +134,46 @@ def prepare(
             with contextlib.suppress(sqlite3.Error):
                 count = database.execute("SELECT count(*) FROM clips").fetchone()[0]
             database.close()
-            if not count:  # nothing of a failed attempt binds the next one
+            if not count:  # the next attempt may then use other options
                 (out / FILE).unlink()
-    return PrepareResult(count, frames, count - before, skipped)
+    return PrepareResult(count, frames, count - num_existing, skipped)
 
 
 @contextlib.contextmanager
-def _mapper(workers: int, ranks: int) -> Iterator[Mapper]:
-    """Yield what encodes the clips: a launcher's processes, a pool, or this process."""
-    if ranks > 1 or not workers:
-        yield map_distributed if ranks > 1 else map_local
+def _spool_folder(folder: Path) -> Iterator[None]:
+    """Provide a folder for rows in transit; remove it afterwards, with a killed run's leftovers."""
+    folder.mkdir(exist_ok=True)
+    try:
+        yield
+    finally:
+        shutil.rmtree(folder, ignore_errors=True)
+
+
+@contextlib.contextmanager
+def _make_mapper(workers: int, world_size: int) -> Iterator[Mapper]:
+    """Yield the map function that encodes the clips: a launcher's processes, a pool, or this process."""
+    if world_size > 1 or not workers:
+        yield map_distributed if world_size > 1 else map_local
         return
 
-    def pooled(work: Callable[[Any], Any], clips: Iterable[Any]) -> Iterator[tuple[Any, Any]]:
-        jobs = ((clip, pool.submit(work, clip)) for clip in clips)
-        waiting = deque(islice(jobs, 2 * workers))
-        while waiting:
-            clip, job = waiting.popleft()
+    def map_pooled(
+        function: Callable[[Any], Any], clips: Iterable[Any]
+    ) -> Iterator[tuple[Any, Any]]:
+        jobs = ((clip, pool.submit(function, clip)) for clip in clips)
+        in_flight = deque(islice(jobs, 2 * workers))
+        while in_flight:
+            clip, job = in_flight.popleft()
             yield clip, job.result()
-            waiting.extend(islice(jobs, 1))
+            in_flight.extend(islice(jobs, 1))
 
     # spawned, not forked: this process may have threads and an open database
     context = multiprocessing.get_context("spawn")
-    others = set(multiprocessing.active_children())
+    unrelated = set(multiprocessing.active_children())
     with ProcessPoolExecutor(workers, context, _set_up_worker) as pool:
         try:
-            yield pooled
-        except BaseException:  # do not wait for clips that nobody will take
-            for process in set(multiprocessing.active_children()) - others:
+            yield map_pooled
+        except BaseException:  # do not wait for clips that will not be written
+            for process in set(multiprocessing.active_children()) - unrelated:
                 process.terminate()
             raise
 
@@ -180,186 +184,125 @@ def _set_up_worker() -> None:
     cv2.setNumThreads(0)
 
 
-def _opened(out: Path, about: dict[str, Any]) -> sqlite3.Connection:
-    """Open the set for writing: a new one, or the same one again."""
-    database = sqlite3.connect(out / FILE)  # undoes what a killed writer left half done
+def _open_for_writing(out: Path, about: dict[str, Any]) -> sqlite3.Connection:
+    """Create the set, or reopen it for writing after checking that `about` matches."""
+    database = sqlite3.connect(out / FILE)  # rolls back the transaction of a killed writer
     # survives a kill at any time; only a power failure could cost the last clips
     database.execute("PRAGMA synchronous = NORMAL")
     if not database.execute("SELECT count(*) FROM sqlite_master").fetchone()[0]:
-        database.execute(f"PRAGMA page_size = {PAGE}")
+        database.execute(f"PRAGMA page_size = {PAGE_BYTES}")
         with database:
             database.execute("BEGIN")
             for statement in TABLES.strip().split(";\n"):
                 database.execute(statement.removesuffix(";"))
             rows = [(key, json.dumps(value)) for key, value in about.items()]
             database.executemany("INSERT INTO about VALUES (?, ?)", rows)
-            database.execute(SCENES)
+            for statement in OPTIONAL_TABLES:
+                database.execute(statement)
         return database
-    known = {key: json.loads(v) for key, v in database.execute("SELECT key, value FROM about")}
-    given = json.loads(json.dumps(about))
-    for origin in (known, given):  # either may use former names of the reader's arguments
+    stored = {key: json.loads(v) for key, v in database.execute("SELECT key, value FROM about")}
+    requested = json.loads(json.dumps(about))
+    for origin in (stored, requested):  # either may use former names of the reader's arguments
         if "reader" in origin and "options" in origin:
             node = {**origin["options"], "type": f"readers/{origin['reader']}"}
             origin["options"] = translate_component(node)
             origin["reader"] = origin["options"].pop("type").removeprefix("readers/")
-    if other := [key for key in about if known.get(key) != given[key]]:
+    if differing := [key for key in about if stored.get(key) != requested[key]]:
         database.close()
-        key = other[0]
+        key = differing[0]
         raise ConfigError(
-            f"'{out}' was prepared with {key}={known.get(key)!r}, not {given[key]!r}. Choose "
+            f"'{out}' was prepared with {key}={stored.get(key)!r}, not {requested[key]!r}. Choose "
             "another --out, or remove that folder."
         )
-    database.execute(SCENES)
+    for statement in OPTIONAL_TABLES:
+        database.execute(statement)
     return database
 
 
-def _is_there(database: sqlite3.Connection, clip: RawClip, out: Path) -> bool:
+def _is_processed(database: sqlite3.Connection, clip: RawClip, out: Path) -> bool:
     """Return whether an earlier run wrote a clip, or left it out."""
-    found = database.execute("SELECT file FROM clips WHERE name = ?", (clip.name,)).fetchone()
-    if found and found[0] != clip.file:
+    row = database.execute("SELECT file FROM clips WHERE name = ?", (clip.name,)).fetchone()
+    if row and row[0] != clip.file:
         raise ConfigError(
-            f"'{out}' has a clip '{clip.name}' of another file, '{found[0]}'. Rename one of them, "
+            f"'{out}' has a clip '{clip.name}' of another file, '{row[0]}'. Rename one of them, "
             "or choose another --out."
         )
-    left_out = "SELECT 1 FROM skipped WHERE name = ?"
-    return bool(found or database.execute(left_out, (clip.name,)).fetchone())
+    skipped_query = "SELECT 1 FROM skipped WHERE name = ?"
+    return bool(row or database.execute(skipped_query, (clip.name,)).fetchone())
 
 
-def _fill(database: sqlite3.Connection, encoded: Iterator[tuple[RawClip, _Encoded]]) -> None:
-    """Add clips to the set, some at a time."""
-    [done], [first] = (
-        database.execute(query).fetchone()
-        for query in ("SELECT count(*) FROM clips", "SELECT coalesce(max(number), -1) FROM frames")
-    )
-    first += 1
+def _insert_clips(
+    database: sqlite3.Connection, results: Iterator[tuple[RawClip, EncodedClip]]
+) -> None:
+    """Append clips to the set, `CLIPS_PER_TRANSACTION` at a time."""
+    [number] = database.execute("SELECT count(*) FROM clips").fetchone()
+    [first_frame] = database.execute("SELECT coalesce(max(number), -1) + 1 FROM frames").fetchone()
     with progress_bar(None, "preparing", "frames") as progress:
-        for start in encoded:
+        for result in results:
             with database:
                 database.execute("BEGIN")
-                for clip, found in chain([start], islice(encoded, BATCH - 1)):
-                    database.executemany("INSERT INTO skipped VALUES (?, ?)", found.skipped)
-                    if not found.frames:
-                        continue
-                    numbered = ((first + t, *frame) for t, frame in enumerate(found.frames))
-                    database.executemany(
-                        "INSERT INTO frames VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", numbered
-                    )
-                    database.execute("DELETE FROM about WHERE key = 'complete'")
-                    row = (done, clip.name, clip.split, clip.identity, clip.file, first)
-                    database.execute(
-                        "INSERT INTO clips VALUES (?, ?, ?, ?, ?, ?, ?)", (*row, len(found.frames))
-                    )
-                    if found.scene is not None:
-                        database.execute(
-                            "INSERT INTO scenes VALUES (?, ?, ?, ?)", (done, *found.scene)
-                        )
-                    done, first = done + 1, first + len(found.frames)
-                    progress.update(len(found.frames))
+                for clip, encoded in chain([result], islice(results, CLIPS_PER_TRANSACTION - 1)):
+                    database.executemany("INSERT INTO skipped VALUES (?, ?)", encoded.skipped)
+                    if num_frames := len(encoded.rows):
+                        _insert_clip(database, clip, encoded, number, first_frame)
+                        number, first_frame = number + 1, first_frame + num_frames
+                        progress.update(num_frames)
 
 
-def _shared(database: sqlite3.Connection) -> list[Any]:
-    """Return which splits show the same individuals: [split, split, how many, one of them]."""
-    seen = "(SELECT DISTINCT split, identity FROM clips WHERE identity <> '')"
-    query = f"""SELECT a.split, b.split, count(*), min(a.identity) FROM {seen} a JOIN {seen} b
-                ON a.identity = b.identity AND a.split < b.split GROUP BY a.split, b.split"""
+def _insert_clip(
+    database: sqlite3.Connection, clip: RawClip, encoded: EncodedClip, number: int, first_frame: int
+) -> None:
+    frames = ((first_frame + t, *row) for t, row in enumerate(encoded.rows.drain()))
+    database.executemany("INSERT INTO frames VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", frames)
+    database.execute("DELETE FROM about WHERE key = 'complete'")
+    row = (number, clip.name, clip.split, clip.identity, clip.file, first_frame, len(encoded.rows))
+    database.execute("INSERT INTO clips VALUES (?, ?, ?, ?, ?, ?, ?)", row)
+    if encoded.background is not None:
+        database.execute("INSERT INTO scenes VALUES (?, ?, ?, ?)", (number, *encoded.background))
+    if encoded.size is not None:
+        database.execute("INSERT INTO sizes VALUES (?, ?, ?)", (number, *encoded.size))
+    if encoded.timestamps is not None:
+        seconds = encoded.timestamps.astype("<f8").tobytes()
+        database.execute("INSERT OR IGNORE INTO timestamps VALUES (?, ?)", (clip.file, seconds))
+
+
+def _find_shared_identities(database: sqlite3.Connection) -> list[Any]:
+    """Return the pairs of splits that share identities: [split, split, count, an example]."""
+    identities = "(SELECT DISTINCT split, identity FROM clips WHERE identity <> '')"
+    query = f"""SELECT a.split, b.split, count(*), min(a.identity) FROM {identities} a
+                JOIN {identities} b ON a.identity = b.identity AND a.split < b.split
+                GROUP BY a.split, b.split"""
     return database.execute(query).fetchall()
 
 
-def _said(database: sqlite3.Connection, key: str) -> bool:
+def _has_key(database: sqlite3.Connection, key: str) -> bool:
     return bool(database.execute("SELECT 1 FROM about WHERE key = ?", (key,)).fetchone())
 
 
 def estimate_pair_range(database: sqlite3.Connection) -> tuple[int, int]:
-    """Return the distances, in frames, at which two frames of a clip differ enough to be a pair.
+    """Return the range of frame gaps at which two frames of a clip differ enough to be a pair.
 
-    The smallest is where half of the usual difference is reached; the largest is 8 times as far.
+    It starts where the median pixel difference reaches half its maximum, and ends 8 times later.
     """
     rng = np.random.default_rng(0)
     clips = "SELECT first, frames FROM clips ORDER BY frames DESC, number LIMIT 8"
     gaps = [2**k for k in range(9)]
-    apart: dict[int, list[float]] = {gap: [] for gap in gaps}
+    differences: dict[int, list[float]] = {gap: [] for gap in gaps}
     for first, frames in database.execute(clips).fetchall():
         for start in rng.integers(0, frames, 16).tolist():
-            near = [gap for gap in (0, *gaps) if start + gap < frames]
-            images = [_grey(database, first + start + gap) for gap in near]
-            for gap, image in zip(near[1:], images[1:]):
-                apart[gap].append(float(np.abs(image - images[0]).mean()))
-    known = {gap: float(np.median(found)) for gap, found in apart.items() if found}
-    if not known:
+            valid_gaps = [gap for gap in (0, *gaps) if start + gap < frames]
+            images = [_read_thumbnail(database, first + start + gap) for gap in valid_gaps]
+            for gap, image in zip(valid_gaps[1:], images[1:]):
+                differences[gap].append(float(np.abs(image - images[0]).mean()))
+    medians = {gap: float(np.median(values)) for gap, values in differences.items() if values}
+    if not medians:
         return 1, 1
-    half = max(known.values()) / 2
-    low = next(gap for gap, difference in known.items() if difference >= half)
-    return low, max(8 * low, 2)
+    half = max(medians.values()) / 2
+    min_gap = next(gap for gap, difference in medians.items() if difference >= half)
+    return min_gap, max(8 * min_gap, 2)
 
 
-def _grey(database: sqlite3.Connection, number: int) -> Any:
+def _read_thumbnail(database: sqlite3.Connection, number: int) -> Any:
     [data] = database.execute("SELECT image FROM frames WHERE number = ?", (number,)).fetchone()
     image: Any = cv2.imdecode(np.frombuffer(data, np.uint8), cv2.IMREAD_GRAYSCALE)
     return cv2.resize(image, (32, 32), interpolation=cv2.INTER_AREA).astype(np.float32)
-
-
-def encode_clip(clip: RawClip, size: int, fit: str, suffix: str) -> _Encoded:
-    """Return the rows of a clip's frames, and what had to be left out."""
-    rows: list[Frame] = []
-    skipped: list[tuple[str, str]] = []
-    length = len(clip.frames) or (0 if clip.boxes is None else len(clip.boxes))
-    pictures: Iterable[Any] = [None] * length if clip.images is None else clip.images()
-    read, size_of = 0, ()
-    for t, picture in enumerate(pictures):
-        name = clip.frames[t] if t < len(clip.frames) else f"{t:06d}"
-        if isinstance(picture, Exception):
-            skipped.append((f"{clip.name}/{name}", " ".join(str(picture).split())))
-            continue
-        if length and t >= length:
-            skipped.append((clip.name, f"it has more frames than the {length} that are annotated"))
-            break
-        read = t + 1
-        box = None if clip.boxes is None else tuple(np.rint(clip.boxes[t]).astype(int).tolist())
-        if box is not None and min(box[2:]) < 1:
-            skipped.append((f"{clip.name}/{name}", f"its box {box} is empty"))
-            continue
-        data = checksum = None
-        if picture is None:
-            assert box is not None
-            window = box
-        else:
-            size_of = picture.shape[1::-1]
-            window = source_window(size_of, fit, box)
-            try:
-                small = fit_image(picture, size, crop=window, border=cv2.BORDER_REPLICATE)[0]
-            except ValueError as error:  # a box outside the picture
-                skipped.append((f"{clip.name}/{name}", str(error)))
-                continue
-            data = _file(small, suffix)
-            checksum = zlib.crc32(data)
-        rows.append((name, *window, data, checksum, _points(clip, t)))
-    if length > read and not skipped:
-        skipped.append((clip.name, f"{length - read} of its {length} frames are missing"))
-    if not rows:  # one line, under the name by which a later run knows it
-        skipped = [(clip.name, skipped[0][1] if skipped else "it has no frames")]
-    scene = None if clip.scene is None or not size_of else (*size_of, _file(clip.scene, suffix))
-    return _Encoded(rows, skipped, scene)
-
-
-def _file(picture: Any, suffix: str) -> bytes:
-    options = () if suffix == ".png" else QUALITY
-    bgr = cv2.cvtColor(picture, cv2.COLOR_RGB2BGR)
-    return cv2.imencode(suffix, bgr, options)[1].tobytes()
-
-
-def _points(clip: RawClip, t: int) -> str | None:
-    """Return the keypoints of a frame as JSON; None if there are none."""
-    if clip.xy is None:
-        return None
-    xy = np.asarray(clip.xy[t], np.float64)
-    flags = np.full(len(xy), VISIBLE) if clip.visible is None else np.asarray(clip.visible[t])
-    there = np.isfinite(xy).all(axis=1) & (flags > MISSING)
-    if not there.any():
-        return None
-    return json.dumps(
-        [
-            [round(x, 3), round(y, 3), flag] if ok else [0, 0, MISSING]
-            for (x, y), flag, ok in zip(xy.tolist(), flags.tolist(), there.tolist())
-        ],
-        separators=(",", ":"),
-    )

@@ -27,7 +27,7 @@ ABOUT = About(title="test", origin="here", licence="none", layout="nothing")
 
 
 class Reader:
-    """Clips a, b, c of 3, 1 and 5 pictures of 40 x 20 pixels with two points."""
+    """Clips a, b, c of 3, 1 and 5 images of 40 x 20 pixels with two points."""
 
     about, image_size, lossless, own_recordings = ABOUT, 16, True, False
     keypoint_names, edges, flip_pairs = ("head", "tail"), ((0, 1),), ((0, 1),)
@@ -36,9 +36,9 @@ class Reader:
         self.folder, self.changes = folder, changes
         for name, length in (("a", 3), ("b", 1), ("c", 5)):
             for t in range(length):
-                picture = np.zeros((20, 40, 3), np.uint8)
-                picture[:, 10:30] = 10 * ord(name) % 256, 20 * t, 200
-                cv2.imwrite(str(folder / f"{name}{t}.png"), picture[..., ::-1])
+                image = np.zeros((20, 40, 3), np.uint8)
+                image[:, 10:30] = 10 * ord(name) % 256, 20 * t, 200
+                cv2.imwrite(str(folder / f"{name}{t}.png"), image[..., ::-1])
 
     def clips(self):
         for name, length in (("a", 3), ("b", 1), ("c", 5)):
@@ -74,7 +74,7 @@ def test_pixels_points_and_names(made):
     assert (item["target"] == (10 * ord("c") % 256, 40, 200)).all()
     assert item["source"][0, 0, 1] in (20, 60)
     assert item["size"].tolist() == [20, 20]
-    # pixel 15 of the picture is pixel 5 of 20 in the crop, whose centre is at (2 * 5 + 1) / 20 - 1
+    # pixel 15 of the image is pixel 5 of 20 in the crop, whose centre is at (2 * 5 + 1) / 20 - 1
     np.testing.assert_allclose(item["keypoints"], [[-0.45, -0.45], [np.nan, np.nan]], atol=1e-6)
     assert item["visible"].tolist() == [1, 0]
     assert data.keypoints(2) is None
@@ -198,7 +198,7 @@ SLOW = """
 import sys, time
 from dataclasses import replace
 from pathlib import Path
-from components.data import preparing
+from components.data.store import writer
 from tests.components.data.store.test_store import Reader
 
 class Slow(Reader):
@@ -208,10 +208,10 @@ class Slow(Reader):
                 time.sleep(0.003)
                 yield replace(clip, name=f"{clip.name}{repeat}")
 
-preparing.BATCH = 4
+writer.CLIPS_PER_TRANSACTION = 4
 reader = Slow(Path(sys.argv[1]))
 print("ready", flush=True)
-preparing.prepare(reader, sys.argv[2], origin={}, workers=int(sys.argv[3]))
+writer.prepare(reader, sys.argv[2], origin={}, workers=int(sys.argv[3]))
 """
 
 
@@ -220,8 +220,8 @@ def test_killed_at_any_time_it_ends_in_the_same_bytes(tmp_path):
     (tmp_path / "raw").mkdir()
 
     def start(folder, workers):
-        words = [sys.executable, "-c", SLOW, str(tmp_path / "raw"), str(folder), str(workers)]
-        return subprocess.Popen(words, stdout=subprocess.PIPE, start_new_session=True)
+        command = [sys.executable, "-c", SLOW, str(tmp_path / "raw"), str(folder), str(workers)]
+        return subprocess.Popen(command, stdout=subprocess.PIPE, start_new_session=True)
 
     start(tmp_path / "whole", 1).communicate(timeout=60)
     rng, incomplete = np.random.default_rng(0), 0

@@ -1,0 +1,107 @@
+"""Tell image and video files apart, order them, and check that they can be opened."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import cv2
+
+from components.data.media.tiff import TIFF_SUFFIXES, is_tiff_stack
+
+IMAGE_SUFFIXES = (".jpg", ".jpeg", ".png", ".bmp", ".ppm", ".pgm", ".webp", ".tif", ".tiff")
+VIDEO_SUFFIXES = (
+    *(".mp4", ".m4v", ".avi", ".mov", ".mkv", ".webm", ".mpg", ".mpeg", ".gif"),
+    *(".mts", ".m2ts", ".m2t", ".ts", ".vob", ".wmv", ".asf", ".flv", ".f4v", ".3gp", ".3g2"),
+    *(".ogv", ".mxf", ".dv", ".qt", ".mj2", ".nut", ".ivf", ".y4m", ".divx", ".cine"),
+    *(".h264", ".264", ".avc", ".h265", ".265", ".hevc", ".mjpeg", ".mjpg", ".m1v", ".m2v"),
+)
+RECOPY_HINT = "Copy or download it again, or move it away."
+
+
+def natural_sort_key(path: str | os.PathLike[str]) -> list[tuple[bool, int | str]]:
+    """Return a sort key under which frame 10 follows frame 9, zero-padded or not."""
+    return [
+        (not token.isdecimal(), int(token) if token.isdecimal() else token)
+        for token in re.split(r"(\d+)", str(path))
+        if token
+    ]
+
+
+def is_image(path: Path) -> bool:
+    """Return whether a file's suffix is that of an image; not so hidden files and TIFF stacks."""
+    suffix = path.suffix.lower()
+    if suffix not in IMAGE_SUFFIXES or path.name.startswith("."):
+        return False
+    return suffix not in TIFF_SUFFIXES or not is_tiff_stack(path)
+
+
+def is_video(path: Path) -> bool:
+    """Return whether a file has a video's suffix or is a TIFF stack; hidden files are neither."""
+    suffix = path.suffix.lower()
+    if path.name.startswith("."):
+        return False
+    return suffix in VIDEO_SUFFIXES or (suffix in TIFF_SUFFIXES and is_tiff_stack(path))
+
+
+def is_still_image(path: Path) -> bool:
+    """Return whether a file holds a single image, judged by its content."""
+    signature = read_signature(path)
+    is_mjpeg = signature.startswith(b"\xff\xd8") and path.suffix.lower() in (".mjpeg", ".mjpg")
+    if is_mjpeg or signature.startswith(b"GIF8") or is_tiff_stack(path):
+        return False
+    with openable_path(path) as name:
+        if os.name == "nt" and not name.isascii():  # OpenCV's image readers cannot open these
+            return path.suffix.lower() in IMAGE_SUFFIXES
+        return cv2.haveImageReader(name)
+
+
+def read_signature(path: Path, size: int = 16) -> bytes:
+    """Return the first bytes of a file, which identify its format."""
+    with path.open("rb") as file:
+        return file.read(size)
+
+
+def check_readable(path: str | os.PathLike[str]) -> Path:
+    """Return `path` after checking that it is a regular, readable file that is not empty.
+
+    Raises:
+        FileNotFoundError: it does not exist.
+        OSError: it is a folder, a pipe or a device, is empty, or may not be read.
+    """
+    path = Path(path)
+    if path.is_dir():
+        raise IsADirectoryError(f"'{path}' is a folder. Pass one of its files.")
+    if not path.is_file():
+        if path.exists():  # reading it could block forever
+            raise OSError(f"'{path}' is a pipe or a device. Copy its content to a file.")
+        raise FileNotFoundError(f"no file '{path}'. Check the path.")
+    try:
+        signature = read_signature(path)  # OpenCV would not report a permission error
+    except OSError as error:
+        raise OSError(error.errno, error.strerror, str(path)) from error
+    if not signature:
+        raise OSError(f"'{path}' is empty (0 bytes). {RECOPY_HINT}")
+    return path
+
+
+@contextlib.contextmanager
+def openable_path(path: str | os.PathLike[str]) -> Iterator[str]:
+    """Yield a name under which OpenCV and FFmpeg can open a file, which need not exist yet.
+
+    Both crash on names that are not UTF-8, and take a relative name with a colon for a protocol.
+    """
+    path = Path(path).absolute()
+    try:
+        name = os.fsencode(path).decode("utf-8")
+    except UnicodeDecodeError:
+        with tempfile.TemporaryDirectory() as folder:
+            link = Path(folder, f"link{path.suffix if path.suffix.isascii() else ''}")
+            link.symlink_to(path)
+            yield str(link)
+    else:
+        yield name

@@ -1,0 +1,190 @@
+"""Read image files as (H, W, 3) uint8 RGB arrays."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import struct
+import warnings
+import zlib
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, cast
+
+import cv2
+import numpy as np
+from numpy.typing import NDArray
+from PIL import (
+    BmpImagePlugin,
+    GifImagePlugin,
+    Image,
+    JpegImagePlugin,
+    PngImagePlugin,
+    PpmImagePlugin,
+)
+
+from components.data.media.bit_depth import estimate_white_level, sample_indices, to_uint8
+from components.data.media.files import (
+    RECOPY_HINT,
+    check_readable,
+    natural_sort_key,
+    read_signature,
+)
+from components.data.media.limits import MAX_IMAGE_PIXELS, check_pixel_count
+from components.data.media.tiff import TIFF_SIGNATURES, is_tiff_stack, tiff_size
+
+Frame = NDArray[np.uint8]
+
+UNDECODABLE_MESSAGE = f"'{{}}' cannot be decoded as an image. {RECOPY_HINT}"
+# what Pillow raises for damaged files
+PILLOW_ERRORS = (
+    *(OSError, EOFError, ValueError, LookupError, ArithmeticError, SyntaxError, struct.error),
+    *(zlib.error, Image.DecompressionBombError),
+)
+# Used directly, because `Image.open` applies Pillow's own size limit, which is a global setting.
+_HEADER_PARSERS = {
+    b"\xff\xd8": JpegImagePlugin.JpegImageFile,
+    b"\x89PNG": PngImagePlugin.PngImageFile,
+    b"GIF8": GifImagePlugin.GifImageFile,
+    b"BM": BmpImagePlugin.BmpImageFile,
+    b"P": PpmImagePlugin.PpmImageFile,
+}
+_EXIF_ORIENTATION = 0x0112
+
+
+def read_image(path: str | os.PathLike[str]) -> Frame:
+    """Read one image as (H, W, 3) RGB; its content decides the format, not its suffix.
+
+    Of an animated WebP or PNG, this is the first frame. An image of more than 8 bits is scaled by
+    its own bit depth; use `read_frame` for the frames of a recording.
+
+    Raises:
+        FileNotFoundError: the file does not exist.
+        OSError: the file is empty, not an image, cut short, or exceeds the size limit.
+    """
+    image = _decode(path)
+    return image if image.dtype == np.uint8 else to_uint8(image, estimate_white_level([image]))
+
+
+def read_frame(path: str | os.PathLike[str]) -> Frame:
+    """Read one image of a folder of frames; shapes and errors are those of `read_image`.
+
+    All images of more than 8 bits in a folder share one scale, whichever of them are read.
+    """
+    image = _decode(path)
+    if image.dtype == np.uint8:
+        return image
+    folder = Path(path).absolute().parent
+    level = _folder_white_level(folder, Path(path).suffix.lower(), folder.stat().st_mtime_ns)
+    return to_uint8(image, level or estimate_white_level([image]))
+
+
+@functools.lru_cache(maxsize=2**16)
+def _folder_white_level(folder: Path, suffix: str, _mtime_ns: int) -> float | None:
+    """Return the white level of a folder's images; None if no sample has more than 8 bits."""
+    names = [n for n in os.listdir(folder) if n.lower().endswith(suffix) and not n.startswith(".")]
+    names.sort(key=natural_sort_key)
+    num_samples = 0
+
+    def iter_samples() -> Iterator[NDArray[Any]]:
+        nonlocal num_samples
+        for index in sample_indices(len(names)) if names else ():
+            path = folder / names[index]
+            with contextlib.suppress(OSError):  # reported when that frame itself is read
+                if not is_tiff_stack(path) and (image := _decode(path)).dtype != np.uint8:
+                    num_samples += 1
+                    yield image
+
+    level = estimate_white_level(iter_samples())
+    return level if num_samples else None
+
+
+def _decode(path: str | os.PathLike[str]) -> NDArray[Any]:
+    """Return an image (H, W, 3) RGB in the file's data type."""
+    path = check_readable(path)
+    _check_declared_size(path)
+    data = path.read_bytes()
+    if not _is_complete(data):  # OpenCV would fill the rest with grey, or with noise
+        try:
+            with _open_with_pillow(path) as pillow_image:
+                pillow_image.load()
+        except PILLOW_ERRORS as error:
+            raise OSError(f"'{path}' is damaged or cut short. {RECOPY_HINT}") from error
+    # OpenCV cannot convert floating-point TIFFs to colour while it decodes them
+    channels = cv2.IMREAD_ANYCOLOR if data.startswith(TIFF_SIGNATURES) else cv2.IMREAD_COLOR
+    try:
+        image = cv2.imdecode(np.frombuffer(data, np.uint8), channels | cv2.IMREAD_ANYDEPTH)
+    except cv2.error as error:  # image sizes that OpenCV refuses
+        raise OSError(UNDECODABLE_MESSAGE.format(path)) from error
+    if image is None:
+        raise OSError(UNDECODABLE_MESSAGE.format(path))
+    if image.dtype not in (np.uint8, np.uint16):
+        image = image.astype(np.float32)
+    conversion = cv2.COLOR_GRAY2RGB if image.ndim == 2 else cv2.COLOR_BGR2RGB
+    return cast(NDArray[Any], cv2.cvtColor(image, conversion))
+
+
+def _open_with_pillow(path: Path) -> Image.Image:
+    signature = read_signature(path)
+    for prefix, parser in _HEADER_PARSERS.items():
+        if signature.startswith(prefix):
+            return parser(path)
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore", Image.DecompressionBombWarning)
+        return Image.open(path)
+
+
+def _check_declared_size(path: Path) -> None:
+    """Refuse an image whose header declares too many pixels."""
+    try:
+        if read_signature(path).startswith(TIFF_SIGNATURES):
+            size = tiff_size(path)
+        else:
+            with _open_with_pillow(path) as image:
+                size = image.size
+    except Image.DecompressionBombError as error:  # of rarer formats, such as JPEG 2000
+        raise OSError(f"'{path}' has too many pixels for its format. Downscale it.") from error
+    except PILLOW_ERRORS:  # left to the decoder
+        return
+    check_pixel_count(path, size, MAX_IMAGE_PIXELS)
+
+
+def _is_complete(data: bytes) -> bool:
+    """Return False for a JPEG without its end marker and for a PNG with a wrong checksum."""
+    if data.startswith(b"\xff\xd8"):  # an earlier end marker may be that of its thumbnail
+        return data.find(b"\xff\xd9", data.rfind(b"\xff\xda") + 2) >= 0
+    if not data.startswith(b"\x89PNG\r\n\x1a\n"):
+        return True
+    if not any(data[16:20]) or not any(data[20:24]):  # a width or height of 0
+        return False
+    view, offset = memoryview(data), 8
+    while offset + 12 <= len(data):
+        chunk_type = data[offset + 4 : offset + 8]
+        end = offset + 8 + int.from_bytes(data[offset : offset + 4], "big")
+        checksum = int.from_bytes(data[end : end + 4], "big")
+        is_critical = chunk_type[:1].isupper()  # decoders ignore errors in the others
+        if is_critical and zlib.crc32(view[offset + 4 : end]) != checksum:
+            return False
+        if chunk_type == b"IEND":
+            return True
+        offset = end + 4
+    return False
+
+
+def image_size(path: str | os.PathLike[str]) -> tuple[int, int]:
+    """Return (width, height) of an image as `read_image` returns it, from the header alone.
+
+    Raises:
+        FileNotFoundError: the file does not exist.
+        OSError: the file is empty, not an image, or exceeds the size limit.
+    """
+    path = check_readable(path)
+    _check_declared_size(path)
+    try:
+        with _open_with_pillow(path) as image:
+            width, height = image.size
+            transposed = image.getexif().get(_EXIF_ORIENTATION, 1) >= 5  # 5 to 8 swap the axes
+    except PILLOW_ERRORS as error:
+        raise OSError(UNDECODABLE_MESSAGE.format(path)) from error
+    return (height, width) if transposed else (width, height)

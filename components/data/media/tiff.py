@@ -1,0 +1,185 @@
+"""Multi-page TIFF files, read page by page."""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import struct
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import tifffile
+from numpy.typing import NDArray
+from PIL import Image
+
+from components.data.media.limits import MAX_FRAME_PIXELS, check_pixel_count
+
+TIFF_SUFFIXES = (".tif", ".tiff", ".btf")
+TIFF_SIGNATURES = (b"II*\0", b"MM\0*", b"II+\0", b"MM\0+")  # classic and BigTIFF
+_PROBED_PAGES = 4  # thumbnails, if a file has any, begin among its first pages
+
+
+class DamagedTiffError(OSError):
+    """A TIFF file, or one of its pages, cannot be decoded."""
+
+
+@contextlib.contextmanager
+def _translate_errors(path: Path) -> Iterator[None]:
+    """Turn the many errors and log messages of a damaged file into one `DamagedTiffError`."""
+
+    def reject(_: logging.LogRecord) -> bool:
+        return False
+
+    logger = logging.getLogger("tifffile")
+    logger.addFilter(reject)
+    try:
+        yield
+    except MemoryError:
+        raise
+    except Exception as error:
+        raise DamagedTiffError(
+            f"'{path}' cannot be decoded as a TIFF file ({error}). Copy or download it again, or "
+            "move it away."
+        ) from error
+    finally:
+        logger.removeFilter(reject)
+
+
+def _open(path: Path) -> Any:
+    # vendors' flags would make tifffile load all pages, or guess their positions
+    return tifffile.TiffFile(path, is_scanimage=False, is_lsm=False, is_ndpi=False)
+
+
+def _count_contiguous_frames(tiff: Any) -> int:
+    """Return how many frames follow a single header, as in ImageJ's stacks of over 4 GB."""
+    page = tiff.pages.first
+    if page.is_final and tiff.is_imagej:
+        return int(tiff.imagej_metadata.get("images", 1))
+    if page.is_final and tiff.is_shaped and tiff.series[0].is_truncated:
+        return int(tiff.series[0].size // page.size)
+    return 1
+
+
+def is_tiff_stack(path: Path) -> bool:
+    """Return whether a file is a TIFF with several frames; thumbnails do not count."""
+    if not path.is_file():
+        return False
+    with contextlib.suppress(DamagedTiffError), _translate_errors(path), _open(path) as tiff:
+        with contextlib.suppress(IndexError):
+            if any(not tiff.pages[i].is_reduced for i in range(1, _PROBED_PAGES)):
+                return True
+        return _count_contiguous_frames(tiff) > 1
+    return False
+
+
+def tiff_size(path: Path) -> tuple[int, int]:
+    """Return (width, height) of the first page, from the header alone."""
+    with _translate_errors(path), _open(path) as tiff:
+        return int(tiff.pages.first.imagewidth), int(tiff.pages.first.imagelength)
+
+
+class TiffStack:
+    """The frames of a TIFF file, by index; only the requested page is held in memory.
+
+    Attributes:
+        size: (width, height) of the frames.
+        truncated: whether the file ends before its last page.
+
+    Raises:
+        OSError: the file is damaged, too large, or has several channels or slices per time point.
+    """
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        self._pillow_image: Image.Image | None = None
+        self.size = tiff_size(path)
+        check_pixel_count(path, self.size, MAX_FRAME_PIXELS)
+        with _translate_errors(path):
+            self._tiff = _open(path)
+            pages = self._tiff.pages
+            self._contiguous = len(pages) == 1 and _count_contiguous_frames(self._tiff) > 1
+            self._pages = self._index_pages()
+            self.truncated = self._has_dangling_page()
+            metadata = self._tiff.imagej_metadata or {}
+        axes = [axis for axis in ("channels", "slices", "frames") if metadata.get(axis, 1) > 1]
+        if len(axes) > 1:
+            raise OSError(
+                f"'{path}' is a hyperstack of {' and '.join(axes)}. Save one channel and slice as "
+                "a stack of its own."
+            )
+
+    def __len__(self) -> int:
+        return len(self._pages)
+
+    def __del__(self) -> None:
+        for file in (getattr(self, "_tiff", None), self._pillow_image):
+            if file is not None:
+                file.close()
+
+    def _index_pages(self) -> Sequence[int]:
+        pages = self._tiff.pages
+        if self._contiguous:
+            return range(_count_contiguous_frames(self._tiff))
+        indices = range(len(pages))
+        with contextlib.suppress(tifffile.TiffFileError, struct.error):  # `read` reports these
+            if any(pages[i].is_reduced for i in (*indices[:_PROBED_PAGES], indices[-1])):
+                return [i for i in indices if not pages[i].is_reduced]
+        return indices
+
+    def _has_dangling_page(self) -> bool:
+        """Return whether the last page points to a further one, which is not in the file."""
+        file = self._tiff.filehandle
+        file.seek(self._tiff.pages.next_page_offset)
+        return any(file.read(self._tiff.tiff.offsetsize))
+
+    def read(self, index: int) -> NDArray[Any]:
+        """Return a frame (H, W) or (H, W, 3) RGB, in the file's data type.
+
+        Raises:
+            DamagedTiffError: the page cannot be decoded.
+            OSError: its size differs from that of the first page.
+        """
+        with _translate_errors(self.path):
+            page = self._tiff.pages[0 if self._contiguous else self._pages[index]]
+        if (page.imagewidth, page.imagelength) != self.size:
+            raise OSError(
+                f"the pages of '{self.path}' have different sizes, so they are not frames of one "
+                "recording. Save them as separate images."
+            )
+        with _translate_errors(self.path):
+            if self._contiguous:
+                offset = page.dataoffsets[0] + index * page.nbytes
+                dtype = self._tiff.byteorder + page.dtype.char
+                self._tiff.filehandle.seek(offset)
+                pixels = self._tiff.filehandle.read_array(dtype, page.size).reshape(page.shape)
+                return _to_gray_or_rgb(pixels, page)
+            try:
+                pixels = page.asarray(maxworkers=1)
+            except (ValueError, ImportError, NotImplementedError):
+                # LZW, JPEG and packed 12 bits, for which tifffile needs the package imagecodecs
+                return self._read_with_pillow(self._pages[index])
+            return _to_gray_or_rgb(pixels, page)
+
+    def _read_with_pillow(self, page_index: int) -> NDArray[Any]:
+        if self._pillow_image is None:
+            self._pillow_image = Image.open(self.path, formats=["TIFF"])
+        image = self._pillow_image
+        image.seek(page_index)
+        pixels = np.asarray(image if image.mode[0] in "IF" else image.convert("RGB"))
+        return pixels.astype(pixels.dtype.newbyteorder("="))
+
+
+def _to_gray_or_rgb(pixels: NDArray[Any], page: Any) -> NDArray[Any]:
+    """Apply a page's channel layout and photometric interpretation."""
+    if "S" in page.axes:
+        pixels = np.moveaxis(pixels, page.axes.index("S"), -1)
+        pixels = pixels[..., :3] if pixels.shape[-1] >= 3 else pixels[..., 0]
+    if page.photometric == tifffile.PHOTOMETRIC.PALETTE:
+        colormap = page.colormap.T
+        colormap = colormap >> 8 if colormap.max() > 255 else colormap
+        return colormap.astype(np.uint8)[pixels.astype(np.intp)]
+    if page.photometric == tifffile.PHOTOMETRIC.MINISWHITE and pixels.dtype.kind in "ub":
+        pixels = ~pixels
+    return pixels.astype(np.uint8) * np.uint8(255) if pixels.dtype == bool else pixels

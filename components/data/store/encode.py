@@ -1,0 +1,167 @@
+"""Crop, resize and compress the frames of one clip into rows of a prepared set."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import sqlite3
+import uuid
+import zlib
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import cv2
+import numpy as np
+from numpy.typing import NDArray
+
+from components.data.formats.annotations import MISSING, VISIBLE
+from components.data.media.resize import fit_image, source_window
+from components.data.sources.find_clips import RecordedClip
+from registry.raw import RawClip
+
+JPEG_OPTIONS = (cv2.IMWRITE_JPEG_QUALITY, 95, cv2.IMWRITE_JPEG_SAMPLING_FACTOR, 0x111111)  # 4:4:4
+MAX_BUFFERED_ROWS = 256
+
+Row = tuple[Any, ...]  # of the table frames, without its number
+
+
+class RowBuffer:
+    """The rows of one clip on their way to the process that writes the set.
+
+    Args:
+        spool_dir: a folder for the rows beyond `MAX_BUFFERED_ROWS`, so that a long clip needs no
+            more memory than a short one; None keeps all rows in memory.
+    """
+
+    def __init__(self, spool_dir: Path | None) -> None:
+        self._file = None if spool_dir is None else spool_dir / f"{uuid.uuid4().hex}.sqlite"
+        self._rows: list[Row] = []
+        self._num_spooled = 0
+
+    def __len__(self) -> int:
+        return self._num_spooled + len(self._rows)
+
+    def append(self, row: Row) -> None:
+        """Add a row."""
+        self._rows.append(row)
+        if self._file is None or len(self._rows) < MAX_BUFFERED_ROWS:
+            return
+        with contextlib.closing(sqlite3.connect(self._file)) as spool:
+            spool.execute("PRAGMA journal_mode = OFF")  # the file is discarded after a crash
+            spool.execute("PRAGMA synchronous = OFF")
+            with spool:
+                columns = [f"c{index}" for index in range(len(row))]
+                spool.execute(f"CREATE TABLE IF NOT EXISTS spool ({', '.join(columns)})")
+                placeholders = ", ".join("?" * len(row))
+                spool.executemany(f"INSERT INTO spool VALUES ({placeholders})", self._rows)
+        self._num_spooled += len(self._rows)
+        self._rows = []
+
+    def drain(self) -> Iterator[Row]:
+        """Yield all rows in order, once, and delete the spool file."""
+        if self._file is not None and self._num_spooled:
+            with contextlib.closing(sqlite3.connect(self._file)) as spool:
+                yield from spool.execute("SELECT * FROM spool ORDER BY rowid")
+            self._file.unlink()
+        yield from self._rows
+
+
+class EncodedClip(NamedTuple):
+    """What `encode_clip` makes of a clip.
+
+    Attributes:
+        rows: one per frame.
+        skipped: (name, reason) of what was left out.
+        size: (width, height) of the original frames; None if there are none, or they differ.
+        background: width and height of the original, and the encoded background image.
+        timestamps: seconds of all frames of the recording, if it has times.
+    """
+
+    rows: RowBuffer
+    skipped: list[tuple[str, str]]
+    size: tuple[int, int] | None = None
+    background: tuple[int, int, bytes] | None = None
+    timestamps: NDArray[np.float64] | None = None
+
+
+def encode_clip(
+    clip: RawClip, size: int, fit: str, suffix: str, spool_dir: Path | None = None
+) -> EncodedClip:
+    """Return the rows of a clip's frames, and what had to be left out.
+
+    Args:
+        clip: the frames.
+        size: side of the stored images.
+        fit: as in `fit_image`.
+        suffix: ".jpg" or ".png".
+        spool_dir: as in `RowBuffer`; ignored on a node that does not see this folder.
+    """
+    rows = RowBuffer(spool_dir if spool_dir is not None and spool_dir.is_dir() else None)
+    skipped: list[tuple[str, str]] = []
+    length = len(clip.frames) or (0 if clip.boxes is None else len(clip.boxes))
+    images: Iterable[Any] = [None] * length if clip.images is None else clip.images()
+    num_read, original_size, sizes_differ = 0, None, False
+    for t, image in enumerate(images):
+        name = clip.frames[t] if t < len(clip.frames) else f"{t:06d}"
+        if isinstance(image, Exception):
+            skipped.append((f"{clip.name}/{name}", " ".join(str(image).split())))
+            continue
+        if length and t >= length:
+            skipped.append((clip.name, f"it has more frames than the {length} that are annotated"))
+            break
+        num_read = t + 1
+        box = None if clip.boxes is None else tuple(np.rint(clip.boxes[t]).astype(int).tolist())
+        if box is not None and min(box[2:]) < 1:
+            skipped.append((f"{clip.name}/{name}", f"its box {box} is empty"))
+            continue
+        data = checksum = None
+        if image is None:
+            assert box is not None
+            window = box
+        else:
+            sizes_differ |= original_size not in (None, image.shape[1::-1])
+            original_size = image.shape[1::-1]
+            window = source_window(original_size, fit, box)
+            try:
+                resized = fit_image(image, size, crop=window, border=cv2.BORDER_REPLICATE)[0]
+            except ValueError as error:  # a box outside the image
+                skipped.append((f"{clip.name}/{name}", str(error)))
+                continue
+            data = _encode_image(resized, suffix)
+            checksum = zlib.crc32(data)
+        rows.append((name, *window, data, checksum, _encode_points(clip, t)))
+    if length > num_read and not skipped:
+        skipped.append((clip.name, f"{length - num_read} of its {length} frames are missing"))
+    if not rows:  # one entry, under the name by which a resumed run recognizes the clip
+        return EncodedClip(rows, [(clip.name, skipped[0][1] if skipped else "it has no frames")])
+    background = timestamps = None
+    if clip.scene is not None and original_size is not None:
+        background = (*original_size, _encode_image(clip.scene, suffix))
+    if isinstance(clip, RecordedClip) and clip.reader is not None:
+        with contextlib.suppress(OSError):  # the frames' own errors are among `skipped`
+            timestamps = clip.reader.timestamps()
+    size_if_constant = None if sizes_differ else original_size
+    return EncodedClip(rows, skipped, size_if_constant, background, timestamps)
+
+
+def _encode_image(image: Any, suffix: str) -> bytes:
+    options = () if suffix == ".png" else JPEG_OPTIONS
+    bgr = cv2.cvtColor(image, cv2.COLOR_RGB2BGR)
+    return cv2.imencode(suffix, bgr, options)[1].tobytes()
+
+
+def _encode_points(clip: RawClip, t: int) -> str | None:
+    """Return the keypoints of a frame as JSON; None if there are none."""
+    if clip.xy is None:
+        return None
+    xy = np.asarray(clip.xy[t], np.float64)
+    flags = np.full(len(xy), VISIBLE) if clip.visible is None else np.asarray(clip.visible[t])
+    annotated = np.isfinite(xy).all(axis=1) & (flags > MISSING)
+    if not annotated.any():
+        return None
+    points = [
+        [round(x, 3), round(y, 3), flag] if is_annotated else [0, 0, MISSING]
+        for (x, y), flag, is_annotated in zip(xy.tolist(), flags.tolist(), annotated.tolist())
+    ]
+    return json.dumps(points, separators=(",", ":"))
