@@ -1,4 +1,8 @@
-"""Follow what moves through a recording, with a square that shows it; sizes are as in `moving`."""
+"""Track the moving subjects of a recording, and compute a square crop that follows each.
+
+Unless stated otherwise, sizes are in pixels of the downscaled frames of `foreground`. A subject's
+length is the longer side of its bounding box.
+"""
 
 from __future__ import annotations
 
@@ -15,8 +19,8 @@ from scipy.optimize import linear_sum_assignment
 from components.data.media.resize import ROOM
 from components.data.motion.background import inpaint_foreground
 from components.data.motion.foreground import (
-    LARGE,
-    STILL,
+    MAX_STATIC_SHIFT,
+    MIN_SUBJECT_AREA_RATIO,
     Blob,
     box_distance,
     camera_compensated_blobs,
@@ -31,82 +35,84 @@ from components.data.motion.foreground import (
 
 Array = NDArray[Any]
 
-CHANGED = 0.2  # of the pixels: with a still camera, fewer differ from the empty scene
-TINY = 30  # pixels of the original
-# small pixels around what moves, at least: tails, legs and antennae are thinner than one, so that
-# of a small animal only the body is seen
-THIN = 5
-# of the usual length of the largest piece: shirt and trousers of a person are no farther apart
-NEAR = 0.3
-STEADY = 5.0  # lengths per second that a thing goes at most in 9 of 10 frames if it is in pieces
-# its lengths per second, in 3 % of the frames: people, mice and flies stay below 3; in nine talking
-# heads, from the mouth to the eyes and back, it is 10 and more
-JUMPS = 6.0
+MAX_STATIC_CHANGE = 0.2  # fraction of pixels that differ from the background under a static camera
+MIN_SUBJECT_LENGTH = 30  # pixels of the original; shorter subjects get a warning
+# Pixels around a subject. Tails, legs and antennae are thinner than a downscaled pixel, so only the
+# body of a small animal is detected.
+MIN_MARGIN = 5
+# In subject lengths: blobs of one subject, such as shirt and trousers, are no farther apart.
+MAX_PART_DISTANCE = 0.3
+# Subject lengths per second, 90th percentile: a faster group of blobs is not one subject.
+MAX_GROUP_SPEED = 5.0
+# Subject lengths per second, 97th percentile. People, mice and flies stay below 3. In nine talking
+# heads, where the blob jumps between the mouth and the eyes, it is 10 and more.
+MIN_JUMP_SPEED = 6.0
 
 
-@dataclass
+@dataclass(eq=False)
 class Track:
-    """One thing from the first to the last frame in which it was seen.
+    """One subject, from the first to the last frame in which it was detected.
 
     Attributes:
         start: number of the first frame.
-        blobs: one per frame; None where it was not seen for a moment.
-        met: it ended because it met another thing.
+        blobs: one per frame; None where the subject was briefly lost.
+        merged: the track ended because the subject touched another one.
     """
 
     start: int
     blobs: list[Blob | None]
-    met: bool = False
+    merged: bool = False
 
     @property
     def last(self) -> Blob:
-        """Its latest sighting."""
+        """The most recent detection."""
         return next(blob for blob in reversed(self.blobs) if blob)
 
 
 def has_several_subjects(
-    pieces: Sequence[Sequence[Blob]], patience: int, steady: float = math.inf
+    detections: Sequence[Sequence[Blob]], patience: int, max_speed: float = math.inf
 ) -> bool:
-    """Return whether several things move, rather than one that is seen in pieces.
+    """Return whether several subjects move, rather than one that is detected as several blobs.
 
-    Things stay for a while, and travel farther than they are long; pieces flicker in one place.
+    Subjects persist and travel farther than their own length; fragments flicker in one place.
 
     Args:
-        pieces: blobs of each frame.
-        patience: frames for which a thing may be out of sight.
-        steady: things travel at most as many of their lengths per frame, in 9 of 10 frames.
+        detections: the blobs of each frame, largest first.
+        patience: frames for which a subject may be lost.
+        max_speed: limit of a subject's speed at its 90th percentile, in lengths per frame.
     """
-    length, area = typical_size(pieces)
-    large = [[blob for blob in found if blob.area >= LARGE * area] for found in pieces if found]
-    apart = np.mean(
-        [any(box_distance(found[0], other) > length for other in found) for found in large]
-    )
-    counts = np.bincount([len(found) for found in large], minlength=3)
-    if apart < 0.3 and np.max(counts[2:]) < 0.6 * len(large):
+    length, area = typical_size(detections)
+    blob_counts, has_distant_blob = [], []
+    for blobs in filter(None, detections):
+        large = [blob for blob in blobs if blob.area >= MIN_SUBJECT_AREA_RATIO * area]
+        blob_counts.append(len(large))
+        has_distant_blob.append(any(box_distance(large[0], other) > length for other in large))
+    histogram = np.bincount(blob_counts, minlength=3)
+    if np.mean(has_distant_blob) < 0.3 and np.max(histogram[2:]) < 0.6 * len(blob_counts):
         return False
-    tracks = [t for t in link_tracks(pieces, True, patience) if len(t.blobs) > patience]
-    staying = sum(len(track.blobs) for track in tracks)
-    travelling = 0
-    for track, beside in zip(tracks, _beside_another(tracks, NEAR * length)):
+    tracks = [t for t in link_tracks(detections, True, patience) if len(t.blobs) > patience]
+    num_persistent = sum(len(track.blobs) for track in tracks)
+    num_travelling = 0
+    for track, is_attached in zip(tracks, _find_attached(tracks, MAX_PART_DISTANCE * length)):
         path = np.array([(b.x, b.y, max(b.width, b.height)) for b in track.blobs if b])
-        own = np.median(path[:, 2])
+        track_length = np.median(path[:, 2])
         steps = np.hypot(*np.diff(path[:, :2], axis=0).T)
-        far = np.ptp(path[:, :2], axis=0).max() > own
-        if far and np.percentile(steps, 90) < steady * own and not beside:
-            travelling += len(track.blobs)
-    return staying > 0.8 * sum(map(len, large)) and travelling > 0.5 * staying
+        travels = np.ptp(path[:, :2], axis=0).max() > track_length
+        if travels and np.percentile(steps, 90) < max_speed * track_length and not is_attached:
+            num_travelling += len(track.blobs)
+    return num_persistent > 0.8 * sum(blob_counts) and num_travelling > 0.5 * num_persistent
 
 
-def _beside_another(tracks: Sequence[Track], reach: float) -> list[bool]:
-    """Return which tracks stay beside another one on their way, as trousers below a shirt.
+def _find_attached(tracks: Sequence[Track], max_distance: float) -> list[bool]:
+    """Return which tracks move along with an adjacent one, as trousers do with a shirt.
 
     Args:
-        tracks: by their first frame.
-        reach: pixels between two that are side by side.
+        tracks: ordered by their first frame.
+        max_distance: pixels between adjacent boxes.
     """
-    unseen = (np.nan,) * len(Blob._fields)
-    paths = [np.array([blob or unseen for blob in track.blobs], float) for track in tracks]
-    found = [False] * len(tracks)
+    missing = (np.nan,) * len(Blob._fields)
+    paths = [np.array([blob or missing for blob in track.blobs], float) for track in tracks]
+    attached = [False] * len(tracks)
     for i, first in enumerate(tracks):
         end = first.start + len(first.blobs)
         for j in range(i + 1, len(tracks)):
@@ -115,134 +121,144 @@ def _beside_another(tracks: Sequence[Track], reach: float) -> list[bool]:
                 break
             a, b = paths[i][start - first.start :], paths[j][: end - start]
             a = a[: len(b)]
-            both = ~np.isnan(a[:, 0] + b[:, 0])
-            a, b = a[both], b[both]
+            both_detected = ~np.isnan(a[:, 0] + b[:, 0])
+            a, b = a[both_detected], b[both_detected]
             if not len(a):
                 continue
-            corners = a[:, :2] - b[:, :2]
-            between = np.maximum(corners - b[:, 2:4], -corners - a[:, 2:4]).clip(0)
-            near = np.median(np.hypot(*between.T)) <= reach
-            middles = a[:, 4:6], a[:, 4:6] - b[:, 4:6]
-            way, change = (np.ptp(each, axis=0).max() for each in middles)
-            if near and change < way / 2:
+            offsets = a[:, :2] - b[:, :2]
+            gaps = np.maximum(offsets - b[:, 2:4], -offsets - a[:, 2:4]).clip(0)
+            is_adjacent = np.median(np.hypot(*gaps.T)) <= max_distance
+            absolute_range = np.ptp(a[:, 4:6], axis=0).max()
+            relative_range = np.ptp(a[:, 4:6] - b[:, 4:6], axis=0).max()
+            if is_adjacent and relative_range < absolute_range / 2:
                 for k in (i, j):
-                    found[k] |= 2 * len(a) > len(paths[k])
-    return found
+                    attached[k] |= 2 * len(a) > len(paths[k])
+    return attached
 
 
-def typical_size(pieces: Sequence[Sequence[Blob]]) -> tuple[float, float]:
-    """Return the usual length and number of pixels of the largest piece of a frame."""
-    largest = [found[0] for found in pieces if found]
+def typical_size(detections: Sequence[Sequence[Blob]]) -> tuple[float, float]:
+    """Return the median length and area of each frame's largest blob."""
+    largest = [blobs[0] for blobs in detections if blobs]
     length = np.median([max(blob.width, blob.height) for blob in largest])
     return float(length), float(np.median([blob.area for blob in largest]))
 
 
-def link_tracks(pieces: Sequence[Sequence[Blob]], several: bool, patience: int) -> list[Track]:
-    """Follow what moves from frame to frame.
+def link_tracks(detections: Sequence[Sequence[Blob]], multiple: bool, patience: int) -> list[Track]:
+    """Link blobs from frame to frame into tracks, ordered by their first frame.
 
     Args:
-        pieces: blobs of each frame.
-        several: follow each large piece; otherwise, the largest group of pieces.
-        patience: frames for which a thing may be out of sight.
+        detections: the blobs of each frame, largest first.
+        multiple: track every large blob; otherwise only the largest group of blobs.
+        patience: frames for which a subject may be lost.
     """
-    length, area = typical_size(pieces)
-    open_tracks: list[Track] = []
-    done: list[Track] = []
-    for t, found in enumerate(pieces):
-        if several:
-            things = [b for b in found if b.area >= LARGE * area]
-        else:
-            things = [b for b in group_blobs(found, length)[:1] if b.area >= LARGE * area]
-        pairs = {}
-        if open_tracks and things:
-            apart = np.array(
-                [[np.hypot(k.last.x - b.x, k.last.y - b.y) for b in things] for k in open_tracks]
+    length, area = typical_size(detections)
+    active: list[Track] = []
+    finished: list[Track] = []
+    for t, blobs in enumerate(detections):
+        candidates = blobs if multiple else group_blobs(blobs, length)[:1]
+        subjects = [blob for blob in candidates if blob.area >= MIN_SUBJECT_AREA_RATIO * area]
+        matches = {}  # index of the subject, by index of the active track
+        if active and subjects:
+            distances = np.array(
+                [[np.hypot(k.last.x - b.x, k.last.y - b.y) for b in subjects] for k in active]
             )
-            for row, column in zip(*linear_sum_assignment(np.minimum(apart, 1e3))):
-                if apart[row, column] < max(length, 10) or not several:
-                    pairs[row] = column
-        taken = {column: row for row, column in pairs.items()}
-        for row, track in enumerate(open_tracks):
-            if row in pairs:
-                track.blobs.append(things[pairs[row]])
+            for row, column in zip(*linear_sum_assignment(np.minimum(distances, 1e3))):
+                if distances[row, column] < max(length, 10) or not multiple:
+                    matches[row] = column
+        owners = {column: row for row, column in matches.items()}
+        for row, track in enumerate(active):
+            if row in matches:
+                track.blobs.append(subjects[matches[row]])
                 continue
-            # another thing stands where it was: they have met
-            for column, blob in enumerate(things):
-                grown = blob.area > 1.4 * track.last.area
-                if box_distance(track.last, blob) == 0 and column in taken and several and grown:
-                    track.met = open_tracks[taken[column]].met = True
+            # if another track's blob has grown over this one's last position, the two have merged
+            for column, blob in enumerate(subjects):
+                has_grown = blob.area > 1.4 * track.last.area
+                overlaps = box_distance(track.last, blob) == 0
+                if multiple and column in owners and overlaps and has_grown:
+                    track.merged = active[owners[column]].merged = True
             track.blobs.append(None)
-        met = [track for track in open_tracks if track.met]
-        lost = [k for k in open_tracks if not any(k.blobs[-patience:]) and not k.met]
-        done += met + lost
-        open_tracks = [track for track in open_tracks if track not in met + lost]
-        open_tracks += [
+        ended = [track for track in active if track.merged]
+        ended += [k for k in active if not k.merged and not any(k.blobs[-patience:])]
+        finished += ended
+        active = [track for track in active if track not in ended]
+        active += [
             Track(t, [blob])
-            for column, blob in enumerate(things)
-            if column not in taken and not (several and blob.area > 1.6 * area)
+            for column, blob in enumerate(subjects)
+            if column not in owners and not (multiple and blob.area > 1.6 * area)
         ]
-    for track in done + open_tracks:
+    for track in finished + active:
         while track.blobs[-1] is None:
             track.blobs.pop()
-    return sorted(done + open_tracks, key=lambda track: track.start)
+    return sorted(finished + active, key=lambda track: track.start)
 
 
-def track_boxes(track: Track, size: tuple[int, int], fps: float, room: float, alone: bool) -> Array:
-    """Return the square that shows a track, (T, 4) left, top, width, height, in small pixels.
+def track_boxes(
+    track: Track, size: tuple[int, int], fps: float, crop_scale: float, is_only_subject: bool
+) -> Array:
+    """Return the square crops of a track, (T, 4) left, top, width, height.
 
-    It stands still if that keeps what moves near its middle. Otherwise it follows on a smooth path,
-    with the same side throughout; it may extend beyond the picture.
+    The crop is static if that keeps the subject near its center. Otherwise it follows a smoothed
+    path with a constant side, and may extend beyond the frame.
 
     Args:
         track: of T frames.
-        size: (width, height) of the small frames.
+        size: (width, height) of the downscaled frames.
         fps: frames per second.
-        room: side of the square, in lengths of what moves; a small thing gets a little more.
-        alone: nothing else moves; then, a small thing that stays is taken for a part of something.
+        crop_scale: side of the square in subject lengths; a small subject gets a little more.
+        is_only_subject: nothing else moves; a small blob that stays in one place is then taken for
+            a part of a larger subject.
     """
-    seen = [t for t, blob in enumerate(track.blobs) if blob]
-    blobs = np.array([track.blobs[t] for t in seen], float)
-    length = _length(track)
+    detected = [t for t, blob in enumerate(track.blobs) if blob]
+    blobs = np.array([track.blobs[t] for t in detected], float)
+    length, num_frames = _subject_length(track), len(track.blobs)
     low, high = blobs[:, :2].min(axis=0), (blobs[:, :2] + blobs[:, 2:4]).max(axis=0)
-    reach = float((high - low).max())
-    count = len(track.blobs)
-    middle = np.broadcast_to((low + high) / 2, (count, 2))
-    side = max(room * length, length + 2 * THIN)
-    middles = blobs[:, 4:6]  # of the pixels: a tail draws the box away
-    path = np.stack([np.interp(np.arange(count), seen, middle) for middle in middles.T], axis=1)
-    usual, long = np.percentile(np.hypot(*np.diff(path, axis=0, prepend=path[:1]).T), (50, 97))
-    # single frames of a recording are far apart: then, the usual step is long, too, or what jumps
-    # is always as large, unlike a mouth and a head
-    least, most = np.percentile(blobs[:, 2:4].max(axis=1), (10, 90))
-    jumps = reach < 4 * length and long * fps > JUMPS * length
-    jumps = jumps and long > 4 * usual and most > 2 * least
-    if alone and (jumps or (length < min(size) / 3 and np.ptp(middles, axis=0).max() < 2 * length)):
-        # a waving hand, a talking face of which now the mouth and now the eyes move: show whose
-        return _inside(middle, max(side, 1.1 * reach, min(size) * 2 / 3), size, 1.0)
-    if reach < 1.7 * length:
-        return _inside(middle, max(side, 1.1 * reach), size)
-    smooth = gaussian_filter1d(path, max(0.3 * fps, 0.5), axis=0, mode="nearest")
-    return _inside(path + np.clip(smooth - path, -side / 16, side / 16), side, size)
+    extent = float((high - low).max())
+    static_center = np.broadcast_to((low + high) / 2, (num_frames, 2))
+    side = max(crop_scale * length, length + 2 * MIN_MARGIN)
+    centers = blobs[:, 4:6]  # not those of the boxes, which a tail would shift
+    path = np.stack(
+        [np.interp(np.arange(num_frames), detected, axis) for axis in centers.T], axis=1
+    )
+    steps = np.hypot(*np.diff(path, axis=0, prepend=path[:1]).T)
+    median_step, long_step = np.percentile(steps, (50, 97))
+    # Frames sampled from a long recording jump too. But then the median step is also long, or the
+    # blob keeps its size, unlike one that alternates between a mouth and a head.
+    min_length, max_length = np.percentile(blobs[:, 2:4].max(axis=1), (10, 90))
+    jumps = extent < 4 * length and long_step * fps > MIN_JUMP_SPEED * length
+    jumps = jumps and long_step > 4 * median_step and max_length > 2 * min_length
+    is_local_motion = length < min(size) / 3 and np.ptp(centers, axis=0).max() < 2 * length
+    if is_only_subject and (jumps or is_local_motion):
+        # a waving hand, or a face whose mouth and eyes move in turn: show the whole person
+        return _clamp_squares(static_center, max(side, 1.1 * extent, min(size) * 2 / 3), size, 1.0)
+    if extent < 1.7 * length:
+        return _clamp_squares(static_center, max(side, 1.1 * extent), size)
+    smoothed = gaussian_filter1d(path, max(0.3 * fps, 0.5), axis=0, mode="nearest")
+    return _clamp_squares(path + np.clip(smoothed - path, -side / 16, side / 16), side, size)
 
 
-def _length(track: Track) -> float:
-    """Return the usual length of what moves, in small pixels."""
+def _subject_length(track: Track) -> float:
+    """Return the 75th percentile of a track's blob lengths."""
     return float(np.percentile([max(b.width, b.height) for b in track.blobs if b], 75))
 
 
-def _inside(middles: Array, side: float, size: tuple[int, int], most: float = 1 / 16) -> Array:
-    """Return squares around points, pushed into the picture by at most this part of their side."""
+def _clamp_squares(
+    centers: Array, side: float, size: tuple[int, int], max_shift: float = 1 / 16
+) -> Array:
+    """Return squares around points, shifted into the frame by at most `max_shift` of their side."""
     side = min(side, float(max(size)))
-    far = np.maximum(np.array(size) - side / 2, side / 2)
-    push = np.clip(middles, side / 2, far) - middles
-    corners = middles + np.clip(push, -side * most, side * most) - side / 2
-    return np.hstack((corners, np.full((len(middles), 2), side)))
+    max_center = np.maximum(np.array(size) - side / 2, side / 2)
+    shift = np.clip(centers, side / 2, max_center) - centers
+    corners = centers + np.clip(shift, -side * max_shift, side * max_shift) - side / 2
+    return np.hstack((corners, np.full((len(centers), 2), side)))
 
 
 class Crop(NamedTuple):
-    """Where to look: squares (T, 4) in original pixels for the frames from `start` on.
+    """The crops of one track.
 
-    If there are several things, `things` are what each frame shows, in small pixels.
+    Attributes:
+        start: number of the first frame.
+        boxes: (T, 4) squares in original pixels.
+        blobs: with several subjects, this one's blob in each frame, in downscaled pixels.
     """
 
     start: int
@@ -251,15 +267,14 @@ class Crop(NamedTuple):
 
 
 class AutocropResult(NamedTuple):
-    """What moves in a recording.
+    """The result of `autocrop`.
 
     Attributes:
-        crops: one for each thing and as long as it is seen; None: take the whole picture.
-        notes: what the user should know, in plain words.
+        crops: one per track; None if the whole frame should be used.
+        notes: warnings for the user.
         frames: number of frames.
-        scene: the empty scene (h, w, 3), a small picture of all that the camera sees; None if it
-            moves.
-        threshold: above which a pixel differs from it.
+        scene: the downscaled background (h, w, 3) of the whole frame; None if the camera moves.
+        threshold: the difference from it above which a pixel is foreground.
     """
 
     crops: list[Crop] | None
@@ -270,83 +285,97 @@ class AutocropResult(NamedTuple):
 
 
 def autocrop(
-    read: Callable[[], Iterable[Array]], fps: float, room: float = ROOM, shortest: int = 16
+    read: Callable[[], Iterable[Array]], fps: float, crop_scale: float = ROOM, min_frames: int = 16
 ) -> AutocropResult:
-    """Find what moves in a recording, and the squares that follow it.
+    """Find the moving subjects of a recording, and the square crops that follow them.
 
     Args:
-        read: returns the frames (H, W, 3) uint8 RGB anew at every call; it is called twice.
+        read: returns a new iterator over the frames (H, W, 3) uint8 RGB; it is called twice.
         fps: frames per second.
-        room: side of the squares, in lengths of what moves.
-        shortest: leave out what is seen for fewer frames.
+        crop_scale: side of the squares in subject lengths.
+        min_frames: shorter tracks are dropped.
     """
-    samples, total = sample_frames(read())
-    if not total:
+    samples, num_frames = sample_frames(read())
+    if not num_frames:
         return AutocropResult(None, [], 0)
-    scene, threshold = estimate_background(samples)
-    shift = camera_motion(samples) if changed_fraction(samples, scene) > CHANGED else 0.0
-    still, notes = shift <= STILL, []
-    if not still:
+    background, threshold = estimate_background(samples)
+    may_move = changed_fraction(samples, background) > MAX_STATIC_CHANGE
+    shift = camera_motion(samples) if may_move else 0.0
+    is_static, notes = shift <= MAX_STATIC_SHIFT, []
+    if not is_static:
         notes.append(
-            f"the camera moves, by {100 * shift:.0f} % of the picture's width. What moves beside "
-            "it is harder to find, and methods that learn a background expect a still camera."
+            f"the camera moves, by {100 * shift:.0f} % of the image's width. Subjects are then "
+            "harder to find, and methods that learn a background expect a static camera."
         )
     scale = 1.0
 
-    def shrunk() -> Iterator[Array]:
+    def iter_downscaled() -> Iterator[Array]:
         nonlocal scale
         for frame in read():
-            scale = frame.shape[1] / scene.shape[1]
+            scale = frame.shape[1] / background.shape[1]
             yield downscale(frame)
 
-    if still:
-        pieces = [find_blobs(frame, scene, threshold) for frame in shrunk()]
+    if is_static:
+        detections = [find_blobs(frame, background, threshold) for frame in iter_downscaled()]
     else:
-        pieces = list(camera_compensated_blobs(shrunk(), fps))
-    if not any(pieces):
-        notes.append("nothing moves in it, so the whole picture is used.")
-        return AutocropResult(None, notes, total)
-    size = scene.shape[1], scene.shape[0]
+        detections = list(camera_compensated_blobs(iter_downscaled(), fps))
+    if not any(detections):
+        notes.append("nothing moves in it, so the whole image is used.")
+        return AutocropResult(None, notes, num_frames)
+    size = background.shape[1], background.shape[0]
     patience = max(round(0.5 * fps), 2)
-    several = still and has_several_subjects(pieces, patience)
-    if still and not several:  # each may be in pieces
-        reach = NEAR * typical_size(pieces)[0]
-        whole = [group_blobs(found, reach) for found in pieces]
-        if several := has_several_subjects(whole, patience, STEADY / fps):
-            pieces = whole
-    found = link_tracks(pieces, several, patience)
-    tracks = [track for track in found if len(track.blobs) >= min(shortest, total)]
+    multiple = is_static and has_several_subjects(detections, patience)
+    if is_static and not multiple:  # each subject may consist of several blobs
+        max_distance = MAX_PART_DISTANCE * typical_size(detections)[0]
+        grouped = [group_blobs(blobs, max_distance) for blobs in detections]
+        if multiple := has_several_subjects(grouped, patience, MAX_GROUP_SPEED / fps):
+            detections = grouped
+        del grouped  # as large as the detections
+    tracks = link_tracks(detections, multiple, patience)
+    tracks = [track for track in tracks if len(track.blobs) >= min(min_frames, num_frames)]
     if not tracks:
-        notes.append(f"nothing is seen for {shortest} frames, so the whole picture is used.")
-        return AutocropResult(None, notes, total)
-    crops = [
-        Crop(k.start, track_boxes(k, size, fps, room, not several), k.blobs if several else None)
-        for k in tracks
-    ]
-    if several:
-        usual = round(sum(len(track.blobs) for track in tracks) / total)
-        met = sum(track.met for track in tracks)
+        notes.append(f"no subject is visible for {min_frames} frames, so the whole image is used.")
+        return AutocropResult(None, notes, num_frames)
+    crops = []
+    for track in tracks:
+        boxes = track_boxes(track, size, fps, crop_scale, not multiple)
+        crops.append(Crop(track.start, boxes, track.blobs if multiple else None))
+    notes += _describe_tracks(tracks, multiple, num_frames, scale)
+    if not multiple and min(crop.boxes[0, 2] for crop in crops) > 0.9 * max(size):
+        notes.append("the subject fills the image, so the whole image is used.")
+        inpainted = inpaint_foreground(background, samples) if is_static else None
+        return AutocropResult(None, notes, num_frames, inpainted)
+    if not multiple and not any(np.ptp(crop.boxes, axis=0).any() for crop in crops):
+        background = inpaint_foreground(background, samples)
         notes.append(
-            f"about {max(usual, 2)} things move at a time. Each is a clip of its own as long as it "
-            f"stays apart from the others: {len(tracks)} clips, {met} of which end where two meet."
+            "the subject moves on the spot, so the crop is static. To see more around it: "
+            "--set crop_scale=3."
         )
-    elif (lost := 1 - sum(len(track.blobs) for track in tracks) / total) > 0.02:
-        notes.append(f"nothing is seen in {100 * lost:.0f} % of the frames; they are left out.")
-    length = scale * float(np.median([_length(track) for track in tracks]))
-    if length < TINY:
+    crops = [crop._replace(boxes=crop.boxes * scale) for crop in crops]
+    return AutocropResult(crops, notes, num_frames, background if is_static else None, threshold)
+
+
+def _describe_tracks(
+    tracks: Sequence[Track], multiple: bool, num_frames: int, scale: float
+) -> list[str]:
+    """Return notes on the number, coverage and size of tracks; `scale` gives original pixels."""
+    notes = []
+    tracks_per_frame = sum(len(track.blobs) for track in tracks) / num_frames
+    if multiple:
+        num_merged = sum(track.merged for track in tracks)
         notes.append(
-            f"what moves is only {length:.0f} pixels long: limbs cannot be told apart. Record from "
-            "closer, or with more pixels."
+            f"about {max(round(tracks_per_frame), 2)} subjects move at a time. Each is a separate "
+            f"clip while it stays apart from the others: {len(tracks)} clips, {num_merged} of "
+            "which end where two meet."
         )
-    if not several and min(crop.boxes[0, 2] for crop in crops) > 0.9 * max(size):
-        notes.append("what moves fills the picture, so the whole of it is used.")
-        return AutocropResult(
-            None, notes, total, inpaint_foreground(scene, samples) if still else None
-        )
-    if not several and not any(np.ptp(crop.boxes, axis=0).any() for crop in crops):
-        scene = inpaint_foreground(scene, samples)
+    elif (uncovered := 1 - tracks_per_frame) > 0.02:
         notes.append(
-            "it moves on the spot, so the crop stands still. To see more around it: --set room=3."
+            f"no subject is visible in {100 * uncovered:.0f} % of the frames; they are left out."
         )
-    scaled = [crop._replace(boxes=crop.boxes * scale) for crop in crops]
-    return AutocropResult(scaled, notes, total, scene if still else None, threshold)
+    length = scale * float(np.median([_subject_length(track) for track in tracks]))
+    if length < MIN_SUBJECT_LENGTH:
+        notes.append(
+            f"the subject is only {length:.0f} pixels long: limbs cannot be told apart. Record "
+            "from closer, or at a higher resolution."
+        )
+    return notes

@@ -1,6 +1,7 @@
-"""What moves in a picture: the empty scene behind it, the camera's own motion, and blobs.
+"""Background subtraction: estimate the background and the camera's motion, and find moving blobs.
 
-Everything here works on small frames (H, W, 3) uint8 RGB, whose longer side is `SIDE` pixels.
+Everything here works on downscaled frames (H, W, 3) uint8 RGB, whose longer side is at most
+`ANALYSIS_SIZE` pixels; sizes and positions are in their pixels.
 """
 
 from __future__ import annotations
@@ -15,20 +16,22 @@ from numpy.typing import NDArray
 
 Array = NDArray[Any]
 
-SIDE = 320  # pixels, the longer side of the frames that are analysed
-SAMPLES = 100  # frames whose median is the background
-CONTRAST = 15  # grey levels of 255 that differ at least, beside the noise
-SMALLEST = 25  # pixels of a blob
-LARGE = 0.3  # of the usual largest piece: smaller ones are parts, shadows or reflections
-RIM = 3  # pixels around a thing that are hidden with it
-CELL = 40  # pixels, of the squares from which corners are taken
-STILL = 0.01  # of the width: a camera that moves less stands still
+ANALYSIS_SIZE = 320  # pixels, the longer side of the frames that are analysed
+NUM_BACKGROUND_SAMPLES = 100  # frames whose median is the background; up to twice as many
+MIN_CONTRAST = 15  # grey levels by which the foreground differs, on top of the noise
+MIN_BLOB_AREA = 25  # pixels
+# of the typical largest blob; smaller blobs are body parts, shadows or reflections
+MIN_SUBJECT_AREA_RATIO = 0.3
+MASK_MARGIN = 3  # pixels around another subject that are masked with it
+CORNER_CELL_SIZE = 40  # pixels; corners are detected in each cell of a grid
+MAX_STATIC_SHIFT = 0.01  # of the width; a camera that moves less counts as static
+_BAND_HEIGHT = 8  # rows over which a median is taken at once, to bound memory
 
 
 class Blob(NamedTuple):
-    """Something that moves, in small pixels: its bounding box, middle and number of pixels.
+    """A connected foreground region: its bounding box, center (x, y) and area in pixels.
 
-    The middle is that of its thick parts, so a tail or an arm does not draw it away.
+    The center is weighted by thickness, so that a tail or an arm does not shift it.
     """
 
     left: int
@@ -41,186 +44,220 @@ class Blob(NamedTuple):
 
 
 def downscale(frame: Array) -> Array:
-    """Return a frame whose longer side is `SIDE`, or the frame if it is smaller."""
-    scale = SIDE / max(frame.shape[:2])
+    """Return a frame whose longer side is `ANALYSIS_SIZE`, or the frame itself if it is smaller."""
+    scale = ANALYSIS_SIZE / max(frame.shape[:2])
     if scale >= 1:
         return frame
     return cv2.resize(frame, None, fx=scale, fy=scale, interpolation=cv2.INTER_AREA)
 
 
-def sample_frames(frames: Iterable[Array], count: int = SAMPLES) -> tuple[Array, int]:
-    """Return up to 2 `count` evenly spaced small frames (N, H, W, 3), and the number of frames."""
-    kept: list[Array] = []
-    stride, total = 1, 0
+def sample_frames(
+    frames: Iterable[Array], count: int = NUM_BACKGROUND_SAMPLES
+) -> tuple[Array, int]:
+    """Return fewer than 2 `count` evenly spaced, downscaled frames (N, H, W, 3), and the total."""
+    samples = np.empty((0, 1, 1, 3), np.uint8)
+    num_samples, stride, num_frames = 0, 1, 0
     for frame in frames:
-        if total % stride == 0:
-            kept.append(downscale(frame))
-            if len(kept) == 2 * count:
-                kept, stride = kept[::2], 2 * stride
-        total += 1
-    return np.stack(kept) if kept else np.empty((0, 1, 1, 3), np.uint8), total
+        if num_frames % stride == 0:
+            sample = downscale(frame)
+            if not num_frames:  # one buffer of a fixed size, however long the recording is
+                samples = np.empty((2 * count, *sample.shape), sample.dtype)
+            samples[num_samples] = sample
+            num_samples += 1
+            if num_samples == 2 * count:
+                for index in range(1, count):
+                    samples[index] = samples[2 * index]
+                num_samples, stride = count, 2 * stride
+        num_frames += 1
+    return samples[:num_samples], num_frames
 
 
 def camera_motion(frames: Array) -> float:
-    """Return how far the picture as a whole moves, as a fraction of its width.
+    """Return how far the camera moves, as a fraction of the frame's width.
 
-    It is how far the background lies from where it is in the middle frame, in 9 of 10 frames; 0 if
-    frames cannot be matched.
+    This is the 90th percentile of the background's displacement from the middle frame; 0 if the
+    frames cannot be aligned.
     """
-    middle = frames[len(frames) // 2]
+    reference = frames[len(frames) // 2]
     shifts = []
     for frame in frames[:: max(len(frames) // 20, 1)]:
-        found = estimate_alignment(middle, frame)
-        if found is None:
+        transform = estimate_alignment(reference, frame)
+        if transform is None:
             continue
         height, width = frame.shape[:2]
         corners = np.array([[0, 0, 1], [width, 0, 1], [0, height, 1], [width, height, 1]])
-        shifts.append(np.linalg.norm(corners @ found.T - corners[:, :2], axis=1).mean() / width)
+        shifts.append(np.linalg.norm(corners @ transform.T - corners[:, :2], axis=1).mean() / width)
     return float(np.percentile(shifts, 90)) if shifts else 0.0
 
 
 def estimate_alignment(first: Array, second: Array) -> Array | None:
-    """Return the similarity (2, 3) from one frame's pixels to another's; None if unknown."""
-    grey: list[Any] = [cv2.cvtColor(frame, cv2.COLOR_RGB2GRAY) for frame in (first, second)]
-    # corners from everywhere: what moves often has the strongest
-    height, width = grey[0].shape
-    found = []
-    for top in range(0, height, CELL):
-        for left in range(0, width, CELL):
-            cell = grey[0][top : top + CELL, left : left + CELL]
+    """Return the similarity transform (2, 3) from one frame to another; None if there is none."""
+    gray: list[Any] = [cv2.cvtColor(frame, cv2.COLOR_RGB2GRAY) for frame in (first, second)]
+    # corners from every cell, because the strongest ones often lie on the subject
+    height, width = gray[0].shape
+    cell_corners = []
+    for top in range(0, height, CORNER_CELL_SIZE):
+        for left in range(0, width, CORNER_CELL_SIZE):
+            cell = gray[0][top : top + CORNER_CELL_SIZE, left : left + CORNER_CELL_SIZE]
             corners = cv2.goodFeaturesToTrack(cell, 4, 0.05, 6)
             if corners is not None:
-                found.append(corners + np.array([left, top], np.float32))
-    if sum(map(len, found)) < 8:
+                cell_corners.append(corners + np.array([left, top], np.float32))
+    if sum(map(len, cell_corners)) < 8:
         return None
-    points = np.concatenate(found)
-    flow: Any = cv2.calcOpticalFlowPyrLK  # its stub does not know None
-    moved, there, _ = flow(*grey, points, None, winSize=(31, 31), maxLevel=4)
-    fine = there.ravel() == 1
-    if fine.sum() < 8:
+    points = np.concatenate(cell_corners)
+    lucas_kanade: Any = cv2.calcOpticalFlowPyrLK  # its type stub does not allow None
+    tracked_points, status, _ = lucas_kanade(*gray, points, None, winSize=(31, 31), maxLevel=4)
+    valid = status.ravel() == 1
+    if valid.sum() < 8:
         return None
-    motion, inliers = cv2.estimateAffinePartial2D(
-        points[fine], moved[fine], ransacReprojThreshold=1.0
+    transform, inliers = cv2.estimateAffinePartial2D(
+        points[valid], tracked_points[valid], ransacReprojThreshold=1.0
     )
-    return motion if motion is not None and inliers.mean() > 0.3 else None
+    return transform if transform is not None and inliers.mean() > 0.3 else None
 
 
 def estimate_background(frames: Array) -> tuple[Array, float]:
-    """Return the empty scene (H, W, 3) and the threshold above which a pixel has moved.
+    """Return the background (H, W, 3) and the difference above which a pixel is foreground.
 
-    The median of the frames shows things that sat still most of the time. Where such a thing is
-    away, the outline of the difference is an edge in the median and not in the frame: there, the
-    frame is the background.
+    The median of the frames contains subjects that rested most of the time. In a frame in which
+    such a subject has left, the outline of the difference is an edge of the median but not of the
+    frame; such regions are replaced by the frame's pixels.
     """
-    scene = np.median(frames, axis=0).astype(np.uint8)
-    difference = np.abs(frames.astype(np.int16) - scene).max(axis=-1)
-    threshold = CONTRAST + 6 * float(np.median(difference))
-    edges = [_edges(frame) for frame in frames]
+    bands = [slice(top, top + _BAND_HEIGHT) for top in range(0, frames.shape[1], _BAND_HEIGHT)]
+    background = np.concatenate([np.median(frames[:, band], axis=0) for band in bands])
+    background = background.astype(np.uint8)
+    threshold = MIN_CONTRAST + 6 * _median_difference(frames, background)
     for _ in range(4):
-        regions, seen = [], []
-        outline = _edges(scene)
-        for frame, own in zip(frames, edges):
-            moved = _changed(frame, scene) > threshold
-            _, labels, stats, _ = cv2.connectedComponentsWithStats(moved.astype(np.uint8))
-            for label in np.flatnonzero(stats[1:, cv2.CC_STAT_AREA] >= SMALLEST) + 1:
-                region = (labels == label).astype(np.uint8)
-                rim = cv2.dilate(region, np.ones((3, 3))) > cv2.erode(region, np.ones((3, 3)))
-                if outline[rim].mean() > 2 * own[rim].mean():
-                    regions.append(cv2.dilate(region, np.ones((5, 5))) > 0)
-                    seen.append(frame)
-        if not regions:
+        ghosts = list(_find_ghosts(frames, background, threshold))
+        if not ghosts:
             break
-        votes = np.stack(regions)
-        pictures = np.where(votes[..., None], np.stack(seen), np.nan).astype(np.float32)
-        covered = votes.any(axis=0)
-        scene[covered] = np.nanmedian(pictures[:, covered], axis=0).astype(np.uint8)
-    return scene, threshold
+        for band in bands:
+            masks = np.stack([np.unpackbits(mask[band], axis=1) for _, mask in ghosts])
+            masks = masks[..., : frames.shape[2]] > 0
+            covered = masks.any(axis=0)
+            if not covered.any():
+                continue
+            values = np.stack([frame[band][covered] for frame, _ in ghosts]).astype(np.float32)
+            values[~masks[:, covered]] = np.nan
+            background[band][covered] = np.nanmedian(values, axis=0).astype(np.uint8)
+    return background, threshold
 
 
-def _changed(frame: Array, scene: Array) -> Array:
-    """Return the largest difference of the three channels, (H, W)."""
-    red, green, blue = cv2.split(cv2.absdiff(frame, scene))
+def _median_difference(frames: Array, background: Array) -> float:
+    """Return the median of `_difference` over all pixels of all frames, from a histogram."""
+    histogram = np.zeros(256, np.int64)
+    for frame in frames:
+        histogram += np.bincount(_difference(frame, background).ravel(), minlength=256)
+    cumulative = np.cumsum(histogram)
+    middle_ranks = [(cumulative[-1] - 1) // 2, cumulative[-1] // 2]
+    return float(np.searchsorted(cumulative, middle_ranks, side="right").mean())
+
+
+def _find_ghosts(
+    frames: Array, background: Array, threshold: float
+) -> Iterator[tuple[Array, Array]]:
+    """Yield (frame, bit-packed mask) for regions where only the background shows a subject."""
+    background_edges = _edge_strength(background)
+    for frame in frames:
+        frame_edges = _edge_strength(frame)
+        changed = _difference(frame, background) > threshold
+        _, labels, stats, _ = cv2.connectedComponentsWithStats(changed.astype(np.uint8))
+        for label in np.flatnonzero(stats[1:, cv2.CC_STAT_AREA] >= MIN_BLOB_AREA) + 1:
+            region = (labels == label).astype(np.uint8)
+            outline = cv2.dilate(region, np.ones((3, 3))) > cv2.erode(region, np.ones((3, 3)))
+            if background_edges[outline].mean() > 2 * frame_edges[outline].mean():
+                yield frame, np.packbits(cv2.dilate(region, np.ones((5, 5))) > 0, axis=1)
+
+
+def _difference(frame: Array, background: Array) -> Array:
+    """Return the largest absolute difference of the three channels, (H, W)."""
+    red, green, blue = cv2.split(cv2.absdiff(frame, background))
     return cv2.max(cv2.max(red, green), blue)
 
 
-def changed_fraction(frames: Array, scene: Array) -> float:
-    """Return the share of pixels that differ clearly from the empty scene."""
-    return float(np.mean([_changed(frame, scene) > 2 * CONTRAST for frame in frames]))
+def changed_fraction(frames: Array, background: Array) -> float:
+    """Return the fraction of pixels that differ clearly from the background."""
+    num_changed = sum(
+        np.count_nonzero(_difference(frame, background) > 2 * MIN_CONTRAST) for frame in frames
+    )
+    return float(num_changed / frames[..., 0].size)
 
 
-def _edges(frame: Array) -> Array:
-    grey = cv2.cvtColor(frame, cv2.COLOR_RGB2GRAY)
-    return cv2.morphologyEx(grey, cv2.MORPH_GRADIENT, np.ones((3, 3), np.uint8)).astype(np.float32)
+def _edge_strength(frame: Array) -> Array:
+    gray = cv2.cvtColor(frame, cv2.COLOR_RGB2GRAY)
+    return cv2.morphologyEx(gray, cv2.MORPH_GRADIENT, np.ones((3, 3), np.uint8)).astype(np.float32)
 
 
-def _mask_of(frame: Array, scene: Array, threshold: float) -> Any:
-    """Return where a frame differs from the empty scene, (H, W) uint8."""
-    moved = (_changed(frame, scene) > threshold).astype(np.uint8)
-    return cv2.morphologyEx(moved, cv2.MORPH_OPEN, np.ones((2, 2), np.uint8))
+def _foreground_mask(frame: Array, background: Array, threshold: float) -> Any:
+    """Return where a frame differs from the background, (H, W) uint8."""
+    changed = (_difference(frame, background) > threshold).astype(np.uint8)
+    return cv2.morphologyEx(changed, cv2.MORPH_OPEN, np.ones((2, 2), np.uint8))
 
 
-def find_blobs(frame: Array, scene: Array, threshold: float) -> list[Blob]:
-    """Return what differs from the empty scene, in pieces, largest first."""
-    mask = _mask_of(frame, scene, threshold)
+def find_blobs(frame: Array, background: Array, threshold: float) -> list[Blob]:
+    """Return the connected regions that differ from the background, largest first."""
+    mask = _foreground_mask(frame, background, threshold)
     count, labels, stats, _ = cv2.connectedComponentsWithStats(mask)
     rows, columns = np.nonzero(mask)
-    depth = cv2.distanceTransform(mask, cv2.DIST_L2, 3)[rows, columns].astype(np.float64) ** 2
-    own = labels[rows, columns].astype(np.intp)
-    total, x, y = (np.bincount(own, depth * w, count) for w in (1.0, columns, rows))
-    found = [
-        Blob._make((*stats[k, :4].tolist(), x[k] / total[k], y[k] / total[k], int(stats[k, 4])))
-        for k in np.flatnonzero(stats[:, 4] >= SMALLEST).tolist()
-        if k
-    ]
-    return sorted(found, key=lambda blob: -blob.area)
+    weights = cv2.distanceTransform(mask, cv2.DIST_L2, 3)[rows, columns].astype(np.float64) ** 2
+    pixel_labels = labels[rows, columns].astype(np.intp)
+    total, x, y = (np.bincount(pixel_labels, weights * w, count) for w in (1.0, columns, rows))
+    blobs = []
+    for label in np.flatnonzero(stats[1:, cv2.CC_STAT_AREA] >= MIN_BLOB_AREA) + 1:
+        left, top, width, height, area = stats[label].tolist()
+        center = float(x[label] / total[label]), float(y[label] / total[label])
+        blobs.append(Blob(left, top, width, height, *center, area))
+    return sorted(blobs, key=lambda blob: -blob.area)
 
 
 def isolate_subject(
-    frames: Iterable[Any], own: Iterable[Blob | None], scene: Array, threshold: float
+    frames: Iterable[Any], subjects: Iterable[Blob | None], background: Array, threshold: float
 ) -> Iterator[Any]:
-    """Yield frames in which the empty scene hides all that moves but one thing.
+    """Yield frames in which the background replaces all subjects but one.
 
     Args:
-        frames: (H, W, 3) of any size, which are changed; errors are passed on.
-        own: that thing in each frame; where it is None, nothing is hidden.
-        scene, threshold: as from `estimate_background`.
+        frames: (H, W, 3) of any size, modified in place; exceptions are passed through.
+        subjects: the blob to keep in each frame; where it is None, nothing is masked.
+        background, threshold: as returned by `estimate_background`.
     """
-    empty = scene
-    for frame, thing in zip(frames, own):
-        if thing is not None and not isinstance(frame, Exception):
-            mask = _mask_of(downscale(frame), scene, threshold)
+    full_background = background
+    for frame, subject in zip(frames, subjects):
+        if subject is not None and not isinstance(frame, Exception):
+            mask = _foreground_mask(downscale(frame), background, threshold)
             _, labels, stats, _ = cv2.connectedComponentsWithStats(mask)
             left, top, width, height, area = stats.T
-            inside = (left >= thing.left) & (left + width <= thing.left + thing.width)
-            inside &= (top >= thing.top) & (top + height <= thing.top + thing.height)
-            others = ~inside & (area >= LARGE * thing.area)
-            others[0] = False  # the scene
-            if others.any():
-                # with their rims, but not with limbs, which could be its own
-                apart, far = (
-                    cv2.distanceTransform((~kind[labels]).astype(np.uint8), cv2.DIST_L2, 3)
-                    for kind in (inside, others)
+            is_subject = (left >= subject.left) & (left + width <= subject.left + subject.width)
+            is_subject &= (top >= subject.top) & (top + height <= subject.top + subject.height)
+            is_other = ~is_subject & (area >= MIN_SUBJECT_AREA_RATIO * subject.area)
+            is_other[0] = False  # the background's label
+            if is_other.any():
+                # mask a margin too, but no small blobs, which could be the subject's limbs
+                subject_distance, other_distance = (
+                    cv2.distanceTransform((~selected[labels]).astype(np.uint8), cv2.DIST_L2, 3)
+                    for selected in (is_subject, is_other)
                 )
-                hidden = far < np.minimum(apart, RIM)
+                masked = (other_distance < np.minimum(subject_distance, MASK_MARGIN)).astype(
+                    np.uint8
+                )
                 size = frame.shape[1::-1]
-                if empty.shape != frame.shape:
-                    empty = cv2.resize(scene, size)
-                where = cv2.resize(hidden.astype(np.uint8), size, interpolation=cv2.INTER_NEAREST)
-                cv2.copyTo(empty, where, frame)
+                if full_background.shape != frame.shape:
+                    full_background = cv2.resize(background, size)
+                full_mask = cv2.resize(masked, size, interpolation=cv2.INTER_NEAREST)
+                cv2.copyTo(full_background, full_mask, frame)
         yield frame
 
 
 def merge_blobs(blobs: Sequence[Blob]) -> Blob:
-    """Return several blobs as one; its box leaves out small ones, often shadows."""
+    """Return several blobs as one; its box excludes small ones, which are often shadows."""
     area = sum(b.area for b in blobs)
-    main = [b for b in blobs if b.area >= 0.1 * area] or blobs
-    left, top = min(b.left for b in main), min(b.top for b in main)
-    right, bottom = max(b.left + b.width for b in main), max(b.top + b.height for b in main)
-    x, y = (
-        sum(b.area * value for b, value in zip(blobs, row)) / area
-        for row in zip(*((b.x, b.y) for b in blobs))
-    )
-    return Blob(left, top, right - left, bottom - top, x, y, area)
+    large = [b for b in blobs if b.area >= 0.1 * area] or blobs
+    left, top = min(b.left for b in large), min(b.top for b in large)
+    right, bottom = max(b.left + b.width for b in large), max(b.top + b.height for b in large)
+    # plain additions: `sum` compensates rounding errors in some versions of Python only
+    x = y = 0.0
+    for blob in blobs:
+        x, y = x + blob.area * blob.x, y + blob.area * blob.y
+    return Blob(left, top, right - left, bottom - top, x / area, y / area, area)
 
 
 def box_distance(a: Blob, b: Blob) -> float:
@@ -230,49 +267,54 @@ def box_distance(a: Blob, b: Blob) -> float:
     return float(np.hypot(x, y))
 
 
-def group_blobs(blobs: Sequence[Blob], reach: float) -> list[Blob]:
-    """Return blobs as groups whose members are at most `reach` pixels apart, largest first."""
+def group_blobs(blobs: Sequence[Blob], max_distance: float) -> list[Blob]:
+    """Merge blobs that are at most `max_distance` pixels apart; return the largest group first."""
     groups: list[list[Blob]] = []
     for blob in blobs:
-        near = [
-            group for group in groups if any(box_distance(blob, other) <= reach for other in group)
+        neighbours = [
+            group
+            for group in groups
+            if any(box_distance(blob, other) <= max_distance for other in group)
         ]
-        groups = [group for group in groups if group not in near]
-        groups.append([blob, *(other for group in near for other in group)])
+        groups = [group for group in groups if group not in neighbours]
+        groups.append([blob, *(other for group in neighbours for other in group)])
     return sorted(map(merge_blobs, groups), key=lambda blob: -blob.area)
 
 
 def camera_compensated_blobs(frames: Iterable[Array], fps: float) -> Iterator[list[Blob]]:
-    """Yield what moves beside the camera's motion, five times a second, and nothing in between.
+    """Yield each frame's blobs under a moving camera: five times a second, and [] in between.
 
-    The background of a frame is the median of frames up to 1.5 s earlier and later, each moved onto
-    it.
+    The background of a frame is the median of frames up to 1.5 s earlier and later, each aligned
+    to it.
     """
     gap, stride = max(round(0.5 * fps), 1), max(round(0.2 * fps), 1)
-    near: deque[Array] = deque()  # frames from `first` on
-    first = number = 0
+    window: deque[Array] = deque()  # the frames from `window_start` on
+    window_start = index = 0
     source = iter(frames)
     while True:
-        while first + len(near) <= number + 3 * gap and (one := next(source, None)) is not None:
-            near.append(one)
-        if number - first >= len(near):
+        while window_start + len(window) <= index + 3 * gap:
+            if (next_frame := next(source, None)) is None:
+                break
+            window.append(next_frame)
+        if index - window_start >= len(window):
             return
-        found: list[Blob] = []
-        if number % stride == 0:
-            here, others = near[number - first], []
-            for other in range(number - 3 * gap, number + 3 * gap + 1, gap):
-                if other != number and 0 <= other - first < len(near):
-                    there = near[other - first]
-                    motion = estimate_alignment(there, here)
-                    if motion is not None:
-                        size = here.shape[1::-1]
-                        border = cv2.BORDER_REPLICATE
-                        others.append(cv2.warpAffine(there, motion, size, borderMode=border))
-            if others:
-                scene = np.median(others, axis=0).astype(np.uint8)
-                found = find_blobs(here, scene, 2 * CONTRAST)
-        yield found
-        number += 1
-        if number - first > 3 * gap:
-            near.popleft()
-            first += 1
+        blobs: list[Blob] = []
+        if index % stride == 0:
+            frame, aligned = window[index - window_start], []
+            for other in range(index - 3 * gap, index + 3 * gap + 1, gap):
+                if other != index and 0 <= other - window_start < len(window):
+                    neighbour = window[other - window_start]
+                    transform = estimate_alignment(neighbour, frame)
+                    if transform is not None:
+                        size, border = frame.shape[1::-1], cv2.BORDER_REPLICATE
+                        aligned.append(
+                            cv2.warpAffine(neighbour, transform, size, borderMode=border)
+                        )
+            if aligned:
+                background = np.median(aligned, axis=0).astype(np.uint8)
+                blobs = find_blobs(frame, background, 2 * MIN_CONTRAST)
+        yield blobs
+        index += 1
+        if index - window_start > 3 * gap:
+            window.popleft()
+            window_start += 1

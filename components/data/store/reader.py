@@ -173,8 +173,9 @@ class FrameStore:
             if patterns:
                 conditions.append(f"{negated}({' OR '.join(['name GLOB ?'] * len(patterns))})")
                 values += [pattern.replace("[!", "[^") for pattern in patterns]
+        where = " AND ".join(conditions)
         clips = self._query(
-            f"SELECT number, first, frames FROM clips WHERE {' AND '.join(conditions)} ORDER BY number",
+            f"SELECT number, first, frames FROM clips WHERE {where} ORDER BY number",
             values,
         )
         dtype = np.dtype([("number", "u4"), ("first", "i8"), ("frames", "u4")])

@@ -151,7 +151,7 @@ def _spool_folder(folder: Path) -> Iterator[None]:
 
 @contextlib.contextmanager
 def _make_mapper(workers: int, world_size: int) -> Iterator[Mapper]:
-    """Yield the map function that encodes the clips: a launcher's processes, a pool, or this process."""
+    """Yield a map function that runs in a launcher's processes, in a pool, or in this process."""
     if world_size > 1 or not workers:
         yield map_distributed if world_size > 1 else map_local
         return

@@ -10,13 +10,14 @@ from imageio_ffmpeg import get_ffmpeg_exe
 
 from components.data.media import downscale
 from components.data.media.resize import fit_image
-from components.data.media.video import VideoReader, write_video
+from components.data.media.video import VideoReader
+from components.data.media.video_writer import write_video
 
 
 @pytest.fixture
 def clip(tmp_path, monkeypatch):
     """Thirty frames in which a red bar jumps about; they count as large."""
-    monkeypatch.setattr(downscale, "LARGE", 0)
+    monkeypatch.setattr(downscale, "MIN_PIXELS", 0)
     frames = np.full((30, 256, 384, 3), 40, np.uint8)
     for t, frame in enumerate(frames):
         frame[:192, t * 96 % 336 :][:, :48] = (250, 120, 120)
@@ -25,18 +26,19 @@ def clip(tmp_path, monkeypatch):
 
 
 def converted(clip, name, before, after):
-    words = [get_ffmpeg_exe(), "-v", "error", *before.split(), "-i", clip, *after.split()]
-    subprocess.run([*words, clip.with_name(name)], check=True)
+    command = [get_ffmpeg_exe(), "-v", "error", *before.split(), "-i", clip, *after.split()]
+    subprocess.run([*command, clip.with_name(name)], check=True)
     return clip.with_name(name)
 
 
 def check_frames(file):
-    """Return the reader of `shrunk`, after comparing with a plain one."""
+    """Return the reader of `iter_downscaled`, after comparing with a plain one."""
     ours, theirs = (VideoReader(file, warn=False) for _ in range(2))
-    found = np.array(list(downscale.iter_downscaled(ours, 32)), int)
+    frames = np.array(list(downscale.iter_downscaled(ours, 32)), int)
     expected = np.array([fit_image(frame, 32)[0] for frame in theirs])
-    assert (found.shape, ours.missing) == (expected.shape, theirs.missing)
-    assert np.abs(found - expected).mean(axis=(1, 2, 3)).max() < 3
+    assert (frames.shape, ours.missing) == (expected.shape, theirs.missing)
+    assert np.abs(frames - expected).mean(axis=(1, 2, 3)).max() < 3
+    np.testing.assert_allclose(ours.timestamps(), theirs.timestamps(), atol=1e-6)
     return ours
 
 
@@ -49,7 +51,7 @@ def check_frames(file):
         ("uneven.mkv", "", "-vf setpts=PTS+N*N/500/TB -fps_mode passthrough"),
     ],
 )
-def test_sound_videos_are_not_decoded_at_full_size(clip, name, before, after):
+def test_intact_videos_are_not_decoded_at_full_size(clip, name, before, after):
     assert check_frames(converted(clip, name, before, after))._checksums is None
 
 

@@ -1,4 +1,4 @@
-"""components/data/video and fit: what is read is what was written, and points follow the pixels."""
+"""Images, videos and resizing: what is read is what was written, and points follow the pixels."""
 
 import functools
 import os
@@ -13,8 +13,10 @@ import numpy as np
 import pytest
 
 from components.data.media import video
+from components.data.media.images import image_size, read_image
 from components.data.media.resize import check_crop, fit_affine, fit_image, to_normalized, to_pixels
-from components.data.media.video import image_size, iter_frames, read_image
+from components.data.media.video import iter_frames
+from components.data.media.video_writer import write_gif, write_video
 from registry.io.atomic import atomic_write
 from tests.support.browser import opened
 from tests.support.paths import ROOT
@@ -40,29 +42,29 @@ def test_image_content_decides_not_suffix(tmp_path):
     image[1, 2] = 10, 20, 30
     _, png = cv2.imencode(".png", image[..., ::-1])
     (tmp_path / "a.jpg").write_bytes(png.tobytes())
-    np.testing.assert_array_equal(video.read_image(tmp_path / "a.jpg"), image)
-    assert video.image_size(tmp_path / "a.jpg") == (6, 4)
+    np.testing.assert_array_equal(read_image(tmp_path / "a.jpg"), image)
+    assert image_size(tmp_path / "a.jpg") == (6, 4)
 
 
 def test_grey_and_transparent_images_have_three_channels(tmp_path):
     cv2.imwrite(str(tmp_path / "grey.png"), np.full((3, 3), 7, np.uint8))
     cv2.imwrite(str(tmp_path / "alpha.png"), np.full((3, 3, 4), 9, np.uint8))
-    assert video.read_image(tmp_path / "grey.png").tolist() == [[[7] * 3] * 3] * 3
-    assert video.read_image(tmp_path / "alpha.png").shape == (3, 3, 3)
+    assert read_image(tmp_path / "grey.png").tolist() == [[[7] * 3] * 3] * 3
+    assert read_image(tmp_path / "alpha.png").shape == (3, 3, 3)
 
 
 def test_size_follows_exif_orientation(tmp_path):
     from PIL import Image
 
-    picture = Image.fromarray(np.zeros((4, 6, 3), np.uint8))
-    exif = picture.getexif()
+    photo = Image.fromarray(np.zeros((4, 6, 3), np.uint8))
+    exif = photo.getexif()
     exif[0x0112] = 6  # turned by 90 degrees
-    picture.save(tmp_path / "turned.jpg", exif=exif)
-    assert video.read_image(tmp_path / "turned.jpg").shape[:2] == (6, 4)
-    assert video.image_size(tmp_path / "turned.jpg") == (4, 6)
+    photo.save(tmp_path / "turned.jpg", exif=exif)
+    assert read_image(tmp_path / "turned.jpg").shape[:2] == (6, 4)
+    assert image_size(tmp_path / "turned.jpg") == (4, 6)
 
 
-@pytest.mark.parametrize("read", [video.read_image, video.image_size, video.VideoReader])
+@pytest.mark.parametrize("read", [read_image, image_size, video.VideoReader])
 def test_missing_and_empty_files_are_named(tmp_path, read):
     (tmp_path / "empty.png").touch()
     with pytest.raises(FileNotFoundError, match=r"no file '.*gone\.png'"):
@@ -72,8 +74,8 @@ def test_missing_and_empty_files_are_named(tmp_path, read):
 
 
 def test_broken_files_are_named(tmp_path):
-    (tmp_path / "text.jpg").write_text("no picture")
-    for read in (video.read_image, video.image_size):
+    (tmp_path / "text.jpg").write_text("no photo")
+    for read in (read_image, image_size):
         with pytest.raises(OSError, match=r"text\.jpg' cannot be decoded"):
             read(tmp_path / "text.jpg")
     (tmp_path / "text.mp4").write_text("no video")
@@ -84,7 +86,7 @@ def test_broken_files_are_named(tmp_path):
 @pytest.mark.parametrize("suffix", [".mp4", ".avi"])
 def test_video_round_trip_and_random_access(tmp_path, suffix):
     path = tmp_path / f"clip{suffix}"
-    video.write_video(path, clip(), fps=12)
+    write_video(path, clip(), fps=12)
     reader = video.VideoReader(path)
     assert reader
     assert reader._checksums is None  # not decoded for that
@@ -111,7 +113,7 @@ SHOWN = """async () => {
 def test_a_browser_plays_what_is_written(tmp_path, height):
     colour = (200, 60, 30)
     frames = [np.full((height, 4 * height // 3, 3), colour, np.uint8)] * 20
-    video.write_video(tmp_path / "clip.mp4", frames, fps=10)
+    write_video(tmp_path / "clip.mp4", frames, fps=10)
     (tmp_path / "index.html").write_text("<video muted src=clip.mp4 style=width:100%></video>")
     handler = functools.partial(SimpleHTTPRequestHandler, directory=tmp_path)
     with opened(ThreadingHTTPServer(("127.0.0.1", 0), handler)) as page:
@@ -132,7 +134,7 @@ def test_wrong_seeks_are_noticed(tmp_path):
         def __getattr__(self, name):
             return getattr(self.inner, name)
 
-    video.write_video(tmp_path / "clip.mp4", clip(), fps=25)
+    write_video(tmp_path / "clip.mp4", clip(), fps=25)
     reader = video.VideoReader(tmp_path / "clip.mp4")
     reader._open = lambda: SeeksBeside(str(reader.path))
     assert [number(reader.read(i)) for i in (30, 2, 35, 36, 0)] == [30, 2, 35, 36, 0]
@@ -165,7 +167,7 @@ def test_late_frames_are_found_without_decoding_the_earlier_ones(tmp_path, besid
     if kind == "again":
         frames[300:] = frames[:300]
     frames = frames.repeat(8, axis=1).repeat(8, axis=2)
-    video.write_video(tmp_path / "clip.mp4", frames, fps=25)
+    write_video(tmp_path / "clip.mp4", frames, fps=25)
     reader = video.VideoReader(tmp_path / "clip.mp4")
     every = list(reader)
     reader._open = lambda: Counted(str(reader.path))
@@ -177,7 +179,7 @@ def test_late_frames_are_found_without_decoding_the_earlier_ones(tmp_path, besid
 
 def test_overstated_header_is_not_believed(tmp_path):
     path = tmp_path / "clip.avi"
-    video.write_video(path, clip(), fps=25)
+    write_video(path, clip(), fps=25)
     data = bytearray(path.read_bytes())
     at = data.index(b"avih") + 8 + 16  # dwTotalFrames of the AVI header
     assert int.from_bytes(data[at : at + 4], "little") == 40
@@ -193,7 +195,7 @@ def test_overstated_header_is_not_believed(tmp_path):
 
 
 def test_reader_in_other_processes(tmp_path):
-    video.write_video(tmp_path / "clip.mp4", clip(), fps=25)
+    write_video(tmp_path / "clip.mp4", clip(), fps=25)
     reader = video.VideoReader(tmp_path / "clip.mp4")
     reader.read(5)  # the handle is open when the process forks
     assert number(pickle.loads(pickle.dumps(reader)).read(7)) == 7
@@ -206,7 +208,7 @@ def test_reader_in_other_processes(tmp_path):
 
 
 def test_gif_round_trip(tmp_path):
-    video.write_gif(tmp_path / "clip.gif", clip(5), fps=10)
+    write_gif(tmp_path / "clip.gif", clip(5), fps=10)
     frames = list(video.iter_frames(tmp_path / "clip.gif"))
     assert [number(frame) for frame in frames] == [0, 1, 2, 3, 4]
 
@@ -225,14 +227,14 @@ def test_frames_of_folder_is_in_natural_order(tmp_path):
 
 def test_writing_is_whole_or_not_at_all(tmp_path):
     path = tmp_path / "clip.mp4"
-    video.write_video(path, clip(3), fps=25)
+    write_video(path, clip(3), fps=25)
     before = path.read_bytes()
 
     def breaks():
         yield from clip(2)
         raise RuntimeError("no more")
 
-    for write in (video.write_video, video.write_gif):
+    for write in (write_video, write_gif):
         with pytest.raises(RuntimeError, match="no more"):
             write(path, breaks(), 25)
         with pytest.raises(ValueError, match="no frame"):
@@ -250,14 +252,14 @@ signal.signal(signal.SIGHUP, signal.SIG_DFL)
 signal.signal(signal.SIGTERM, signal.SIG_DFL)
 signal.signal(signal.SIGINT, signal.default_int_handler)
 import numpy as np
-from components.data.media.video import write_gif, write_video
-from registry.io.atomic import atomic_write as replacing
+from components.data.media.video_writer import write_gif, write_video
+from registry.io.atomic import atomic_write
 def frames():
     yield np.zeros((16, 16, 3), np.uint8)
     print("begun", flush=True)
     while True:
         yield np.zeros((16, 16, 3), np.uint8)
-with replacing(sys.argv[1]) as outer:
+with atomic_write(sys.argv[1]) as outer:
     (write_gif if sys.argv[1].endswith("gif") else write_video)(outer, frames(), 25)
 """
 
@@ -272,9 +274,11 @@ with replacing(sys.argv[1]) as outer:
     ],
 )
 def test_what_ends_a_writer_leaves_no_temporary_file(tmp_path, name, number, code):
-    words = [sys.executable, "-c", ENDLESS, str(tmp_path / name)]
+    command = [sys.executable, "-c", ENDLESS, str(tmp_path / name)]
     env = {**os.environ, "PYTHONPATH": str(ROOT)}
-    with subprocess.Popen(words, env=env, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as writer:
+    with subprocess.Popen(
+        command, env=env, stdout=subprocess.PIPE, stderr=subprocess.PIPE
+    ) as writer:
         assert writer.stdout.readline() == b"begun\n"
         assert list(tmp_path.iterdir())  # being written
         writer.send_signal(number)
@@ -310,8 +314,7 @@ def test_writing_leaves_the_handlers_of_signals_as_they_were(tmp_path):
         (b"some notes", read_image, "cannot be decoded as an image"),
         (b"some notes", image_size, "cannot be decoded as an image"),
         (b"some notes", lambda p: next(iter_frames(p)), "cannot be opened as a video. Convert it"),
-        # a header of 60000 x 60000 pixels, which OpenCV refuses by raising
-        (b"P6 60000 60000 255\n" + bytes(64), read_image, "cannot be decoded as an image"),
+        (b"P6 60000 60000 255\n" + bytes(64), read_image, "exceeds the limit"),
     ],
 )
 def test_what_is_not_a_picture_is_one_line(tmp_path, content, read, text):
@@ -330,7 +333,7 @@ def test_a_crop_beyond_the_picture_is_refused():
     for crop in ((0, 0, 80, 60), (79, 59, 1, 1), None):
         check_crop(crop, (80, 60), "crop")
     for crop in ((0, 0, 81, 60), (0, 1, 80, 60), (-1, 0, 8, 8), (0, -1, 8, 8), (80, 0, 1, 1)):
-        with pytest.raises(ValueError, match=r"here=\(.*\).* beyond a picture of 80 x 60 pixels"):
+        with pytest.raises(ValueError, match=r"here=\(.*\).* beyond an image of 80 x 60 pixels"):
             check_crop(crop, (80, 60), "here")
     for crop in ((0, 0, 0, 8), (0, 0, 8, -1), (1, 2, 3)):
         with pytest.raises(ValueError, match=r"must be \(left, top, width, height\)"):
@@ -369,8 +372,8 @@ def test_points_follow_pixels(size, fit, crop):
     image, affine = fit_image(np.repeat(blob[..., None], 3, 2).astype(np.uint8), size, fit, crop)
     weight = image[..., 0] / image[..., 0].sum()
     centres = (2 * np.arange(size) + 1) / size - 1
-    found = [(weight * centres).sum(), (weight * centres[:, None]).sum()]
-    np.testing.assert_allclose(found, to_normalized(at, affine), atol=0.01)
+    centroid = [(weight * centres).sum(), (weight * centres[:, None]).sum()]
+    np.testing.assert_allclose(centroid, to_normalized(at, affine), atol=0.01)
 
 
 def test_a_pixel_of_a_much_smaller_image_is_the_mean_of_what_it_covers():

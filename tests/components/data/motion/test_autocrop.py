@@ -1,4 +1,4 @@
-"""Own recordings: the crop follows what moves, in generated scenes whose positions are known."""
+"""Own recordings: the crop follows the subject, in generated scenes whose positions are known."""
 
 import csv
 import sqlite3
@@ -10,8 +10,10 @@ import numpy as np
 import pytest
 
 import zoo
+from components.data.media.images import read_image
 from components.data.media.resize import fit_image
-from components.data.media.video import VideoReader, read_image, write_video
+from components.data.media.video import VideoReader
+from components.data.media.video_writer import write_video
 from components.data.motion.autocrop import autocrop
 from components.data.motion.foreground import estimate_alignment, estimate_background
 from components.data.store.reader import FrameStore
@@ -24,7 +26,7 @@ WIDTH, HEIGHT = 240, 180
 
 
 def floor(width=WIDTH, height=HEIGHT):
-    """A floor with large and small stains, as natural pictures have."""
+    """A floor with large and small stains, as natural images have."""
     rng, total = np.random.default_rng(0), np.full((height, width, 3), 150, np.float32)
     for cell, contrast in ((60, 40), (20, 20), (6, 15)):
         noise = rng.uniform(-contrast, contrast, (height // cell, width // cell, 3))
@@ -44,16 +46,16 @@ def animal(image, x, y, size=12):
 
 
 def walk(t):
-    """A path through the whole picture."""
+    """A path through the whole image."""
     return WIDTH / 2 + 80 * np.sin(t / 15), HEIGHT / 2 + 50 * np.cos(t / 10)
 
 
-def found(frames, **options):
+def run_autocrop(frames, **options):
     return autocrop(lambda: iter(frames), 25.0, **options)
 
 
 def off_centre(crop, path, start=0):
-    """How far what moves is from the middle of its crop, in sides; (T,)."""
+    """How far the subject is from the center of its crop, in sides; (T,)."""
     middles = crop.boxes[:, :2] + crop.boxes[:, 2:] / 2
     known = np.array([path(crop.start + start + t) for t in range(len(middles))])
     return np.abs(middles - known).max(axis=1) / crop.boxes[:, 2]
@@ -61,7 +63,7 @@ def off_centre(crop, path, start=0):
 
 def test_the_crop_follows_one_thing():
     scene = floor()
-    result = found([animal(scene, *walk(t)) for t in range(120)])
+    result = run_autocrop([animal(scene, *walk(t)) for t in range(120)])
     [crop] = result.crops
     assert (crop.start, len(crop.boxes), result.notes) == (0, 120, [])
     assert off_centre(crop, walk).max() < 0.15
@@ -79,7 +81,7 @@ def test_the_crop_has_room_for_what_is_too_thin_to_be_seen_in_a_large_picture():
         tips.append((x + 34, y))
         cv2.line(frames[-1], (x, y), tips[-1], (90, 90, 90), 1)
         cv2.ellipse(frames[-1], (x, y), (24, 8), 0, 0, 360, (20, 20, 30), -1)
-    [crop] = found(frames).crops
+    [crop] = run_autocrop(frames).crops
     inside = (np.array(tips) - crop.boxes[:, :2]) / crop.boxes[:, 2:]
     assert len(inside) == 60
     assert inside.max() < 1
@@ -90,7 +92,7 @@ def test_the_crop_follows_through_frames_picked_from_a_long_recording(resting):
     """In some it has hardly moved since the last one."""
     scene, picked = floor(), np.random.default_rng(0).permutation(400)[:40]
     picked[:resting] = 60 + picked[:resting] % 2
-    [crop] = found([animal(scene, *walk(t), size=18) for t in picked]).crops
+    [crop] = run_autocrop([animal(scene, *walk(t), size=18) for t in picked]).crops
     assert off_centre(crop, lambda t: walk(picked[t])).max() < 0.15
 
 
@@ -102,7 +104,7 @@ def test_parts_that_move_in_turn_are_shown_together_by_a_crop_that_stands_still(
         frames.append(scene.copy())
         if t % 4:
             cv2.ellipse(frames[-1], (x, y), (size, 6 + t % 5), 0, 0, 360, (20, 20, 30), -1)
-    [crop] = found(frames).crops
+    [crop] = run_autocrop(frames).crops
     assert not np.ptp(crop.boxes, axis=0).any()
     left, top, side, _ = crop.boxes[0]
     for x, y, size in (mouth, eyes):
@@ -116,7 +118,7 @@ def test_what_slept_most_of_the_time_is_not_background():
     frames = np.stack([animal(scene, *place) for place in places])
     empty, threshold = estimate_background(frames)
     assert np.abs(empty.astype(int) - scene).max() < threshold
-    [crop] = found(frames).crops
+    [crop] = run_autocrop(frames).crops
     assert len(crop.boxes) == 100
 
 
@@ -126,12 +128,12 @@ def test_two_things_are_two_clips_until_they_meet():
         animal(animal(scene, 40 + 1.5 * t, 50, 8), 200 - 1.5 * t, 130 - 1.2 * t, 8)
         for t in range(100)
     ]
-    result = found(frames)
+    result = run_autocrop(frames)
     assert len(result.crops) >= 2
     first, second = result.crops[:2]
     assert first.start == second.start == 0
     assert 20 < len(first.boxes) < 70  # they meet after about 50 frames
-    assert "about 2 things move at a time" in result.notes[0]
+    assert "about 2 subjects move at a time" in result.notes[0]
     assert "where two meet" in result.notes[0]
 
 
@@ -139,16 +141,18 @@ def test_a_clip_of_one_thing_does_not_show_the_other(tmp_path):
     scene, places = floor(), [((40 + t, 50), (200 - t, 78)) for t in range(80)]
     both = [animal(animal(scene, *a, 8), *b, 8) for a, b in places]
     write_video(tmp_path / "clip.mp4", both, 25)
-    words = ["prepare", "video", str(tmp_path / "clip.mp4"), "--out", str(tmp_path / "set")]
-    assert main([*words, "--workers", "0"]) == 0
-    made, hidden = FrameStore(tmp_path / "set", 128), 0
-    for clip in range(len(made.lengths)):
-        for t in range(0, int(made.lengths[clip]), 5):
-            window, number = made.window(clip, t), int(made.frame_name(clip, t))
+    arguments = ["prepare", "video", str(tmp_path / "clip.mp4"), "--out", str(tmp_path / "set")]
+    assert main([*arguments, "--workers", "0"]) == 0
+    store, hidden = FrameStore(tmp_path / "set", 128), 0
+    for clip in range(len(store.lengths)):
+        for t in range(0, int(store.lengths[clip]), 5):
+            window, number = store.window(clip, t), int(store.frame_name(clip, t))
             middle = np.array(window[:2]) + window[2] / 2
-            [own] = (k for k in (0, 1) if np.abs(places[number][k] - middle).max() < window[2] / 3)
-            wanted = animal(scene, *places[number][own], 8)
-            for image in (made.image(clip, t), made.detailed(clip, t)):
+            [subject] = (
+                k for k in (0, 1) if np.abs(places[number][k] - middle).max() < window[2] / 3
+            )
+            wanted = animal(scene, *places[number][subject], 8)
+            for image in (store.image(clip, t), store.detailed(clip, t)):
                 sight = [
                     fit_image(frame, len(image), crop=window, border=cv2.BORDER_REPLICATE)[0]
                     for frame in (wanted, both[number])
@@ -167,7 +171,7 @@ def test_two_people_whose_clothes_are_seen_apart_are_two_clips():
             for top in (15, 42):  # shirt and trousers
                 corner = round(x), 85 * number + top
                 cv2.rectangle(frames[-1], (*corner, 14, 24), (20, 20, 30), -1)
-    crops = found(frames).crops
+    crops = run_autocrop(frames).crops
     assert [crop.start for crop in crops] == [0, 0]
     for number, crop in enumerate(crops):
         assert len(crop.boxes) == 100
@@ -177,17 +181,17 @@ def test_two_people_whose_clothes_are_seen_apart_are_two_clips():
 
 def test_notes_say_what_is_wrong():
     scene = floor()
-    still = found([scene] * 40)
+    still = run_autocrop([scene] * 40)
     assert still.crops is None
-    assert still.notes == ["nothing moves in it, so the whole picture is used."]
+    assert still.notes == ["nothing moves in it, so the whole image is used."]
 
-    tiny = found([animal(scene, *walk(t), size=3) for t in range(60)])
+    tiny = run_autocrop([animal(scene, *walk(t), size=3) for t in range(60)])
     assert "pixels long: limbs cannot be told apart" in tiny.notes[-1]
 
     away = [scene if 40 <= t < 90 else animal(scene, *walk(t)) for t in range(140)]
-    gone = found(away)
+    gone = run_autocrop(away)
     assert [crop.start for crop in gone.crops] == [0, 90]
-    assert "nothing is seen in" in gone.notes[0]
+    assert "no subject is visible in" in gone.notes[0]
 
 
 def test_a_moving_camera_is_noticed_and_the_thing_found_beside_its_motion():
@@ -198,7 +202,7 @@ def test_a_moving_camera_is_noticed_and_the_thing_found_beside_its_motion():
         frames.append(np.ascontiguousarray(frame[:, 2 * t : 2 * t + WIDTH]))
     shift = estimate_alignment(frames[0], frames[10])
     np.testing.assert_allclose(shift, [[1, 0, -20], [0, 1, 0]], atol=0.5)
-    result = found(frames)
+    result = run_autocrop(frames)
     assert result.notes[0].startswith("the camera moves, by")
     [crop] = result.crops
     apart = off_centre(crop, lambda t: (90 + 30 * np.sin(t / 6), 90))
@@ -233,8 +237,8 @@ def test_points_of_a_recording_are_found_in_what_moves(name, tmp_path, monkeypat
             assert cv2.imwrite(f"{name}/{t}.png", frame[..., ::-1])
     else:
         write_video(name, frames, 25)
-    words = ["predict", "factorized-puppets", "--crop", "--out", "found"]
-    assert main([*words, name]) == 0
+    arguments = ["predict", "factorized-puppets", "--crop", "--out", "found"]
+    assert main([*arguments, name]) == 0
     with open(f"found/{Path(name).stem}_landmarks.csv") as file:
         rows = list(csv.DictReader(file))
     assert len(rows) == 40
@@ -248,26 +252,26 @@ def test_points_of_a_recording_are_found_in_what_moves(name, tmp_path, monkeypat
     changed = np.abs(drawn.astype(int) - frames[7]).max(axis=2) > 90
     assert np.abs(np.argwhere(changed).mean(axis=0)[::-1] - walk(7)).max() < 40
     assert cv2.imwrite("one.png", frames[0])
-    assert main([*words, "one.png"]) == 2
-    assert "--crop finds what moves, and 'one.png' is one image." in capsys.readouterr().err
+    assert main([*arguments, "one.png"]) == 2
+    assert "'one.png' is one image." in capsys.readouterr().err
 
 
 def test_a_recording_is_cropped_as_the_training_images_were(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     write_video("clip.mp4", (animal(floor(), *walk(t), size=6) for t in range(40)), 25)
-    assert main(["prepare", "video", "clip.mp4", "--out", "set", "--set", "room=2"]) == 0
+    assert main(["prepare", "video", "clip.mp4", "--out", "set", "--set", "crop_scale=2"]) == 0
     model = zoo.load("factorized-puppets")
     cfg = load_config("factorized_video", {"data.train.root": "set"})
     zoo.save(
         model, "wide", name="wide", license="mit", usual=fit_ood_detector(model, cfg, images=4)
     )
-    words = ["predict", "wide", "clip.mp4", "--no-video", "--out", "found", "--crop"]
-    assert main(words) == 0
+    arguments = ["predict", "wide", "clip.mp4", "--no-video", "--out", "found", "--crop"]
+    assert main(arguments) == 0
     sides = [FrameStore(folder).window(0, 7)[2] for folder in ("set", "found/clip_cropped")]
     assert sides[0] == sides[1]
     with sqlite3.connect("found/clip_cropped/frames.sqlite") as database:  # as after a kill
         database.execute("DELETE FROM about WHERE key = 'complete'")
-    assert main(words) == 0
+    assert main(arguments) == 0
     write_video("grey.mp4", [np.full((64, 64, 3), 128, np.uint8)] * 9, 25)
     with pytest.warns(UserWarning, match="Do not trust their landmarks. Add --crop"):
         list(predict("wide", ["grey.mp4"], "found"))
@@ -286,17 +290,17 @@ def test_a_phone_clip_becomes_an_overlay_in_its_own_pixels_with_two_commands(tmp
     with open("results/phone_landmarks.csv") as file:
         rows = list(csv.DictReader(file))
     assert len(rows) == 60
-    made = FrameStore("data/phone", 64)
+    store = FrameStore("data/phone", 64)
     for t, row in enumerate(rows):
-        left, top, side, _ = made.window(0, t)
+        left, top, side, _ = store.window(0, t)
         x = np.array([float(value) for key, value in row.items() if key.endswith("_x")])
         y = np.array([float(value) for key, value in row.items() if key.endswith("_y")])
         assert (np.abs(x - left - side / 2) <= side / 2 + 1).all()
         assert (np.abs(y - top - side / 2) <= side / 2 + 1).all()
         # turned to the right, what was at (x, y) is at (HEIGHT - y, x)
-        there = HEIGHT - walk(t)[1], walk(t)[0]
-        assert abs(left + side / 2 - there[0]) < side / 4
-        assert abs(top + side / 2 - there[1]) < side / 4
+        rotated = HEIGHT - walk(t)[1], walk(t)[0]
+        assert abs(left + side / 2 - rotated[0]) < side / 4
+        assert abs(top + side / 2 - rotated[1]) < side / 4
 
 
 @pytest.mark.parametrize("kind", ["grey", "odd", "cut"])
@@ -315,16 +319,24 @@ def test_other_kinds_of_video(kind, tmp_path, capsys):
         path.write_bytes(path.read_bytes()[: path.stat().st_size * 2 // 3])
     out = tmp_path / "set"
     assert main(["prepare", "video", str(path), "--out", str(out), "--workers", "0"]) == 0
-    made, said = FrameStore(out, 32), capsys.readouterr().out
-    assert made.lengths.sum() == 60 if kind != "cut" else 30 < made.lengths.sum() < 45
-    assert ("is damaged or cut short" in said) == (kind == "cut")
+    store, output = FrameStore(out, 32), capsys.readouterr().out
+    assert store.lengths.sum() == 60 if kind != "cut" else 30 < store.lengths.sum() < 45
+    assert ("is damaged or cut short" in output) == (kind == "cut")
 
 
 def test_a_file_that_is_no_video_is_left_out_and_said(tmp_path, capsys):
     write_video(tmp_path / "good.mp4", [animal(floor(), *walk(t)) for t in range(20)], 25)
     (tmp_path / "bad.mp4").write_bytes(b"no video at all" * 99)
-    words = ["prepare", "video", str(tmp_path), "--out", str(tmp_path / "set"), "--workers", "0"]
-    assert main(words) == 0
+    arguments = [
+        "prepare",
+        "video",
+        str(tmp_path),
+        "--out",
+        str(tmp_path / "set"),
+        "--workers",
+        "0",
+    ]
+    assert main(arguments) == 0
     assert FrameStore(tmp_path / "set", 16).names() == ["good"]
     assert "bad: '" in capsys.readouterr().out
 
@@ -333,14 +345,14 @@ def test_a_broken_picture_does_not_move_the_crops_of_the_others(tmp_path, capsys
     (tmp_path / "frames").mkdir()
     for t in range(40):
         cv2.imwrite(str(tmp_path / f"frames/{t:03d}.jpg"), animal(floor(), *walk(t)))
-    (tmp_path / "frames/000.jpg").write_bytes(b"no picture")
-    words = ["prepare", "video", str(tmp_path / "frames"), "--out", str(tmp_path / "set")]
-    assert main([*words, "--workers", "0"]) == 0
+    (tmp_path / "frames/000.jpg").write_bytes(b"no image")
+    arguments = ["prepare", "video", str(tmp_path / "frames"), "--out", str(tmp_path / "set")]
+    assert main([*arguments, "--workers", "0"]) == 0
     assert "000.jpg" in capsys.readouterr().out
-    made = FrameStore(tmp_path / "set", 16)
-    assert made.lengths.tolist() == [39]
+    store = FrameStore(tmp_path / "set", 16)
+    assert store.lengths.tolist() == [39]
     for t in range(39):
-        left, top, side, _ = made.window(0, t)
-        x, y = walk(int(made.frame_name(0, t)[:3]))
+        left, top, side, _ = store.window(0, t)
+        x, y = walk(int(store.frame_name(0, t)[:3]))
         assert abs(left + side / 2 - x) < side / 5
         assert abs(top + side / 2 - y) < side / 5
