@@ -24,7 +24,7 @@ from typing import TYPE_CHECKING, Any
 from zoo.cli.output import CFG_OPTIONS, DEVICE, CommandResult, UsageError, format_table, notice
 
 if TYPE_CHECKING:
-    from zoo.benchmark.suites import Setup
+    from zoo.benchmark.timing import Setup
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -89,7 +89,7 @@ def run(
                 sys.stdout.write(json.dumps(reply) + "\n")
                 sys.stdout.flush()
         return CommandResult(None, [])
-    from zoo.benchmark.suites import Setup
+    from zoo.benchmark.timing import Setup
 
     with use_device(device) as selected:
         amp = dtype == "bfloat16" if dtype else fast_bfloat16(selected.type)

@@ -34,13 +34,13 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(ref: str, out: str, format: Any, images: Sequence[str], **options: Any) -> CommandResult:
     """Run the command."""
-    from components.data.media.video import read_image
+    from components.data.media.images import read_image
     from zoo.models.export import export
     from zoo.models.load import load
 
     model, batch = load(ref), None
     if images:
-        if getattr(model, "preprocess", None) is None:
+        if model.preprocess is None:
             raise ValueError(f"{ref} does not take images. Leave out --images.")
         batch = model.preprocess([read_image(file) for file in images]).images
     exported = export(model, out, format, images=batch, **options)

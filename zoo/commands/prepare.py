@@ -84,9 +84,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "weights",
     )
     flow.add_argument("--weights", help="for RAFT: torchvision (downloads once), or a file")
-    flow.add_argument("--device", **DEVICE | {"help": f"for RAFT: {DEVICE['help']}"})
+    flow.add_argument("--device", **DEVICE).help = f"for RAFT: {DEVICE['help']}"
     flow.add_argument("--data", metavar="FILE", help="use the data of this config")
-    flow.add_argument("--cfg-options", **CFG_OPTIONS | {"default": None})
+    flow.add_argument("--cfg-options", **CFG_OPTIONS).default = None
 
 
 def run(name: str | None, list: bool, paths: Sequence[str], **options: Any) -> CommandResult:

@@ -54,12 +54,8 @@ def run(
     options = parse_options([*cfg_options, *(["train.amp=true"] if amp else [])])
     cfg = load_config(config, options, data=data)
     notice("importing torch ...", passing=True)
-    from registry.training.runner import (
-        Interrupted,
-        default_work_dir,
-        resume_command,
-        train_and_evaluate,
-    )
+    from registry.training.runner import Interrupted, train_and_evaluate
+    from registry.training.work_dir import default_work_dir, resume_command
     from zoo.models.installed import install_hint
 
     folder = Path(work_dir or default_work_dir(config))

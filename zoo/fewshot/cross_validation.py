@@ -113,10 +113,11 @@ def _predict_test_fold(trial: Path) -> HeldOutPredictions:
     images = torch.from_numpy(np.stack([sample["target"] for sample in samples]))
     images = images.to(next(model.parameters()).device).permute(0, 3, 1, 2) / 255
     with torch.no_grad():
-        predicted = model.predict(images).landmarks.xy
+        landmarks = model.predict(images).landmarks
+    assert landmarks is not None  # a detector always has them
     labels = [np.where(s["visible"][:, None] > 0, s["keypoints"], np.nan) for s in samples]
     return HeldOutPredictions(
-        predicted=predicted.cpu().double().numpy(),
+        predicted=landmarks.xy.cpu().double().numpy(),
         labels=np.stack(labels),
         sizes=np.stack([sample["size"] for sample in samples]),
         frame_names=np.array([sample["name"] for sample in samples]),

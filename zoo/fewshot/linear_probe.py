@@ -22,7 +22,10 @@ from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.io.atomic import atomic_write
 from zoo.fewshot.labels import locate_frames
-from zoo.models.load import best_device, get_architecture, load, open_run
+from zoo.models.architecture import get_architecture
+from zoo.models.load import best_device, load
+from zoo.models.metadata import nested_backbones
+from zoo.models.runs import open_run
 
 Array = NDArray[Any]
 
@@ -58,11 +61,11 @@ class LinearProbe:
             [f"{store.name(c)}/{store.frame_name(c, t)}" for c, t in frames]
         )
         self.keypoints = np.stack([store.points(*frame)[0] for frame in frames]).astype(np.float64)
-        images = torch.from_numpy(np.stack([store.image(*frame) for frame in frames])).permute(
-            0, 3, 1, 2
-        )
+        pixels = np.stack([store.image(*frame) for frame in frames])
+        images = torch.from_numpy(pixels).permute(0, 3, 1, 2)
         batches = (batch.to(best_device()) / 255 for batch in torch.split(images, 16))
-        landmarks = [self.model.predict(batch).landmarks.xy.cpu() for batch in batches]
+        outputs: list[Any] = [self.model.predict(batch).landmarks for batch in batches]
+        landmarks = [output.xy.cpu() for output in outputs]
         self.landmarks = torch.cat(landmarks).double().numpy()
 
     def predict(self, landmarks: Array, train_rows: Array | slice = slice(None)) -> Array:
@@ -110,6 +113,7 @@ class LinearProbe:
         return {
             "plugins": run_cfg.get("plugins", []),
             "keypoint_names": self.names,
+            "pretrained_backbones": nested_backbones("image_pipeline", package, run_cfg),
             "model": {
                 "type": "pipelines/regression",
                 "image_pipeline": {"type": architecture["type"], **architecture["args"]},

@@ -20,7 +20,8 @@ from registry.config.loader import load_config
 from registry.data.loader import evenly_spaced
 from registry.io import checkpoint
 from registry.runtime.progress import write_line
-from registry.training.runner import lock_work_dir, train, train_and_evaluate
+from registry.training.runner import train, train_and_evaluate
+from registry.training.work_dir import lock_work_dir
 from zoo.fewshot.batch_predict import predict_keypoints
 from zoo.fewshot.labels import (
     Array,

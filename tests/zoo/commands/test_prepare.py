@@ -92,9 +92,8 @@ def test_the_list_has_every_data_set(capsys):
 )
 def test_a_config_without_its_data_names_the_command(config, name, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr(
-        "registry.training.preflight._check_weights", lambda *_: None
-    )  # no download
+    # pretrained weights would be downloaded first
+    monkeypatch.setattr("registry.training.preflight._check_weights", lambda *_: None)
     code, _, err = run_cli(capsys, "train", config)
     assert code == 2
     assert f"Run `keypoint-zoo prepare {name} --raw FOLDER --out data/{name}`" in err
