@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from itertools import count
 from os.path import realpath  # unlike Path.resolve, it does not raise for a loop of links
 from pathlib import Path
@@ -57,14 +58,26 @@ class OutputFolder:
         self.protect([path])
         return path
 
-    def write(self, name: str, tracks: Tracks, formats: Sequence[str]) -> list[Path]:
-        """Write the CSV and one file per format, then the further files that some formats have."""
+    def write(
+        self, name: str, tracks: Tracks, formats: Sequence[str], *, size_columns: bool = True
+    ) -> list[Path]:
+        """Write the CSV and one file per format, then the further files that some formats have.
+
+        Args:
+            name: from `result_name`.
+            tracks: what to write.
+            formats: keys of `FORMATS`.
+            size_columns: give the CSV the columns ``width`` and ``height``, if they are known.
+        """
         formats = list(dict.fromkeys(("csv", *formats)))
+        contents = {
+            "csv": tracks if size_columns else replace(tracks, sizes=None),
+            "nwb": tracks.individual(0),
+        }
         paths = []
         for format_name in formats:
             paths.append(self.reserve(f"{name}_landmarks{FORMATS[format_name][0]}"))
-            is_single = format_name == "nwb"
-            write_tracks(tracks.individual(0) if is_single else tracks, format_name, paths[-1])
+            write_tracks(contents.get(format_name, tracks), format_name, paths[-1])
         for format_name in formats:
             if format_name == "nwb":
                 paths += self._write_other_nwb_files(name, tracks)

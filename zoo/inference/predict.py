@@ -252,7 +252,8 @@ def _write_results(
             "its frames per second."
         )
     overlays = write_overlays(source, tracks, folder, name) if video or is_images else ()
-    table, *files = folder.write(name, tracks, formats)
+    # Programs read the CSV by position, and that of a prepared set has no width and height.
+    table, *files = folder.write(name, tracks, formats, size_columns=not is_clips)
     for file in resume_files.values():
         file.unlink()
     num_frames = len(tracks.xy)

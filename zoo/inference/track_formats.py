@@ -41,7 +41,7 @@ def _write_wide_csv(path: Path, tracks: Tracks) -> None:
 
 
 def _write_tidy_csv(path: Path, tracks: Tracks) -> None:
-    """Write one row per point; the column ``time`` is empty if the times are unknown."""
+    """Write one row per point; the column ``time`` is NaN if the times are unknown."""
     scores = np.broadcast_to(1.0, tracks.xy.shape[:3]) if tracks.scores is None else tracks.scores
     names = [escape_cell(name) for name in tracks.names]
     decimals = _time_decimals(tracks.times)
@@ -49,7 +49,7 @@ def _write_tidy_csv(path: Path, tracks: Tracks) -> None:
         writer = csv.writer(file)
         writer.writerow(["file", "time", "individual", "keypoint", "x", "y", "score"])
         for t, frame in enumerate(tracks.frames):
-            time = "" if tracks.times is None else f"{tracks.times[t]:.{decimals}f}"
+            time = "NaN" if tracks.times is None else f"{tracks.times[t]:.{decimals}f}"
             frame_cells = [escape_cell(portable_name(frame)), time]
             instances = zip(tracks.xy[t].tolist(), scores[t].tolist())
             for individual, (xy, confidences) in enumerate(instances, 1):

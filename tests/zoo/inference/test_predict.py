@@ -223,6 +223,7 @@ def test_a_recording_of_several_clips_is_one_table_with_gaps(model, clip, tmp_pa
     assert ((xy[5:25, 1, :, 0] >= 23) & (xy[5:25, 1, :, 0] <= 65)).all()
     rows = read_rows(result.table)
     assert len(rows) == 2 * LENGTH
+    assert "width" not in rows[0]
     assert [rows[n]["individual"] for n in (0, 1)] == ["1", "2"]
     assert len(VideoReader(result.drawn[0])) == LENGTH
 
