@@ -79,7 +79,7 @@ def test_frames_keep_their_aspect_ratio(tmp_path, monkeypatch, fit, aspect_ratio
         Image.fromarray(frame).save(f"frames/clip/{index}.png")
     sections = f"""
 data = dict(train=dict(type="datasets/frames", root="frames", image_size=32, fit="{fit}"))
-train = dict(iterations=1, batch_size=2)
+train = dict(iterations=1, batch_size=2, lr=1e-3)
 """
     config = write_config(tmp_path, text=THREE_POINTS + sections)
     assert main(["train", str(config), "--work-dir", "run"]) == 0

@@ -105,7 +105,16 @@ def test_a_comparison_is_resumed_and_finished_runs_are_kept(tmp_path, monkeypatc
     monkeypatch.setattr("zoo.experiments.label_free_scores.MAX_FRAMES", 6)
     monkeypatch.setattr("components.hooks.summary.write_gif", lambda *_, **__: None)
     write_config(tmp_path, text=CONFIG.replace("clips=2)", "clips=1, frames_per_clip=9)"))
-    words = ["compare", "tiny.py", "--minutes", "0.01", "--set", "train.lr=1e-3,1e-4", "--out", "o"]
+    words = [
+        "compare",
+        "tiny.py",
+        "--minutes",
+        "0.01",
+        "--grid",
+        "train.lr=1e-3,1e-4",
+        "--out",
+        "o",
+    ]
     scored = sweep.score_without_labels
 
     def stopped(pipeline, cfg, datasets):

@@ -97,7 +97,7 @@ def test_what_is_not_a_hub_is_said_to_be_none(name, hub, client, package, tmp_pa
         ("zoo.models.locate.pull", "hf:eve/x", cache),
         ("zoo.models.locate.info", "hf:eve/x", cache),
         ("locate", "hf:eve/x", cache),  # which load uses
-        ("zoo.hub.upload.push", package, "alice/x", {"token": ALICE}),
+        ("zoo.hub.repository.push", package, "alice/x", {"token": ALICE}),
     ]
     if name != "empty list":  # of models: a Hub without any
         calls.append(("zoo.hub.repository.list_hub", {}))
@@ -140,7 +140,7 @@ def test_a_row_of_a_listing_of_a_wrong_kind(row, hub, client, tmp_path):
 def test_a_commit_is_looked_up_if_its_answer_is_not_one(hub, client, package):
     for raw in (http(b"{}"), http(HTML), http(b"[]")):
         hub.fault("POST .*/commit/", raw=raw)
-        error = client.fail("zoo.hub.upload.push", package, "alice/x", token=ALICE)
+        error = client.fail("zoo.hub.repository.push", package, "alice/x", token=ALICE)
         assert "Nothing was published: main is still at" in said(error)
         hub.faults.clear()
 

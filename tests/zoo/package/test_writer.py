@@ -121,7 +121,7 @@ def counted(function):
     return wrapper
 for name in ("rename", "fsync", "open"):
     setattr(os, name, counted(getattr(os, name)))
-folder.shutil.rmtree = counted(folder.shutil.rmtree)
+writer.shutil.rmtree = counted(writer.shutil.rmtree)
 writer.write_package({dest!r}, {{"config.json": b'{{"name": "demo"}}', "README.md": b"\\2" * 2000}},
                     overwrite=True)
 sys.stdout.write(str(count))
