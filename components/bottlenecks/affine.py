@@ -29,7 +29,7 @@ class Affine(nn.Module):
         (B, 5 K, h, w) or (B, K + 4, h, w), K logits then one matrix per landmark or one for all
         -> Landmarks with xy, affine, score and prob (B, K, h, w); (B, K, h, w) -> without affine
     Range:
-        scores in (0, 1]: how much of a map lies in one place; not calibrated
+        scores in (0, 1]: how concentrated a map is; not calibrated
     Source: fomm sec 3.1; fomm sec B
     """
 
@@ -42,13 +42,13 @@ class Affine(nn.Module):
         self.num_landmarks, self.temperature, self.grid = num_landmarks, temperature, grid
 
     def forward(self, maps: Tensor) -> Landmarks:
-        logits, entries = maps[:, : self.num_landmarks], maps[:, self.num_landmarks :]
+        logits, matrix_maps = maps[:, : self.num_landmarks], maps[:, self.num_landmarks :]
         prob = spatial_softmax(logits, self.temperature)
         xy, cov = moments(prob, self.grid)
         score = concentration(cov[..., 0, 0] + cov[..., 1, 1])
-        if not entries.shape[1]:
+        if not matrix_maps.shape[1]:
             return Landmarks(xy=xy, score=score, prob=prob)
-        matrices = at_least_float32(entries).unflatten(1, (-1, 2, 2))  # (B, K or 1, 2, 2, h, w)
+        matrices = at_least_float32(matrix_maps).unflatten(1, (-1, 2, 2))  # (B, K or 1, 2, 2, h, w)
         affine = (prob[:, :, None, None] * matrices).sum(dim=(-2, -1))
         return Landmarks(xy=xy, affine=affine, score=score, prob=prob)
 

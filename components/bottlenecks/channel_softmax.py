@@ -27,11 +27,11 @@ class ChannelSoftmax(nn.Module):
     Shapes:
         maps (B, K + 1, h, w) of logits -> Landmarks with xy, cov, score and prob (B, K, h, w)
     Range:
-        covariances are circles, whose deviation is the mean of those along x and y; scores in
-        (0, 1]: how much of a map lies in one place; not calibrated
+        covariances are isotropic, with a standard deviation that is the mean of those along x and
+        y; scores in (0, 1]: how concentrated a map is; not calibrated
     Source: zhang sec 3
-    Differs: maps are divided by their sums in the logarithm; the official code adds 1e-6 to the
-        sums, and loses landmarks that cover next to nothing
+    Differs: maps are normalised in log space; the official code adds 1e-6 to the
+        sums, and loses landmarks that cover almost no area
     """
 
     fills = ("cov", "prob", "score")
@@ -44,10 +44,10 @@ class ChannelSoftmax(nn.Module):
         prob = regions(maps)[:, : self.num_landmarks]
         xy, cov = moments(prob)
         variances = cov.diagonal(dim1=-2, dim2=-1)
-        spread = variances.clamp_min(1e-8).sqrt().mean(dim=-1).square()
-        circles = spread[..., None, None] * torch.eye(2, dtype=cov.dtype, device=cov.device)
+        variance = variances.clamp_min(1e-8).sqrt().mean(dim=-1).square()
+        isotropic = variance[..., None, None] * torch.eye(2, dtype=cov.dtype, device=cov.device)
         score = concentration(variances.sum(dim=-1))
-        return Landmarks(xy=xy, cov=positive_definite(circles), score=score, prob=prob)
+        return Landmarks(xy=xy, cov=positive_definite(isotropic), score=score, prob=prob)
 
     def example(self, make: Example) -> tuple[Tensor, ...]:
         return (make.maps(self.num_landmarks + 1),)

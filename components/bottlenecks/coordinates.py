@@ -1,4 +1,4 @@
-"""TPSM's bottleneck: the points are numbers that a linear layer returns, not places on a map."""
+"""TPSM's bottleneck: a linear layer regresses the coordinates directly, without heatmaps."""
 
 from __future__ import annotations
 
@@ -34,8 +34,8 @@ class Coordinates(nn.Module):
         self.head = nn.Linear(in_channels, 2 * num_landmarks)
 
     def forward(self, maps: Tensor) -> Landmarks:
-        found = at_least_float32(self.head(maps.mean(dim=(-2, -1))))
-        return Landmarks(xy=2 * found.sigmoid().unflatten(1, (-1, 2)) - 1)
+        logits = at_least_float32(self.head(maps.mean(dim=(-2, -1))))
+        return Landmarks(xy=2 * logits.sigmoid().unflatten(1, (-1, 2)) - 1)
 
     def example(self, make: Example) -> tuple[Tensor, ...]:
         return (make.maps(self.head.in_features),)

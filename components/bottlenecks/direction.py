@@ -1,4 +1,4 @@
-"""DRNET's pose: a vector of length 1, taken as points."""
+"""DRNET's pose: a unit vector, interpreted as points."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ if TYPE_CHECKING:
 
 @BOTTLENECKS.register_module("bottlenecks/direction")
 class Direction(nn.Module):
-    """Mean over the map, divided by its length; every two numbers are a point.
+    """Mean over the map, normalised to unit length; each pair of values is a point.
 
-    Unlike coordinates behind a sigmoid, the numbers cannot all run to the ends of their range.
+    Unlike coordinates from a sigmoid, the values cannot all saturate.
 
     Shapes:
         maps (B, 2 K, h, w) -> Landmarks with xy (B, K, 2)
@@ -29,8 +29,8 @@ class Direction(nn.Module):
     """
 
     def forward(self, maps: Tensor) -> Landmarks:
-        found = F.normalize(at_least_float32(maps).mean(dim=(-2, -1)), dim=1)
-        return Landmarks(xy=found.unflatten(1, (-1, 2)))
+        unit_vector = F.normalize(at_least_float32(maps).mean(dim=(-2, -1)), dim=1)
+        return Landmarks(xy=unit_vector.unflatten(1, (-1, 2)))
 
     def example(self, make: Example) -> tuple[Tensor, ...]:
         return (make.maps(6),)

@@ -29,7 +29,7 @@ class Gaussian(nn.Module):
         maps (B, K, h, w) of logits -> Landmarks with xy, cov, score and prob (B, K, h, w)
     Range:
         covariances are positive definite for any input: eigenvalues are at least 1e-6;
-        scores in (0, 1]: how much of a map, not of its Gaussian, lies in one place; not calibrated
+        scores in (0, 1]: how concentrated the map (not its Gaussian) is; not calibrated
     Source: factorized sec 3; factorized sec 4.1
     Differs: a stable softmax, and the floor on eigenvalues; the official code overflows and can
         return singular matrices
@@ -55,6 +55,6 @@ class Gaussian(nn.Module):
         score = concentration(cov[..., 0, 0] + cov[..., 1, 1])
         if self.covariance != "fitted":
             eye = torch.eye(2, dtype=cov.dtype, device=cov.device).expand_as(cov)
-            spread = cov.diagonal(dim1=-2, dim2=-1).mean(dim=-1)[..., None, None]
-            cov = eye * (self.variance if self.covariance == "fixed" else spread)
+            mean_variance = cov.diagonal(dim1=-2, dim2=-1).mean(dim=-1)[..., None, None]
+            cov = eye * (self.variance if self.covariance == "fixed" else mean_variance)
         return Landmarks(xy=xy, cov=positive_definite(cov), score=score, prob=prob)

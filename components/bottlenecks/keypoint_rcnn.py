@@ -1,4 +1,4 @@
-"""Torchvision's keypoint R-CNN: the 17 COCO keypoints of a person, as a judge of renders."""
+"""Torchvision's keypoint R-CNN: the 17 COCO keypoints of a person, for evaluating renders."""
 
 from __future__ import annotations
 
@@ -20,15 +20,15 @@ from registry.roles import BOTTLENECKS
 
 @BOTTLENECKS.register_module("bottlenecks/keypoint_rcnn")
 class KeypointRCNN(nn.Module):
-    """Find the keypoints of the most certain person in an image; for metrics/keypoint_distance.
+    """Detect the keypoints of the most confident person; for metrics/keypoint_distance.
 
     It takes images, not maps. A point whose heatmap is nowhere above 0, and all points of an image
     without a person, have the score 0. The papers used OpenPose and the detector of face
     alignment, so numbers differ from theirs.
 
     Args:
-        weights: ``torchvision`` downloads its weights (COCO, 237 MB) at first use; a file has them
-            without network; ``random`` starts from none.
+        weights: ``torchvision`` downloads its weights (COCO, 237 MB) at first use; a file path
+            loads them offline; ``random`` initialises randomly.
         input_size: images are enlarged to this size for the detector.
 
     Shapes:
@@ -41,11 +41,11 @@ class KeypointRCNN(nn.Module):
 
     def __init__(self, *, weights: str = "torchvision", input_size: int = 512) -> None:
         super().__init__()
-        known = KeypointRCNN_ResNet50_FPN_Weights.DEFAULT if weights == "torchvision" else None
-        if known is not None:  # fills the cache: the download of the builder has no timeout
-            torchvision_state_dict(known, "Keypoint R-CNN")
+        pretrained = KeypointRCNN_ResNet50_FPN_Weights.DEFAULT if weights == "torchvision" else None
+        if pretrained is not None:  # fills the cache: the download of the builder has no timeout
+            torchvision_state_dict(pretrained, "Keypoint R-CNN")
         self.detector: Any = keypointrcnn_resnet50_fpn(
-            weights=known, weights_backbone=None, min_size=input_size, max_size=2 * input_size,
+            weights=pretrained, weights_backbone=None, min_size=input_size, max_size=2 * input_size,
             rpn_post_nms_top_n_test=100, box_detections_per_img=1,  # one person is enough
         )  # fmt: skip
         if weights not in ("torchvision", "random"):
@@ -71,14 +71,14 @@ class KeypointRCNN(nn.Module):
         return (example.image(),)
 
     def forward(self, maps: Tensor) -> Landmarks:
-        """See the class; in training mode, torchvision would ask for annotations."""
+        """Detect keypoints, always in evaluation mode: training mode would require targets."""
         self.detector.eval()
         height, width = maps.shape[-2:]
         xy = maps.new_zeros(len(maps), 17, 2)
         score = maps.new_zeros(len(maps), 17)
-        for i, found in enumerate(self.detector(list(maps))):
-            if len(found["scores"]):
-                points = found["keypoints"][0, :, :2]
+        for i, detection in enumerate(self.detector(list(maps))):
+            if len(detection["scores"]):
+                points = detection["keypoints"][0, :, :2]
                 xy[i] = 2 * points / points.new_tensor((width, height)) - 1  # edges, not centres
-                score[i] = (found["keypoints_scores"][0] > 0).to(score)
+                score[i] = (detection["keypoints_scores"][0] > 0).to(score)
         return Landmarks(xy=xy, score=score)

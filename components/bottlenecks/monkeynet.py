@@ -10,7 +10,7 @@ from components.ops.grid import Grid
 from registry.contract import Landmarks
 from registry.roles import BOTTLENECKS
 
-LIFT = 1e-7  # added to every cell of a map, so its sum is not exactly 1
+PROB_EPS = 1e-7  # added to every cell of a map, so its sum is not exactly 1
 
 
 @BOTTLENECKS.register_module("bottlenecks/monkeynet")
@@ -25,8 +25,8 @@ class MonkeyNet(nn.Module):
     Shapes:
         maps (B, K, h, w) of logits -> Landmarks with xy, cov, score and prob (B, K, h, w)
     Range:
-        eigenvalues of covariances are at least ``min_eigenvalue``; scores in (0, 1]: how much of a
-        map lies in one place; not calibrated
+        eigenvalues of covariances are at least ``min_eigenvalue``; scores in (0, 1]: how
+        concentrated a map is; not calibrated
     Source: monkeynet eq 1; monkeynet sec 3.1
     Differs: as in the official code, 1e-7 is added to the maps
     """
@@ -41,11 +41,11 @@ class MonkeyNet(nn.Module):
 
     def forward(self, maps: Tensor) -> Landmarks:
         prob = spatial_softmax(maps, self.temperature)
-        xy, cov = moments(prob + LIFT, self.grid)
+        xy, cov = moments(prob + PROB_EPS, self.grid)
         # moments subtracts the squared mean once, as if the sum were 1
-        excess = LIFT * prob.shape[-2] * prob.shape[-1]
+        excess = PROB_EPS * prob.shape[-2] * prob.shape[-1]
         cov = cov + excess * xy[..., :, None] * xy[..., None, :]
         score = concentration(cov[..., 0, 0] + cov[..., 1, 1])
-        least = smaller_eigenvalue(cov).clamp_min(1e-8)
-        cov = cov * (least.clamp_min(self.min_eigenvalue) / least)[..., None, None]
+        eigenvalue = smaller_eigenvalue(cov).clamp_min(1e-8)
+        cov = cov * (eigenvalue.clamp_min(self.min_eigenvalue) / eigenvalue)[..., None, None]
         return Landmarks(xy=xy, cov=cov, score=score, prob=prob)

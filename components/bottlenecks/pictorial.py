@@ -1,4 +1,4 @@
-"""A landmark where its map and the places of other landmarks agree."""
+"""Landmarks at the heatmap peaks that agree with the positions of other landmarks."""
 
 from __future__ import annotations
 
@@ -12,30 +12,30 @@ from components.ops.grid import axis
 from registry.contract import Landmarks
 from registry.roles import BOTTLENECKS
 
-FEWEST = 4  # poses that have both landmarks
+MIN_POSES = 4  # annotated poses with both landmarks that are needed to estimate their offset
 
 
 @BOTTLENECKS.register_module("bottlenecks/pictorial")
 class Pictorial(nn.Module):
-    """Chooses among the peaks of a map by where surer landmarks are.
+    """Choose among the peaks of a heatmap using the positions of more confident landmarks.
 
-    Before training, it learns from the annotated poses how any two keypoints lie to each other.
-    Then, each landmark has two partners that are surer than itself: the one that tells best how far
-    left or right it is, and the one that tells best how high. A paw seen from the side is thus
-    under the same paw seen from above. This is for pictures in which up is up. The landmark itself
-    is the mean of the map near the chosen peak, as of ``bottlenecks/peak``.
+    Before training, it estimates the offset between every two keypoints from the annotated poses.
+    Each landmark then gets two more confident partners: the one that best predicts its x
+    coordinate, and the one that best predicts its y coordinate. A paw in a side view thus lines up
+    with the same paw in a top view. This assumes images with a fixed orientation. The landmark is
+    the mean position near the chosen peak, as in ``bottlenecks/peak``.
 
     Args:
         num_landmarks: K, as many as there are annotated keypoints.
-        radius: distance that counts as near a peak; the image is 2 wide.
-        min_std: of the distance between two landmarks, added to the measured one.
-        max_penalty: by how much a partner can lower a logit at most, as it may be wrong itself;
+        radius: radius of the window around a peak; the image is 2 wide.
+        min_std: standard deviation added to the measured one of each offset.
+        max_penalty: maximum by which a partner can lower a logit, since it may be wrong itself;
             with 0, landmarks are those of ``bottlenecks/peak``.
 
     Shapes:
         maps (B, K, h, w) of logits -> Landmarks with xy, score and prob (B, K, h, w)
     Range:
-        scores in (0, 1]: how much of a map lies near the chosen peak
+        scores in (0, 1]: the probability mass near the chosen peak
     Source: none. Related: pictorial structures (Felzenszwalb and Huttenlocher, 2005), which join
         parts in a fixed tree; here the more confident landmark leads in each image
     """
@@ -59,33 +59,34 @@ class Pictorial(nn.Module):
         self.register_buffer("precision", torch.zeros(2, num_landmarks, num_landmarks))
 
     def learn(self, poses: Tensor) -> None:
-        """Learn how keypoints lie to each other.
+        """Estimate the mean and precision of the offset between every two keypoints.
 
         Shapes:
             poses (F, K, 2), NaN where a keypoint is missing
         """
-        apart = poses.movedim(-1, 0)[..., None] - poses.movedim(-1, 0)[..., None, :]
-        seen = apart.isfinite().sum(dim=1)
-        offset = apart.nansum(dim=1) / seen.clamp_min(1)
-        variance = (apart - offset[:, None]).square().nansum(dim=1) / (seen - 1).clamp_min(1)
-        variance = (variance + self.min_std**2) * (1 + 1 / seen.clamp_min(1))
+        differences = poses.movedim(-1, 0)[..., None] - poses.movedim(-1, 0)[..., None, :]
+        counts = differences.isfinite().sum(dim=1)
+        offset = differences.nansum(dim=1) / counts.clamp_min(1)
+        sq_deviations = (differences - offset[:, None]).square()
+        variance = sq_deviations.nansum(dim=1) / (counts - 1).clamp_min(1)
+        variance = (variance + self.min_std**2) * (1 + 1 / counts.clamp_min(1))
         self.offset.copy_(offset)
-        self.precision.copy_(torch.where(seen >= FEWEST, 1 / variance, 0.0))
+        self.precision.copy_(torch.where(counts >= MIN_POSES, 1 / variance, 0.0))
 
     def forward(self, maps: Tensor) -> Landmarks:
         maps = maps.contiguous()  # read twice
         prob = spatial_softmax(maps, 1.0)
-        xy, share = mean_near(prob, prob.flatten(2).argmax(dim=-1), self.radius)
+        xy, mass = mean_near(prob, prob.flatten(2).argmax(dim=-1), self.radius)
         if not self.max_penalty:
-            return Landmarks(xy=xy, score=share.detach().clamp(LEAST, 1.0), prob=prob)
-        surer = share[:, None, :] > share[..., None]  # (B, K, K): the last one
-        missed = []
+            return Landmarks(xy=xy, score=mass.detach().clamp(LEAST, 1.0), prob=prob)
+        more_confident = mass[:, None, :] > mass[..., None]  # (B, landmark, partner)
+        penalties = []
         for i, size in enumerate((maps.shape[-1], maps.shape[-2])):
-            precision, partner = torch.where(surer, self.precision[i], 0.0).max(dim=-1)
-            offset = self.offset[i].expand_as(surer).gather(2, partner[..., None])
+            precision, partner = torch.where(more_confident, self.precision[i], 0.0).max(dim=-1)
+            offset = self.offset[i].expand_as(more_confident).gather(2, partner[..., None])
             expected = xy[..., i].gather(1, partner)[..., None] + offset
-            far = (axis(size, like=prob) - expected).square() * precision[..., None] / 2
-            missed.append(far.clamp_max(self.max_penalty))
-        total = maps.detach() - (missed[0][..., None, :] + missed[1][..., None])
-        xy, share = mean_near(prob, total.flatten(2).argmax(dim=-1), self.radius)
-        return Landmarks(xy=xy, score=share.detach().clamp(LEAST, 1.0), prob=prob)
+            penalty = (axis(size, like=prob) - expected).square() * precision[..., None] / 2
+            penalties.append(penalty.clamp_max(self.max_penalty))
+        adjusted = maps.detach() - (penalties[0][..., None, :] + penalties[1][..., None])
+        xy, mass = mean_near(prob, adjusted.flatten(2).argmax(dim=-1), self.radius)
+        return Landmarks(xy=xy, score=mass.detach().clamp(LEAST, 1.0), prob=prob)

@@ -1,4 +1,4 @@
-"""Landmarks that are descriptors: each lies where the image looks most like its own."""
+"""Landmarks located by matching learned reference descriptors against the image."""
 
 from __future__ import annotations
 
@@ -22,8 +22,8 @@ class References(nn.Module):
 
     Args:
         num_landmarks: K; 50 for each annotated keypoint in DVE.
-        in_channels: C, numbers of a descriptor.
-        scale: length that descriptors are given; 20 in the official code.
+        in_channels: C, dimension of a descriptor.
+        scale: norm to which descriptors are scaled; 20 in the official code.
 
     Shapes:
         maps (B, C, h, w) -> Landmarks with xy (B, K, 2), prob (B, K, h, w),
@@ -43,8 +43,10 @@ class References(nn.Module):
         self.scale = scale
 
     def forward(self, maps: Tensor) -> Landmarks:
-        descriptors = self._long(at_least_float32(maps), 1)
-        references = self._long(self.references.to(descriptors), 1).expand(maps.shape[0], -1, -1)
+        descriptors = self._normalize(at_least_float32(maps), 1)
+        references = self._normalize(self.references.to(descriptors), 1).expand(
+            maps.shape[0], -1, -1
+        )
         logits = (references @ descriptors.flatten(2)).unflatten(2, maps.shape[2:])
         prob = spatial_softmax(logits)
         return Landmarks(
@@ -54,7 +56,7 @@ class References(nn.Module):
             references=references,
         )
 
-    def _long(self, vectors: Tensor, dim: int) -> Tensor:
+    def _normalize(self, vectors: Tensor, dim: int) -> Tensor:
         return self.scale * nn.functional.normalize(vectors, dim=dim)
 
     def example(self, make: Example) -> tuple[Tensor, ...]:

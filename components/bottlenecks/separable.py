@@ -1,4 +1,4 @@
-"""IMM's bottleneck: each map becomes one point, each axis read on its own."""
+"""IMM's bottleneck: each map becomes one point, computed separately per axis."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ class Separable(nn.Module):
     Shapes:
         maps (B, K, h, w) of logits -> Landmarks with xy (B, K, 2) and score
     Range:
-        inside the map's outermost pixel centres; scores in (0, 1]: how much of the two
-        softmaxes lies in one place; not calibrated
+        inside the map's outermost pixel centres; scores in (0, 1]: how concentrated the two
+        softmaxes are; not calibrated
     Source: imm eq 3
     Differs: order (x, y); the official code has (y, x)
     """

@@ -1,4 +1,4 @@
-"""KeypointGAN's eta: reads keypoints from a picture of a skeleton."""
+"""KeypointGAN's eta: regresses keypoints from a skeleton image."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class SkeletonRegressor(nn.Module):
     Shapes:
         maps (B, 1, H, W), a pose image -> Landmarks with xy (B, K, 2), without score:
         the spread of its maps was found not to predict errors, so pipelines/reconstruction
-        compares pictures instead
+        compares pose images instead
     Range:
         input about [-1, 1]; output inside the map's outermost pixel centres
     Source: keypointgan eq 3; keypointgan fig 19; keypointgan sec F.2
@@ -52,11 +52,11 @@ class SkeletonRegressor(nn.Module):
             )
         self.encoder = encoder
         self.grid = grid
-        self.read = soft_argmax if softmax == "spatial" else separable_soft_argmax
+        self.soft_argmax = soft_argmax if softmax == "spatial" else separable_soft_argmax
 
     def forward(self, maps: Tensor) -> Landmarks:
         logits = need(as_encoding(self.encoder(maps)), "maps")
-        return Landmarks(xy=self.read(logits, self.grid))
+        return Landmarks(xy=self.soft_argmax(logits, self.grid))
 
     def example(self, make: Example) -> tuple[Tensor, ...]:
         return (make.maps(1, stride=1),)

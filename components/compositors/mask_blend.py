@@ -33,8 +33,8 @@ class MaskBlend(nn.Module):
             code, set by ``stem_width``.
         mask_bias: initial logit of the mask; 0.1 in the official code. Well below zero, the
             background net sees the whole source at first. Near zero, a region can stay masked in
-            both images for good: the source is hidden there, so its background never improves.
-        residual: the background net corrects the visible source instead of repainting it.
+            both images permanently: the source is hidden there, so its background never improves.
+        residual: the background net corrects the visible source instead of regenerating it.
 
     Shapes:
         foreground (B, 3, H, W), drawn (B, K, H, W), source (B, 3, H, W), source_drawn (B, K, H, W)

@@ -1,4 +1,4 @@
-"""A foreground with opacity over the source, from which the figure is painted away."""
+"""Alpha-blend the foreground over the source, from which the subject is removed by inpainting."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ if TYPE_CHECKING:
 class Opacity(nn.Module):
     """x = m x_fg + (1 - m) x_bg, with the mask m from the decoder.
 
-    The background is the source, but for what a small network paints over at half its size: it
-    sees the source and where its landmarks are.
+    The background is the source, inpainted at half resolution by a small network that receives the
+    source and its drawn landmarks.
 
     Args:
         num_landmarks: K.
@@ -47,13 +47,14 @@ class Opacity(nn.Module):
         self, foreground: Tensor, drawn: Tensor, source: Tensor, source_drawn: Tensor
     ) -> tuple[Tensor, Layers]:
         colours, mask = foreground.split((3, 1), dim=1)
-        small = F.interpolate(source, source_drawn.shape[-2:], mode="area")
-        seen = torch.cat((2 * small - 1, source_drawn.detach()), dim=1)
-        painted = F.interpolate(
-            self.net(seen)[0], source.shape[-2:], mode="bilinear", align_corners=False
+        resized = F.interpolate(source, source_drawn.shape[-2:], mode="area")
+        inputs = torch.cat((2 * resized - 1, source_drawn.detach()), dim=1)
+        predicted = F.interpolate(
+            self.net(inputs)[0], source.shape[-2:], mode="bilinear", align_corners=False
         ).sigmoid()
-        paint, cover = painted.to(foreground).split((3, 1), dim=1)  # lerp does not mix dtypes
-        background = torch.lerp(source.to(foreground), paint, cover)
+        predicted = predicted.to(foreground)  # lerp does not mix dtypes
+        inpainted, inpaint_mask = predicted.split((3, 1), dim=1)
+        background = torch.lerp(source.to(foreground), inpainted, inpaint_mask)
         image = torch.lerp(background, colours, mask)
         return image, Layers(foreground=colours, background=background, mask=mask)
 

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 @CRITICS.register_module("critics/clip")
 class Clip(nn.Module):
-    """Spectrally normalised convolutions over space and time, then a mean score of all places.
+    """Spectrally normalised convolutions over space and time, then the mean score.
 
     Args:
         width: channels of the first layer; 32 in the official code.
@@ -51,14 +51,14 @@ class Clip(nn.Module):
 
 
 class _Conv(nn.Module):
-    """A convolution over time and space, whose kernels torch can keep with the channels last.
+    """A convolution over time and space, with 4D weights that support channels_last.
 
-    It cannot do that with the five dimensions of ``nn.Conv3d``.
+    The 5D weights of ``nn.Conv3d`` do not support that format.
     """
 
     def __init__(self, inputs: int, outputs: int, stride: int) -> None:
         super().__init__()
-        conv = Conv2d(3 * inputs, outputs, 3 if stride == 1 else 4)  # for its first weights
+        conv = Conv2d(3 * inputs, outputs, 3 if stride == 1 else 4)  # only to initialise weights
         self.weight, self.bias, self.stride = conv.weight, conv.bias, (1, stride, stride)
         parametrize.register_parametrization(self, "weight", Spectral(self.weight))
 

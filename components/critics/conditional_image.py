@@ -1,4 +1,4 @@
-"""KeypointGAN's D_X: judges a whole image, given another image of the same object."""
+"""KeypointGAN's D_X: scores a whole image, given another image of the same object."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from registry.roles import CRITICS
 
 @CRITICS.register_module("critics/conditional_image")
 class ConditionalImage(nn.Module):
-    """Two branches with shared weights (candidate, condition), joined, then one score.
+    """Two branches with shared weights (candidate, condition), concatenated, then one score.
 
     Args:
         width: channels of the first layer; 16 in the paper.
@@ -41,9 +41,9 @@ class ConditionalImage(nn.Module):
             *_block(4 * w, 8 * w), *_block(8 * w, 8 * w, 1), pool,
             *_block(8 * w, 16 * w), *_block(16 * w, 16 * w, 1), pool,
         )  # fmt: skip
-        joined, wide = 16 * w * (2 if conditional else 1), 32 * w
+        inputs, wide = 16 * w * (2 if conditional else 1), 32 * w
         self.joint = nn.Sequential(
-            *_block(joined, wide, 1), *_block(wide, wide), *_block(wide, wide), pool,
+            *_block(inputs, wide, 1), *_block(wide, wide), *_block(wide, wide), pool,
             *_block(wide, wide), *_block(wide, wide, 1),
             # on its 1x1 output instance norm would return zero
             Conv2d(wide, wide, image_size // 32), nn.LeakyReLU(0.2), Conv2d(wide, 1, 1),

@@ -36,7 +36,7 @@ class FeaturePatch(nn.Module):
         input [0, 1]; output linear (least squares)
     Source: fomm sec B; monkeynet sec 3
     Differs: as in both official codes, no norm in the first block; at smaller scales drawn maps are
-        reduced like the image; FOMM redraws them (its configs have one scale)
+        downsampled like the image; FOMM redraws them (its configs have one scale)
     """
 
     fills = ("features",)
@@ -57,7 +57,7 @@ class FeaturePatch(nn.Module):
         norms = [InstanceNorm(w, affine=True) for w in widths[1:]]
         self.norms = nn.ModuleList([nn.Identity(), *norms])
         self.last = spectral_norm(last) if spectral else last
-        self.pools = len(widths) if pool_last else len(widths) - 1
+        self.num_pools = len(widths) if pool_last else len(widths) - 1
         self.num_landmarks, self.conditional = num_landmarks, num_landmarks > 0
         self.further = nn.ModuleList(
             FeaturePatch(
@@ -67,14 +67,14 @@ class FeaturePatch(nn.Module):
         )
 
     def forward(self, image: Tensor, condition: Tensor | None = None) -> Judgement:
-        given = 0 if condition is None else condition.shape[1]
-        if given != self.num_landmarks:
+        num_maps = 0 if condition is None else condition.shape[1]
+        if num_maps != self.num_landmarks:
             raise ValueError(
-                f"critics/feature_patch: {given} drawn landmarks, but num_landmarks is "
+                f"critics/feature_patch: {num_maps} drawn landmarks, but num_landmarks is "
                 f"{self.num_landmarks}. The pipeline's rasterizer draws them: set both or neither."
             )
         x = image if condition is None else torch.cat((image, condition), dim=1)
-        smaller = [
+        coarser = [
             critic(
                 antialias_downsample(image, 2**i),
                 None if condition is None else antialias_downsample(condition, 2**i),
@@ -84,10 +84,13 @@ class FeaturePatch(nn.Module):
         features = []
         for i, (conv, norm) in enumerate(zip(self.convs, self.norms)):
             x = F.leaky_relu(norm(conv(x)), 0.2)
-            if i < self.pools:
+            if i < self.num_pools:
                 x = F.avg_pool2d(x, 2)
             features.append(x)
         return Judgement(
-            scores=(self.last(x), *(score for found in smaller for score in found.scores)),
-            features=(*features, *(feature for found in smaller for feature in found.features)),
+            scores=(self.last(x), *(score for judgement in coarser for score in judgement.scores)),
+            features=(
+                *features,
+                *(feature for judgement in coarser for feature in judgement.features),
+            ),
         )

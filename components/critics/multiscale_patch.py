@@ -14,7 +14,7 @@ from registry.roles import CRITICS
 
 @CRITICS.register_module("critics/multiscale_patch")
 class MultiscalePatch(nn.Module):
-    """One patch critic per scale, separate weights; each score judges a patch.
+    """One patch critic per scale, separate weights; each score covers a patch.
 
     Args:
         in_channels: 1 for pose images, 3 for images.
@@ -53,18 +53,22 @@ class MultiscalePatch(nn.Module):
             )
         scores = []
         for i, critic in enumerate(self.scales):
-            small = (
+            resized = (
                 image
                 if i == 0
                 else F.interpolate(image, scale_factor=0.5**i, mode="bilinear", align_corners=False)
             )
-            scores.append(critic(small))
+            scores.append(critic(resized))
         return Judgement(scores=tuple(scores))
 
 
 def _patch_critic(inputs: int, width: int, first_norm: bool) -> nn.Sequential:
-    first = [InstanceNorm(width)] if first_norm else []
-    layers: list[nn.Module] = [Conv2d(inputs, width, 4, 2, 1), *first, nn.LeakyReLU(0.2)]
+    first_norm_layers = [InstanceNorm(width)] if first_norm else []
+    layers: list[nn.Module] = [
+        Conv2d(inputs, width, 4, 2, 1),
+        *first_norm_layers,
+        nn.LeakyReLU(0.2),
+    ]
     for outputs, stride in ((2 * width, 2), (4 * width, 2), (8 * width, 1)):
         layers += [
             Conv2d(width, outputs, 4, stride, 1),

@@ -16,10 +16,10 @@ if TYPE_CHECKING:
 
 @CRITICS.register_module("critics/pair")
 class Pair(nn.Module):
-    """Two vectors, joined, through a perceptron with two hidden layers.
+    """An MLP on two concatenated vectors, with two hidden layers.
 
     Args:
-        in_channels: numbers of each vector.
+        in_channels: dimension of each vector.
         width: channels of the hidden layers; 100 in the paper.
 
     Shapes:

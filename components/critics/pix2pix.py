@@ -13,7 +13,7 @@ from registry.roles import CRITICS
 
 @CRITICS.register_module("critics/pix2pix")
 class Pix2Pix(nn.Module):
-    """One patch critic per scale, separate weights; each score judges a patch of an image.
+    """One patch critic per scale, separate weights; each score covers a patch of an image.
 
     Args:
         width: channels of the first layer; 64 in the official code.

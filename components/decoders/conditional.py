@@ -14,7 +14,7 @@ from registry.roles import DECODERS
 
 @DECODERS.register_module("decoders/conditional")
 class Conditional(nn.Module):
-    """Encode the drawn pose, join it with the appearance map, climb to full size without skips.
+    """Encode the drawn pose, concatenate the appearance map, and upsample without skips.
 
     Args:
         pose_encoder: drawn pose to a map (B, C, H/8, W/8); ``encoders/stem`` in the paper.

@@ -18,12 +18,12 @@ if TYPE_CHECKING:
 
 @DECODERS.register_module("decoders/embedding")
 class Embedding(nn.Module):
-    """The pose's and the source's vectors grow to an image, joined to the source's maps.
+    """Upsample the pose and appearance vectors to an image, with skips from the source.
 
     Args:
-        pose_channels: numbers of the pose; 2 K for ``rasterizers/coordinates``.
-        appearance_channels: numbers of the source's vector; 0 to see its maps only (SVG).
-        image_size, width: as of the ``encoders/embedding`` that reads the source.
+        pose_channels: dimension of the pose vector; 2 K for ``rasterizers/coordinates``.
+        appearance_channels: dimension of the source's vector; 0 to use its maps only (SVG).
+        image_size, width: as in the ``encoders/embedding`` that encodes the source.
 
     Shapes:
         drawn (B, pose_channels, 1, 1), Appearance with image (B, appearance_channels, 1, 1) and
@@ -37,7 +37,8 @@ class Embedding(nn.Module):
         self, *, pose_channels: int, appearance_channels: int, image_size: int, width: int = 64
     ) -> None:
         super().__init__()
-        self.numbers, self.widths = (pose_channels, appearance_channels), (image_size, width)
+        self.input_channels = (pose_channels, appearance_channels)
+        self.image_size, self.width = image_size, width
         self.net = FromVector(
             size=pose_channels + appearance_channels,
             image_size=image_size,
@@ -47,16 +48,16 @@ class Embedding(nn.Module):
         )
 
     def forward(self, drawn: Tensor, appearance: Appearance | None) -> Tensor:
-        by = "an appearance encoder such as encoders/embedding"
-        levels = need(appearance, "levels", by)
+        provider = "an appearance encoder such as encoders/embedding"
+        levels = need(appearance, "levels", provider)
         vector = drawn.to(levels[0].dtype)
-        if self.numbers[1]:
-            vector = torch.cat((vector, need(appearance, "image", by)), dim=1)
+        if self.input_channels[1]:
+            vector = torch.cat((vector, need(appearance, "image", provider)), dim=1)
         return at_least_float32(self.net(vector, levels)).sigmoid()
 
     def example(self, make: Example) -> tuple[Any, ...]:
-        side, width = self.widths
-        pose, content = (make.uniform(count, 1, 1, low=-1) for count in self.numbers)
+        side, width = self.image_size, self.width
+        pose, content = (make.uniform(count, 1, 1, low=-1) for count in self.input_channels)
         levels = [
             make.uniform(c, side >> i, side >> i) for i, c in enumerate(map_widths(side, width), 1)
         ]

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 @DECODERS.register_module("decoders/imm")
 class Imm(nn.Module):
-    """Join features and maps at an eighth of the size, climb to full size without skips.
+    """Concatenate features and maps at 1/8 resolution, and upsample without skips.
 
     Args:
         num_landmarks: K.
@@ -54,7 +54,7 @@ class Imm(nn.Module):
         layers += [*tf_conv_norm_relu(inputs, width), Conv2d(width, 9, 3, padding=1)]
         self.climb = nn.Sequential(*layers)
         self.white_level = white_level
-        self.num_landmarks, self.inputs = num_landmarks, appearance_channels
+        self.num_landmarks, self.appearance_channels = num_landmarks, appearance_channels
         init_truncated(self)
 
     def forward(self, drawn: Tensor, appearance: Appearance | None = None) -> Tensor:
@@ -64,4 +64,4 @@ class Imm(nn.Module):
         return x[:, :3] / self.white_level
 
     def example(self, make: Example) -> tuple[Any, ...]:
-        return make.maps(self.num_landmarks), Appearance(image=make.maps(self.inputs))
+        return make.maps(self.num_landmarks), Appearance(image=make.maps(self.appearance_channels))

@@ -1,4 +1,4 @@
-"""TPSM's generator: features of every size are moved, masked where occluded, and completed."""
+"""TPSM's generator: features of every size are warped, masked where occluded, and inpainted."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from registry.roles import DECODERS
 
 @DECODERS.register_module("decoders/inpainting")
 class Inpainting(nn.Module):
-    """An encoder, a decoder that sees the encoder's moved features, and the moved source itself.
+    """An encoder-decoder with warped skip connections, blended with the warped source.
 
     Args:
         width: channels at image size, doubled at each level down.
@@ -48,7 +48,7 @@ class Inpainting(nn.Module):
         self.first = Conv2d(3, width, 7, padding=3)
         self.norm = make_norm("instance", width)
         self.downs = nn.ModuleList(Down(a, b, "instance") for a, b in pairwise(widths))
-        # each but the first sees the level's moved features beside what comes from below
+        # each but the first also receives the level's warped features
         inputs = [widths[-1], *(2 * c for c in widths[-2:0:-1])]
         self.blocks = nn.ModuleList(Residual(c, "instance") for c in inputs for _ in range(2))
         self.ups = nn.ModuleList(Up(a, b, "instance") for a, b in zip(inputs, widths[-2::-1]))
@@ -59,7 +59,7 @@ class Inpainting(nn.Module):
         return self.decode(self.encode(source), motion)
 
     def encode(self, source: Tensor) -> list[Tensor]:
-        """Return what is moved: the source itself, and features from image size down.
+        """Return the tensors to warp: the source itself, and features from image size down.
 
         Shapes:
             (B, 3, H, W) -> (B, 3, H, W), then 1 + num_down_blocks of (B, C, H / 2^i, W / 2^i)
@@ -70,31 +70,31 @@ class Inpainting(nn.Module):
         return [source, *levels]
 
     def decode(self, features: list[Tensor], motion: Motion) -> Tensor:
-        """Return the image decoded from moved features.
+        """Return the image decoded from warped features.
 
         Shapes:
             result of ``encode``, Motion -> (B, 3, H, W)
         """
         source, *levels = features
         masks = [resize_visibility(motion, level, self.align_corners) for level in levels]
-        first, *skips, x = (self.deform(f, motion) * mask for f, mask in zip(levels, masks))
+        finest, *skips, x = (
+            self.deform(level, motion) * mask for level, mask in zip(levels, masks)
+        )
         for i, up in enumerate(self.ups):
             x = up(self.blocks[2 * i + 1](self.blocks[2 * i](x)))
             if skips:
                 x = torch.cat((x, skips.pop()), dim=1)
-        hidden = 1 - masks[0]
-        painted = at_least_float32(self.last(hidden * x + first)).sigmoid()
-        return hidden * painted + masks[0] * self.deform(source, motion)
+        occlusion = 1 - masks[0]
+        inpainted = at_least_float32(self.last(occlusion * x + finest)).sigmoid()
+        return occlusion * inpainted + masks[0] * self.deform(source, motion)
 
     def deform(self, source: Tensor, motion: Motion) -> Tensor:
-        """Return an image or a map, moved but not repainted.
+        """Return an image or a map, warped but not inpainted.
 
         Shapes:
             (B, C, i, j), Motion -> (B, C, i, j)
         """
-        places, size = motion.grid.movedim(-1, 1), source.shape[-2:]
-        if places.shape[-2:] != size:
-            places = F.interpolate(
-                places, size=size, mode="bilinear", align_corners=self.align_corners
-            )
-        return warp(source, places.movedim(1, -1), align_corners=self.align_corners)
+        grid, size = motion.grid.movedim(-1, 1), source.shape[-2:]
+        if grid.shape[-2:] != size:
+            grid = F.interpolate(grid, size=size, mode="bilinear", align_corners=self.align_corners)
+        return warp(source, grid.movedim(1, -1), align_corners=self.align_corners)

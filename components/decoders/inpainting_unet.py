@@ -1,4 +1,4 @@
-"""AutoLink's decoder: what is left of an image, and the drawn pose -> the whole image."""
+"""AutoLink's decoder: a masked image and the drawn pose -> the whole image."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ if TYPE_CHECKING:
 
 @DECODERS.register_module("decoders/inpainting_unet")
 class InpaintingUNet(nn.Module):
-    """A U-Net over the drawn pose and an appearance of the same size, joined as channels.
+    """A U-Net over the drawn pose and an appearance of the same size, concatenated as channels.
 
     Args:
-        pose_channels: channels of the drawn pose: 1 for a picture, K for a map per landmark.
+        pose_channels: channels of the drawn pose: 1 for a pose image, K for a map per landmark.
         appearance_channels: channels of the appearance.
         width: channels at full size; 2, 4, 8 and 8 times as many at the four smaller sizes.
 
@@ -37,14 +37,16 @@ class InpaintingUNet(nn.Module):
         self, *, pose_channels: int = 1, appearance_channels: int = 3, width: int = 64
     ) -> None:
         super().__init__()
-        self.inputs = pose_channels, appearance_channels
-        self.first = nn.Sequential(Conv2d(sum(self.inputs), width, 3, padding=1), nn.LeakyReLU(0.2))
+        self.input_channels = pose_channels, appearance_channels
+        self.first = nn.Sequential(
+            Conv2d(sum(self.input_channels), width, 3, padding=1), nn.LeakyReLU(0.2)
+        )
         widths = (width, 2 * width, 4 * width, 8 * width, 8 * width)
         self.downs = nn.ModuleList(
             nn.Sequential(*_two_convs(a, b), nn.AvgPool2d(2), nn.LeakyReLU(0.2))
             for a, b in pairwise(widths)
         )
-        ups = ((8, 8), (16, 4), (8, 2), (4, 1))  # multiples of width: what comes in, skip included
+        ups = ((8, 8), (16, 4), (8, 2), (4, 1))  # multiples of width: (input with skip, output)
         self.ups = nn.ModuleList(
             nn.Sequential(upsample2(), *_two_convs(a * width, b * width), nn.LeakyReLU(0.2))
             for a, b in ups
@@ -58,17 +60,17 @@ class InpaintingUNet(nn.Module):
 
     def forward(self, drawn: Tensor, appearance: Appearance | None) -> Tensor:
         x = self.first(torch.cat((need(appearance, "image"), drawn), dim=1))
-        found = []
+        skips = []
         for down in self.downs:
-            found.append(x)
+            skips.append(x)
             x = down(x)
         for up in self.ups:
-            x = torch.cat((up(x), found.pop()), dim=1)
+            x = torch.cat((up(x), skips.pop()), dim=1)
         return (self.last(x) + 1) / 2
 
     def example(self, make: Example) -> tuple[Any, ...]:
         """Return inputs for ``registry.check``."""
-        drawn, appearance = self.inputs
+        drawn, appearance = self.input_channels
         return make.maps(drawn, stride=1), Appearance(image=make.maps(appearance, stride=1))
 
 

@@ -1,4 +1,4 @@
-"""A small image decoder for training on a CPU, which also says where its image counts."""
+"""A small image decoder for training on a CPU, which also predicts an opacity mask."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ if TYPE_CHECKING:
 
 @DECODERS.register_module("decoders/light_unet")
 class LightUNet(nn.Module):
-    """Part maps and the appearance spread over them -> U-Net -> colours and opacity, twice as wide.
+    """Part maps and the appearance spread over them -> U-Net -> colours and opacity, upsampled 2x.
 
-    The last channel is the opacity, for ``compositors/opacity``. One network paints both, since
+    The last channel is the opacity, for ``compositors/opacity``. One network predicts both, since
     both need to know where the body is.
 
     Args:
@@ -50,8 +50,8 @@ class LightUNet(nn.Module):
 
     def forward(self, drawn: Tensor, appearance: Appearance) -> Tensor:
         codes = need(appearance, "codes", "an encoder of part appearance")
-        seen = torch.cat((drawn, spread_parts(codes, drawn).to(drawn)), dim=1)
-        x = F.interpolate(self.net(seen)[0], scale_factor=2, mode="bilinear", align_corners=False)
+        inputs = torch.cat((drawn, spread_parts(codes, drawn).to(drawn)), dim=1)
+        x = F.interpolate(self.net(inputs)[0], scale_factor=2, mode="bilinear", align_corners=False)
         return torch.sigmoid(self.last(x))
 
     def example(self, make: Example) -> tuple[Any, ...]:

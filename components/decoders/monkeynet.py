@@ -1,4 +1,4 @@
-"""Monkey-Net's generator: a U-Net whose skip connections are all moved."""
+"""Monkey-Net's generator: a U-Net whose skip connections are all warped."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from registry.roles import DECODERS
 
 @DECODERS.register_module("decoders/monkeynet")
 class MonkeyNet(nn.Module):
-    """The encoder sees the source, the decoder its moved features and how landmarks moved.
+    """Encode the source; decode its warped features together with the landmarks' motion.
 
     Args:
         num_landmarks: K.
@@ -62,7 +62,7 @@ class MonkeyNet(nn.Module):
         return self.decode(self.encode(source), motion)
 
     def encode(self, source: Tensor) -> list[Tensor]:
-        """Return the features to move, the source itself first.
+        """Return the features to warp, the source itself first.
 
         Shapes:
             (B, 3, H, W) -> 1 + depth of (B, C, H / 2^i, W / 2^i)
@@ -70,27 +70,27 @@ class MonkeyNet(nn.Module):
         return self.unet.down(source)
 
     def decode(self, features: Sequence[Tensor], motion: Motion) -> Tensor:
-        """Return the image decoded from moved features.
+        """Return the image decoded from warped features.
 
         Shapes:
             1 + depth of (B, C, H / 2^i, W / 2^i), Motion -> (B, 3, H, W)
         """
         drawn = need(motion, "drawn", "the motion (motions/monkeynet)")
         skips = [
-            torch.cat((self.deform(level, motion), self._resized(drawn, level)), dim=1)
+            torch.cat((self.deform(level, motion), self._resize_like(drawn, level)), dim=1)
             for level in features
         ]
         x = self.last(self.refine(self.unet.up(skips)))
         return at_least_float32(x).sigmoid()
 
     def deform(self, source: Tensor, motion: Motion) -> Tensor:
-        """Return an image or a map, moved but not repainted.
+        """Return an image or a map, warped but not inpainted.
 
         Shapes:
             (B, C, i, j), Motion -> (B, C, i, j)
         """
-        grid = self._resized(motion.grid.movedim(-1, 1), source).movedim(1, -1)
+        grid = self._resize_like(motion.grid.movedim(-1, 1), source).movedim(1, -1)
         return warp(source, grid, align_corners=self.align_corners)
 
-    def _resized(self, image: Tensor, like: Tensor) -> Tensor:
+    def _resize_like(self, image: Tensor, like: Tensor) -> Tensor:
         return F.interpolate(image, size=like.shape[-2:], mode=self.resize)

@@ -1,4 +1,4 @@
-"""The moved source as it is: nothing is painted."""
+"""A decoder that only warps the source, without inpainting."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from registry.roles import DECODERS
 
 @DECODERS.register_module("decoders/moved")
 class Moved(nn.Module):
-    """Sample the source where the motion points; it has nothing to learn.
+    """Sample the source where the motion points; it has no parameters.
 
     Shapes:
         source (B, 3, H, W), Motion with grid (B, h, w, 2) -> (B, 3, H, W)
@@ -30,11 +30,11 @@ class Moved(nn.Module):
         return source
 
     def decode(self, features: Tensor, motion: Motion) -> Tensor:
-        """Return the moved source."""
+        """Return the warped source."""
         return self.deform(features, motion)
 
     def deform(self, source: Tensor, motion: Motion) -> Tensor:
-        """Return an image or a map, moved.
+        """Return an image or a map, warped.
 
         Shapes:
             (B, C, i, j), Motion -> (B, C, i, j)
@@ -42,7 +42,7 @@ class Moved(nn.Module):
         grid, (height, width) = at_least_float32(motion.grid), source.shape[2:]
         rows, columns = grid.shape[1:3]
         if (rows, columns) != (height, width):
-            # shifts, not places: these would stand still at the border
+            # interpolate displacements: absolute coordinates would be clamped at the border
             shifts = (grid - plane(rows, columns, like=grid)).movedim(-1, 1)
             shifts = F.interpolate(shifts, (height, width), mode="bilinear", align_corners=False)
             grid = plane(height, width, like=grid) + shifts.movedim(1, -1)

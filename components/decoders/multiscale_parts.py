@@ -17,7 +17,7 @@ from registry.roles import DECODERS
 
 @DECODERS.register_module("decoders/multiscale_parts")
 class MultiscaleParts(nn.Module):
-    """Start from the coarsest encoding, double the map per stage and join the next encoding.
+    """Start from the coarsest encoding, double the map per stage and concatenate the next encoding.
 
     The coarsest scale (4 x 4) has the maps of parts 0, 1 and their appearance; the next the maps of
     parts 0 to 3 and the appearance of 2, 3; the third all maps and the appearance of the other
@@ -56,7 +56,7 @@ class MultiscaleParts(nn.Module):
         k, d = num_landmarks, appearance_channels
         # number of part maps, and parts whose appearance is spread, coarsest scale first
         self.maps = (2, 4, *(k,) * (len(widths) - 1))
-        self.spread = ((0, 2), (2, 4), (4, k))
+        self.appearance_parts = ((0, 2), (2, 4), (4, k))
         sizes = [n + d * (i < 3) for i, n in enumerate(self.maps)]  # channels of the encodings
         inputs = sizes[0]
         self.stages = nn.ModuleList()
@@ -85,8 +85,8 @@ class MultiscaleParts(nn.Module):
         step = 2 ** (len(self.stages) - scale)
         size = [-(-side // step) for side in drawn.shape[-2:]]
         maps = F.interpolate(drawn, size=size, mode="bilinear", align_corners=False)
-        shown = maps[:, : self.maps[scale]]
-        if scale >= len(self.spread):
-            return shown
-        first, end = self.spread[scale]
-        return torch.cat((shown, spread_parts(codes[:, first:end], maps[:, first:end])), dim=1)
+        part_maps = maps[:, : self.maps[scale]]
+        if scale >= len(self.appearance_parts):
+            return part_maps
+        first, end = self.appearance_parts[scale]
+        return torch.cat((part_maps, spread_parts(codes[:, first:end], maps[:, first:end])), dim=1)

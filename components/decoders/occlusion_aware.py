@@ -1,4 +1,4 @@
-"""The first order motion model's generator: moves, masks and repairs features of the source."""
+"""The first order motion model's generator: warps, masks and inpaints the source's features."""
 
 from __future__ import annotations
 
@@ -17,17 +17,17 @@ from registry.roles import DECODERS
 
 @DECODERS.register_module("decoders/occlusion_aware")
 class OcclusionAware(nn.Module):
-    """Two levels down, features moved and masked where the source is occluded, blocks, two up.
+    """Downsample, warp the features and mask occlusions, apply residual blocks, upsample.
 
     Args:
         width: channels at image size, doubled at each level down.
         max_width: maximum channels of a level.
         num_down_blocks: number of levels; the sides of the image must be multiples of
             2^num_down_blocks.
-        blocks: residual blocks on the moved features.
+        blocks: residual blocks on the warped features.
         align_corners: convention of the sampler.
-        blend: use the moved source itself where it is visible, and let the network paint only the
-            rest; a short training can then concentrate on motion.
+        blend: use the warped source itself where it is visible, and let the network inpaint only
+            the rest; a short run can then concentrate on motion.
 
     Shapes:
         source (B, 3, H, W), Motion with grid (B, h, w, 2), visibility (B, 1, h, w) or None
@@ -35,7 +35,7 @@ class OcclusionAware(nn.Module):
     Range:
         [0, 1]
     Source: fomm eq 8; fomm eq 9; fomm sec 3.2; fomm sec B
-    Differs: ``blend`` is ours; the official network paints every pixel
+    Differs: ``blend`` is ours; the official network generates every pixel
     """
 
     def __init__(
@@ -62,7 +62,7 @@ class OcclusionAware(nn.Module):
         return self.decode(self.encode(source), motion)
 
     def encode(self, source: Tensor) -> list[Tensor]:
-        """Return what is moved: features, and the image itself if ``blend``.
+        """Return the tensors to warp: features, and the image itself if ``blend``.
 
         Shapes:
             (B, 3, H, W) -> (B, C, H / 2^n, W / 2^n) for n down blocks, maybe (B, 3, H, W)
@@ -73,7 +73,7 @@ class OcclusionAware(nn.Module):
         return [x, source] if self.blend else [x]
 
     def decode(self, features: list[Tensor], motion: Motion) -> Tensor:
-        """Return the image decoded from moved features.
+        """Return the image decoded from warped features.
 
         Shapes:
             result of ``encode``, Motion -> (B, 3, H, W)
@@ -82,15 +82,15 @@ class OcclusionAware(nn.Module):
         if motion.visibility is not None:
             x = x * _resize(motion.visibility, x)
         x = self.last(self.ups(self.blocks(x)))
-        painted = at_least_float32(x).sigmoid()
+        inpainted = at_least_float32(x).sigmoid()
         if not self.blend:
-            return painted
+            return inpainted
         visibility = need(motion, "visibility", "motions/dense_motion with occlusion=True")
-        shown = _resize(visibility, painted)
-        return shown * self.deform(features[1], motion) + (1 - shown) * painted
+        mask = _resize(visibility, inpainted)
+        return mask * self.deform(features[1], motion) + (1 - mask) * inpainted
 
     def deform(self, source: Tensor, motion: Motion) -> Tensor:
-        """Return an image or a map, moved but not repainted.
+        """Return an image or a map, warped but not inpainted.
 
         Shapes:
             (B, C, i, j), Motion -> (B, C, i, j)

@@ -18,14 +18,14 @@ from registry.roles import DECODERS
 if TYPE_CHECKING:
     from registry.testing.example_inputs import Example
 
-HEIGHT = 1 / math.sqrt(2 * math.pi * 0.001)  # of the narrowest Gaussian in the official code
+PEAK_VALUE = 1 / math.sqrt(2 * math.pi * 0.001)  # of the narrowest Gaussian in the official code
 
 
 @DECODERS.register_module("decoders/pose_pyramid")
 class PosePyramid(nn.Module):
-    """Join the features with a scale's maps of both poses, double the size, convolve twice.
+    """Per scale: concatenate the maps of both poses, upsample by 2, and convolve twice.
 
-    Since it sees where the source's landmarks are, it can paint what left a place, too.
+    It also receives the source's landmarks, so it can inpaint the regions that they vacate.
 
     Args:
         num_landmarks: K.
@@ -49,7 +49,7 @@ class PosePyramid(nn.Module):
         widths: Sequence[int] = (1024, 512, 256, 128, 64),
     ) -> None:
         super().__init__()
-        self.inputs, self.landmarks = appearance_channels, num_landmarks
+        self.appearance_channels, self.num_landmarks = appearance_channels, num_landmarks
         self.stages = nn.ModuleList()
         inputs = appearance_channels
         for width in widths:
@@ -63,8 +63,10 @@ class PosePyramid(nn.Module):
 
     def forward(self, drawn: Tensor, appearance: Appearance | None = None) -> Tensor:
         x = need(appearance, "image", "encoders/pose_features")
-        own = need(appearance, "drawn", "an appearance encoder that needs the pose")
-        scales = [HEIGHT * maps.unflatten(1, (len(self.stages), -1)) for maps in (drawn, own)]
+        source_drawn = need(appearance, "drawn", "an appearance encoder that needs the pose")
+        scales = [
+            PEAK_VALUE * maps.unflatten(1, (len(self.stages), -1)) for maps in (drawn, source_drawn)
+        ]
         for i, stage in enumerate(self.stages):
             step = 2 ** (len(self.stages) - 1 - i)
             poses = [maps[:, i, :, ::step, ::step].to(x.dtype) for maps in scales]
@@ -74,6 +76,6 @@ class PosePyramid(nn.Module):
 
     def example(self, make: Example) -> tuple[Any, ...]:
         depth = len(self.stages)
-        drawn, own = (make.maps(depth * self.landmarks, stride=2) for _ in range(2))
-        features = make.maps(self.inputs, stride=2**depth)
-        return drawn, Appearance(image=features, drawn=own)
+        drawn, source_drawn = (make.maps(depth * self.num_landmarks, stride=2) for _ in range(2))
+        features = make.maps(self.appearance_channels, stride=2**depth)
+        return drawn, Appearance(image=features, drawn=source_drawn)

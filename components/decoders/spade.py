@@ -1,4 +1,4 @@
-"""The factorized model's foreground decoder: part maps shape it, spread part vectors colour it."""
+"""The factorized model's foreground decoder: shape from part maps, colour from part vectors."""
 
 from __future__ import annotations
 
@@ -25,8 +25,8 @@ class Spade(nn.Module):
         width: 64 in the paper; blocks have 4, 4, 4, 2, 1 and 1/2 times as many channels.
         hidden: width of SPADE's own convolutions; 128 in the paper.
         tanh: keep the image in [0, 1], as the SPADE generator this derives from does; the official
-            code does not. Without bounds, a faint mask over colours far outside the range paints as
-            well as a full one, and the mask says little.
+            code does not. Without bounds, a faint mask over colours far outside the range
+            reconstructs as well as a full one, and the mask is uninformative.
 
     Shapes:
         drawn (B, K, H, W), appearance.codes (B, K, D) -> (B, 3, H, W)
@@ -67,14 +67,14 @@ class Spade(nn.Module):
             self.head(self.start(spread_parts(codes, drawn[..., ::step, ::step])), drawn)
             for step in (16, 8)
         )
-        x = 0.5 * self._up(coarse) + 0.5 * fine
+        x = 0.5 * self._upsample(coarse) + 0.5 * fine
         for block in self.middle:
             x = block(x, drawn)
         for block in self.climb:
-            x = block(self._up(x), drawn)
+            x = block(self._upsample(x), drawn)
         x = self.last(F.leaky_relu(x, 0.2))
         return ((x.tanh() if self.tanh else x) + 1) / 2
 
     @staticmethod
-    def _up(x: Tensor) -> Tensor:
+    def _upsample(x: Tensor) -> Tensor:
         return F.interpolate(x, scale_factor=2, mode="bilinear", align_corners=False)

@@ -20,7 +20,7 @@ from registry.roles import DECODERS
 
 @DECODERS.register_module("decoders/spade_modules")
 class SpadeModules(nn.Module):
-    """Start from the reduced appearance; each module is one SPADE block and an upsampling.
+    """Start from the downsampled appearance; each module is one SPADE block and an upsampling.
 
     Args:
         num_landmarks: K.

@@ -1,4 +1,4 @@
-"""Zhang et al.'s decoder: each pixel takes the descriptor of what it belongs to."""
+"""Zhang et al.'s decoder: each pixel takes the descriptor of its landmark or the background."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ if TYPE_CHECKING:
 
 @DECODERS.register_module("decoders/zhang")
 class Zhang(nn.Module):
-    """Spread the descriptors over the sharpest maps, join all maps, and pass an hourglass.
+    """Spread the descriptors over the sharpest maps, concatenate all maps, apply an hourglass.
 
     Args:
         num_landmarks: K.
-        levels: number of sets of maps, as of ``deviations`` in rasterizers/shares.
+        levels: number of sets of maps, one per entry of ``deviations`` in rasterizers/shares.
         appearance_channels: D of the descriptors.
         width: channels of the hourglass at full size.
 
@@ -41,15 +41,18 @@ class Zhang(nn.Module):
         width: int = 32,
     ) -> None:
         super().__init__()
-        self.parts, self.levels, self.codes = num_landmarks + 1, levels, appearance_channels
-        inputs = levels * self.parts + appearance_channels
+        self.num_parts, self.levels = num_landmarks + 1, levels
+        self.appearance_channels = appearance_channels
+        inputs = levels * self.num_parts + appearance_channels
         self.net = SkipHourglass(inputs=inputs, width=width, outputs=3)
 
     def forward(self, drawn: Tensor, appearance: Appearance) -> Tensor:
         codes = need(appearance, "codes", "encoders/region_appearance")
-        spread = torch.einsum("bkd,bkhw->bdhw", codes, drawn[:, : self.parts].to(codes.dtype))
-        return self.net(torch.cat((drawn.to(spread.dtype), spread), dim=1)).sigmoid()
+        descriptors = torch.einsum(
+            "bkd,bkhw->bdhw", codes, drawn[:, : self.num_parts].to(codes.dtype)
+        )
+        return self.net(torch.cat((drawn.to(descriptors.dtype), descriptors), dim=1)).sigmoid()
 
     def example(self, make: Example) -> tuple[Any, ...]:
-        codes = make.uniform(self.parts, self.codes, low=-1)
-        return make.maps(self.levels * self.parts, stride=1), Appearance(codes=codes)
+        codes = make.uniform(self.num_parts, self.appearance_channels, low=-1)
+        return make.maps(self.levels * self.num_parts, stride=1), Appearance(codes=codes)

@@ -15,9 +15,9 @@ from registry.roles import ENCODERS
 
 @ENCODERS.register_module("encoders/adapted")
 class Adapted(nn.Module):
-    """The kernels W of the core stay as they are; a matrix A for each layer makes A W of them.
+    """Keep the core's kernels W frozen, and learn a matrix A per layer that turns them into A W.
 
-    Each A is the identity at first. Normalisation layers and biases of the core learn too. Start
+    Each A starts as the identity. Normalisation layers and biases of the core learn too. Start
     the core from a trained detector: ``train.init={"encoder.core": "CONFIG:encoder"}``.
 
     Args:
@@ -36,20 +36,20 @@ class Adapted(nn.Module):
             core.out_channels,
             core.in_channels,
         )
-        self.kernels = [
+        self.kernel_names = [
             f"{name}.weight"
             for name, layer in cast(nn.Module, core).named_modules()
             if isinstance(layer, nn.Conv2d)
         ]
         self.matrices = nn.ParameterList()
-        for name in self.kernels:
+        for name in self.kernel_names:
             kernel = cast(nn.Module, core).get_parameter(name).requires_grad_(False)
             self.matrices.append(torch.eye(len(kernel)))
 
     def forward(self, image: Tensor) -> Encoding:
         net, adapted = cast(nn.Module, self.core), {}
-        for name, matrix in zip(self.kernels, self.matrices):
+        for name, matrix in zip(self.kernel_names, self.matrices):
             kernel = net.get_parameter(name)
             adapted[name] = (matrix @ kernel.flatten(1)).view_as(kernel)
-        found: Encoding = functional_call(net, adapted, (image,))
-        return found
+        encoding: Encoding = functional_call(net, adapted, (image,))
+        return encoding

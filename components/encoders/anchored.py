@@ -1,4 +1,4 @@
-"""Landmarks that start apart: each is drawn to a place of its own while training begins."""
+"""Spread the landmarks early in training by pulling each towards its own anchor point."""
 
 from __future__ import annotations
 
@@ -19,16 +19,16 @@ from registry.roles import ENCODERS
 class Anchored(nn.Module):
     """Add to the logits of landmark k: -strength |z - a_k|^2, with a strength that fades to 0.
 
-    Only in training. A detector that has learned nothing puts all landmarks in the middle of the
-    image, where they are exchangeable and the decoder cannot use them; getting out of there takes
-    most of a short training, and some landmarks never do. The anchors a_k lie on a sunflower
-    spiral. They say nothing about an image, so what a landmark shows is up to the encoder.
+    Only in training. An untrained detector puts all landmarks in the centre of the image, where
+    they are interchangeable and useless to the decoder; escaping that takes most of a short run,
+    and some landmarks never do. The anchors a_k lie on a sunflower spiral. They do not depend on
+    the image, so the encoder still decides what each landmark tracks.
 
     Args:
         encoder: its first K maps are the logits.
         num_landmarks: K.
-        steps: training steps until the pull is gone.
-        strength: at first, in logits per squared distance; the image is 2 wide.
+        steps: training steps until the strength reaches 0.
+        strength: initial strength, in logits per squared distance; the image is 2 wide.
         radius: of the spiral.
 
     Shapes:
@@ -55,20 +55,20 @@ class Anchored(nn.Module):
         self.out_channels = encoder.out_channels
 
     def forward(self, image: Tensor) -> Encoding:
-        found = as_encoding(self.encoder(image))
+        encoding = as_encoding(self.encoder(image))
         if not self.training:
-            return found
-        pull = self.strength * (1 - self.warmup())
-        maps = need(found, "maps")
-        places = plane(maps.shape[-2], maps.shape[-1], like=maps)
-        away = (places - self.anchors[:, None, None]).square().sum(dim=-1)
-        logits, others = maps.tensor_split([len(away)], dim=1)
-        return replace(found, maps=torch.cat((logits - pull * away, others), dim=1))
+            return encoding
+        strength = self.strength * (1 - self.warmup())
+        maps = need(encoding, "maps")
+        coords = plane(maps.shape[-2], maps.shape[-1], like=maps)
+        sq_distance = (coords - self.anchors[:, None, None]).square().sum(dim=-1)
+        logits, others = maps.tensor_split([len(sq_distance)], dim=1)
+        return replace(encoding, maps=torch.cat((logits - strength * sq_distance, others), dim=1))
 
 
 def anchors(count: int, radius: float) -> Tensor:
-    """Return points (count, 2) spread evenly over a disc around the middle of the image."""
-    number = torch.arange(count) + 0.5
-    turn = number * math.pi * (3 - math.sqrt(5))
-    far = radius * (number / count).sqrt()
-    return torch.stack((far * turn.cos(), far * turn.sin()), dim=-1)
+    """Return points (count, 2) spread evenly over a disc around the centre of the image."""
+    index = torch.arange(count) + 0.5
+    angle = index * math.pi * (3 - math.sqrt(5))
+    distance = radius * (index / count).sqrt()
+    return torch.stack((distance * angle.cos(), distance * angle.sin()), dim=-1)

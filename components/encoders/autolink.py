@@ -34,7 +34,9 @@ class AutoLink(nn.Module):
         self.out_channels = num_landmarks
         widths = (3, width, 2 * width, 4 * width, 8 * width)
         self.downs = nn.Sequential(*(Halve(a, b) for a, b in pairwise(widths)))
-        self.ups = nn.Sequential(_double(8 * width, 4 * width), _double(4 * width, 2 * width))
+        self.ups = nn.Sequential(
+            _upsample_block(8 * width, 4 * width), _upsample_block(4 * width, 2 * width)
+        )
         self.head = Conv2d(2 * width, num_landmarks, 3, padding=1)
 
     def forward(self, image: Tensor) -> Encoding:
@@ -50,9 +52,9 @@ class Halve(nn.Module):
 
     def __init__(self, inputs: int, outputs: int) -> None:
         super().__init__()
-        self.short = nn.Sequential(*_halving(inputs, outputs))
+        self.short = nn.Sequential(*_downsample_layers(inputs, outputs))
         self.long = nn.Sequential(
-            *_halving(inputs, outputs),
+            *_downsample_layers(inputs, outputs),
             nn.LeakyReLU(0.2),
             Conv2d(outputs, outputs, 3, padding=1),
             nn.BatchNorm2d(outputs),
@@ -63,10 +65,10 @@ class Halve(nn.Module):
         return self.relu(self.short(x) + self.long(x))
 
 
-def _halving(inputs: int, outputs: int) -> list[nn.Module]:
+def _downsample_layers(inputs: int, outputs: int) -> list[nn.Module]:
     return [Conv2d(inputs, outputs, 3, padding=1), nn.AvgPool2d(2), nn.BatchNorm2d(outputs)]
 
 
-def _double(inputs: int, outputs: int) -> nn.Sequential:
+def _upsample_block(inputs: int, outputs: int) -> nn.Sequential:
     conv = Conv2d(inputs, outputs, 3, padding=1)
     return nn.Sequential(upsample2(), conv, nn.BatchNorm2d(outputs), nn.LeakyReLU(0.2))

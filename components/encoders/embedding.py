@@ -14,7 +14,7 @@ class Embedding(nn.Module):
     """Strided convolutions until one pixel is left.
 
     Args:
-        out_channels: numbers of the vector.
+        out_channels: dimension of the vector.
         image_size: side of the images, a power of two.
         width: channels of the first map; 64 in X2Face.
 

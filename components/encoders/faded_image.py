@@ -1,4 +1,4 @@
-"""The image itself as appearance, as bright as the model learns it to be."""
+"""The image itself as the appearance, scaled by a learned factor."""
 
 from __future__ import annotations
 
@@ -11,15 +11,15 @@ from registry.roles import ENCODERS
 
 @ENCODERS.register_module("encoders/faded_image")
 class FadedImage(nn.Module):
-    """Map an image to [-1, 1] and multiply it by a learned number, 1 at first.
+    """Map an image to [-1, 1] and multiply it by a learned scalar, initially 1.
 
-    It has no features to learn, so it is for decoders that complete a source of which little is
-    left (``transforms/mask_patches``).
+    It has no features to learn, so it is for decoders that inpaint a mostly masked source
+    (``transforms/mask_patches``).
 
     Shapes:
         (B, 3, H, W) -> Encoding with maps (B, 3, H, W)
     Range:
-        input [0, 1]; output [-1, 1] times that number
+        input [0, 1]; output [-1, 1] times that scalar
     Source: autolink sec 3
     """
 

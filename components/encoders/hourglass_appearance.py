@@ -38,5 +38,5 @@ class HourglassAppearance(nn.Module):
     def forward(self, image: Tensor, pose: Pose) -> Encoding:
         prob = need(pose.landmarks, "prob", "a bottleneck that reads maps")
         trunk = need(pose.encoding, "features", "encoders/residual_hourglass")
-        found = self.net(trunk + self.merge(prob.to(trunk.dtype)))
-        return Encoding(codes=pool_parts(prob, found, "sum"))
+        features = self.net(trunk + self.merge(prob.to(trunk.dtype)))
+        return Encoding(codes=pool_parts(prob, features, "sum"))

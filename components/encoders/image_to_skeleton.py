@@ -1,4 +1,4 @@
-"""KeypointGAN's image encoder Phi: an image to a picture of its skeleton, aligned with it."""
+"""KeypointGAN's image encoder Phi: an image to a skeleton image that is aligned with it."""
 
 from __future__ import annotations
 
@@ -37,10 +37,14 @@ class ImageToSkeleton(nn.Module):
     def __init__(self, *, width: int = 32, merge: bool = True) -> None:
         super().__init__()
         self.levels = stem_levels(3, width, "batch")
-        wide = 8 * width
-        self.neck = Conv2d(wide, wide, 1, bias=False)
+        max_width = 8 * width
+        self.neck = Conv2d(max_width, max_width, 1, bias=False)
         self.merge, self.climb = nn.ModuleList(), nn.ModuleList()
-        self.climb.append(nn.Sequential(*conv_norm_relu(wide, wide), *conv_norm_relu(wide, wide)))
+        self.climb.append(
+            nn.Sequential(
+                *conv_norm_relu(max_width, max_width), *conv_norm_relu(max_width, max_width)
+            )
+        )
         for c in (4 * width, 2 * width, width):
             self.merge.append(Merge(3 * c, 2 * c, 1, bias=False) if merge else _Concatenate())
             layers = conv_norm_relu(2 * c if merge else 3 * c, c)
@@ -72,6 +76,6 @@ class Merge(nn.Conv2d):
     """A 1x1 convolution of upsampled maps and a skip, concatenated."""
 
     def forward(self, x: Tensor, skip: Tensor, up: nn.Module) -> Tensor:  # type: ignore[override]
-        # it commutes with upsampling, before which it has a quarter of the pixels
-        of_x, of_skip = self.weight.split((x.shape[1], skip.shape[1]), dim=1)
-        return F.conv2d(skip, of_skip).add_(up(F.conv2d(x, of_x)))
+        # the convolution commutes with upsampling, so apply it first, to a quarter of the pixels
+        weight_x, weight_skip = self.weight.split((x.shape[1], skip.shape[1]), dim=1)
+        return F.conv2d(skip, weight_skip).add_(up(F.conv2d(x, weight_x)))

@@ -16,11 +16,11 @@ from registry.roles import ENCODERS
 
 @ENCODERS.register_module("encoders/keypoint_hourglass")
 class KeypointHourglass(nn.Module):
-    """An hourglass on the reduced image, then one 7x7 convolution for all maps.
+    """An hourglass on the downsampled image, then one 7x7 convolution for all maps.
 
     Args:
         num_landmarks: K.
-        stride: image reduction factor; the sides of the image must be multiples of stride *
+        stride: downsampling factor; the sides of the image must be multiples of stride *
             2^depth.
         width: block expansion of the hourglass; 32 in the official code.
         max_width: maximum channels of a level.
@@ -32,7 +32,7 @@ class KeypointHourglass(nn.Module):
         (B, 3, H, W) -> Encoding with maps (B, K + M, h, w), h = H / stride - 6 + 2 padding
         with M = 4 K for ``each``, 4 for ``single``, 0 for None
     Range:
-        input [0, 1]; output K maps of logits, then the matrices row by row, the identity at first
+        input [0, 1]; output K maps of logits, then the matrices row by row, initially the identity
     Source: fomm sec 3.1; fomm sec B
     """
 
@@ -50,14 +50,14 @@ class KeypointHourglass(nn.Module):
         super().__init__()
         self.stride = stride
         self.hourglass = AvgpoolHourglass(inputs=3, width=width, max_width=max_width, depth=depth)
-        matrices = {"each": num_landmarks, "single": 1, None: 0}[jacobian]
+        num_matrices = {"each": num_landmarks, "single": 1, None: 0}[jacobian]
         self.head = Conv2d(
-            self.hourglass.channels, num_landmarks + 4 * matrices, 7, padding=padding
+            self.hourglass.channels, num_landmarks + 4 * num_matrices, 7, padding=padding
         )
         with torch.no_grad():
             self.head.weight[num_landmarks:] = 0
             bias = cast(Tensor, self.head.bias)
-            bias[num_landmarks:] = torch.eye(2).flatten().repeat(matrices)
+            bias[num_landmarks:] = torch.eye(2).flatten().repeat(num_matrices)
 
     def forward(self, image: Tensor) -> Encoding:
         return Encoding(maps=self.head(self.hourglass(antialias_downsample(image, self.stride))))

@@ -1,4 +1,4 @@
-"""One appearance vector per landmark, from what the pose encoder has computed anyway."""
+"""One appearance vector per landmark, reusing the pose encoder's features."""
 
 from __future__ import annotations
 
@@ -21,12 +21,12 @@ if TYPE_CHECKING:
 class LandmarkFeatures(nn.Module):
     """The pose encoder's features and the image, projected and averaged around each landmark.
 
-    The average is weighted by a power of the landmark's drawing, since limbs are thinner than it.
+    The average is weighted by a power of the landmark's heatmap, since limbs are thinner than it.
 
     Args:
         features: channels of the pose encoder's features.
         out_channels: D.
-        sharpness: that power.
+        sharpness: the exponent of that power.
 
     Shapes:
         image (B, 3, H, W), its Pose with features and drawn of one size -> Encoding with codes
@@ -46,11 +46,11 @@ class LandmarkFeatures(nn.Module):
 
     def forward(self, image: Tensor, pose: Pose) -> Encoding:
         features = need(pose.encoding, "features", "encoders/light_unet")
-        small = F.interpolate(image, features.shape[-2:], mode="area")
-        found = self.project(torch.cat((features, 2 * small - 1), dim=1))
+        resized = F.interpolate(image, features.shape[-2:], mode="area")
+        projected = self.project(torch.cat((features, 2 * resized - 1), dim=1))
         weight = pose.drawn**self.sharpness
         weight = weight / weight.sum(dim=(-2, -1), keepdim=True)
-        return Encoding(codes=pool_parts(weight, found, "sum"))
+        return Encoding(codes=pool_parts(weight, projected, "sum"))
 
     def example(self, make: Example) -> tuple[Any, ...]:
         maps = make.maps(self.project.in_channels - 3, stride=2)

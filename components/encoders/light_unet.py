@@ -16,7 +16,7 @@ class LightUNet(nn.Module):
     Args:
         num_landmarks: K.
         width: channels of the finest level.
-        levels: how often these maps are halved.
+        levels: number of further downsampling steps.
 
     Shapes:
         (B, 3, H, W) -> Encoding with maps (B, K, H/2, W/2), features (B, width, H/2, W/2);

@@ -16,7 +16,7 @@ class MonkeyNet(nn.Module):
 
     Args:
         num_landmarks: K.
-        stride: image reduction factor; the sides of the image must be multiples of stride *
+        stride: downsampling factor; the sides of the image must be multiples of stride *
             2^depth.
         width: block expansion of the hourglass; 32 in the official code.
         max_width: maximum channels of a level.
@@ -44,5 +44,5 @@ class MonkeyNet(nn.Module):
         self.head = Conv2d(self.hourglass.channels, num_landmarks, 3, padding=1)
 
     def forward(self, image: Tensor) -> Encoding:
-        small = image[..., :: self.stride, :: self.stride]
-        return Encoding(maps=self.head(self.hourglass(small)))
+        subsampled = image[..., :: self.stride, :: self.stride]
+        return Encoding(maps=self.head(self.hourglass(subsampled)))

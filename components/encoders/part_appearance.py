@@ -53,7 +53,7 @@ class PartAppearance(nn.Module):
         reduction: Literal["sum", "mean"] = "mean",
     ) -> None:
         super().__init__()
-        self.pixels = not features
+        self.use_pixels = not features
         inputs = num_landmarks + (features or 3)
         self.net = (
             AdditiveUNet(
@@ -67,9 +67,9 @@ class PartAppearance(nn.Module):
 
     def forward(self, image: Tensor, pose: Pose) -> Encoding:
         prob = need(pose.landmarks, "prob", "a bottleneck that reads maps")
-        if self.pixels:
-            seen = 2 * F.interpolate(image, prob.shape[-2:], mode="area") - 1
+        if self.use_pixels:
+            inputs = 2 * F.interpolate(image, prob.shape[-2:], mode="area") - 1
         else:
-            seen = need(pose.encoding, "features", "encoders/unet")
-        appearance, _ = self.net(torch.cat((prob.to(seen.dtype), seen), dim=1))
+            inputs = need(pose.encoding, "features", "encoders/unet")
+        appearance, _ = self.net(torch.cat((prob.to(inputs.dtype), inputs), dim=1))
         return Encoding(codes=pool_parts(prob, appearance, self.reduction))

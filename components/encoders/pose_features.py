@@ -1,4 +1,4 @@
-"""BKinD's appearance: what the pose encoder saw in the source, so one backbone does both."""
+"""BKinD's appearance: the pose encoder's features of the source, so one backbone does both."""
 
 from __future__ import annotations
 

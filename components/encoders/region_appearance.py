@@ -1,4 +1,4 @@
-"""Zhang et al.'s descriptors: what each landmark looks like, and the background."""
+"""Zhang et al.'s descriptors: the appearance of each landmark and of the background."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 @ENCODERS.register_module("encoders/region_appearance")
 class RegionAppearance(nn.Module):
-    """An hourglass of its own, averaged under each of the detector's maps, then a matrix for each.
+    """Features of a separate hourglass, pooled under each detector map and projected per part.
 
     Args:
         num_landmarks: K.
@@ -44,14 +44,14 @@ class RegionAppearance(nn.Module):
     ) -> None:
         super().__init__()
         self.net = SkipHourglass(inputs=3, width=width, outputs=features)
-        parts = num_landmarks + 1
-        self.weight = nn.Parameter(torch.randn(parts, features, out_channels) / features**0.5)
-        self.bias = nn.Parameter(torch.zeros(parts, out_channels))
+        num_parts = num_landmarks + 1
+        self.weight = nn.Parameter(torch.randn(num_parts, features, out_channels) / features**0.5)
+        self.bias = nn.Parameter(torch.zeros(num_parts, out_channels))
 
     def forward(self, image: Tensor, pose: Pose) -> Encoding:
         maps = regions(need(pose.encoding, "maps", "encoders/zhang"))
-        found = pool_parts(maps, self.net(2 * image - 1), "sum")  # (B, K + 1, features)
-        return Encoding(codes=torch.einsum("bkf,kfd->bkd", found, self.weight) + self.bias)
+        pooled = pool_parts(maps, self.net(2 * image - 1), "sum")  # (B, K + 1, features)
+        return Encoding(codes=torch.einsum("bkf,kfd->bkd", pooled, self.weight) + self.bias)
 
     def example(self, make: Example) -> tuple[Any, ...]:
         maps = make.maps(len(self.bias), stride=1)

@@ -38,18 +38,18 @@ class ResidualHourglass(nn.Module):
 
     def __init__(self, *, num_landmarks: int, stride: Literal[2, 4] = 2, width: int = 256) -> None:
         super().__init__()
-        first, half = width // 4, width // 2
+        in_width, half_width = width // 4, width // 2
         layers: list[nn.Module] = [
-            Conv2d(3, first, 6, stride=2, padding=2, bias=False),
-            *(nn.BatchNorm2d(first), nn.ReLU()),
+            Conv2d(3, in_width, 6, stride=2, padding=2, bias=False),
+            *(nn.BatchNorm2d(in_width), nn.ReLU()),
         ]
         if stride == 4:
             layers += [
-                *(ResidualBlock(inputs=first, outputs=half), nn.MaxPool2d(2)),
-                ResidualBlock(inputs=half, outputs=half),
+                *(ResidualBlock(inputs=in_width, outputs=half_width), nn.MaxPool2d(2)),
+                ResidualBlock(inputs=half_width, outputs=half_width),
             ]
-            first = half
-        self.trunk = nn.Sequential(*layers, ResidualBlock(inputs=first, outputs=width))
+            in_width = half_width
+        self.trunk = nn.Sequential(*layers, ResidualBlock(inputs=in_width, outputs=width))
         head = Conv2d(width, num_landmarks, 1, bias=False)
         self.parts = nn.Sequential(*hourglass_head(width, depth=4), head)
         init_xavier_normal(self)

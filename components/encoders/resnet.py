@@ -33,7 +33,10 @@ class Resnet(nn.Module):
         self.first = Conv2d(in_channels, width, 7, stride=2, padding=3, bias=False)
         self.norm = nn.BatchNorm2d(width)
         self.levels = nn.Sequential(
-            *(_level(a, b, stride=1 if i == 0 else 2) for i, (a, b) in enumerate(pairwise(widths)))
+            *(
+                _make_stage(a, b, stride=1 if i == 0 else 2)
+                for i, (a, b) in enumerate(pairwise(widths))
+            )
         )
 
     def forward(self, image: Tensor) -> Encoding:
@@ -41,17 +44,17 @@ class Resnet(nn.Module):
         return Encoding(maps=self.levels(x))
 
 
-class _EverySecond(nn.Conv2d):
+class _StridedConv1x1(nn.Conv2d):
     """A 1 x 1 convolution with stride 2; torch's own crashes on CPUs if there are few channels."""
 
     def forward(self, x: Tensor) -> Tensor:
         return super().forward(x[..., ::2, ::2])
 
 
-def _level(inputs: int, outputs: int, stride: int) -> nn.Sequential:
+def _make_stage(inputs: int, outputs: int, stride: int) -> nn.Sequential:
     """Return two residual blocks, the first with the stride."""
     skip = None
     if stride > 1:
-        conv = _EverySecond(inputs, outputs, 1, bias=False)
+        conv = _StridedConv1x1(inputs, outputs, 1, bias=False)
         skip = nn.Sequential(conv, nn.BatchNorm2d(outputs))
     return nn.Sequential(BasicBlock(inputs, outputs, stride, skip), BasicBlock(outputs, outputs))

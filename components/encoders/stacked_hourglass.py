@@ -1,4 +1,4 @@
-"""Stacked hourglasses, the detector that learns from annotation beside which others are judged."""
+"""Stacked hourglasses, the supervised baseline detector."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from registry.roles import ENCODERS
 
 @ENCODERS.register_module("encoders/stacked_hourglass")
 class StackedHourglass(nn.Module):
-    """Hourglasses one after another, each of which sees the maps that the one before has found.
+    """A sequence of hourglasses, each of which receives the heatmaps of the previous one.
 
     Args:
         num_landmarks: K.
@@ -46,14 +46,14 @@ class StackedHourglass(nn.Module):
         depth: int = 4,
     ) -> None:
         super().__init__()
-        first, half = width // 4, width // 2
+        stem_width, half_width = width // 4, width // 2
         self.trunk = nn.Sequential(
-            Conv2d(3, first, 7, stride=2, padding=3, bias=False),
-            *(nn.BatchNorm2d(first), nn.ReLU()),
-            ResidualBlock(inputs=first, outputs=half),
+            Conv2d(3, stem_width, 7, stride=2, padding=3, bias=False),
+            *(nn.BatchNorm2d(stem_width), nn.ReLU()),
+            ResidualBlock(inputs=stem_width, outputs=half_width),
             nn.MaxPool2d(2) if stride == 4 else nn.Identity(),
-            ResidualBlock(inputs=half, outputs=half),
-            ResidualBlock(inputs=half, outputs=width),
+            ResidualBlock(inputs=half_width, outputs=half_width),
+            ResidualBlock(inputs=half_width, outputs=width),
         )
         self.hourglasses = nn.ModuleList(
             nn.Sequential(
@@ -64,15 +64,15 @@ class StackedHourglass(nn.Module):
             for _ in range(stacks)
         )
         self.heads = nn.ModuleList(Conv2d(width, num_landmarks, 1) for _ in range(stacks))
-        again = range(stacks - 1)  # what the next one sees
-        self.features = nn.ModuleList(Conv2d(width, width, 1) for _ in again)
-        self.maps = nn.ModuleList(Conv2d(num_landmarks, width, 1) for _ in again)
+        intermediate = range(stacks - 1)  # stacks that feed a next one
+        self.features = nn.ModuleList(Conv2d(width, width, 1) for _ in intermediate)
+        self.maps = nn.ModuleList(Conv2d(num_landmarks, width, 1) for _ in intermediate)
 
     def forward(self, image: Tensor) -> Encoding:
-        x, found = self.trunk(2 * image - 1), []
-        for number, (hourglass, head) in enumerate(zip(self.hourglasses, self.heads)):
+        x, heatmaps = self.trunk(2 * image - 1), []
+        for index, (hourglass, head) in enumerate(zip(self.hourglasses, self.heads)):
             features = hourglass(x)
-            found.append(head(features))
-            if number < len(self.maps):
-                x = x + self.features[number](features) + self.maps[number](found[-1])
-        return Encoding(maps=found[-1], features=features, earlier=tuple(found[:-1]))
+            heatmaps.append(head(features))
+            if index < len(self.maps):
+                x = x + self.features[index](features) + self.maps[index](heatmaps[-1])
+        return Encoding(maps=heatmaps[-1], features=features, earlier=tuple(heatmaps[:-1]))

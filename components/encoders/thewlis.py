@@ -11,7 +11,7 @@ from components.layers.conv import Conv2d
 from registry.contract import Encoding
 from registry.roles import ENCODERS
 
-MARGIN = 22  # pixels that the convolutions take from each side
+PADDING_PX = 22  # what the unpadded convolutions remove from each side
 
 
 @ENCODERS.register_module("encoders/thewlis")
@@ -27,7 +27,7 @@ class Thewlis(nn.Module):
     Range:
         input [0, 1], mapped to [-1, 1] inside; output logits
     Source: thewlis sec 3
-    Differs: the image is first continued by its border pixels, so that maps cover all of it; in the
+    Differs: the image first gets replicate padding, so that maps cover all of it; in the
         paper they cover the middle, 84 of 128 pixels
     """
 
@@ -38,9 +38,9 @@ class Thewlis(nn.Module):
         layers: list[nn.Module] = []
         for inputs, outputs in zip((3, *widths), widths):
             layers += [Conv2d(inputs, outputs, 5), nn.BatchNorm2d(outputs), nn.ReLU()]
-        layers.insert(3, nn.MaxPool2d(2))  # behind the first ReLU
+        layers.insert(3, nn.MaxPool2d(2))  # after the first ReLU
         self.layers = nn.Sequential(*layers, Conv2d(widths[-1], num_landmarks, 5))
 
     def forward(self, image: Tensor) -> Encoding:
-        wide = F.pad(2 * image - 1, (MARGIN,) * 4, mode="replicate")
-        return Encoding(maps=self.layers(wide))
+        padded = F.pad(2 * image - 1, (PADDING_PX,) * 4, mode="replicate")
+        return Encoding(maps=self.layers(padded))

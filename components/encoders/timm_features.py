@@ -36,7 +36,7 @@ class TimmFeatures(nn.Module):
     Shapes:
         (B, 3, H, W) -> Encoding with maps (B, K, H/2, W/2), features (B, width, H/2, W/2)
     Range:
-        input [0, 1], normalised by the model's own mean and deviation inside; output logits;
+        input [0, 1], normalised by the model's own mean and std inside; output logits;
         features are those of the finest level
     Raises:
         ConfigError: the model or weights do not exist; random weights are never a fallback.
@@ -102,21 +102,22 @@ def load_backbone(name: str, weights: str, image_size: int | None = None) -> nn.
     """
     import timm  # slow to import
 
-    known = timm.list_models(pretrained="." in name)  # with their tags: vit_small_patch16_224.dino
-    if name not in known:
+    # pretrained names include their tags: vit_small_patch16_224.dino
+    available = timm.list_models(pretrained="." in name)
+    if name not in available:
         raise ConfigError(
-            f"timm {timm.__version__} has no model '{name}'.{did_you_mean(name, known)}"
+            f"timm {timm.__version__} has no model '{name}'.{did_you_mean(name, available)}"
         )
     # the getter returns (B, C, h, w) for every architecture and keeps the whole model's names
     options: dict[str, Any] = {"features_only": True, "feature_cls": "getter"}
     if image_size is not None:
         options["img_size"] = image_size
     if weights == "random":
-        return _create(name, options)
+        return _create_model(name, options)
     if weights == "timm":
         try:
             _check_hub_reachable(name)
-            return _create(name, {**options, "pretrained": True})
+            return _create_model(name, {**options, "pretrained": True})
         except ConfigError:
             raise
         except Exception as error:  # whatever the download's HTTP library raises
@@ -132,17 +133,17 @@ def load_backbone(name: str, weights: str, image_size: int | None = None) -> nn.
             "the path of a .safetensors or .pth file, or 'random' to train from scratch."
         )
     state = timm.models.load_state_dict(str(path))
-    given = set(state)
+    file_keys = set(state)
     options |= {"pretrained": True, "pretrained_cfg_overlay": {"state_dict": state}}
     try:
-        loaded: Any = _create(name, options)
+        backbone: Any = _create_model(name, options)
     except RuntimeError as error:  # a shape differs
         raise ConfigError(f"{path}: not the weights of timm's '{name}': {error}") from error
     # timm loads features non-strictly: tensors missing from the file would stay random
-    missing = [key for key in loaded.model.state_dict() if key not in given]
+    missing = [key for key in backbone.model.state_dict() if key not in file_keys]
     if missing:
         raise ConfigError(f"{path}: not the weights of timm's '{name}': no '{missing[0]}'.")
-    return loaded
+    return backbone
 
 
 def describe_backbone(name: str, weights: str) -> dict[str, Any]:
@@ -186,7 +187,7 @@ def _check_hub_reachable(name: str) -> None:
             raise
 
 
-def _create(name: str, options: dict[str, Any]) -> nn.Module:
+def _create_model(name: str, options: dict[str, Any]) -> nn.Module:
     import timm
 
     try:

@@ -1,4 +1,4 @@
-"""BKinD's detector: a timm backbone whose levels are joined from coarse to fine."""
+"""BKinD's detector: a timm backbone whose levels are merged from coarse to fine."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from components.layers.conv import Conv2d
 from registry.contract import Encoding
 from registry.roles import ENCODERS
 
-LEVELS = 4  # of 1/32 to 1/4 of the image's side in a ResNet
+NUM_LEVELS = 4  # strides 32 to 4 in a ResNet
 
 
 @ENCODERS.register_module("encoders/timm_pyramid")
@@ -25,13 +25,13 @@ class TimmPyramid(nn.Module):
     Args:
         num_landmarks: K.
         name: model name in timm; ``resnet50.tv_in1k`` in the official code.
-        weights: as of ``encoders/timm_features``.
+        weights: as in ``encoders/timm_features``.
         width: channels of the pyramid.
 
     Shapes:
         (B, 3, H, W) -> Encoding with maps (B, K, H/4, W/4), features (B, C, H/32, W/32)
     Range:
-        input [0, 1], normalised by the model's own mean and deviation inside; output logits;
+        input [0, 1], normalised by the model's own mean and std inside; output logits;
         features are the backbone's last
     Raises:
         ConfigError: the model or weights do not exist; random weights are never a fallback.
@@ -52,7 +52,7 @@ class TimmPyramid(nn.Module):
         for key in ("mean", "std"):
             value = torch.tensor(backbone.pretrained_cfg[key]).view(1, 3, 1, 1)
             self.register_buffer(key, value, persistent=False)
-        channels = backbone.feature_info.channels()[: -LEVELS - 1 : -1]  # coarsest first
+        channels = backbone.feature_info.channels()[: -NUM_LEVELS - 1 : -1]  # coarsest first
         self.laterals = nn.ModuleList(
             nn.Sequential(*_conv_norm(c, width), nn.ReLU()) for c in channels
         )
@@ -74,9 +74,9 @@ class TimmPyramid(nn.Module):
     def forward(self, image: Tensor) -> Encoding:
         features = self.backbone((image - self.mean) / self.std)[::-1]
         x, *finer = (lateral(level) for lateral, level in zip(self.laterals, features))
-        for climb, level in zip(self.climbs, finer):
+        for conv, level in zip(self.climbs, finer):
             up = F.interpolate(x, level.shape[-2:], mode="bilinear", align_corners=True)
-            x = climb(up) + level
+            x = conv(up) + level
         return Encoding(maps=self.head(x), features=features[0])
 
 

@@ -23,7 +23,7 @@ class Zhang(nn.Module):
         input [0, 1], mapped to [-1, 1] inside; output logits, for ``bottlenecks/channel_softmax``
     Source: zhang sec 3
     Differs: the official code first pads the image, by a tenth on each side, with the mean colour
-        of its border; its running statistics follow more slowly
+        of its border; its running statistics have a smaller momentum
     """
 
     def __init__(self, *, num_landmarks: int, width: int = 32) -> None:

@@ -63,8 +63,8 @@ def init_xavier(module: nn.Module, bias: float = 0.1) -> None:
         if isinstance(layer, nn.Conv2d):
             with torch.no_grad():
                 # a spectrally normalised weight must be set through its parametrisation
-                original = getattr(layer, "parametrizations", None)
-                weight = original.weight.original if original else layer.weight
+                parametrizations = getattr(layer, "parametrizations", None)
+                weight = parametrizations.weight.original if parametrizations else layer.weight
                 nn.init.xavier_uniform_(weight)
             if layer.bias is not None:
                 nn.init.constant_(layer.bias, bias)

@@ -1,8 +1,8 @@
 """Convolutions that take fewer operations on a CPU; the results are torch's, up to rounding.
 
-Shapes and the kind of processor decide which way is taken, never a timing, so runs repeat exactly.
-The limits were measured with AVX2. With AVX-512, torch's convolutions can be more than twice as
-fast as the matrix products that would replace them, so those processors keep torch's own.
+The algorithm depends on shapes and CPU type, never on a timing, so runs are reproducible. The
+thresholds were measured with AVX2. With AVX-512, torch's convolutions can be more than twice as
+fast as the matrix products that would replace them, so those CPUs use torch's.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from torch.nn import functional as F
 from components.ops.backend.tracing import is_traced
 from components.ops.backend.winograd import winograd
 
-WORK = 2**23  # pixels of a batch times inputs times outputs; below, extra calls cost more
-FEW = 64  # pixels of a batch: rearranging the kernels takes torch longer than using them
-MANY = 512  # pixels of a batch that are worth transforming the kernels
-WIDE = 40  # harmonic mean of inputs and outputs that is worth transforming the maps
-TRAINED = 32  # the same for kernels that get a gradient, at which torch is slowest
+WORK = 2**23  # batch pixels x inputs x outputs; below, overhead dominates
+MAX_IM2COL_PIXELS = 64  # per batch; up to here, torch mostly spends its time repacking kernels
+MIN_WINOGRAD_PIXELS = 512  # per batch; from here on, transforming the kernels pays off
+WIDE = 40  # harmonic mean of inputs and outputs; from here on, Winograd pays off
+MIN_TRAINED_CHANNELS = 32  # the same for trainable kernels, where torch is slowest
 
 _enabled = torch.backends.cpu.get_cpu_capability() == "AVX2"
 
@@ -30,15 +30,15 @@ _enabled = torch.backends.cpu.get_cpu_capability() == "AVX2"
 def shortcuts(enabled: bool) -> Iterator[None]:
     """Turn the shortcuts on or off in all threads, to compare them with torch's convolutions."""
     global _enabled
-    before, _enabled = _enabled, enabled
+    previous, _enabled = _enabled, enabled
     try:
         yield
     finally:
-        _enabled = before
+        _enabled = previous
 
 
 class Conv2d(nn.Conv2d):
-    """Torch's layer, by :func:`conv3x3` where it is such a convolution."""
+    """``nn.Conv2d`` that uses :func:`conv3x3` for dense 3x3 kernels with stride and padding 1."""
 
     def _conv_forward(self, input: Tensor, weight: Tensor, bias: Tensor | None) -> Tensor:
         dense = self.stride == self.padding == self.dilation == (1, 1) and self.groups == 1
@@ -48,7 +48,7 @@ class Conv2d(nn.Conv2d):
 
 
 class UpsampledConv(nn.Conv2d):
-    """:func:`upsampled_conv3x3` as a layer, with the parameters of torch's."""
+    """:func:`upsampled_conv3x3` as a layer, with the parameters of ``nn.Conv2d``."""
 
     def __init__(self, inputs: int, outputs: int) -> None:
         super().__init__(inputs, outputs, 3, padding=1)
@@ -63,15 +63,17 @@ def conv3x3(x: Tensor, weight: Tensor, bias: Tensor | None = None) -> Tensor:
     Shapes:
         x (B, C, H, W), weight (D, C, 3, 3), bias (D,) -> (B, D, H, W)
     """
-    if _worthwhile(x, weight, WORK):
+    if _can_use_shortcut(x, weight, WORK):
         outputs, inputs = weight.shape[:2]
         pixels = x.numel() // inputs
-        if pixels <= FEW:
+        if pixels <= MAX_IM2COL_PIXELS:
             patches = F.pad(x, (1, 1, 1, 1)).unfold(2, 3, 1).unfold(3, 3, 1).movedim(1, -1)
             kernels = weight.movedim(1, -1).flatten(1)
             return F.linear(patches.flatten(3), kernels, bias).movedim(-1, 1)
-        least = min(WIDE, TRAINED) if weight.requires_grad and torch.is_grad_enabled() else WIDE
-        if pixels >= MANY and 2 * inputs * outputs >= least * (inputs + outputs):
+        trainable = weight.requires_grad and torch.is_grad_enabled()
+        min_channels = min(WIDE, MIN_TRAINED_CHANNELS) if trainable else WIDE
+        wide_enough = 2 * inputs * outputs >= min_channels * (inputs + outputs)
+        if pixels >= MIN_WINOGRAD_PIXELS and wide_enough:
             return winograd(x, weight, bias)
     return F.conv2d(x, weight, bias, padding=1)
 
@@ -79,29 +81,30 @@ def conv3x3(x: Tensor, weight: Tensor, bias: Tensor | None = None) -> Tensor:
 def upsampled_conv3x3(x: Tensor, weight: Tensor, bias: Tensor | None = None) -> Tensor:
     """Return :func:`conv3x3` of maps in which each pixel is repeated 2 x 2 times.
 
-    Repeating is putting zeros between the pixels and summing over 2 x 2. That sum can come after
-    the convolution, which then skips the zeros: three quarters of its work.
+    Nearest-neighbour upsampling equals inserting zeros between pixels and summing over 2 x 2. That
+    sum can come after the convolution, which then skips the zeros: three quarters of its work.
 
     Shapes:
         x (B, C, H, W), weight (D, C, 3, 3), bias (D,) -> (B, D, 2 H, 2 W)
     """
-    if not _worthwhile(x, weight, WORK // 8):
+    if not _can_use_shortcut(x, weight, WORK // 8):
         return conv3x3(F.interpolate(x, scale_factor=2, mode="nearest"), weight, bias)
-    if x[:, 0].numel() >= MANY:
-        spread = F.conv_transpose2d(x, weight.flip(2, 3).transpose(0, 1), stride=2)
+    if x[:, 0].numel() >= MIN_WINOGRAD_PIXELS:
+        transposed = F.conv_transpose2d(x, weight.flip(2, 3).transpose(0, 1), stride=2)
     else:  # the same without copying the kernels
         taps = F.linear(x.flatten(2).mT, weight.movedim(1, -1).flatten(0, 2))
         taps = taps.unflatten(2, (-1, 9)).flip(3).flatten(2).mT
-        spread = F.fold(taps, (2 * x.shape[2] + 1, 2 * x.shape[3] + 1), 3, stride=2)
-        spread = spread.contiguous(memory_format=torch.channels_last)
-    summed = F.avg_pool2d(spread, 2, stride=1, divisor_override=1)
+        transposed = F.fold(taps, (2 * x.shape[2] + 1, 2 * x.shape[3] + 1), 3, stride=2)
+        transposed = transposed.contiguous(memory_format=torch.channels_last)
+    summed = F.avg_pool2d(transposed, 2, stride=1, divisor_override=1)
     return summed if bias is None else summed.add_(bias[:, None, None])
 
 
-def _worthwhile(x: Tensor, weight: Tensor, work: int) -> bool:
-    """Return whether to look for a shortcut; exporters, and input that is wrong, get none."""
+def _can_use_shortcut(x: Tensor, weight: Tensor, min_work: int) -> bool:
+    """Return whether a shortcut may be used: never while tracing or for invalid input."""
     if is_traced() or not (_enabled and x.is_cpu):
         return False
-    precise = x.dtype in (torch.float32, torch.float64) and not torch.is_autocast_enabled("cpu")
-    fits = x.ndim == 4 and x.shape[1] == weight.shape[1] and x.dtype == weight.dtype
-    return precise and fits and x.numel() * len(weight) >= work
+    autocast = torch.is_autocast_enabled("cpu")
+    full_precision = x.dtype in (torch.float32, torch.float64) and not autocast
+    valid_input = x.ndim == 4 and x.shape[1] == weight.shape[1] and x.dtype == weight.dtype
+    return full_precision and valid_input and x.numel() * len(weight) >= min_work

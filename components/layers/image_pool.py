@@ -1,4 +1,4 @@
-"""A pool of earlier fakes, shown to a critic again."""
+"""A replay buffer of generated images for training a critic."""
 
 from __future__ import annotations
 
@@ -37,13 +37,15 @@ class ImagePool(nn.Module):
             raise ValueError(
                 f"a history of {size} images needs batches of at most {size}, got {batch}."
             )
-        new = min(batch, size - filled)
-        self.pool[filled : filled + new] = fake[:new].to(self.pool.dtype)
-        self.filled += new
+        num_new = min(batch, size - filled)
+        self.pool[filled : filled + num_new] = fake[:num_new].to(self.pool.dtype)
+        self.filled += num_new
         # drawn on the CPU: the checkpoint restores that generator on every device
-        slots = torch.randperm(filled or 1)[: batch - new].to(fake.device)
-        swap = (torch.rand(batch - new) < 0.5).to(fake.device)
-        late = fake[new:]
-        replayed = torch.where(swap[:, None, None, None], self.pool[slots].to(fake.dtype), late)
-        self.pool[slots[swap]] = late[swap].to(self.pool.dtype)
-        return torch.cat((fake[:new], replayed))
+        slots = torch.randperm(filled or 1)[: batch - num_new].to(fake.device)
+        swap = (torch.rand(batch - num_new) < 0.5).to(fake.device)
+        remaining = fake[num_new:]
+        replayed = torch.where(
+            swap[:, None, None, None], self.pool[slots].to(fake.dtype), remaining
+        )
+        self.pool[slots[swap]] = remaining[swap].to(self.pool.dtype)
+        return torch.cat((fake[:num_new], replayed))

@@ -12,11 +12,11 @@ from components.ops.grid import at_least_float32
 
 
 class InstanceNorm(nn.InstanceNorm2d):
-    """Torch's own, but written out on a CPU, where it is twice as fast.
+    """``nn.InstanceNorm2d`` with an explicit formula on a CPU, where that is twice as fast.
 
-    Between convolutions with channels last, `torch.nn.functional.instance_norm` returns all pixels
-    of a channel together, and the next convolution puts them back. The formula does not move them.
-    Neither does group norm, but it loses half of the digits.
+    `torch.nn.functional.instance_norm` converts channels_last input to the contiguous format, and
+    the next convolution converts it back. The explicit formula keeps the format. So does group
+    norm, but it loses half of the significant digits.
     """
 
     def forward(self, x: Tensor) -> Tensor:
@@ -30,41 +30,55 @@ class InstanceNorm(nn.InstanceNorm2d):
         """
         if is_traced() or not x.is_cpu or x.shape[-2:].numel() == 1:
             return super().forward(x)
-        return _Normalised.apply(x, self.eps, *((self.weight, self.bias) if self.affine else ()))
+        return _InstanceNormFunction.apply(
+            x, self.eps, *((self.weight, self.bias) if self.affine else ())
+        )
 
 
-class _Normalised(torch.autograd.Function):
+class _InstanceNormFunction(torch.autograd.Function):
     @staticmethod
     def forward(ctx: Any, x: Tensor, eps: float, *affine: Tensor) -> Tensor:
-        precise = at_least_float32(x)
-        mean = precise.mean(dim=(2, 3), keepdim=True)
-        centred = precise - mean
-        size = torch.linalg.vector_norm(centred, dim=(2, 3), keepdim=True)
-        scale = (size.square() / x.shape[2:].numel() + eps).rsqrt()
-        # the result, for registry/training/rematerialize.py; copies, since train.fsdp empties parameters
-        shift = [each.clone()[:, None, None] for each in affine]
-        ctx.again = lambda x, mean, scale, *_: _scaled(x - mean, scale, *shift).to(x.dtype)
+        x_float = at_least_float32(x)
+        mean = x_float.mean(dim=(2, 3), keepdim=True)
+        centred = x_float - mean
+        norm = torch.linalg.vector_norm(centred, dim=(2, 3), keepdim=True)
+        scale = (norm.square() / x.shape[2:].numel() + eps).rsqrt()
+        # lets registry/training/rematerialize.py recompute the result; the parameters are cloned
+        # because train.fsdp frees them
+        affine_params = [parameter.clone()[:, None, None] for parameter in affine]
+        ctx.again = lambda x, mean, scale, *_: _scale_and_shift_(
+            x - mean, scale, *affine_params
+        ).to(x.dtype)
         ctx.eps = eps
         ctx.save_for_backward(x, mean, scale, *affine[:1])
-        return _scaled(centred, scale, *shift).to(x.dtype)
+        return _scale_and_shift_(centred, scale, *affine_params).to(x.dtype)
 
     @staticmethod
     def backward(ctx: Any, grad: Tensor) -> tuple[Any, ...]:
         x, mean, scale, *affine = ctx.saved_tensors
-        weight, wanted = next(iter(affine), None), [True, bool(affine), bool(affine)]
-        x, grad = (each.contiguous(memory_format=torch.channels_last) for each in (x, grad))
+        weight, output_mask = next(iter(affine), None), [True, bool(affine), bool(affine)]
+        x, grad = (tensor.contiguous(memory_format=torch.channels_last) for tensor in (x, grad))
         # each image as a batch of its own: that kernel takes a third of the formula's time
-        found = [
+        grads = [
             torch.ops.aten.native_batch_norm_backward(
-                given, image, weight, None, None, middle, factor, True, ctx.eps, wanted
+                image_grad,
+                image,
+                weight,
+                None,
+                None,
+                image_mean,
+                image_scale,
+                True,
+                ctx.eps,
+                output_mask,
             )
-            for given, image, middle, factor in zip(
+            for image_grad, image, image_mean, image_scale in zip(
                 grad.split(1), x.split(1), mean.flatten(1), scale.flatten(1)
             )
         ]
-        of_x, *of_affine = zip(*found)
-        return torch.cat(of_x), None, *(sum(each) for each in of_affine if affine)
+        grad_x, *grad_affine = zip(*grads)
+        return torch.cat(grad_x), None, *(sum(tensor) for tensor in grad_affine if affine)
 
 
-def _scaled(centred: Tensor, scale: Tensor, *affine: Tensor) -> Tensor:
+def _scale_and_shift_(centred: Tensor, scale: Tensor, *affine: Tensor) -> Tensor:
     return centred.mul_(scale * affine[0]).add_(affine[1]) if affine else centred.mul_(scale)

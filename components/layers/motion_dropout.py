@@ -1,4 +1,4 @@
-"""Shares of several motions in each pixel, some of which are left out in training."""
+"""Per-pixel softmax weights of several motions, with dropout of whole motions in training."""
 
 from __future__ import annotations
 
@@ -9,21 +9,22 @@ from components.ops.grid import at_least_float32
 
 
 class MotionDropout(nn.Module):
-    """A softmax over motions; in training each motion but the first is left out of some images.
+    """A softmax over motions; in training each motion but the first is dropped for some images.
 
-    What is left shares the pixels, so no motion can rely on a neighbour to move its own part. The
-    first, the background's, always stays. The count of steps is saved for exact resuming.
+    The remaining motions share the pixels, so no motion can rely on a neighbour to move its part.
+    The first, the background's, is never dropped. The step count is saved so that runs resume
+    exactly.
 
     Args:
-        first, last: probability of leaving a motion out in the first step and from ``rise`` on.
+        first, last: dropout probability in the first step and from ``rise`` on.
         rise: steps over which it changes linearly.
-        until: steps after which nothing is left out any more; None: never.
+        until: steps after which dropout is turned off; None: never.
 
     Shapes:
-        logits (B, M, h, w) -> shares (B, M, h, w), which sum to 1 (almost, if some are left out)
+        logits (B, M, h, w) -> weights (B, M, h, w), which sum to 1 (almost, if some are dropped)
     Source: tpsm sec 3
-    Differs: as in the official code, what is left is not scaled by 1 / (1 - p); the probability
-        rises with every step, there with every epoch
+    Differs: as in the official code, the remaining motions are not scaled by 1 / (1 - p); the
+        probability rises with every step, in the official code with every epoch
     """
 
     done: Tensor
@@ -36,10 +37,10 @@ class MotionDropout(nn.Module):
         self.register_buffer("done", torch.tensor(0))
 
     def probability(self) -> Tensor:
-        """Return the probability of leaving a motion out in the next step, a scalar."""
-        risen = (self.done / self.rise).clamp(max=1) if self.rise else torch.ones_like(self.done)
-        now = self.first + (self.last - self.first) * risen
-        return now if self.until is None else now * (self.done < self.until)
+        """Return the dropout probability of the next step, a scalar."""
+        progress = (self.done / self.rise).clamp(max=1) if self.rise else torch.ones_like(self.done)
+        rate = self.first + (self.last - self.first) * progress
+        return rate if self.until is None else rate * (self.done < self.until)
 
     def forward(self, logits: Tensor) -> Tensor:
         logits = at_least_float32(logits)
@@ -47,8 +48,8 @@ class MotionDropout(nn.Module):
             return logits.softmax(dim=1)
         uniform = torch.rand(logits.shape[:2], device=logits.device)
         probability = self.probability()
-        kept = uniform < 1 - probability
+        keep = uniform < 1 - probability
         self.done += 1
-        kept[:, 0] = True
-        powers = (logits - logits.amax(dim=1, keepdim=True)).exp() * kept[..., None, None]
-        return powers / (powers.sum(dim=1, keepdim=True) + 1e-6 * (probability > 0))
+        keep[:, 0] = True
+        weights = (logits - logits.amax(dim=1, keepdim=True)).exp() * keep[..., None, None]
+        return weights / (weights.sum(dim=1, keepdim=True) + 1e-6 * (probability > 0))

@@ -42,7 +42,7 @@ class TfUpsample2(nn.Module):
 
 
 def init_truncated(module: nn.Module, std: float = 0.01) -> None:
-    """Draw convolution weights from a normal distribution cut at two deviations; biases are zero.
+    """Draw convolution weights from a normal distribution truncated at 2 std; biases are zero.
 
     Source: imm sec 4
     """

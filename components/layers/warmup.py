@@ -1,4 +1,4 @@
-"""A factor that rises at the start of training."""
+"""A linear warmup factor."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from torch import Tensor, nn
 
 
 class Warmup(nn.Module):
-    """Count the training steps: 1 / steps in the first, 1 from step ``steps`` on.
+    """A factor that rises from 1 / steps in the first training step to 1 in step ``steps``.
 
-    The count is saved, so that a resumed run continues like an uninterrupted one.
+    The step count is saved, so that a resumed run continues like an uninterrupted one.
 
     Args:
         steps: 0 for a factor of 1 from the start.

@@ -18,12 +18,12 @@ if TYPE_CHECKING:
 
 @MOTIONS.register_module("motions/background")
 class Background(nn.Module):
-    """Both images as one of six channels -> encoder -> mean over the map -> six numbers.
+    """Both images, stacked to six channels -> encoder -> global average -> affine parameters.
 
-    At first, the background is almost still.
+    The initial motion is close to the identity.
 
     Args:
-        encoder: of six channels, and with ``out_channels``; ``encoders/resnet`` in TPSM.
+        encoder: must take six channels and have ``out_channels``; ``encoders/resnet`` in TPSM.
 
     Shapes:
         source (B, 3, H, W), driving (B, 3, H, W) -> affine map (B, 2, 3) from driving to source

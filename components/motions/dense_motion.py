@@ -20,22 +20,22 @@ from registry.roles import MOTIONS
 
 @MOTIONS.register_module("motions/dense_motion")
 class DenseMotion(nn.Module):
-    """Combine the motions of all landmarks and of a still background with an hourglass's weights.
+    """Combine the motions of all landmarks and of a static background with an hourglass's weights.
 
     Args:
         num_landmarks: K.
-        stride: image reduction factor; the sides of the image must be multiples of stride *
+        stride: downsampling factor; the sides of the image must be multiples of stride *
             2^depth.
         width: block expansion of the hourglass; 64 in the official code.
         max_width: maximum channels of a level.
         depth: number of levels of the hourglass.
         variance: variance of the drawn landmarks.
         occlusion: also predict which pixels are occluded in the source.
-        dropout: probability of leaving a landmark's motion out of an image in training, so that
+        dropout: probability of dropping a landmark's motion for an image in training, so that
             each landmark must move its own part (TPSM).
-        dropout_until: steps after which nothing is left out any more; None: never.
-        radius: distance within which a landmark turns as its neighbours move around it; 0: it turns
-            as its own affine map or covariance does.
+        dropout_until: steps after which dropout is turned off; None: never.
+        radius: estimate each landmark's rotation from its neighbours within this distance; 0: use
+            its own affine map or covariance.
         prior_std: distance from a landmark at which its weight has fallen to exp(-1/2) before the
             hourglass has learned anything; beyond twice that, the background wins. 0: all weights
             start equal.
@@ -44,7 +44,7 @@ class DenseMotion(nn.Module):
 
     Shapes:
         source (B, 3, H, W), Landmarks of driving, Landmarks of source, affine map (B, 2, 3) of the
-        background from driving to source or None if it is still
+        background from driving to source or None if it is static
         -> Motion with grid (B, h, w, 2), weights (B, K + 1, h, w), visibility (B, 1, h, w) or
         None, drawn (B, K, h, w); h = H / stride
     Source: fomm eq 4; fomm eq 6; fomm eq 7; fomm sec 3.2; fomm sec B
@@ -92,21 +92,21 @@ class DenseMotion(nn.Module):
         source_landmarks: Landmarks,
         background: Tensor | None = None,
     ) -> Motion:
-        small = antialias_downsample(source, self.stride)
-        height, width = small.shape[-2:]
-        drawn = self._draw(landmarks, small) - self._draw(source_landmarks, small)
+        downsampled = antialias_downsample(source, self.stride)
+        height, width = downsampled.shape[-2:]
+        drawn = self._draw(landmarks, downsampled) - self._draw(source_landmarks, downsampled)
         motions = local_motions(
             landmarks, source_landmarks, height, width, self.grid, background, self.radius
         )
-        # all moved copies in one tall image: the source itself is not copied
-        moved = warp(small, motions.flatten(1, 2), align_corners=self.align_corners)
-        moved = moved.unflatten(2, (-1, height))  # (B, 3, K + 1, h, w)
-        shown = F.pad(drawn, (0, 0, 0, 0, 1, 0))  # nothing for the background
-        seen = torch.cat((shown[:, None], moved), dim=1).transpose(1, 2)
-        features = self.hourglass(seen.flatten(1, 2))
+        # all warped copies in one tall image: the source itself is not copied
+        warped = warp(downsampled, motions.flatten(1, 2), align_corners=self.align_corners)
+        warped = warped.unflatten(2, (-1, height))  # (B, 3, K + 1, h, w)
+        heatmaps = F.pad(drawn, (0, 0, 0, 0, 1, 0))  # nothing for the background
+        inputs = torch.cat((heatmaps[:, None], warped), dim=1).transpose(1, 2)
+        features = self.hourglass(inputs.flatten(1, 2))
         logits = at_least_float32(self.mask(features))
         if self.prior_std:
-            logits = logits + self._nearness(landmarks.xy, height, width)
+            logits = logits + self._distance_prior(landmarks.xy, height, width)
         weights = self.share(logits)
         return Motion(
             grid=(weights[..., None] * motions).sum(dim=1),
@@ -117,18 +117,18 @@ class DenseMotion(nn.Module):
             drawn=drawn,
         )
 
-    def _nearness(self, xy: Tensor, height: int, width: int) -> Tensor:
+    def _distance_prior(self, xy: Tensor, height: int, width: int) -> Tensor:
         """Return logits (B, K + 1, h, w): -d^2 / (2 prior_std^2), and -2 for the background."""
-        places = plane(height, width, self.grid, xy)
-        away = (places - at_least_float32(xy)[:, :, None, None]).square().sum(dim=-1)
-        # exp(-20) is nothing; below exp(-87), a CPU needs up to 60 times as long
-        near = (-away / (2 * self.prior_std**2)).clamp(min=-20.0)
-        return F.pad(near, (0, 0, 0, 0, 1, 0), value=-2.0)
+        coords = plane(height, width, self.grid, xy)
+        sq_distance = (coords - at_least_float32(xy)[:, :, None, None]).square().sum(dim=-1)
+        # exp(-20) is practically 0; below exp(-87), denormals make a CPU up to 60 times slower
+        logits = (-sq_distance / (2 * self.prior_std**2)).clamp(min=-20.0)
+        return F.pad(logits, (0, 0, 0, 0, 1, 0), value=-2.0)
 
     def _draw(self, landmarks: Landmarks, like: Tensor) -> Tensor:
-        spread = circular(landmarks.xy, 2 * self.variance)
+        cov = circular(landmarks.xy, 2 * self.variance)
         height, width = like.shape[-2:]
-        return draw_gaussians(landmarks.xy, spread, height, width, "exponential", self.grid)
+        return draw_gaussians(landmarks.xy, cov, height, width, "exponential", self.grid)
 
 
 def local_motions(
@@ -138,14 +138,14 @@ def local_motions(
     width: int,
     grid: Grid,
     background: Tensor | None = None,
-    reach: float = 0.0,
+    radius: float = 0.0,
 ) -> Tensor:
-    """Return where each pixel comes from: with the background, then with each landmark's motion.
+    """Return the sampling grids of the background's motion and of each landmark's motion.
 
     T_k(z) = p_k^S + J_k^S (J_k^D)^-1 (z - p_k^D), D driving, S source. Landmarks without affine
-    maps turn and stretch as their covariances do, and only shift if they have neither; with
-    ``reach``, as their neighbours within it do. The
-    background is still, or moves by an affine map (B, 2, 3).
+    maps rotate and stretch with their covariances, and only translate if they have neither; with
+    ``radius``, they follow their neighbours within it. The background is static, or moves by an
+    affine map (B, 2, 3).
 
     Shapes:
         -> (B, K + 1, height, width, 2)
@@ -154,23 +154,26 @@ def local_motions(
         equation 2 in place of J_k in equation 3
     """
     xy, source_xy = at_least_float32(landmarks.xy), at_least_float32(source_landmarks.xy)
-    if reach:
-        change: Tensor | None = local_similarity(xy, source_xy, reach)
+    if radius:
+        linear: Tensor | None = local_similarity(xy, source_xy, radius)
     else:
-        change = _change(landmarks, source_landmarks)
-    still = torch.eye(2, 3, dtype=xy.dtype, device=xy.device).expand(xy.shape[0], -1, -1)
-    if change is None:
-        change = still[:, None, :, :2].expand(-1, xy.shape[1], -1, -1)
-    shift = source_xy - (change * xy[:, :, None]).sum(dim=-1)
-    behind = still if background is None else background.to(xy)
-    maps = torch.cat((behind[:, None], torch.cat((change, shift[..., None]), dim=-1)), dim=1)
+        linear = _linear_part(landmarks, source_landmarks)
+    identity = torch.eye(2, 3, dtype=xy.dtype, device=xy.device).expand(xy.shape[0], -1, -1)
+    if linear is None:
+        linear = identity[:, None, :, :2].expand(-1, xy.shape[1], -1, -1)
+    shift = source_xy - (linear * xy[:, :, None]).sum(dim=-1)
+    background_map = identity if background is None else background.to(xy)
+    affine_maps = torch.cat(
+        (background_map[:, None], torch.cat((linear, shift[..., None]), dim=-1)), dim=1
+    )
     # all maps as one sum of rows and columns, x and y in planes of their own
-    of_x, of_y, start = maps.transpose(1, 2)[..., None, None].unbind(3)  # (B, 2, K + 1, 1, 1)
-    planes = (start + of_x * axis(width, grid, xy)) + of_y * axis(height, grid, xy)[:, None]
+    coefficients = affine_maps.transpose(1, 2)[..., None, None]
+    coef_x, coef_y, offset = coefficients.unbind(3)  # (B, 2, K + 1, 1, 1)
+    planes = (offset + coef_x * axis(width, grid, xy)) + coef_y * axis(height, grid, xy)[:, None]
     return planes.movedim(1, -1)
 
 
-def _change(landmarks: Landmarks, source_landmarks: Landmarks) -> Tensor | None:
+def _linear_part(landmarks: Landmarks, source_landmarks: Landmarks) -> Tensor | None:
     """Return the linear part (B, K, 2, 2) of each landmark's motion, from driving to source."""
     if landmarks.affine is not None and source_landmarks.affine is not None:
         return product(source_landmarks.affine, inverse(landmarks.affine))

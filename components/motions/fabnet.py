@@ -13,10 +13,10 @@ from registry.roles import MOTIONS
 
 @MOTIONS.register_module("motions/fabnet")
 class FabNet(nn.Module):
-    """The coordinates of both images' landmarks, as numbers, to where each pixel comes from.
+    """Decode the landmark coordinates of both images, as one vector, into a sampling grid.
 
     Args:
-        num_landmarks: K; 128 for the paper's embedding of 256 numbers.
+        num_landmarks: K; 128 for the paper's embedding of 256 dimensions.
         image_size: side of the images, a power of two.
         width: channels of the largest map.
 
@@ -31,5 +31,5 @@ class FabNet(nn.Module):
         self.net = FromVector(size=4 * num_landmarks, image_size=image_size, width=width, outputs=2)
 
     def forward(self, source: Tensor, landmarks: Landmarks, source_landmarks: Landmarks) -> Motion:
-        numbers = torch.cat((source_landmarks.xy, landmarks.xy), dim=1).flatten(1)
-        return Motion(grid=moved(self.net(numbers.to(source)[..., None, None])))
+        embedding = torch.cat((source_landmarks.xy, landmarks.xy), dim=1).flatten(1)
+        return Motion(grid=moved(self.net(embedding.to(source)[..., None, None])))

@@ -19,7 +19,7 @@ from registry.roles import MOTIONS
 
 @MOTIONS.register_module("motions/monkeynet")
 class MonkeyNet(nn.Module):
-    """Combine the weighted shifts of all landmarks and a still background; add a free correction.
+    """Combine the weighted shifts of all landmarks and a static background; add a free correction.
 
     Initially the background has most of the weight, and nothing depends on the position.
 
@@ -61,38 +61,40 @@ class MonkeyNet(nn.Module):
         super().__init__()
         self.stride, self.normaliser = stride, normaliser
         self.grid, self.align_corners = grid, align_corners
-        count = num_landmarks + 1
-        inputs = 4 * count  # for each, its map and the source moved by it
+        num_motions = num_landmarks + 1
+        inputs = 4 * num_motions  # for each, its map and the source shifted by it
         blocks = [
-            (Conv2d(inputs, inputs, 1, groups=count), nn.BatchNorm2d(inputs), nn.ReLU())
+            (Conv2d(inputs, inputs, 1, groups=num_motions), nn.BatchNorm2d(inputs), nn.ReLU())
             for _ in range(group_blocks)
         ]
         self.groups = nn.Sequential(*(nn.Sequential(*block) for block in blocks))
         self.hourglass = AvgpoolHourglass(
             inputs=inputs, width=width, max_width=max_width, depth=depth
         )
-        self.head = Conv2d(self.hourglass.channels, count + 2, 3, padding=1)
+        self.head = Conv2d(self.hourglass.channels, num_motions + 2, 3, padding=1)
         nn.init.zeros_(self.head.weight)
         bias = cast(Tensor, self.head.bias)
         nn.init.zeros_(bias)
         nn.init.constant_(bias[:1], 2.0)  # the background first
 
     def forward(self, source: Tensor, landmarks: Landmarks, source_landmarks: Landmarks) -> Motion:
-        small = source[..., :: self.stride, :: self.stride]
-        height, width = small.shape[-2:]
-        drawn = self._draw(landmarks, small) - self._draw(source_landmarks, small)
+        subsampled = source[..., :: self.stride, :: self.stride]
+        height, width = subsampled.shape[-2:]
+        drawn = self._draw(landmarks, subsampled) - self._draw(source_landmarks, subsampled)
         shifts = F.pad(source_landmarks.xy - landmarks.xy, (0, 0, 1, 0))  # 0 for the background
         shifts = at_least_float32(shifts)[:, :, None, None]  # (B, K + 1, 1, 1, 2)
-        still = plane(height, width, self.grid, shifts)
-        # all moved copies in one tall image: the source itself is not copied
-        moved = warp(small, (still + shifts).flatten(1, 2), align_corners=self.align_corners)
-        moved = moved.unflatten(2, (-1, height))  # (B, 3, K + 1, h, w)
-        shown = F.pad(drawn, (0, 0, 0, 0, 1, 0))[:, None]
-        seen = torch.cat((shown, moved), dim=1).transpose(1, 2).flatten(1, 2)
-        found = at_least_float32(self.head(self.hourglass(self.groups(seen))))
-        weights = found[:, :-2].softmax(dim=1)
-        relative = (weights[..., None] * shifts).sum(dim=1) + found[:, -2:].movedim(1, -1)
-        return Motion(grid=still + relative, weights=weights, drawn=drawn)
+        identity = plane(height, width, self.grid, shifts)
+        # all warped copies in one tall image: the source itself is not copied
+        warped = warp(
+            subsampled, (identity + shifts).flatten(1, 2), align_corners=self.align_corners
+        )
+        warped = warped.unflatten(2, (-1, height))  # (B, 3, K + 1, h, w)
+        heatmaps = F.pad(drawn, (0, 0, 0, 0, 1, 0))[:, None]
+        inputs = torch.cat((heatmaps, warped), dim=1).transpose(1, 2).flatten(1, 2)
+        output = at_least_float32(self.head(self.hourglass(self.groups(inputs))))
+        weights = output[:, :-2].softmax(dim=1)
+        flow = (weights[..., None] * shifts).sum(dim=1) + output[:, -2:].movedim(1, -1)
+        return Motion(grid=identity + flow, weights=weights, drawn=drawn)
 
     def _draw(self, landmarks: Landmarks, like: Tensor) -> Tensor:
         cov = 2 * need(landmarks, "cov", "a bottleneck such as bottlenecks/monkeynet")

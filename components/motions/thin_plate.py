@@ -20,7 +20,7 @@ from components.ops.warp import warp
 from registry.contract import Landmarks, Motion
 from registry.roles import MOTIONS
 
-SMOOTHING = 0.01  # of the splines
+SPLINE_SMOOTHING = 0.01  # see `components.ops.tps.fit`
 
 
 @MOTIONS.register_module("motions/thin_plate")
@@ -30,24 +30,24 @@ class ThinPlate(nn.Module):
     Args:
         num_landmarks: K; the first ``per_set`` of them are the first set, and so on.
         per_set: landmarks of a set.
-        stride: image reduction factor, a power of 2; the sides of the image must be multiples of
+        stride: downsampling factor, a power of 2; the sides of the image must be multiples of
             stride * 2^depth.
         width: block expansion of the hourglass.
         max_width: maximum channels of a level.
         depth: number of levels of the hourglass.
         variance: variance of the drawn landmarks.
-        masks: how many visibilities it predicts: 1, of the size of the motion; or that of the image
-            and each half as large as the one before.
-        dropout: probability of leaving a set's motion out of an image in training.
-        dropout_start: the same in the first step; it rises to ``dropout``.
-        dropout_warmup: over this many steps.
-        dropout_until: steps after which nothing is left out any more; None: never.
+        masks: number of visibility masks: 1, at the resolution of the motion; or several, the
+            largest at image resolution and each further one half as large.
+        dropout: probability of dropping a set's motion for an image in training.
+        dropout_start: that probability in the first step; it rises to ``dropout``.
+        dropout_warmup: number of steps over which it rises.
+        dropout_until: steps after which dropout is turned off; None: never.
         grid: coordinate convention; ``corners`` in the official code.
         align_corners: convention of the sampler; True in the official code.
 
     Shapes:
         source (B, 3, H, W), Landmarks of driving, Landmarks of source, affine map (B, 2, 3) of the
-        background from driving to source or None if it is still
+        background from driving to source or None if it is static
         -> Motion with grid (B, h, w, 2), weights (B, K / per_set + 1, h, w), visibility,
         visibilities, drawn (B, K, h, w); h = H / stride
     Source: tpsm sec 3
@@ -78,29 +78,29 @@ class ThinPlate(nn.Module):
         super().__init__()
         if num_landmarks % per_set:
             raise ValueError(f"num_landmarks={num_landmarks} must be a multiple of {per_set}.")
-        ups = stride.bit_length() - 1 if masks > 1 else 0
-        if masks > 1 and (stride != 2**ups or not ups < masks <= ups + depth):
+        num_ups = stride.bit_length() - 1 if masks > 1 else 0
+        if masks > 1 and (stride != 2**num_ups or not num_ups < masks <= num_ups + depth):
             raise ValueError(
                 f"masks={masks} does not fit stride={stride} and depth={depth}: the stride must be "
-                f"a power of 2, and masks 1 or {ups + 1} to {ups + depth}."
+                f"a power of 2, and masks 1 or {num_ups + 1} to {num_ups + depth}."
             )
         self.per_set, self.stride, self.variance = per_set, stride, variance
         self.grid, self.align_corners = grid, align_corners
-        motions = num_landmarks // per_set + 1
+        num_motions = num_landmarks // per_set + 1
         self.hourglass = AvgpoolHourglass(
-            inputs=3 * motions + num_landmarks + 1,
+            inputs=3 * num_motions + num_landmarks + 1,
             width=width,
             max_width=max_width,
             depth=depth,
             norm="instance",
         )
-        self.mask = Conv2d(self.hourglass.channels, motions, 7, padding=3)
+        self.mask = Conv2d(self.hourglass.channels, num_motions, 7, padding=3)
         self.share = MotionDropout(
             first=dropout_start, last=dropout, rise=dropout_warmup, until=dropout_until
         )
-        larger = [self.hourglass.channels // 2**i for i in range(ups + 1)]
-        self.ups = nn.ModuleList(Up(a, b, "instance") for a, b in pairwise(larger))
-        widths = [*self.hourglass.level_channels, *larger[1:]][-masks:]
+        up_widths = [self.hourglass.channels // 2**i for i in range(num_ups + 1)]
+        self.ups = nn.ModuleList(Up(a, b, "instance") for a, b in pairwise(up_widths))
+        widths = [*self.hourglass.level_channels, *up_widths[1:]][-masks:]
         self.occlusion = nn.ModuleList(Conv2d(c, 1, 7, padding=3) for c in widths)
 
     def forward(
@@ -110,16 +110,16 @@ class ThinPlate(nn.Module):
         source_landmarks: Landmarks,
         background: Tensor | None = None,
     ) -> Motion:
-        small = antialias_downsample(source, self.stride)
-        height, width = small.shape[-2:]
-        drawn = self._draw(landmarks, small) - self._draw(source_landmarks, small)
+        downsampled = antialias_downsample(source, self.stride)
+        height, width = downsampled.shape[-2:]
+        drawn = self._draw(landmarks, downsampled) - self._draw(source_landmarks, downsampled)
         motions = self.motions(landmarks, source_landmarks, height, width, background)
-        # all moved copies in one tall image: the source itself is not copied
-        moved = warp(small, motions.flatten(1, 2), align_corners=self.align_corners)
-        moved = moved.unflatten(2, (-1, height)).transpose(1, 2)  # (B, M, 3, h, w)
-        shown = F.pad(drawn, (0, 0, 0, 0, 1, 0))  # nothing for the background
-        seen = torch.cat((shown, moved.flatten(1, 2)), dim=1)
-        levels = self.hourglass.levels(self.hourglass.down(seen))
+        # all warped copies in one tall image: the source itself is not copied
+        warped = warp(downsampled, motions.flatten(1, 2), align_corners=self.align_corners)
+        warped = warped.unflatten(2, (-1, height)).transpose(1, 2)  # (B, M, 3, h, w)
+        heatmaps = F.pad(drawn, (0, 0, 0, 0, 1, 0))  # nothing for the background
+        inputs = torch.cat((heatmaps, warped.flatten(1, 2)), dim=1)
+        levels = self.hourglass.levels(self.hourglass.down(inputs))
         weights = self.share(self.mask(levels[-1]))
         for up in self.ups:
             levels.append(up(levels[-1]))
@@ -143,24 +143,28 @@ class ThinPlate(nn.Module):
         width: int,
         background: Tensor | None = None,
     ) -> Tensor:
-        """Return where each pixel comes from: with the background, then with each set's spline.
+        """Return the sampling grids of the background's motion and of each set's spline.
 
         Shapes:
             -> (B, K / per_set + 1, height, width, 2)
         Source: tpsm sec 3
         """
         driving, source = (
-            at_least_float32(found.xy).unflatten(1, (-1, self.per_set)).flatten(0, 1)
-            for found in (landmarks, source_landmarks)
+            at_least_float32(points.xy).unflatten(1, (-1, self.per_set)).flatten(0, 1)
+            for points in (landmarks, source_landmarks)
         )
         with torch.autocast(driving.device.type, enabled=False):  # in bfloat16 off by a pixel
-            moved = fit(driving, source, SMOOTHING).grid(height, width, self.grid)
-        behind = plane(height, width, self.grid, moved).expand(len(landmarks.xy), -1, -1, -1)
+            spline_grids = fit(driving, source, SPLINE_SMOOTHING).grid(height, width, self.grid)
+        background_grid = plane(height, width, self.grid, spline_grids).expand(
+            len(landmarks.xy), -1, -1, -1
+        )
         if background is not None:
-            behind = affine(background, behind)
-        return torch.cat((behind[:, None], moved.unflatten(0, (len(behind), -1))), dim=1)
+            background_grid = affine(background, background_grid)
+        return torch.cat(
+            (background_grid[:, None], spline_grids.unflatten(0, (len(background_grid), -1))), dim=1
+        )
 
     def _draw(self, landmarks: Landmarks, like: Tensor) -> Tensor:
-        spread = circular(landmarks.xy, 2 * self.variance)
+        cov = circular(landmarks.xy, 2 * self.variance)
         height, width = like.shape[-2:]
-        return draw_gaussians(landmarks.xy, spread, height, width, "exponential", self.grid)
+        return draw_gaussians(landmarks.xy, cov, height, width, "exponential", self.grid)

@@ -1,4 +1,4 @@
-"""X2Face's motion: from the source to a common pose, and from there to the driving one."""
+"""X2Face's motion: from the source to a canonical pose, and from there to the driving one."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ if TYPE_CHECKING:
 
 @MOTIONS.register_module("motions/x2face")
 class X2Face(nn.Module):
-    """Two warps one after another: one is read from the source, one from the driving landmarks.
+    """Compose two warps: one predicted from the source, one from the driving landmarks.
 
-    No landmark need lie anywhere in particular: their coordinates are numbers that a network turns
+    The landmarks have no spatial meaning: their coordinates are an embedding that a network decodes
     into a warp.
 
     Args:
-        num_landmarks: K; 64 for the paper's vector of 128 numbers.
+        num_landmarks: K; 64 for the paper's vector of 128 dimensions.
         image_size: side of the images, a power of two.
         width: channels of the largest map; 64 in the official code.
 
@@ -32,23 +32,23 @@ class X2Face(nn.Module):
         source (B, 3, H, W), Landmarks of driving, Landmarks of the source, which are not used
         -> Motion with grid (B, H, W, 2)
     Source: x2face sec 3
-    Differs: one source, so no weights to mix several; pixel centres instead of corners; the numbers
-        keep their sign; both warps are joined before the source is sampled, so that it is blurred
-        once
+    Differs: one source, so no weights to mix several; pixel centres instead of corners; the
+        embedding keeps its sign; both warps are composed before the source is sampled, so that it
+        is blurred once
     """
 
     def __init__(self, *, num_landmarks: int, image_size: int, width: int = 64) -> None:
         super().__init__()
-        sides: dict[str, Any] = {"image_size": image_size, "width": width}
-        self.read = ToVector(size=8 * width, **sides)
-        self.embed = FromVector(size=8 * width, outputs=2, joined=True, **sides)
-        self.drive = FromVector(size=2 * num_landmarks, outputs=2, **sides)
+        size_args: dict[str, Any] = {"image_size": image_size, "width": width}
+        self.read = ToVector(size=8 * width, **size_args)
+        self.embed = FromVector(size=8 * width, outputs=2, joined=True, **size_args)
+        self.drive = FromVector(size=2 * num_landmarks, outputs=2, **size_args)
 
     def forward(self, source: Tensor, landmarks: Landmarks, source_landmarks: Landmarks) -> Motion:
-        common = moved(self.embed(*self.read(2 * source - 1)))
-        numbers = landmarks.xy.to(source).flatten(1)[..., None, None]
-        driven = moved(self.drive(numbers))
-        grid = warp(common.movedim(-1, 1), driven, padding="border")
+        canonical_grid = moved(self.embed(*self.read(2 * source - 1)))
+        embedding = landmarks.xy.to(source).flatten(1)[..., None, None]
+        driving_grid = moved(self.drive(embedding))
+        grid = warp(canonical_grid.movedim(-1, 1), driving_grid, padding="border")
         return Motion(grid=grid.movedim(1, -1))
 
     def example(self, make: Example) -> tuple[Any, ...]:
@@ -56,7 +56,7 @@ class X2Face(nn.Module):
 
 
 def moved(shifts: Tensor) -> Tensor:
-    """Return where each pixel comes from, at most half an image away.
+    """Return a sampling grid whose displacements are at most half an image.
 
     Shapes:
         (B, 2, H, W), before a tanh -> (B, H, W, 2)

@@ -1,4 +1,4 @@
-"""Affine maps of the plane, of landmarks or a background, without autocast's rounding."""
+"""2D affine maps of landmarks and backgrounds, in float32 even under autocast."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from torch import Tensor
 from components.ops.grid import at_least_float32
 from registry._compat.import_paths import keep_old_names
 
-ROUND = 1e-3  # variance added in every direction: the square of a pixel's side, of 64 pixels
-UNTURNED = 0.01  # how elongated two Gaussians must be before one turns the other
+ROUND = 1e-3  # added in every direction: one pixel squared, in a 64-pixel image
+ISOTROPY_EPS = 0.01  # Gaussians that are less elongated than this yield almost no rotation
 
 
 def inverse(matrix: Tensor) -> Tensor:
@@ -66,56 +66,57 @@ def sqrt_spd(cov: Tensor) -> Tensor:
 
 
 def region_transform(cov: Tensor, other: Tensor) -> Tensor:
-    """Return how the region of one Gaussian turned and stretched into that of another.
+    """Return the rotation and stretch that map one Gaussian's region to another's.
 
-    The map M satisfies M cov M^T = other. Of all such maps it is the one that takes the long axis
-    to the long axis by the smaller turn: an axis has no direction, so turns are below 90 degrees.
-    Gradients are finite everywhere: round regions do not turn, and small ones hardly stretch.
+    The map M satisfies M cov M^T = other. Of all such maps it is the one that takes the major axis
+    to the major axis by the smaller rotation: an axis has no direction, so rotations are below 90
+    degrees. Gradients are finite everywhere: circular regions do not rotate, and small ones hardly
+    stretch.
 
     Shapes:
         (..., 2, 2), (..., 2, 2) -> (..., 2, 2)
     Source: mraa sec 3
-    Differs: the paper reads a frame from each covariance by a singular value decomposition and
-        multiplies one with the other's inverse. Such a frame jumps by half a turn somewhere, and
-        its gradient is infinite for a round region; here only the turn between two is computed
+    Differs: the paper derives a frame from each covariance by a singular value decomposition and
+        multiplies one by the other's inverse. Such a frame has a 180-degree discontinuity, and its
+        gradient is infinite for a circular region; here only the relative rotation is computed
     """
     eye = ROUND * torch.eye(2, dtype=torch.float32, device=cov.device)
     cov, other = at_least_float32(cov) + eye, at_least_float32(other) + eye
-    # elongation as a vector whose angle is twice that of the long axis
+    # elongation as a vector whose angle is twice that of the major axis
     (x, y), (u, v) = _elongation(cov), _elongation(other)
-    real, imaginary = x * u + y * v, x * v - y * u  # its angle: twice the turn
+    real, imaginary = x * u + y * v, x * v - y * u  # its angle: twice the rotation
     length = (real.square() + imaginary.square() + 1e-12).sqrt()
-    cos, sin = length + real + UNTURNED, imaginary  # half that angle
+    cos, sin = length + real + ISOTROPY_EPS, imaginary  # half that angle
     norm = (cos.square() + sin.square()).sqrt()
     cos, sin = cos / norm, sin / norm
-    turn = torch.stack((cos, -sin, sin, cos), dim=-1).unflatten(-1, (2, 2))
-    return product(product(sqrt_spd(other), turn), inverse(sqrt_spd(cov)))
+    rotation = torch.stack((cos, -sin, sin, cos), dim=-1).unflatten(-1, (2, 2))
+    return product(product(sqrt_spd(other), rotation), inverse(sqrt_spd(cov)))
 
 
-def local_similarity(xy: Tensor, other: Tensor, reach: float) -> Tensor:
-    """Return how each landmark's surroundings turned and grew, from the landmarks in them.
+def local_similarity(xy: Tensor, other: Tensor, radius: float) -> Tensor:
+    """Return each landmark's local rotation and scale, estimated from its neighbours.
 
-    Neighbours count the more, the nearer they are in both poses: a limb moves as a whole. The
-    similarity fits them by least squares, and is drawn to the identity where there are few.
+    Neighbours that are close in both poses get more weight, since a limb moves rigidly. The
+    similarity is their least-squares fit, regularised towards the identity where there are few.
+    FOMM's detector predicts such maps instead.
 
     Args:
         xy, other: the same landmarks in two poses.
-        reach: distance at which a neighbour's weight has fallen to exp(-1/2).
+        radius: distance at which a neighbour's weight has fallen to exp(-1/2).
 
     Shapes:
         (B, K, 2), (B, K, 2) -> (B, K, 2, 2)
-    Source: fomm sec 3.1
-    Differs: ours; the paper's detector predicts these maps
+    Source: none
     """
     xy, other = at_least_float32(xy), at_least_float32(other)
     a = xy[:, None] - xy[:, :, None]  # (B, K, neighbour, 2)
     b = other[:, None] - other[:, :, None]
-    near = (a.square() + b.square()).sum(dim=-1) / 2
-    weight = torch.exp(-near / (2 * reach**2))[..., None]
+    sq_distance = (a.square() + b.square()).sum(dim=-1) / 2
+    weight = torch.exp(-sq_distance / (2 * radius**2))[..., None]
     real = (weight * a * b).sum(dim=(-2, -1))
     imaginary = (weight * (a[..., :1] * b[..., 1:] - a[..., 1:] * b[..., :1])).sum(dim=(-2, -1))
-    size, prior = (weight * a.square()).sum(dim=(-2, -1)), reach**2 / 16
-    cos, sin = (real + prior) / (size + prior), imaginary / (size + prior)
+    variance, prior = (weight * a.square()).sum(dim=(-2, -1)), radius**2 / 16
+    cos, sin = (real + prior) / (variance + prior), imaginary / (variance + prior)
     return torch.stack((cos, -sin, sin, cos), dim=-1).unflatten(-1, (2, 2))
 
 

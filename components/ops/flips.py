@@ -1,4 +1,4 @@
-"""Left and right: exchanging them, and choosing the closer of two poses."""
+"""Left-right flips of landmarks: the swapped order, and flip correction against a reference."""
 
 from __future__ import annotations
 
@@ -9,29 +9,29 @@ from torch import Tensor
 
 
 def flip_order(count: int, pairs: Sequence[Sequence[int]]) -> list[int]:
-    """Return the landmark order in which left and right are exchanged.
+    """Return the landmark order in which left and right are swapped.
 
     Raises:
-        ValueError: a landmark is in two pairs, so exchanging twice would not restore the order; or
+        ValueError: a landmark is in two pairs, so swapping twice would not restore the order; or
             there is no such landmark.
     """
     order = list(range(count))
-    seen: set[int] = set()
+    paired: set[int] = set()
     for left, right in pairs:
         if max(left, right) >= count:
             raise ValueError(
                 f"flip pair ({left}, {right}): there are only {count} points, from 0: it belongs "
                 "to other data."
             )
-        if {left, right} & seen or left == right:
+        if {left, right} & paired or left == right:
             raise ValueError(f"flip pair ({left}, {right}): a landmark may be in only one pair.")
-        seen |= {left, right}
+        paired |= {left, right}
         order[left], order[right] = right, left
     return order
 
 
 def nearer_flip(xy: Tensor, reference: Tensor, pairs: Sequence[Sequence[int]]) -> Tensor:
-    """Exchange left and right of a pose if that brings it closer to a reference.
+    """Swap left and right of a pose if that brings it closer to a reference.
 
     The distance is the mean over the landmarks that have a partner.
 
@@ -43,7 +43,7 @@ def nearer_flip(xy: Tensor, reference: Tensor, pairs: Sequence[Sequence[int]]) -
         return xy
     order = flip_order(xy.shape[1], pairs)
     swapped = xy[:, order]
-    sided = [k for pair in pairs for k in pair]
-    plain = (xy - reference)[:, sided].norm(dim=-1).mean(dim=-1)
-    other = (swapped - reference)[:, sided].norm(dim=-1).mean(dim=-1)
-    return torch.where((other < plain)[:, None, None], swapped, xy)
+    paired = [k for pair in pairs for k in pair]
+    distance = (xy - reference)[:, paired].norm(dim=-1).mean(dim=-1)
+    swapped_distance = (swapped - reference)[:, paired].norm(dim=-1).mean(dim=-1)
+    return torch.where((swapped_distance < distance)[:, None, None], swapped, xy)

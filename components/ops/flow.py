@@ -1,6 +1,7 @@
 """Optical flow: fields of displacements, and their means around points.
 
-Legend: B batch, K points, h w size of the field. A displacement is (x, y) in contract units.
+Legend: B batch, K points, h w size of the field. A displacement is (x, y) in normalized
+coordinates.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from components.ops.grid import at_least_float32
 
 
 def to_contract(flow: Tensor) -> Tensor:
-    """Convert displacements from pixels of the field to contract units (the image is 2 wide).
+    """Convert displacements from pixels of the field to normalized units (the image is 2 wide).
 
     Shapes:
         (B, 2, h, w) -> (B, 2, h, w)

@@ -1,6 +1,6 @@
-"""Gaussians of landmarks: reading mean and covariance off a map, drawing them as maps.
+"""Gaussians of landmarks: the mean and covariance of a heatmap, and rendering them as heatmaps.
 
-Legend: B batch, K landmarks, h w size of the maps read, H W size of the maps drawn.
+Legend: B batch, K landmarks, h w size of the input maps, H W size of the rendered maps.
 """
 
 from __future__ import annotations
@@ -12,8 +12,8 @@ from torch import Tensor
 
 from components.ops.grid import Grid, at_least_float32, axis
 
-# exp(-50) is 0 for all purposes; below exp(-87), a CPU without help needs up to 60 times as long
-FARTHEST = 50.0
+# exp(-50) is practically 0; below exp(-87), denormals make a CPU up to 60 times slower
+MAX_EXPONENT = 50.0
 
 
 def spatial_softmax(logits: Tensor, temperature: float = 1.0) -> Tensor:
@@ -23,11 +23,11 @@ def spatial_softmax(logits: Tensor, temperature: float = 1.0) -> Tensor:
         (B, K, h, w) -> (B, K, h, w)
     Source: factorized sec 3
     """
-    # each map in one piece, else the maximum and the softmax take twice as long
+    # contiguous, or the maximum and the softmax take twice as long
     flat = at_least_float32(logits).contiguous().flatten(2) / temperature
-    # in place and unseen by autograd: what is that far below has no gradient worth computing
+    # in place, outside autograd: logits this far below the maximum have negligible gradients
     values = flat.detach()
-    values.clamp_(min=values.amax(dim=-1, keepdim=True) - FARTHEST)
+    values.clamp_(min=values.amax(dim=-1, keepdim=True) - MAX_EXPONENT)
     return flat.softmax(dim=-1).view_as(logits)
 
 
@@ -43,10 +43,10 @@ def moments(prob: Tensor, grid: Grid = "half_pixel") -> tuple[Tensor, Tensor]:
     x, y = axis(width, grid, prob), axis(height, grid, prob)
     # per axis: sum over the other axis, then the first two moments; only xy needs the whole map.
     # No matrix products: autocast would run them in bfloat16
-    over_y, over_x = prob.sum(dim=-2), prob.sum(dim=-1)
-    mean_x, mean_y = (over_y * x).sum(dim=-1), (over_x * y).sum(dim=-1)
-    var_x = (over_y * x.square()).sum(dim=-1) - mean_x.square()
-    var_y = (over_x * y.square()).sum(dim=-1) - mean_y.square()
+    marginal_x, marginal_y = prob.sum(dim=-2), prob.sum(dim=-1)
+    mean_x, mean_y = (marginal_x * x).sum(dim=-1), (marginal_y * y).sum(dim=-1)
+    var_x = (marginal_x * x.square()).sum(dim=-1) - mean_x.square()
+    var_y = (marginal_y * y.square()).sum(dim=-1) - mean_y.square()
     cross = ((prob * x).sum(dim=-1) * y).sum(dim=-1) - mean_x * mean_y
     mean = torch.stack((mean_x, mean_y), dim=-1)
     cov = torch.stack((var_x, cross, cross, var_y), dim=-1).unflatten(-1, (2, 2))
@@ -69,8 +69,8 @@ def positive_definite(cov: Tensor, floor: float = 1e-6) -> Tensor:
     Shapes:
         (..., 2, 2) -> (..., 2, 2)
     """
-    lift = (floor - smaller_eigenvalue(cov)).clamp_min(0)
-    return cov + lift[..., None, None] * torch.eye(2, dtype=cov.dtype, device=cov.device)
+    shift = (floor - smaller_eigenvalue(cov)).clamp_min(0)
+    return cov + shift[..., None, None] * torch.eye(2, dtype=cov.dtype, device=cov.device)
 
 
 def circular(xy: Tensor, variance: float) -> Tensor:
@@ -115,8 +115,10 @@ def draw_gaussians(
         (0, 1]
     Source: factorized eq 2; lorenz sec 3; imm eq 4
     """
-    m = mahalanobis(xy, cov, height, width, grid)
-    return 1 / (1 + m) if kernel == "rational" else torch.exp(-m.clamp(max=FARTHEST))
+    sq_distance = mahalanobis(xy, cov, height, width, grid)
+    if kernel == "rational":
+        return 1 / (1 + sq_distance)
+    return torch.exp(-sq_distance.clamp(max=MAX_EXPONENT))
 
 
 def normalise(maps: Tensor, by: float | Literal["sum"]) -> Tensor:

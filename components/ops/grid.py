@@ -15,9 +15,9 @@ Grid = Literal["half_pixel", "corners", "left_edge"]
 def axis(size: int, grid: Grid = "half_pixel", like: Tensor | None = None) -> Tensor:
     """Return the coordinates of the ``size`` pixels of one axis.
 
-    ``half_pixel`` is the contract: pixel centres of a [-1, 1] interval cut into ``size`` cells.
-    ``corners`` puts the first and last pixel on -1 and 1 (KeypointGAN, IMM, FOMM, Monkey-Net,
-    Lorenz); ``left_edge`` puts pixel i at -1 + 2 i / size (factorized).
+    ``half_pixel`` is the library's convention: pixel centres of a [-1, 1] interval cut into
+    ``size`` cells. ``corners`` puts the first and last pixel on -1 and 1 (KeypointGAN, IMM, FOMM,
+    Monkey-Net, Lorenz); ``left_edge`` puts pixel i at -1 + 2 i / size (factorized).
 
     Args:
         size: number of pixels.
@@ -37,16 +37,16 @@ def axis(size: int, grid: Grid = "half_pixel", like: Tensor | None = None) -> Te
         # float32 for any dtype, as in the official code: its networks are so sensitive that the
         # 3e-8 between the two would change gradients by 1e-4
         return torch.linspace(-1, 1, size, device=device).to(dtype)
-    i = torch.arange(size, device=device, dtype=dtype)
+    index = torch.arange(size, device=device, dtype=dtype)
     if grid == "half_pixel":
-        return from_pixel(i, size)
+        return from_pixel(index, size)
     if grid == "left_edge":
-        return 2 * i / size - 1
+        return 2 * index / size - 1
     raise ValueError(f"grid={grid!r} must be 'half_pixel', 'corners' or 'left_edge'.")
 
 
 def around(pixel: Tensor, most: int) -> Tensor:
-    """Return the numbers of the pixels up to ``most`` before and after each, also beyond the edge.
+    """Return the indices within ``most`` pixels of each index, including those out of bounds.
 
     Shapes:
         (...) -> (..., 2 * most + 1)
@@ -70,7 +70,7 @@ def plane(height: int, width: int, grid: Grid = "half_pixel", like: Tensor | Non
 
 
 def to_pixels(xy: Tensor, height: int, width: int) -> Tensor:
-    """Convert contract coordinates to pixel coordinates, pixel centres at integers.
+    """Convert normalized coordinates to pixel coordinates, pixel centres at integers.
 
     Shapes:
         (..., 2) -> (..., 2)

@@ -1,9 +1,9 @@
-"""Landmark states: a point and its shape as five or six numbers.
+"""Landmark states: a point and its shape as a flat vector.
 
 ``cholesky``: mean (x, y) and the lower Cholesky factor (l11, l21, l22) of the covariance;
 ``covariance`` and ``affine``: mean and that matrix, row by row; ``points``: the mean alone.
 
-Legend: B batch, T time, K landmarks, S numbers.
+Legend: B batch, T time, K landmarks, S state dimensions.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from components.ops.grid import at_least_float32
 
 Kind = Literal["cholesky", "covariance", "affine", "points"]
 NUMBERS: dict[Kind, int] = {"cholesky": 5, "covariance": 6, "affine": 6, "points": 2}
-FLOOR = 1e-6  # minimum eigenvalue of a covariance, as in ops/gaussians.positive_definite
-LEAST_AREA = 1e-2  # minimum determinant of a predicted affine map
+MIN_EIGENVALUE = 1e-6  # of a covariance, as in ops/gaussians.positive_definite
+MIN_DETERMINANT = 1e-2  # of a predicted affine map
 
 
 def to_states(xy: Tensor, matrix: Tensor | None, kind: Kind = "cholesky") -> Tensor:
@@ -35,17 +35,17 @@ def to_states(xy: Tensor, matrix: Tensor | None, kind: Kind = "cholesky") -> Ten
     xy, matrix = at_least_float32(xy), at_least_float32(matrix)
     if kind != "cholesky":
         return torch.cat((xy, matrix.flatten(-2)), dim=-1)
-    l11 = matrix[..., 0, 0].clamp_min(FLOOR).sqrt()
+    l11 = matrix[..., 0, 0].clamp_min(MIN_EIGENVALUE).sqrt()
     l21 = matrix[..., 0, 1] / l11
-    l22 = (matrix[..., 1, 1] - l21.square()).clamp_min(FLOOR**2).sqrt()
+    l22 = (matrix[..., 1, 1] - l21.square()).clamp_min(MIN_EIGENVALUE**2).sqrt()
     return torch.cat((xy, torch.stack((l11, l21, l22), dim=-1)), dim=-1)
 
 
 def from_states(states: Tensor, kind: Kind = "cholesky") -> tuple[Tensor, Tensor | None]:
     """Return points and matrices; covariances are positive definite, whatever was predicted.
 
-    For a Cholesky factor L the covariance is L L^T + FLOOR I. An affine map that is nearly singular
-    becomes the identity, since motion transfer needs its inverse.
+    For a Cholesky factor L the covariance is L L^T + MIN_EIGENVALUE I. An affine map that is nearly
+    singular becomes the identity, since motion transfer needs its inverse.
 
     Shapes:
         (..., S) -> (..., 2), (..., 2, 2), or None for points alone
@@ -57,13 +57,18 @@ def from_states(states: Tensor, kind: Kind = "cholesky") -> tuple[Tensor, Tensor
     if kind != "cholesky":
         matrix = states[..., 2:].unflatten(-1, (2, 2))
         if kind == "covariance":
-            return states[..., :2], positive_definite(matrix, FLOOR)
+            return states[..., :2], positive_definite(matrix, MIN_EIGENVALUE)
         det = matrix[..., 0, 0] * matrix[..., 1, 1] - matrix[..., 0, 1] * matrix[..., 1, 0]
-        flat = (det.abs() < LEAST_AREA)[..., None, None]
-        return states[..., :2], torch.where(flat, torch.eye(2).to(matrix), matrix)
+        singular = (det.abs() < MIN_DETERMINANT)[..., None, None]
+        return states[..., :2], torch.where(singular, torch.eye(2).to(matrix), matrix)
     l11, l21, l22 = states[..., 2:].unbind(-1)
     cross = l11 * l21
-    rows = (l11.square() + FLOOR, cross, cross, l21.square() + l22.square() + FLOOR)
+    rows = (
+        l11.square() + MIN_EIGENVALUE,
+        cross,
+        cross,
+        l21.square() + l22.square() + MIN_EIGENVALUE,
+    )
     return states[..., :2], torch.stack(rows, dim=-1).unflatten(-1, (2, 2))
 
 
@@ -73,6 +78,6 @@ def constant_velocity(states: Tensor, steps: int) -> Tensor:
     Shapes:
         (B, T, K, S) -> (B, T - 1 + steps, K, S), the predictions of states 2 ... T + steps
     """
-    change = torch.diff(states, dim=1, prepend=states[:, :1])
-    ahead = change[:, -1:].expand(-1, steps, -1, -1).cumsum(dim=1)
-    return torch.cat(((states + change)[:, :-1], states[:, -1:] + ahead), dim=1)
+    velocity = torch.diff(states, dim=1, prepend=states[:, :1])
+    displacement = velocity[:, -1:].expand(-1, steps, -1, -1).cumsum(dim=1)
+    return torch.cat(((states + velocity)[:, :-1], states[:, -1:] + displacement), dim=1)

@@ -1,4 +1,4 @@
-"""Random numbers that decide between futures."""
+"""Latent variables of stochastic video prediction: KL divergence and fixed noise."""
 
 from __future__ import annotations
 
@@ -6,24 +6,26 @@ import torch
 from torch import Tensor
 
 
-def kl_divergence(mean: Tensor, spread: Tensor, other_mean: Tensor, other_spread: Tensor) -> Tensor:
+def kl_divergence(
+    mean: Tensor, log_var: Tensor, other_mean: Tensor, other_log_var: Tensor
+) -> Tensor:
     """Return the Kullback-Leibler divergence of a normal distribution from another one.
 
     Args:
-        mean, spread: of the first; ``spread`` is the logarithm of its variance.
-        other_mean, other_spread: of the second.
+        mean, log_var: mean and log variance of the first distribution.
+        other_mean, other_log_var: those of the second.
 
     Shapes:
-        (..., N) each -> (...), summed over independent numbers
+        (..., N) each -> (...), summed over independent dimensions
     Source: svg sec 3
     """
-    ratio = (spread - other_spread).exp()
-    distance = (mean - other_mean).square() * (-other_spread).exp()
-    return (ratio + distance - 1 - spread + other_spread).sum(dim=-1) / 2
+    ratio = (log_var - other_log_var).exp()
+    distance = (mean - other_mean).square() * (-other_log_var).exp()
+    return (ratio + distance - 1 - log_var + other_log_var).sum(dim=-1) / 2
 
 
 def fixed_noise(count: int, shape: tuple[int, ...], like: Tensor) -> Tensor:
-    """Return the noise of so many futures, the same in every call.
+    """Return the noise for ``count`` sampled futures, identical in every call.
 
     Shapes:
         -> (count, *shape), standard normal

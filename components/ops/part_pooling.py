@@ -37,11 +37,11 @@ def spread_parts(codes: Tensor, drawn: Tensor) -> Tensor:
 
 
 def regions(logits: Tensor) -> Tensor:
-    """Return maps that compete for every pixel: a softmax over channels, each map over its sum.
+    """Return maps that compete for every pixel: a softmax over channels, each map then normalised.
 
     Shapes:
         (B, K, h, w) -> (B, K, h, w), each map with sum 1
     Source: zhang sec 3
     """
-    # in the logarithm, so that a map that loses everywhere still has a place
+    # in log space, so that a map that is weak everywhere still has a defined location
     return spatial_softmax(at_least_float32(logits).log_softmax(dim=1))

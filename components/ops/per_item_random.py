@@ -22,11 +22,11 @@ class ItemRandom:
 
     def normal(self, *shape: int) -> Tensor:
         """Return standard normal numbers (B, *shape)."""
-        return self._stack([g.standard_normal(shape) for g in self.generators])
+        return self._stack([generator.standard_normal(shape) for generator in self.generators])
 
     def uniform(self, low: float, high: float, *shape: int) -> Tensor:
         """Return numbers in [low, high), (B, *shape)."""
-        return self._stack([g.uniform(low, high, shape) for g in self.generators])
+        return self._stack([generator.uniform(low, high, shape) for generator in self.generators])
 
     def _stack(self, draws: list[np.ndarray]) -> Tensor:
         return torch.from_numpy(np.stack(draws).astype(np.float32)).to(self.device)

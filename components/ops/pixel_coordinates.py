@@ -1,4 +1,4 @@
-"""Pixel and contract coordinates: plain arithmetic for numbers, arrays and tensors."""
+"""Convert between pixel and normalized coordinates, for numbers, arrays and tensors."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import Any
 
 
 def from_pixel(pixel: Any, size: Any) -> Any:
-    """Convert a pixel coordinate, pixel centres at integers, to a contract coordinate.
+    """Convert a pixel coordinate, pixel centres at integers, to a normalized coordinate.
 
     Args:
         pixel: number, array or tensor.
@@ -20,5 +20,5 @@ def from_pixel(pixel: Any, size: Any) -> Any:
 
 
 def to_pixel(coordinate: Any, size: Any) -> Any:
-    """Convert a contract coordinate to a pixel coordinate: the inverse of :func:`from_pixel`."""
+    """Convert a normalized coordinate to a pixel coordinate: the inverse of :func:`from_pixel`."""
     return ((coordinate + 1) * size - 1) / 2

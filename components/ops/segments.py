@@ -16,7 +16,7 @@ from torch import Tensor
 from components.ops.backend.tracing import is_traced
 from components.ops.grid import Grid, at_least_float32, axis
 
-_SHORTEST = 1e-6  # squared length below which a segment is a point
+_MIN_SQ_LENGTH = 1e-6  # squared length below which a segment is a point
 
 
 def squared_distances(
@@ -29,10 +29,10 @@ def squared_distances(
     Source: keypointgan eq 2
     """
     xy = at_least_float32(xy)
-    start, end = _ends(xy, edges)  # (B, E, 2)
+    start, end = _endpoints(xy, edges)  # (B, E, 2)
     a, along = start[..., None, None, :], (end - start)[..., None, None, :]
     x, y = axis(width, grid, xy), axis(height, grid, xy)[:, None]
-    return _squared(a[..., 0] - x, a[..., 1] - y, along[..., 0], along[..., 1])
+    return _origin_sq_distance(a[..., 0] - x, a[..., 1] - y, along[..., 0], along[..., 1])
 
 
 def nearest_squared_distance(
@@ -52,11 +52,11 @@ def nearest_squared_distance(
     if is_traced():  # ONNX cannot read a float's bits
         return squared_distances(xy, edges, height, width, grid).amin(dim=1)
     xy = at_least_float32(xy)
-    start, end = _ends(xy, edges)
+    start, end = _endpoints(xy, edges)
     x, y = axis(width, grid, xy), axis(height, grid, xy)
     with torch.no_grad():
-        nearest = _least(start, end, xy.new_zeros(len(edges)), x, y)
-    return _to_chosen(start, end, nearest, x, y[:, None])
+        nearest = _nearest_edge(start, end, xy.new_zeros(len(edges)), x, y)
+    return _distance_to_edge(start, end, nearest, x, y[:, None])
 
 
 def strongest_line(
@@ -70,13 +70,13 @@ def strongest_line(
 ) -> Tensor:
     """Return max over edges of strength * exp(-d^2 / thickness), exact gradients included.
 
-    The winner at a pixel is the edge of least d^2 - thickness * log(strength), a number that needs
-    no exponential. It is found without gradients, a few edges at a time; only the winner's line is
-    then drawn with gradients. So memory does not grow with the number of edges.
+    The strongest edge at a pixel is the one with the smallest d^2 - thickness * log(strength),
+    which needs no exponential. It is found without gradients, a few edges at a time; only that edge
+    is then drawn with gradients. So memory does not grow with the number of edges.
 
     Args:
         xy: points (B, K, 2).
-        edges: E pairs of point numbers.
+        edges: E pairs of point indices.
         strengths: (E,), at least 0.
         thickness: squared distance at which a line has fallen to 1 / e.
         height: of the map.
@@ -90,56 +90,57 @@ def strongest_line(
     """
     xy = at_least_float32(xy)
     strengths = strengths.to(xy)
-    start, end = _ends(xy, edges)
+    start, end = _endpoints(xy, edges)
     x, y = axis(width, grid, xy), axis(height, grid, xy)
     with torch.no_grad():
-        logs = strengths.log()
-        handicap = thickness * (logs.max() - logs)
-        winner = _least(start, end, handicap, x, y)
-    d2 = _to_chosen(start, end, winner, x, y[:, None])
-    return strengths[winner] * torch.exp(-d2 / thickness)
+        log_strengths = strengths.log()
+        penalty = thickness * (log_strengths.max() - log_strengths)
+        strongest = _nearest_edge(start, end, penalty, x, y)
+    sq_distance = _distance_to_edge(start, end, strongest, x, y[:, None])
+    return strengths[strongest] * torch.exp(-sq_distance / thickness)
 
 
-def _least(start: Tensor, end: Tensor, handicap: Tensor, x: Tensor, y: Tensor) -> Tensor:
-    """Return the edge of least squared distance plus handicap (E,), at least 0, at each pixel.
+def _nearest_edge(start: Tensor, end: Tensor, penalty: Tensor, x: Tensor, y: Tensor) -> Tensor:
+    """Return the edge with the smallest squared distance plus penalty (E,) >= 0 at each pixel.
 
-    The edge's number replaces the last bits of that sum. Floats from 0 up are ordered like the
-    integers of the same bits, so one minimum finds value and number; an argmin takes ten times as
-    long on a CPU.
+    The edge index replaces the lowest bits of that sum. Non-negative floats are ordered like the
+    integers with the same bits, so one minimum finds both value and index; an argmin takes ten
+    times as long on a CPU.
 
     Shapes:
         start (B, E, 2), end (B, E, 2) -> (B, H, W)
     """
-    batch, count = start.shape[:2]
-    integer = torch.int64 if start.dtype == torch.float64 else torch.int32
-    last = (1 << (count - 1).bit_length()) - 1
-    number = torch.arange(count, device=start.device, dtype=integer)[:, None, None]
-    # along each segment, from its middle, and across it: sums of a function of x and one of y
-    middle, half = (start + end) / 2, (end - start) / 2
-    reach = half.norm(dim=-1, keepdim=True)
-    anywhere = half.new_tensor((1, 0))  # the direction of a point
-    ux, uy = torch.where(reach > _SHORTEST, half / reach, anywhere).split(1, dim=-1)  # (B, E, 1)
+    batch, num_edges = start.shape[:2]
+    int_dtype = torch.int64 if start.dtype == torch.float64 else torch.int32
+    index_mask = (1 << (num_edges - 1).bit_length()) - 1
+    edge_ids = torch.arange(num_edges, device=start.device, dtype=int_dtype)[:, None, None]
+    # offsets along and across each segment from its midpoint, as sums f(x) + g(y)
+    midpoint, half = (start + end) / 2, (end - start) / 2
+    half_length = half.norm(dim=-1, keepdim=True)
+    default_direction = half.new_tensor((1, 0))  # for segments of length zero
+    direction = torch.where(half_length > _MIN_SQ_LENGTH, half / half_length, default_direction)
+    ux, uy = direction.split(1, dim=-1)  # (B, E, 1)
     if start.dtype == torch.float32 and not is_traced() and (kernel := _kernel(start.device)):
-        handicaps = handicap[:, None].expand_as(reach)
-        return kernel(torch.cat((middle, ux, uy, reach, handicaps), dim=-1), x, y)
-    dx, dy = x - middle[..., :1], y - middle[..., 1:]
+        penalties = penalty[:, None].expand_as(half_length)
+        return kernel(torch.cat((midpoint, ux, uy, half_length, penalties), dim=-1), x, y)
+    dx, dy = x - midpoint[..., :1], y - midpoint[..., 1:]
     terms = (dx * ux)[:, :, None], (dy * uy)[..., None], (dx * uy)[:, :, None], (dy * ux)[..., None]
-    reach, handicap = reach[..., None], handicap[:, None, None]
+    half_length, penalty = half_length[..., None], penalty[:, None, None]
     # as many edges at a time as fit a CPU's cache, or keep a GPU busy
-    room = 1 << (24 if start.is_cuda else 17)
-    step = max(1, room // (batch * len(x) * len(y)))
-    least = None
-    for first in range(0, count, step):
-        part = slice(first, first + step)
-        along_x, along_y, across_x, across_y = (term[:, part] for term in terms)
-        beyond = (along_x + along_y).abs_().sub_(reach[:, part]).relu_()
+    max_elements = 1 << (24 if start.is_cuda else 17)
+    chunk_size = max(1, max_elements // (batch * len(x) * len(y)))
+    best_code = None
+    for first in range(0, num_edges, chunk_size):
+        chunk = slice(first, first + chunk_size)
+        along_x, along_y, across_x, across_y = (term[:, chunk] for term in terms)
+        overshoot = (along_x + along_y).abs_().sub_(half_length[:, chunk]).relu_()
         across = across_x - across_y
-        total = torch.addcmul(handicap[part], across, across).addcmul_(beyond, beyond)
-        code = total.view(integer).bitwise_and_(~last).bitwise_or_(number[part])
-        code = code.amin(dim=1) if step > 1 else code[:, 0]
-        least = code if least is None else torch.minimum(least, code)
-    assert least is not None
-    return (least & last).long()
+        cost = torch.addcmul(penalty[chunk], across, across).addcmul_(overshoot, overshoot)
+        code = cost.view(int_dtype).bitwise_and_(~index_mask).bitwise_or_(edge_ids[chunk])
+        code = code.amin(dim=1) if chunk_size > 1 else code[:, 0]
+        best_code = code if best_code is None else torch.minimum(best_code, code)
+    assert best_code is not None
+    return (best_code & index_mask).long()
 
 
 @cache
@@ -157,26 +158,31 @@ def _kernel(device: torch.device) -> Callable[[Tensor, Tensor, Tensor], Tensor] 
     return nearest_segment
 
 
-def _to_chosen(start: Tensor, end: Tensor, chosen: Tensor, x: Tensor, y: Tensor) -> Tensor:
+def _distance_to_edge(
+    start: Tensor, end: Tensor, edge_index: Tensor, x: Tensor, y: Tensor
+) -> Tensor:
     """Return the squared distance of each pixel to the edge chosen for it (B, H, W)."""
     edges = torch.cat((start, end - start), dim=-1).unbind(-1)  # four of (B, E)
-    ax, ay, dx, dy = (each.gather(1, chosen.flatten(1)).view_as(chosen) for each in edges)
-    return _squared(ax - x, ay - y, dx, dy)
+    ax, ay, dx, dy = (
+        component.gather(1, edge_index.flatten(1)).view_as(edge_index) for component in edges
+    )
+    return _origin_sq_distance(ax - x, ay - y, dx, dy)
 
 
-def _ends(xy: Tensor, edges: Sequence[Sequence[int]]) -> tuple[Tensor, Tensor]:
+def _endpoints(xy: Tensor, edges: Sequence[Sequence[int]]) -> tuple[Tensor, Tensor]:
     index = torch.as_tensor(edges, device=xy.device)
     return xy[:, index[:, 0]], xy[:, index[:, 1]]
 
 
-def _squared(ax: Tensor, ay: Tensor, dx: Tensor, dy: Tensor) -> Tensor:
-    """Return the squared distances of the origin to segments from a to a + d, x and y apart.
+def _origin_sq_distance(ax: Tensor, ay: Tensor, dx: Tensor, dy: Tensor) -> Tensor:
+    """Return the squared distances of the origin to segments from a to a + d, given per axis.
 
-    The nearest place on a segment counts as fixed. That leaves the gradient as it is, since the
-    distance is least there, and halves the backward pass; second derivatives would be wrong.
+    The nearest point on a segment is treated as a constant. That leaves the gradient unchanged,
+    since the distance is minimal there, and halves the backward pass; second derivatives would be
+    wrong.
     """
     with torch.no_grad():
-        t = -(ax * dx + ay * dy) / (dx * dx + dy * dy).clamp_min(_SHORTEST)
+        t = -(ax * dx + ay * dy) / (dx * dx + dy * dy).clamp_min(_MIN_SQ_LENGTH)
         t = t.clamp(0, 1)
     rx, ry = ax + t * dx, ay + t * dy
     return rx * rx + ry * ry

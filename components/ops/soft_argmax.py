@@ -1,4 +1,4 @@
-"""Reading points from maps."""
+"""Soft-argmax: differentiable coordinates from heatmaps."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def separable_soft_argmax(logits: Tensor, grid: Grid = "half_pixel") -> Tensor:
 
 
 def separable_moments(logits: Tensor, grid: Grid = "half_pixel") -> tuple[Tensor, Tensor]:
-    """Read one point per map, each axis from the mean of the logits over the other axis.
+    """Return one point per map, each axis from the mean of the logits over the other axis.
 
     Shapes:
         (B, K, h, w) -> (B, K, 2), order (x, y); variance along x plus along y (B, K), no gradient
@@ -32,16 +32,16 @@ def separable_moments(logits: Tensor, grid: Grid = "half_pixel") -> tuple[Tensor
     height, width = logits.shape[-2:]
     prob_x = logits.mean(dim=-2).softmax(dim=-1)  # (B, K, w)
     prob_y = logits.mean(dim=-1).softmax(dim=-1)  # (B, K, h)
-    over_x, over_y = axis(width, grid, logits), axis(height, grid, logits)
-    x = (prob_x * over_x).sum(dim=-1)
-    y = (prob_y * over_y).sum(dim=-1)
-    at = torch.stack((x, y), dim=-1)
-    squares = (prob_x * over_x**2).sum(dim=-1) + (prob_y * over_y**2).sum(dim=-1)
-    return at, (squares - at.square().sum(dim=-1)).detach()
+    coords_x, coords_y = axis(width, grid, logits), axis(height, grid, logits)
+    x = (prob_x * coords_x).sum(dim=-1)
+    y = (prob_y * coords_y).sum(dim=-1)
+    xy = torch.stack((x, y), dim=-1)
+    second_moment = (prob_x * coords_x**2).sum(dim=-1) + (prob_y * coords_y**2).sum(dim=-1)
+    return xy, (second_moment - xy.square().sum(dim=-1)).detach()
 
 
 def soft_argmax(logits: Tensor, grid: Grid = "half_pixel") -> Tensor:
-    """Read one point per map: the expectation of a softmax over the whole map.
+    """Return one point per map: the expectation of a softmax over the whole map.
 
     Shapes:
         (B, K, h, w) -> (B, K, 2), order (x, y)

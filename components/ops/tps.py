@@ -50,11 +50,11 @@ class Spline:
         z = xy / self.canvas
         if len(z) == 1 and self.control.stride(0) == 0:  # an expanded set: the same for all items
             basis = radial(z[0], self.control[0], self.kernel)
-            bent = torch.einsum("pn,bni->bpi", basis, self.weight)
+            nonlinear = torch.einsum("pn,bni->bpi", basis, self.weight)
         else:
-            bent = radial(z, self.control, self.kernel) @ self.weight
-        straight = z @ self.affine[..., :2].transpose(-1, -2) + self.affine[..., None, :, 2]
-        return self.canvas * (bent + straight)
+            nonlinear = radial(z, self.control, self.kernel) @ self.weight
+        linear = z @ self.affine[..., :2].transpose(-1, -2) + self.affine[..., None, :, 2]
+        return self.canvas * (nonlinear + linear)
 
     def grid(self, height: int, width: int, grid: Grid = "half_pixel") -> Tensor:
         """Return where each pixel of the warped image comes from.
@@ -62,10 +62,12 @@ class Spline:
         Shapes:
             -> (B, height, width, 2)
         """
-        learned = any(part.requires_grad for part in (self.control, self.weight, self.affine))
-        if not (learned or is_traced()) and self.control.stride(0) == 0 and self.control.is_cpu:
+        needs_grad = any(
+            tensor.requires_grad for tensor in (self.control, self.weight, self.affine)
+        )
+        if not (needs_grad or is_traced()) and self.control.stride(0) == 0 and self.control.is_cpu:
             control = tuple(map(tuple, self.control[0].tolist()))
-            basis = _basis(
+            basis = _grid_basis(
                 control, self.kernel, self.canvas, height, width, grid, self.weight.dtype
             )
             factors = torch.cat((self.weight.mT, self.affine), dim=-1)
@@ -80,8 +82,10 @@ class Spline:
             (B, P, 2) -> (B, P, 2, 2)
         Source: fomm sec 3.3
         """
-        bent = radial_slope(xy / self.canvas, self.control, self.kernel)
-        return self.affine[..., None, :, :2] + torch.einsum("bpnj,bni->bpij", bent, self.weight)
+        nonlinear = radial_slope(xy / self.canvas, self.control, self.kernel)
+        return self.affine[..., None, :, :2] + torch.einsum(
+            "bpnj,bni->bpij", nonlinear, self.weight
+        )
 
     def invert(self, xy: Tensor, steps: int = 8) -> Tensor:
         """Return the points that T maps to ``xy``: where keypoints of the original end up.
@@ -92,8 +96,8 @@ class Spline:
         Shapes:
             (B, P, 2) -> (B, P, 2)
         """
-        straight = torch.linalg.inv(self.affine[..., :2]).transpose(-1, -2)
-        guess = (xy - self.canvas * self.affine[..., None, :, 2]) @ straight
+        inverse_linear = torch.linalg.inv(self.affine[..., :2]).transpose(-1, -2)
+        guess = (xy - self.canvas * self.affine[..., None, :, 2]) @ inverse_linear
         for _ in range(steps if self.weight.any() else 0):
             error = self(guess) - xy
             guess = guess - torch.linalg.solve(self.slope(guess), error[..., None])[..., 0]
@@ -101,7 +105,7 @@ class Spline:
 
 
 @lru_cache(maxsize=8)
-def _basis(
+def _grid_basis(
     control: tuple[tuple[float, ...], ...],
     kernel: Kernel,
     canvas: float,
@@ -110,7 +114,7 @@ def _basis(
     grid: Grid,
     dtype: torch.dtype,
 ) -> Tensor:
-    """Return what w and A multiply at each pixel (N + 3, H W); a sampler asks for it every step."""
+    """Return the basis (N + 3, H W) that w and A multiply; cached, as every step needs it."""
     points = torch.tensor(control, dtype=dtype)
     z = plane(height, width, grid, points).flatten(0, 1) / canvas
     return canvas * torch.cat((radial(z, points, kernel).T, z.T, z.new_ones(1, len(z))))
@@ -157,7 +161,7 @@ def fit(control: Tensor, moved: Tensor, smoothing: float = 0.0) -> Spline:
     Shapes:
         control (N, 2) or (B, N, 2), moved (B, N, 2)
     Source: factorized sec 3; lorenz sec 3; tpsm sec 3
-    Differs: as in TPSM's official code, the rows that keep the affine part apart are smoothed too
+    Differs: as in TPSM's official code, the rows that constrain the affine part are smoothed too
     """
     n = control.shape[-2]
     ones = torch.cat((torch.ones_like(control[..., :1]), control), dim=-1)  # (..., N, 3)
@@ -165,9 +169,9 @@ def fit(control: Tensor, moved: Tensor, smoothing: float = 0.0) -> Spline:
     corner = control.new_zeros(*control.shape[:-2], 3, 3)
     system = torch.cat((torch.cat((basis, ones), -1), torch.cat((ones.mT, corner), -1)), -2)
     system = system + smoothing * torch.eye(n + 3, dtype=system.dtype, device=system.device)
-    right = torch.cat((moved, moved.new_zeros(len(moved), 3, 2)), dim=1)
+    rhs = torch.cat((moved, moved.new_zeros(len(moved), 3, 2)), dim=1)
     # float64: the system of a 10 x 10 grid is too ill-conditioned for float32
-    solution = torch.linalg.solve(to_float64(system), to_float64(right))
+    solution = torch.linalg.solve(to_float64(system), to_float64(rhs))
     solution = solution.to(moved.dtype).to(moved.device)
     affine = solution[:, n:].transpose(1, 2)[..., [1, 2, 0]]
     return Spline(control.expand_as(moved), solution[:, :n], affine)

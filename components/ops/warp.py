@@ -23,21 +23,21 @@ def warp(
         image: (B, C, H, W).
         grid: (B, h, w, 2), (x, y) in [-1, 1]: where each output pixel comes from.
         padding: how to fill positions outside the image.
-        align_corners: False is the contract; True is for parity with code made before torch 1.3.
+        align_corners: False is the library's convention; True is for parity with code made before
+            torch 1.3.
 
     Shapes:
         -> (B, C, h, w)
     """
     # in bfloat16 a grid has eight bits: steps of a whole pixel in an image of 256
-    wide = at_least_float32(image)
-    moved = F.grid_sample(
-        wide,
-        grid.to(wide.dtype),
+    float_image = at_least_float32(image)
+    warped = F.grid_sample(
+        float_image,
+        grid.to(float_image.dtype),
         mode="bilinear",
         padding_mode=padding,
         align_corners=align_corners,
     )
-    moved = moved.to(image.dtype)
-    return (
-        match_memory_format(moved, image) if image.shape[1] > 3 else moved
-    )  # features, not pictures
+    warped = warped.to(image.dtype)
+    # only feature maps, not RGB images, keep the memory format
+    return match_memory_format(warped, image) if image.shape[1] > 3 else warped

@@ -1,4 +1,4 @@
-"""Detectors that learn from known warps alone, without drawing any image."""
+"""Keypoint detectors trained on known warps, without a decoder."""
 
 from __future__ import annotations
 
@@ -13,20 +13,20 @@ from registry.data.loader import evenly_spaced
 from registry.protocols import Bottleneck, Encoder
 from registry.roles import PIPELINES
 
-POSES = 400  # at most, that a bottleneck learns from
+MAX_POSES = 400  # annotated poses passed to `bottleneck.learn`
 
 
 @PIPELINES.register_module("pipelines/detector")
 class Detector(nn.Module):
     """encoder -> bottleneck, on the driving image and on its warped view.
 
-    Its parts fit other pipelines, which start from them with ``train.init``.
+    Other pipelines can initialise their encoder and bottleneck from it with ``train.init``.
 
     Args:
         encoder: maps an image to maps of landmarks.
         bottleneck: maps these to landmarks.
-        tta_rotations: quarter turns of a (square) image whose maps ``predict`` averages: 4 for a
-            model that learned from pictures turned in any direction.
+        tta_rotations: number of 90-degree rotations of a (square) image over which ``predict``
+            averages the maps; use 4 for a model trained with arbitrary rotations.
 
     Source: thewlis sec 3
     """
@@ -34,31 +34,31 @@ class Detector(nn.Module):
     def __init__(self, *, encoder: Encoder, bottleneck: Bottleneck, tta_rotations: int = 1) -> None:
         super().__init__()
         self.encoder, self.bottleneck, self.tta_rotations = encoder, bottleneck, tta_rotations
-        read = (f"landmarks.{name}" for name in bottleneck.fills)
-        self.infers = frozenset({"landmarks", *read})
+        landmark_fields = (f"landmarks.{name}" for name in bottleneck.fills)
+        self.infers = frozenset({"landmarks", *landmark_fields})
         self.fills = self.infers | {"warped_landmarks"}
         if "earlier" in encoder.fills:
             self.fills |= {"earlier_landmarks"}
 
     def forward(self, batch: Batch) -> Outputs:
-        """Find the landmarks of both views."""
+        """Detect the landmarks of both views."""
         driving = need(batch, "driving", "the training dataset (data.train)")
         encoding = as_encoding(self.encoder(driving))
         landmarks = self.bottleneck(need(encoding, "maps"))
         earlier = tuple(self.bottleneck(maps) for maps in encoding.earlier or ())
-        warped = None if batch.warped is None else self.bottleneck(self._maps(batch.warped))
+        warped = None if batch.warped is None else self.bottleneck(self._encode_maps(batch.warped))
         return Outputs(
             landmarks=landmarks, earlier_landmarks=earlier or None, warped_landmarks=warped
         )
 
-    def _maps(self, images: Tensor) -> Tensor:
+    def _encode_maps(self, images: Tensor) -> Tensor:
         return cast(Tensor, need(as_encoding(self.encoder(images)), "maps"))
 
     def prepare(self, dataset: Any, cache: Any) -> Any:
-        """Show the annotated poses of ``data.train`` to a bottleneck that learns from them."""
+        """Pass the annotated poses of ``data.train`` to the bottleneck, if it has ``learn``."""
         if self.bottleneck.learn is not None:
             rng = np.random.default_rng(0)
-            items = [dataset.sample(i, rng) for i in evenly_spaced(len(dataset), POSES)]
+            items = [dataset.sample(i, rng) for i in evenly_spaced(len(dataset), MAX_POSES)]
             poses = [np.where(i["visible"][:, None] > 0, i["keypoints"], np.nan) for i in items]
             self.bottleneck.learn(torch.from_numpy(np.stack(poses)))
         return dataset
@@ -69,19 +69,19 @@ class Detector(nn.Module):
 
     @torch.no_grad()
     def predict(self, images: Tensor) -> Outputs:
-        """Find the landmarks of images.
+        """Detect the landmarks of images.
 
         Shapes:
             (B, 3, H, W) in [0, 1] -> Outputs with landmarks
         """
-        maps = self._maps(images)
-        for turn in range(1, self.tta_rotations):
-            turned = self._maps(torch.rot90(images, turn, (-2, -1)))
-            maps = maps + torch.rot90(turned, -turn, (-2, -1))
+        maps = self._encode_maps(images)
+        for rotation in range(1, self.tta_rotations):
+            rotated_maps = self._encode_maps(torch.rot90(images, rotation, (-2, -1)))
+            maps = maps + torch.rot90(rotated_maps, -rotation, (-2, -1))
         return Outputs(landmarks=self.bottleneck(maps / self.tta_rotations))
 
     def infer(self, batch: Batch) -> Outputs:
-        """Return what metrics read: driving's landmarks.
+        """Return the outputs for evaluation: the landmarks of the driving image.
 
         Shapes:
             Batch with driving (B, 3, H, W) -> Outputs with landmarks

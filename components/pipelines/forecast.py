@@ -1,4 +1,4 @@
-"""Video prediction: a predictor continues the landmarks, and a trained pipeline draws them."""
+"""Video prediction: a predictor extrapolates landmarks, and a trained pipeline renders them."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ from registry.roles import PIPELINES
 if TYPE_CHECKING:
     from registry.protocols import Player
 
-# for each kind of state: what landmarks must have, and the bottlenecks that provide it
-SHAPES = {
+# state type -> (required field of Landmarks, its name in errors, bottlenecks that provide it)
+STATE_MATRICES = {
     "cholesky": ("cov", "covariances", "bottlenecks/gaussian or bottlenecks/monkeynet"),
     "covariance": ("cov", "covariances", "bottlenecks/gaussian or bottlenecks/monkeynet"),
     "affine": ("affine", "affine maps", "bottlenecks/affine"),
@@ -29,16 +29,16 @@ SHAPES = {
 
 @PIPELINES.register_module("pipelines/forecast")
 class Forecast(nn.Module):
-    """States of the seen frames -> predictor -> future states -> images that look like the last.
+    """Landmark states of the context frames -> predictor -> future states -> rendered frames.
 
     Args:
-        image_pipeline: trained and frozen; detects landmarks in images and redraws an image with
-            other landmarks.
-        predictor: maps states and a number of steps to predictions; its ``state`` is the kind of
-            state (components/ops/landmark_states.py).
-        train_context: number of true states that the predictor sees in training.
+        image_pipeline: trained and frozen; detects landmarks in images and renders an image in
+            other poses.
+        predictor: maps states and a number of steps to predictions; its ``state`` is the state type
+            (components/ops/landmark_states.py).
+        train_context: number of ground-truth states that the predictor receives in training.
         steps: number of further states that it predicts from its own predictions in training.
-        context: number of frames that it sees at inference; None for as many as in training.
+        context: number of context frames at inference; None for ``train_context``.
 
     Source: factorized sec D; factorized fig 8; monkeynet sec 3.5
     """
@@ -74,18 +74,18 @@ class Forecast(nn.Module):
         """Predict every next state of a clip, first from true states, then from predicted ones."""
         states = batch.states
         if states is None:
-            states = self.read(need(batch, "frames", "a data set of clips (data.train)"))
-        wanted = self.train_context + self.steps
-        if states.shape[1] < wanted:
+            states = self.read(need(batch, "frames", "a dataset of clips (data.train)"))
+        clip_length = self.train_context + self.steps
+        if states.shape[1] < clip_length:
             raise ValueError(
                 f"pipelines/forecast: clips of {states.shape[1]} frames are too short for "
                 f"train_context={self.train_context} and steps={self.steps}. "
-                f"Set data.train.length={wanted}."
+                f"Set data.train.length={clip_length}."
             )
         predicted = self.predictor(states[:, : self.train_context], self.steps)
         return Outputs(
             states=predicted,
-            true_states=states[:, 1:wanted],
+            true_states=states[:, 1:clip_length],
             divergence=self.predictor.divergence,
         )
 
@@ -105,20 +105,20 @@ class Forecast(nn.Module):
         """
         states = []
         for images in frames.unbind(dim=1):
-            found = self.image_pipeline.predict(images).landmarks
-            field, words, bottlenecks = SHAPES.get(self.predictor.state, ("", "", ""))
-            matrix = getattr(found, field) if field else None
+            landmarks = self.image_pipeline.predict(images).landmarks
+            field, label, bottlenecks = STATE_MATRICES.get(self.predictor.state, ("", "", ""))
+            matrix = getattr(landmarks, field) if field else None
             if field and matrix is None:
                 raise ValueError(
-                    f"pipelines/forecast: the image_pipeline's landmarks have no {words}; its "
+                    f"pipelines/forecast: the image_pipeline's landmarks have no {label}; its "
                     f"bottleneck must be {bottlenecks}."
                 )
-            states.append(to_states(found.xy, matrix, self.predictor.state))
+            states.append(to_states(landmarks.xy, matrix, self.predictor.state))
         return torch.stack(states, dim=1)
 
     @torch.no_grad()
     def render(self, last: Tensor, states: Tensor) -> Tensor:
-        """Redraw the last seen frame in each predicted state, with its appearance and background.
+        """Render the last context frame in each predicted state, keeping its appearance.
 
         Shapes:
             (B, 3, H, W), (B, T, K, S) -> (B, T, 3, H, W) in [0, 1]
@@ -127,10 +127,10 @@ class Forecast(nn.Module):
         path = []
         for state in states.unbind(dim=1):
             xy, matrix = from_states(state, self.predictor.state)
-            shape: dict[str, Any] = {}
+            matrix_field: dict[str, Any] = {}
             if matrix is not None:
-                shape[SHAPES[self.predictor.state][0]] = matrix
-            path.append(Landmarks(xy=xy, **shape))
+                matrix_field[STATE_MATRICES[self.predictor.state][0]] = matrix
+            path.append(Landmarks(xy=xy, **matrix_field))
         frames = self.image_pipeline.animate(last, path)
         return torch.stack(frames, dim=1).clamp(0, 1)
 
@@ -149,7 +149,7 @@ class Forecast(nn.Module):
         return self.image_pipeline.limbs()
 
     def predict(self, images: Tensor) -> Outputs:
-        """Find the landmarks of images, as the image pipeline does.
+        """Detect the landmarks of images, as the image pipeline does.
 
         Shapes:
             (B, 3, H, W) in [0, 1] -> Outputs with landmarks
@@ -157,13 +157,13 @@ class Forecast(nn.Module):
         return self.image_pipeline.predict(images)
 
     def infer(self, batch: Batch) -> Outputs:
-        """Return what metrics read: predictions for all frames after the first ``context``.
+        """Return the outputs for evaluation: predictions of the frames after the context.
 
         Shapes:
             Batch with frames (B, T, 3, H, W) -> Outputs with states, true_states, frames, each of
             T - context steps
         """
-        return self._played(batch, self.predictor)
+        return self._rollout(batch, self.predictor)
 
     def baselines(self, untrained: Forecast) -> dict[str, Player]:
         """Return the baselines that a forecast is compared with.
@@ -175,30 +175,30 @@ class Forecast(nn.Module):
         untrained.image_pipeline = self.image_pipeline
         return {
             "copy_last": self.copy_last,
-            "constant_velocity": lambda batch: self._played(batch, constant_velocity),
+            "constant_velocity": lambda batch: self._rollout(batch, constant_velocity),
             "untrained": untrained.infer,
         }
 
     def copy_last(self, batch: Batch) -> Outputs:
-        """Predict that nothing moves: repeat the last given frame and its state."""
-        last, states, steps = self._split(batch)
-        still = states[:, self.context - 1 : self.context].expand(-1, steps, -1, -1)
-        frames = last[:, None].expand(-1, steps, -1, -1, -1)
-        return Outputs(states=still, true_states=states[:, self.context :], frames=frames)
+        """Predict no motion: repeat the last context frame and its state."""
+        last_frame, states, steps = self._split_clip(batch)
+        repeated = states[:, self.context - 1 : self.context].expand(-1, steps, -1, -1)
+        frames = last_frame[:, None].expand(-1, steps, -1, -1, -1)
+        return Outputs(states=repeated, true_states=states[:, self.context :], frames=frames)
 
     @torch.no_grad()
-    def _played(self, batch: Batch, predictor: Callable[[Tensor, int], Tensor]) -> Outputs:
-        last, states, steps = self._split(batch)
+    def _rollout(self, batch: Batch, predictor: Callable[[Tensor, int], Tensor]) -> Outputs:
+        last_frame, states, steps = self._split_clip(batch)
         predicted = predictor(states[:, : self.context], steps)[:, -steps:]
         return Outputs(
             states=predicted,
             true_states=states[:, self.context :],
-            frames=self.render(last, predicted),
+            frames=self.render(last_frame, predicted),
         )
 
-    def _split(self, batch: Batch) -> tuple[Tensor, Tensor, int]:
-        """Return the last given frame, the states of all frames, and the number of steps ahead."""
-        frames = need(batch, "frames", "a data set of clips (data.test)")
+    def _split_clip(self, batch: Batch) -> tuple[Tensor, Tensor, int]:
+        """Return the last context frame, the states of all frames, and the prediction horizon."""
+        frames = need(batch, "frames", "a dataset of clips (data.test)")
         steps = frames.shape[1] - self.context
         if steps < 1:
             raise ValueError(
@@ -208,16 +208,16 @@ class Forecast(nn.Module):
         return frames[:, self.context - 1], self.read(frames), steps
 
     def prepare(self, dataset: Any, cache: RunCache) -> StateClips:
-        """Return the states of all frames of a data set, so that training no longer needs images.
+        """Return the states of all frames of a dataset, so that training needs no images.
 
         Args:
             dataset: a datasets/clips.
             cache: stores the states, so that a resumed or repeated run need not compute them again.
         """
-        mark = fingerprint(self.image_pipeline.state_dict(), f"{self.predictor.state}")
+        cache_key = fingerprint(self.image_pipeline.state_dict(), f"{self.predictor.state}")
         device = next(self.parameters()).device
 
         def read(images: Tensor) -> Tensor:
             return self.read(images[:, None])[:, 0]
 
-        return compute_states(dataset, read, mark, device, cache)
+        return compute_states(dataset, read, cache_key, device, cache)

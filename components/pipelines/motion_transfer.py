@@ -1,4 +1,4 @@
-"""Motion transfer: warp the source image as its landmarks move, then repair it."""
+"""Motion transfer: warp the source image as its landmarks move, then inpaint it."""
 
 from __future__ import annotations
 
@@ -23,25 +23,27 @@ from registry.protocols import (
 )
 from registry.roles import PIPELINES
 
-SHOWN = ("deformed", "render")
+IMAGE_FIELDS = ("deformed", "render")
 
 
 @PIPELINES.register_module("pipelines/motion_transfer")
 class MotionTransfer(nn.Module):
-    """Landmarks of both images -> dense motion -> the source's features moved and decoded.
+    """Landmarks of both images -> dense motion -> warped source features -> decoder.
 
     Args:
         encoder: maps an image to the maps of its landmarks.
         bottleneck: maps these to landmarks.
         motion: source image and both images' landmarks to the motion between the images.
-        decoder: source image and motion to the driving image; ``encode`` reads the source,
-            ``decode`` draws it moved, ``deform`` only moves it.
-        background: both images to the affine motion of what is behind, as of a moving camera; None
-            if it is still. Animation leaves it still: the source has its own camera.
+        decoder: source image and motion to the driving image; ``encode`` extracts the source's
+            features, ``decode`` warps and decodes them, ``deform`` only warps.
+        background: maps both images to the affine motion of the background, as caused by a moving
+            camera; None for a static background. Animation always keeps the source's background
+            static.
         rasterizer: draws the driving landmarks for the critic.
-        image_critic: judges renders against their targets, given drawn landmarks if there is a
-            rasterizer.
-        through_critic: landmarks also learn through the critic that sees them (Monkey-Net).
+        image_critic: discriminates renders from their targets, conditioned on the drawn landmarks
+            if there is a rasterizer.
+        through_critic: the critic's gradients also reach the landmarks it is conditioned on
+            (Monkey-Net).
         joint: in training, both images pass through the encoder as one batch, sharing its batch
             statistics (Monkey-Net).
         match_features: also return the decoder's features of both images, for
@@ -87,43 +89,56 @@ class MotionTransfer(nn.Module):
         self.through_critic = through_critic
         self.joint = joint
         self.match_features = match_features
-        read = [f"landmarks.{name}" for name in bottleneck.fills]
-        moved = [f"motion.{name}" for name in motion.fills]
-        seen = [f"image_critic.{name}" for name in image_critic.fills] if image_critic else []
-        self.infers = frozenset({"landmarks", *read, "source_landmarks", "motion", *moved, *SHOWN})
-        critic = {"image_critic", *seen} if image_critic is not None else set()
-        more = {"background"} if background is not None else set()
-        more |= {"moved_features", "driving_features"} if match_features else set()
-        self.fills = self.infers | {"warped_landmarks", *more, *critic}
+        landmark_fields = [f"landmarks.{name}" for name in bottleneck.fills]
+        motion_fields = [f"motion.{name}" for name in motion.fills]
+        critic_fields = (
+            [f"image_critic.{name}" for name in image_critic.fills] if image_critic else []
+        )
+        self.infers = frozenset(
+            {
+                "landmarks",
+                *landmark_fields,
+                "source_landmarks",
+                "motion",
+                *motion_fields,
+                *IMAGE_FIELDS,
+            }
+        )
+        critic_outputs = {"image_critic", *critic_fields} if image_critic is not None else set()
+        optional_outputs = {"background"} if background is not None else set()
+        optional_outputs |= {"moved_features", "driving_features"} if match_features else set()
+        self.fills = self.infers | {"warped_landmarks", *optional_outputs, *critic_outputs}
 
     def forward(self, batch: Batch) -> Outputs:
-        """Return everything the losses read."""
-        data = "the training dataset (data.train)"
-        driving, source = need(batch, "driving", data), need(batch, "source", data)
+        """Return all outputs that the losses use."""
+        provider = "the training dataset (data.train)"
+        driving, source = need(batch, "driving", provider), need(batch, "source", provider)
 
         if self.joint:
-            source_landmarks, landmarks = _halves(self._landmarks(torch.cat((source, driving))))
+            source_landmarks, landmarks = _split_batch(
+                self._landmarks(torch.cat((source, driving)))
+            )
         else:
             source_landmarks = self._landmarks(source)
             landmarks = self._landmarks(driving)
-        behind = self._behind(source, driving)
-        motion = self.motion(source, landmarks, source_landmarks, *behind)  # T_{S <- D}
+        background_motion = self._behind(source, driving)
+        motion = self.motion(source, landmarks, source_landmarks, *background_motion)  # T_{S <- D}
         features = self.decoder.encode(source)
         render = self.decoder.decode(features, motion)
 
         outputs: dict[str, Any] = {}
-        if behind:
-            back = self._behind(driving, source)
-            outputs["background"] = torch.stack((*behind, *back), dim=1)
+        if background_motion:
+            inverse_motion = self._behind(driving, source)
+            outputs["background"] = torch.stack((*background_motion, *inverse_motion), dim=1)
         if self.match_features:
             pairs = feature_pairs(self.decoder, features, driving, motion)
             outputs["moved_features"], outputs["driving_features"] = zip(*pairs)
         if batch.warped is not None:
             outputs["warped_landmarks"] = self._landmarks(batch.warped)
         if self.image_critic is not None:
-            target = need(batch, "target", data)
-            drawn = self._drawn(landmarks)
-            outputs["image_critic"] = critic_scores(self.image_critic, render, target, *drawn)
+            target = need(batch, "target", provider)
+            condition = self._drawn(landmarks)
+            outputs["image_critic"] = critic_scores(self.image_critic, render, target, *condition)
         return Outputs(
             landmarks=landmarks,
             source_landmarks=source_landmarks,
@@ -137,11 +152,11 @@ class MotionTransfer(nn.Module):
         return self.bottleneck(need(as_encoding(self.encoder(image)), "maps"))
 
     def _behind(self, source: Tensor, driving: Tensor) -> tuple[Tensor, ...]:
-        """Return the background's motion; nothing if it is still."""
+        """Return the background's affine motion as a 1-tuple; () for a static background."""
         return () if self.background is None else (self.background(source, driving),)
 
     def _drawn(self, landmarks: Landmarks) -> tuple[Tensor, ...]:
-        """Return what the critic sees in addition to the image."""
+        """Return the critic's condition as a 1-tuple; () for an unconditional critic."""
         if self.rasterizer is None:
             return ()
         drawn = self.rasterizer(landmarks)
@@ -156,15 +171,19 @@ class MotionTransfer(nn.Module):
             "background": (self.background,),
             "image_critic": (self.image_critic,),
         }
-        found = {
-            name: [p for part in parts if part is not None for p in part.parameters()]
-            for name, parts in groups.items()
+        parameters = {
+            name: [p for module in modules if module is not None for p in module.parameters()]
+            for name, modules in groups.items()
         }
-        return {name: [p for p in part if p.requires_grad] for name, part in found.items() if part}
+        return {
+            name: [p for p in group if p.requires_grad]
+            for name, group in parameters.items()
+            if group
+        }
 
     @torch.no_grad()
     def predict(self, images: Tensor) -> Outputs:
-        """Find the landmarks of images.
+        """Detect the landmarks of images.
 
         Shapes:
             (B, 3, H, W) in [0, 1] -> Outputs with landmarks
@@ -173,7 +192,7 @@ class MotionTransfer(nn.Module):
 
     @torch.no_grad()
     def infer(self, batch: Batch) -> Outputs:
-        """Return what metrics read: driving's landmarks and, given a source, its reconstruction.
+        """Return the driving image's landmarks and, given a source, its reconstruction.
 
         Shapes:
             Batch with driving (B, 3, H, W) -> Outputs with landmarks
@@ -183,8 +202,8 @@ class MotionTransfer(nn.Module):
         if batch.source is None:
             return self.predict(driving)
         landmarks, source_landmarks = self._landmarks(driving), self._landmarks(batch.source)
-        behind = self._behind(batch.source, driving)
-        motion = self.motion(batch.source, landmarks, source_landmarks, *behind)
+        background_motion = self._behind(batch.source, driving)
+        motion = self.motion(batch.source, landmarks, source_landmarks, *background_motion)
         return Outputs(
             landmarks=landmarks,
             source_landmarks=source_landmarks,
@@ -195,18 +214,19 @@ class MotionTransfer(nn.Module):
 
     @torch.no_grad()
     def animate(self, image: Tensor, path: Sequence[Landmarks]) -> list[Tensor]:
-        """Redraw ``image`` once per step of a path of landmarks; its appearance is encoded once.
+        """Render ``image`` in each pose of a landmark sequence; its appearance is encoded once.
 
         Shapes:
             image (B, 3, H, W), T Landmarks -> T of (B, 3, H, W)
         """
-        own, features = self._landmarks(image), self.decoder.encode(image)
+        source_landmarks, features = self._landmarks(image), self.decoder.encode(image)
         return [
-            self.decoder.decode(features, self.motion(image, landmarks, own)) for landmarks in path
+            self.decoder.decode(features, self.motion(image, landmarks, source_landmarks))
+            for landmarks in path
         ]
 
     def edit(self, image: Tensor, landmarks: Landmarks) -> Tensor:
-        """Redraw ``image`` with its landmarks moved to ``landmarks``.
+        """Render ``image`` with its landmarks moved to ``landmarks``.
 
         Shapes:
             (B, 3, H, W), Landmarks -> (B, 3, H, W)
@@ -214,7 +234,7 @@ class MotionTransfer(nn.Module):
         return self.animate(image, [landmarks])[0]
 
     def reconstruct(self, source: Tensor, driving: Tensor) -> Tensor:
-        """Draw ``source`` in ``driving``'s pose.
+        """Render ``source`` in the pose of ``driving``.
 
         Shapes:
             (B, 3, H, W), (B, 3, H, W) -> (B, 3, H, W)
@@ -238,19 +258,23 @@ class MotionTransfer(nn.Module):
         Source: fomm sec 3.4
         """
         image = source[None]
-        own, features = self._landmarks(image), self.decoder.encode(image)
-        start = None if initial is None else self._landmarks(initial[None])
+        source_landmarks, features = self._landmarks(image), self.decoder.encode(image)
+        initial_landmarks = None if initial is None else self._landmarks(initial[None])
 
         @torch.no_grad()
-        def move(frames: Tensor) -> Tensor:
+        def animate_frames(frames: Tensor) -> Tensor:
             landmarks = self._landmarks(frames)
-            if start is not None:
-                landmarks = relative_motion(own, landmarks, start, adapt_scale)
-            still = expand_batch((image, own, features), len(frames))
-            motion = self.motion(still[0], landmarks, still[1])
-            return self.decoder.decode(still[2], motion)
+            if initial_landmarks is not None:
+                landmarks = relative_motion(
+                    source_landmarks, landmarks, initial_landmarks, adapt_scale
+                )
+            images, batch_landmarks, batch_features = expand_batch(
+                (image, source_landmarks, features), len(frames)
+            )
+            motion = self.motion(images, landmarks, batch_landmarks)
+            return self.decoder.decode(batch_features, motion)
 
-        return move
+        return animate_frames
 
     def transfer(
         self, source: Tensor, driving_frames: Tensor, initial: Tensor | None = None
@@ -263,14 +287,14 @@ class MotionTransfer(nn.Module):
         return self.animator(source, initial)(driving_frames)
 
 
-def _halves(both: Landmarks) -> list[Landmarks]:
+def _split_batch(landmarks: Landmarks) -> list[Landmarks]:
     """Return the landmarks of each half of a batch."""
-    split = {f.name: getattr(both, f.name) for f in fields(both) if f.name != "extra"}
-    parts = {name: value.chunk(2) for name, value in split.items() if value is not None}
-    extra = {name: value.chunk(2) for name, value in both.extra.items()}
+    values = {f.name: getattr(landmarks, f.name) for f in fields(landmarks) if f.name != "extra"}
+    chunks = {name: value.chunk(2) for name, value in values.items() if value is not None}
+    extra = {name: value.chunk(2) for name, value in landmarks.extra.items()}
     return [
         Landmarks(
-            **{name: halves[i] for name, halves in parts.items()},
+            **{name: halves[i] for name, halves in chunks.items()},
             extra={name: halves[i] for name, halves in extra.items()},
         )
         for i in (0, 1)

@@ -1,4 +1,4 @@
-"""Video prediction in one piece: a predictor learns to continue frames, without landmarks."""
+"""End-to-end video prediction: a predictor maps frames to future frames, without landmarks."""
 
 from __future__ import annotations
 
@@ -19,13 +19,13 @@ if TYPE_CHECKING:
 
 @PIPELINES.register_module("pipelines/next_frames")
 class NextFrames(nn.Module):
-    """Frames of a clip -> predictor -> the frames after each of them.
+    """Frames of a clip -> predictor -> the next frame after each.
 
     Args:
         predictor: maps frames and a number of steps to predictions.
-        context: number of frames that it sees at inference.
-        samples: how many further futures metrics look at, besides the likeliest one.
-        clip_critic: judges futures that are drawn as at inference, without their outcome.
+        context: number of context frames at inference.
+        samples: number of sampled futures for the metrics, in addition to the most likely one.
+        clip_critic: discriminates real clips from futures generated from the context alone.
 
     Source: svg sec 3; savp sec 3
     """
@@ -43,37 +43,39 @@ class NextFrames(nn.Module):
     ) -> None:
         super().__init__()
         if samples and not predictor.latent:
-            raise ValueError(f"{type(predictor).__name__} knows one future only: set samples=0.")
+            raise ValueError(f"{type(predictor).__name__} predicts one future only: set samples=0.")
         self.predictor, self.clip_critic = predictor, clip_critic
         self.context = self.frames = context
         self.samples = samples
-        known = {"divergence"} if predictor.latent else set()
-        self.fills = frozenset({"frames", *known, *(("image_critic",) if clip_critic else ())})
+        latent_fields = {"divergence"} if predictor.latent else set()
+        self.fills = frozenset(
+            {"frames", *latent_fields, *(("image_critic",) if clip_critic else ())}
+        )
 
     def forward(self, batch: Batch) -> Outputs:
         """Predict every next frame of a clip."""
-        clip = need(batch, "frames", "a data set of clips (data.train)")
+        clip = need(batch, "frames", "a dataset of clips (data.train)")
         predicted = self.predictor(clip, 0)
         outputs: dict[str, Any] = {"divergence": self.predictor.divergence}
         if self.clip_critic is not None:
             steps = clip.shape[1] - self.context
-            drawn = self.predictor(clip[:, : self.context], steps)[:, -steps:]
-            true = clip[:, self.context :]
-            outputs["image_critic"] = critic_scores(self.clip_critic, drawn, true)
+            generated = self.predictor(clip[:, : self.context], steps)[:, -steps:]
+            target = clip[:, self.context :]
+            outputs["image_critic"] = critic_scores(self.clip_critic, generated, target)
         return Outputs(frames=predicted, **outputs)
 
     def parameter_groups(self) -> dict[str, list[nn.Parameter]]:
         """Return the trained parameters, one group per network."""
         groups = {"predictor": self.predictor, "clip_critic": self.clip_critic}
         return {
-            name: [p for p in part.parameters() if p.requires_grad]
-            for name, part in groups.items()
-            if part is not None
+            name: [p for p in module.parameters() if p.requires_grad]
+            for name, module in groups.items()
+            if module is not None
         }
 
     @torch.no_grad()
     def forecast(self, frames: Tensor, steps: int) -> Tensor:
-        """Predict the frames that follow: the likeliest future.
+        """Predict the frames that follow: the most likely future.
 
         Shapes:
             (B, T, 3, H, W) in [0, 1] -> (B, steps, 3, H, W)
@@ -81,11 +83,11 @@ class NextFrames(nn.Module):
         return self.predictor(frames, steps)[:, -steps:].clamp(0, 1)
 
     def limbs(self) -> list[tuple[int, int]]:
-        """Return nothing: there are no landmarks."""
+        """Return an empty list: this pipeline has no landmarks."""
         return []
 
     def predict(self, images: Tensor) -> Outputs:
-        """Find no landmarks in images.
+        """Return an empty set of landmarks for each image.
 
         Shapes:
             (B, 3, H, W) in [0, 1] -> Outputs with landmarks, K = 0
@@ -94,35 +96,36 @@ class NextFrames(nn.Module):
 
     @torch.no_grad()
     def infer(self, batch: Batch) -> Outputs:
-        """Return what metrics read: predictions for all frames after the first ``context``.
+        """Return the outputs for evaluation: predictions of the frames after the context.
 
         Shapes:
             Batch with frames (B, T, 3, H, W) -> Outputs with frames of T - context steps and, in
             extra, samples (B, N, T - context, 3, H, W)
         """
-        seen, steps = self._split(batch)
+        context_frames, steps = self._split_clip(batch)
         extra = {}
         if self.samples:
-            shape = (len(seen), self.context - 1 + steps, self.predictor.latent)
-            call: Any = self.predictor  # with noise
-            drawn = [
-                call(seen, steps, n)[:, -steps:] for n in fixed_noise(self.samples, shape, seen)
+            shape = (len(context_frames), self.context - 1 + steps, self.predictor.latent)
+            predictor: Any = self.predictor  # stochastic predictors also take noise
+            futures = [
+                predictor(context_frames, steps, noise)[:, -steps:]
+                for noise in fixed_noise(self.samples, shape, context_frames)
             ]
-            extra["samples"] = torch.stack(drawn, dim=1).clamp(0, 1)
-        return Outputs(frames=self.forecast(seen, steps), extra=extra)
+            extra["samples"] = torch.stack(futures, dim=1).clamp(0, 1)
+        return Outputs(frames=self.forecast(context_frames, steps), extra=extra)
 
     def baselines(self, untrained: NextFrames) -> dict[str, Player]:
         """Return the baselines that a forecast is compared with."""
         return {"copy_last": self.copy_last, "untrained": untrained.infer}
 
     def copy_last(self, batch: Batch) -> Outputs:
-        """Predict that nothing moves: repeat the last given frame."""
-        seen, steps = self._split(batch)
-        return Outputs(frames=seen[:, -1:].expand(-1, steps, -1, -1, -1))
+        """Predict no motion: repeat the last context frame."""
+        context_frames, steps = self._split_clip(batch)
+        return Outputs(frames=context_frames[:, -1:].expand(-1, steps, -1, -1, -1))
 
-    def _split(self, batch: Batch) -> tuple[Tensor, int]:
-        """Return the given frames and the number of those that follow."""
-        clip = need(batch, "frames", "a data set of clips (data.test)")
+    def _split_clip(self, batch: Batch) -> tuple[Tensor, int]:
+        """Return the context frames and the number of frames to predict."""
+        clip = need(batch, "frames", "a dataset of clips (data.test)")
         steps = clip.shape[1] - self.context
         if steps < 1:
             raise ValueError(

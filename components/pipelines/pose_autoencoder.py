@@ -1,4 +1,4 @@
-"""Pre-training of KeypointGAN's regressor: draw a prior pose, read it back."""
+"""Pre-training of KeypointGAN's regressor: rasterize a prior pose and regress its landmarks."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class PoseAutoencoder(nn.Module):
         self.bottleneck = bottleneck
 
     def forward(self, batch: Batch) -> Outputs:
-        """Read the drawn poses back."""
+        """Rasterize the prior poses and regress their landmarks."""
         poses = need(batch, "poses", "the pose prior (data.prior)")
         drawn = self.rasterizer(Landmarks(xy=poses))
         return Outputs(prior_drawn=drawn, prior_landmarks=self.bottleneck(drawn))

@@ -1,4 +1,4 @@
-"""The reconstruction family: pose from one image, appearance from another, redraw the first.
+"""Reconstruct an image from its own pose and the appearance of another image.
 
 KeypointGAN, the factorized model and every row of their ablations are configs of this file.
 """
@@ -33,7 +33,7 @@ from registry.protocols import (
 from registry.roles import PIPELINES
 
 # fields that ``infer`` fills; those of landmarks and layers are included
-INFERRED = {
+INFERENCE_FIELDS = {
     *("landmarks", "landmarks.cov", "landmarks.affine", "landmarks.score", "landmarks.prob"),
     *("pose_image", "drawn", "render", "layers", "layers.mask"),
 }
@@ -50,23 +50,23 @@ class Reconstruction(nn.Module):
         decoder: maps drawn pose and appearance to the image (Psi).
         appearance_encoder: maps the source image (and its pose, if ``needs_pose``) to the
             appearance; None for an unconditional decoder.
-        compositor: joins the decoded foreground with a background taken from the source.
+        compositor: blends the decoded foreground with a background taken from the source.
         prior: scores predicted pose images against drawn prior poses (D_Y).
-        prior_image_critic: judges images rendered from prior poses, given the source (D_X).
-        prior_image_history: number of earlier ones, each with its source, kept to train that
-            critic; 0 for none.
-        prior_image_size: side in pixels of the images in that pool.
-        image_critic: judges renders against their targets (the factorized model's on KTH).
-        scene_critic: tells whether two drawn poses are of the same clip (DRNET's); training batches
-            come from ``transforms/both_ways``.
-        through_bottleneck: the decoder sees the drawn landmarks; if False, it sees the encoder's
-            pose image itself and the bottleneck only reads points (the CycleGAN rows).
+        prior_image_critic: discriminates images rendered from prior poses, given the source (D_X).
+        prior_image_history: size of that critic's pool of earlier renders, each stored with its
+            source; 0 for no pool.
+        prior_image_size: height and width in pixels of the images in that pool.
+        image_critic: discriminates renders from their targets (the factorized model on KTH).
+        scene_critic: classifies whether two drawn poses come from the same clip (DRNET); training
+            batches come from ``transforms/both_ways``.
+        through_bottleneck: the decoder receives the drawn landmarks; if False, it receives the
+            encoder's pose image, and the bottleneck only extracts points (the CycleGAN ablations).
         isolate_bottleneck: the bottleneck's weights learn only from its own losses (the regressor
             of KeypointGAN); gradients of reconstruction and prior pass through without changing it.
         prior_cycle: also encode the image rendered from a prior pose (CycleGAN's second cycle).
-        reference_bottleneck: frozen copy of the pre-trained bottleneck that tells front from back
-            at test time.
-        flip_pairs: left and right landmarks that this correction exchanges.
+        reference_bottleneck: frozen copy of the pre-trained bottleneck that corrects left-right
+            flips (front and back views) at test time.
+        flip_pairs: left and right landmarks that this correction swaps.
         symmetric_pairs: training batches come from ``transforms/both_ways``: their second half is
             the first with source and driving image exchanged, so every image is encoded once.
 
@@ -133,24 +133,24 @@ class Reconstruction(nn.Module):
         self.flip_pairs = [tuple(pair) for pair in flip_pairs]
         self.symmetric_pairs = symmetric_pairs
         self.blank = rasterizer.blank
-        self.reads_prior = (
+        self.uses_prior = (
             isolate_bottleneck or prior_cycle or prior is not None or prior_image_critic is not None
         )
-        # the source's pose is computed only if a part needs it
+        # the source's pose is computed only if a component needs it
         self.needs_pose = appearance_encoder is not None and appearance_encoder.needs_pose
         channels = encoder.out_channels
-        if channels is None and hasattr(bottleneck, "encoder"):  # what the bottleneck takes
+        if channels is None and hasattr(bottleneck, "encoder"):  # use the bottleneck's input
             channels = getattr(bottleneck.encoder, "in_channels", None)
         self.has_pose_image = channels == 1
-        self.fills = frozenset(self._filled())
-        self.infers = self.fills & INFERRED
+        self.fills = frozenset(self._output_fields())
+        self.infers = self.fills & INFERENCE_FIELDS
         if self.has_pose_image:
             self.infers |= {"landmarks.score"}
 
-    def _filled(self) -> Iterator[str]:
-        """Yield the fields of Outputs that these parts fill."""
-        read = [f"landmarks.{name}" for name in self.bottleneck.fills]
-        yield from ("landmarks", *read, "warped_landmarks", "drawn", "render")
+    def _output_fields(self) -> Iterator[str]:
+        """Yield the fields of Outputs that the configured components fill."""
+        landmark_fields = [f"landmarks.{name}" for name in self.bottleneck.fills]
+        yield from ("landmarks", *landmark_fields, "warped_landmarks", "drawn", "render")
         if self.rasterizer.edges() is not None:
             yield "edges"
         if self.has_pose_image:
@@ -163,7 +163,7 @@ class Reconstruction(nn.Module):
             yield "scene_critic"
         if self.compositor is not None:
             yield from ("layers", *(f"layers.{name}" for name in self.compositor.fills))
-        if self.reads_prior:
+        if self.uses_prior:
             yield "prior_drawn"
         if self.isolate_bottleneck:
             yield from ("redrawn", "prior_landmarks")
@@ -175,23 +175,22 @@ class Reconstruction(nn.Module):
             yield from ("image_critic", *(f"image_critic.{name}" for name in critic.fills))
 
     def forward(self, batch: Batch) -> Outputs:
-        """Return everything the losses read: one line per arrow of the paper's figure 2."""
-        data = "the training dataset (data.train)"
-        driving, source = need(batch, "driving", data), need(batch, "source", data)
+        """Return all outputs that the losses use, following figure 2 of KeypointGAN."""
+        provider = "the training dataset (data.train)"
+        driving, source = need(batch, "driving", provider), need(batch, "source", provider)
 
-        pose = self._pose(driving)  # y = Phi(x), p = eta(y), y* = beta(p)
-        mutual = self.symmetric_pairs and self.training
-        source_pose = swap_halves(pose) if mutual else self._source_pose(source)
-        appearance = self._appearance(source, source_pose)
-        render, layers = self._render(
-            pose.drawn, appearance, source, source_pose
-        )  # x^ = Psi(y*, x')
+        pose = self._encode_pose(driving)  # y = Phi(x), p = eta(y), y* = beta(p)
+        reuse_pose = self.symmetric_pairs and self.training
+        source_pose = swap_halves(pose) if reuse_pose else self._encode_source_pose(source)
+        appearance = self._encode_appearance(source, source_pose)
+        # x^ = Psi(y*, x')
+        render, layers = self._render(pose.drawn, appearance, source, source_pose)
 
         maps, edges = need(pose.encoding, "maps"), self.rasterizer.edges()
         outputs: dict[str, Any] = {
             "landmarks": pose.landmarks,
             "source_landmarks": source_pose.landmarks if source_pose else None,
-            "pose_image": _picture(maps, driving),
+            "pose_image": _as_pose_image(maps, driving),
             "drawn": pose.drawn,
             "appearance": appearance,
             "edges": edges if edges is None else edges.to(pose.drawn),
@@ -199,19 +198,21 @@ class Reconstruction(nn.Module):
             "layers": layers,
         }
         if batch.warped is not None:
-            outputs["warped_landmarks"] = self._pose(batch.warped).landmarks
+            outputs["warped_landmarks"] = self._encode_pose(batch.warped).landmarks
         if self.image_critic is not None:
-            target = need(batch, "target", data)
+            target = need(batch, "target", provider)
             outputs["image_critic"] = critic_scores(self.image_critic, render, target)
         if self.scene_critic is not None:
-            one, other = pose.drawn.tensor_split(2)
-            scores = critic_scores(self.scene_critic, other, other.roll(1, 0), one)
+            first_half, second_half = pose.drawn.tensor_split(2)
+            scores = critic_scores(
+                self.scene_critic, second_half, second_half.roll(1, 0), first_half
+            )
             outputs["scene_critic"] = scores
-        if self.reads_prior and batch.poses is not None:
-            outputs |= self._prior_terms(maps, batch.poses, appearance, driving, source)
+        if self.uses_prior and batch.poses is not None:
+            outputs |= self._prior_outputs(maps, batch.poses, appearance, driving, source)
         return Outputs(**outputs)
 
-    def _prior_terms(
+    def _prior_outputs(
         self,
         pose_image: Tensor,
         poses: Tensor,
@@ -220,44 +221,48 @@ class Reconstruction(nn.Module):
         source: Tensor,
     ) -> dict[str, Any]:
         prior_drawn = self.rasterizer(Landmarks(xy=poses))  # y_bar = beta(p_bar)
-        terms: dict[str, Any] = {"prior_drawn": prior_drawn}
+        outputs: dict[str, Any] = {"prior_drawn": prior_drawn}
         if self.prior is not None:
-            terms["pose_critic"] = self.prior(pose_image, prior_drawn)
+            outputs["pose_critic"] = self.prior(pose_image, prior_drawn)
         if self.isolate_bottleneck:
-            terms["redrawn"] = self.rasterizer(self.bottleneck(pose_image.detach()))
-            terms["prior_landmarks"] = self.bottleneck(prior_drawn)
+            outputs["redrawn"] = self.rasterizer(self.bottleneck(pose_image.detach()))
+            outputs["prior_landmarks"] = self.bottleneck(prior_drawn)
         if self.prior_image_critic is not None or self.prior_cycle:
             prior_render = self.decoder(prior_drawn, appearance)  # Psi(y_bar, x')
             if self.prior_cycle:
-                terms["prior_cycle"] = as_encoding(self.encoder(prior_render)).maps
+                outputs["prior_cycle"] = as_encoding(self.encoder(prior_render)).maps
             if self.prior_image_critic is not None:
-                terms["image_critic"] = critic_scores(
+                outputs["image_critic"] = critic_scores(
                     self.prior_image_critic,
                     prior_render,
                     driving,
                     source,
                     replay=self.prior_image_history,
                 )
-        return terms
+        return outputs
 
-    def _pose(self, image: Tensor) -> Pose:
+    def _encode_pose(self, image: Tensor) -> Pose:
         encoding = as_encoding(self.encoder(image))
         maps = need(encoding, "maps")
-        read = partial(frozen_call, self.bottleneck) if self.isolate_bottleneck else self.bottleneck
-        landmarks = read(maps)
+        bottleneck = (
+            partial(frozen_call, self.bottleneck) if self.isolate_bottleneck else self.bottleneck
+        )
+        landmarks = bottleneck(maps)
         drawn = self.rasterizer(landmarks) if self.through_bottleneck else maps
         return Pose(encoding=encoding, landmarks=landmarks, drawn=drawn)
 
-    def _source_pose(self, source: Tensor) -> Pose | None:
-        return self._pose(source) if self.needs_pose or self.compositor is not None else None
+    def _encode_source_pose(self, source: Tensor) -> Pose | None:
+        return self._encode_pose(source) if self.needs_pose or self.compositor is not None else None
 
-    def _appearance(self, source: Tensor, pose: Pose | None) -> Appearance | None:
+    def _encode_appearance(self, source: Tensor, pose: Pose | None) -> Appearance | None:
         if self.appearance_encoder is None:
             return None
         inputs = (source, pose) if self.needs_pose else (source,)
-        found = as_encoding(self.appearance_encoder(*inputs))
+        encoding = as_encoding(self.appearance_encoder(*inputs))
         drawn = pose.drawn if pose is not None and self.needs_pose else None
-        return Appearance(codes=found.codes, image=found.maps, levels=found.levels, drawn=drawn)
+        return Appearance(
+            codes=encoding.codes, image=encoding.maps, levels=encoding.levels, drawn=drawn
+        )
 
     def _render(
         self, drawn: Tensor, appearance: Appearance | None, source: Tensor, source_pose: Pose | None
@@ -268,15 +273,19 @@ class Reconstruction(nn.Module):
         return self.compositor(foreground, drawn, source, need(source_pose, "drawn"))
 
     def parameter_groups(self) -> dict[str, list[nn.Parameter]]:
-        """Return the trained parameters, one group per player; clipping is per group."""
+        """Return the trained parameters, one group per network; gradients are clipped per group."""
         names = ("prior", "prior_image_critic", "image_critic", "scene_critic")
-        apart = {name: getattr(self, name) for name in names}
+        separate = {name: getattr(self, name) for name in names}
         if self.isolate_bottleneck:
-            apart["bottleneck"] = self.bottleneck
-        groups = {k: list(m.parameters()) for k, m in apart.items() if m is not None}
-        taken = {id(p) for group in groups.values() for p in group}
-        rest = [p for p in self.parameters() if p.requires_grad and id(p) not in taken]
-        return {"generator": rest, **groups}
+            separate["bottleneck"] = self.bottleneck
+        groups = {
+            name: list(module.parameters())
+            for name, module in separate.items()
+            if module is not None
+        }
+        grouped_ids = {id(p) for group in groups.values() for p in group}
+        generator = [p for p in self.parameters() if p.requires_grad and id(p) not in grouped_ids]
+        return {"generator": generator, **groups}
 
     def limbs(self) -> list[tuple[int, int]]:
         """Return the limbs that the rasterizer draws, including learned ones."""
@@ -284,16 +293,17 @@ class Reconstruction(nn.Module):
 
     @torch.no_grad()
     def predict(self, images: Tensor) -> Outputs:
-        """Find the landmarks of images.
+        """Detect the landmarks of images.
 
-        Their scores are the bottleneck's. If it has none, like KeypointGAN's, they measure how well
-        the skeleton drawn from the landmarks fits the pose image around each; not calibrated.
+        Confidence scores come from the bottleneck. If it provides none, as in KeypointGAN, they
+        measure how well the skeleton drawn from the landmarks matches the pose image around each
+        landmark. They are not calibrated.
 
         Shapes:
             (B, 3, H, W) in [0, 1] -> Outputs with landmarks, drawn and, if any, pose_image
         Source: keypointgan sec 5
         """
-        pose = self._pose(images)
+        pose = self._encode_pose(images)
         landmarks, drawn = pose.landmarks, pose.drawn
         if not self.through_bottleneck:
             drawn = self.rasterizer(landmarks)
@@ -302,7 +312,7 @@ class Reconstruction(nn.Module):
             xy = nearer_flip(landmarks.xy, reference.xy, self.flip_pairs)
             landmarks = replace(landmarks, xy=xy)
             drawn = self.rasterizer(landmarks)
-        pose_image = _picture(need(pose.encoding, "maps"), images)
+        pose_image = _as_pose_image(need(pose.encoding, "maps"), images)
         if landmarks.score is None and pose_image is not None and drawn.shape == pose_image.shape:
             score = agreement(landmarks.xy, pose_image, drawn)
             landmarks = replace(landmarks, score=score)
@@ -310,43 +320,44 @@ class Reconstruction(nn.Module):
 
     @torch.no_grad()
     def compose(self, source: Tensor, drawn: Tensor) -> Outputs:
-        """Draw ``source``'s appearance in a drawn pose, with all layers.
+        """Render the appearance of ``source`` in a drawn pose, with all layers.
 
         Shapes:
             (B, 3, H, W), (B, C, H, W) -> Outputs with drawn, render and, if any, layers
         """
-        source_pose = self._source_pose(source)
-        appearance = self._appearance(source, source_pose)
+        source_pose = self._encode_source_pose(source)
+        appearance = self._encode_appearance(source, source_pose)
         render, layers = self._render(drawn, appearance, source, source_pose)
         return Outputs(drawn=drawn, render=render, layers=layers)
 
     @torch.no_grad()
     def infer(self, batch: Batch) -> Outputs:
-        """Return what metrics read: driving's landmarks and, given a source, its reconstruction.
+        """Return the driving image's landmarks and, given a source, its reconstruction.
 
         Shapes:
             Batch with driving (B, 3, H, W) -> Outputs with landmarks, drawn
             and with source (B, 3, H, W) -> also render, layers
         """
-        found = self.predict(need(batch, "driving"))
+        outputs = self.predict(need(batch, "driving"))
         if batch.source is None:
-            return found
-        composed = self.compose(batch.source, self._decoded(found))
-        return replace(found, render=composed.render, layers=composed.layers)
+            return outputs
+        composed = self.compose(batch.source, self._select_decoder_input(outputs))
+        return replace(outputs, render=composed.render, layers=composed.layers)
 
-    def _decoded(self, found: Outputs) -> Tensor:
+    def _select_decoder_input(self, outputs: Outputs) -> Tensor:
         """Return the decoder's input for predicted landmarks."""
-        return need(found, "drawn" if self.through_bottleneck else "pose_image")
+        return need(outputs, "drawn" if self.through_bottleneck else "pose_image")
 
     @torch.no_grad()
-    def _drawn(self, images: Tensor) -> Tensor:
-        """Return the decoder's input for images; a drawing does not tell front from back."""
+    def _compute_decoder_input(self, images: Tensor) -> Tensor:
+        """Return the decoder's input for images; flip correction does not change a drawing."""
         if self.reference_bottleneck is None:
-            return self._decoded(self.predict(images))  # which, in a loaded model, checks them
-        return self._pose(images).drawn
+            # through predict, which in a loaded model validates the images
+            return self._select_decoder_input(self.predict(images))
+        return self._encode_pose(images).drawn
 
     def edit(self, image: Tensor, landmarks: Landmarks) -> Tensor:
-        """Redraw ``image`` with its landmarks moved to ``landmarks``; their shapes are kept.
+        """Render ``image`` with its landmarks moved to ``landmarks``; covariances are kept.
 
         Shapes:
             (B, 3, H, W), Landmarks -> (B, 3, H, W)
@@ -358,24 +369,24 @@ class Reconstruction(nn.Module):
 
     @torch.no_grad()
     def animate(self, image: Tensor, path: Sequence[Landmarks]) -> list[Tensor]:
-        """Redraw ``image`` once per step of a path of landmarks; its appearance is encoded once.
+        """Render ``image`` in each pose of a landmark sequence; its appearance is encoded once.
 
         Shapes:
             (B, 3, H, W), T Landmarks -> T of (B, 3, H, W)
         """
-        source_pose = self._source_pose(image)
-        appearance = self._appearance(image, source_pose)
-        steps = (self.rasterizer(landmarks) for landmarks in path)
-        return [self._render(drawn, appearance, image, source_pose)[0] for drawn in steps]
+        source_pose = self._encode_source_pose(image)
+        appearance = self._encode_appearance(image, source_pose)
+        drawn_poses = (self.rasterizer(landmarks) for landmarks in path)
+        return [self._render(drawn, appearance, image, source_pose)[0] for drawn in drawn_poses]
 
     def reconstruct(self, source: Tensor, driving: Tensor) -> Tensor:
-        """Draw ``source``'s appearance in ``driving``'s pose.
+        """Render the appearance of ``source`` in the pose of ``driving``.
 
         Shapes:
             (B, 3, H, W), (B, 3, H, W) -> (B, 3, H, W)
         Source: keypointgan sec 5.6; keypointgan fig 11
         """
-        return need(self.compose(source, self._drawn(driving)), "render")
+        return need(self.compose(source, self._compute_decoder_input(driving)), "render")
 
     @torch.no_grad()
     def animator(
@@ -393,22 +404,26 @@ class Reconstruction(nn.Module):
             -> function of (T, 3, H, W) to (T, 3, H, W)
         """
         image = source[None]
-        pose = self._source_pose(image)
-        appearance = self._appearance(image, pose)
-        start = None if initial is None else self.predict(initial[None]).landmarks
-        own = None if initial is None else self.predict(image).landmarks
+        pose = self._encode_source_pose(image)
+        appearance = self._encode_appearance(image, pose)
+        initial_landmarks = None if initial is None else self.predict(initial[None]).landmarks
+        source_landmarks = None if initial is None else self.predict(image).landmarks
 
         @torch.no_grad()
-        def move(frames: Tensor) -> Tensor:
-            if start is not None and own is not None:
-                now = need(self.predict(frames), "landmarks")
-                drawn = self.rasterizer(relative_motion(own, now, start, adapt_scale))
+        def animate_frames(frames: Tensor) -> Tensor:
+            if initial_landmarks is not None and source_landmarks is not None:
+                driving_landmarks = need(self.predict(frames), "landmarks")
+                drawn = self.rasterizer(
+                    relative_motion(
+                        source_landmarks, driving_landmarks, initial_landmarks, adapt_scale
+                    )
+                )
             else:
-                drawn = self._drawn(frames)
-            still = expand_batch((appearance, image, pose), len(frames))
-            return self._render(drawn, *still)[0]
+                drawn = self._compute_decoder_input(frames)
+            source_inputs = expand_batch((appearance, image, pose), len(frames))
+            return self._render(drawn, *source_inputs)[0]
 
-        return move
+        return animate_frames
 
     def transfer(
         self, source: Tensor, driving_frames: Tensor, initial: Tensor | None = None
@@ -421,6 +436,6 @@ class Reconstruction(nn.Module):
         return self.animator(source, initial)(driving_frames)
 
 
-def _picture(maps: Tensor, images: Tensor) -> Tensor | None:
-    """Return the maps if they are one picture of the pose, as large as the images, else None."""
+def _as_pose_image(maps: Tensor, images: Tensor) -> Tensor | None:
+    """Return the maps if they are a pose image (one channel, of the images' size), else None."""
     return maps if maps.shape[1] == 1 and maps.shape[2:] == images.shape[2:] else None

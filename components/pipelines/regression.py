@@ -15,7 +15,7 @@ class Regression(nn.Module):
     """image_pipeline -> linear layer, which ``keypoint-zoo fit --model`` fits to a few labels.
 
     Args:
-        image_pipeline: trained and frozen; finds K landmarks in an image.
+        image_pipeline: trained and frozen; detects K landmarks in an image.
         num_landmarks: K.
         num_keypoints: J.
 
@@ -37,14 +37,14 @@ class Regression(nn.Module):
         return self
 
     def forward(self, batch: Batch) -> Outputs:
-        """Find the keypoints of the driving image."""
-        return self._keypoints(need(batch, "driving", "the training dataset (data.train)"))
+        """Predict the keypoints of the driving image."""
+        return self._regress_keypoints(need(batch, "driving", "the training dataset (data.train)"))
 
-    def _keypoints(self, images: Tensor) -> Outputs:
+    def _regress_keypoints(self, images: Tensor) -> Outputs:
         xy = self.image_pipeline.predict(images).landmarks.xy
-        with torch.autocast(xy.device.type, enabled=False):  # bfloat16 would move them by pixels
-            named = self.linear(xy.flatten(1).to(self.linear.weight.dtype))
-        return Outputs(landmarks=Landmarks(xy=named.unflatten(1, (-1, 2))))
+        with torch.autocast(xy.device.type, enabled=False):  # bfloat16 would be off by pixels
+            keypoints = self.linear(xy.flatten(1).to(self.linear.weight.dtype))
+        return Outputs(landmarks=Landmarks(xy=keypoints.unflatten(1, (-1, 2))))
 
     def parameter_groups(self) -> dict[str, list[nn.Parameter]]:
         """Return the parameters of the linear layer as the only group."""
@@ -52,15 +52,15 @@ class Regression(nn.Module):
 
     @torch.no_grad()
     def predict(self, images: Tensor) -> Outputs:
-        """Find the keypoints of images.
+        """Predict the keypoints of images.
 
         Shapes:
             (B, 3, H, W) in [0, 1] -> Outputs with landmarks, xy (B, J, 2)
         """
-        return self._keypoints(images)
+        return self._regress_keypoints(images)
 
     def infer(self, batch: Batch) -> Outputs:
-        """Return what metrics read: driving's keypoints.
+        """Return the outputs for evaluation: the keypoints of the driving image.
 
         Shapes:
             Batch with driving (B, 3, H, W) -> Outputs with landmarks

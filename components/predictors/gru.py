@@ -1,4 +1,4 @@
-"""Monkey-Net's predictor, the LSTM's baseline: a GRU that receives zeros after the seen states."""
+"""Monkey-Net's predictor, the LSTM's baseline: a GRU that receives zeros after the context."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from registry.roles import PREDICTORS
 
 @PREDICTORS.register_module("predictors/gru")
 class Gru(nn.Module):
-    """Seen states, then zeros in; whole states out, so only its memory continues the motion.
+    """Context states, then zeros in; absolute states out, so the hidden state drives the motion.
 
     Args:
         num_landmarks: K.
         width: channels of the GRU.
-        state: kind of state: mean and ``cholesky`` factor, mean and ``covariance`` (predicted as
+        state: state type: mean and ``cholesky`` factor, mean and ``covariance`` (predicted as
             A^T A), or mean and ``affine`` map.
-        delay: number of zero inputs before its first prediction of an unseen state; 1 in the
+        delay: number of zero inputs before its first prediction of a future state; 1 in the
             official code.
 
     Shapes:
@@ -37,15 +37,15 @@ class Gru(nn.Module):
     ) -> None:
         super().__init__()
         self.state, self.delay = state, delay
-        numbers = NUMBERS[state]
-        self.gru = nn.GRU(numbers * num_landmarks, width, batch_first=True)
-        self.linear = nn.Linear(width, numbers * num_landmarks)
+        state_dim = NUMBERS[state]
+        self.gru = nn.GRU(state_dim * num_landmarks, width, batch_first=True)
+        self.linear = nn.Linear(width, state_dim * num_landmarks)
 
     def forward(self, states: Tensor, steps: int) -> Tensor:
-        seen = at_least_float32(states).flatten(2)  # (B, T, S K)
+        context = at_least_float32(states).flatten(2)  # (B, T, S K)
         last = states.shape[1] - 1
-        fed = nn.functional.pad(seen, (0, 0, 0, steps - 1 + self.delay))
-        out = self.linear(self.gru(fed)[0]).to(seen.dtype)
+        inputs = nn.functional.pad(context, (0, 0, 0, steps - 1 + self.delay))
+        out = self.linear(self.gru(inputs)[0]).to(context.dtype)
         out = torch.cat((out[:, :last], out[:, last + self.delay :]), dim=1)
         mean, shape = out.unflatten(2, states.shape[2:]).tensor_split((2,), dim=-1)
         if self.state == "covariance":

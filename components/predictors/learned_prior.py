@@ -1,4 +1,4 @@
-"""SVG-LP's predictor: random numbers decide each step, and it learns which ones are likely."""
+"""SVG-LP's predictor: stochastic steps with a learned prior over their latent vectors."""
 
 from __future__ import annotations
 
@@ -12,27 +12,29 @@ from components.ops.landmark_states import NUMBERS, Kind
 from components.ops.latent_noise import kl_divergence
 from registry.roles import PREDICTORS
 
-WIDEST = 10.0  # logarithm of a variance
+MAX_LOG_VAR = 10.0  # log variances are clamped to this magnitude
 
 
 @PREDICTORS.register_module("predictors/learned_prior")
 class LearnedPrior(nn.Module):
     """An LSTM gets the last state and a latent vector, and returns the next change.
 
-    Of a step whose outcome is known, a second LSTM reads the vector off that outcome. A third one
-    guesses it from the states before; ``divergence`` tells how wrong it was.
+    Where the next state is known, a second LSTM (the posterior) infers the latent vector from it. A
+    third (the prior) predicts it from earlier states; ``divergence`` is the KL divergence of the
+    two.
 
     Args:
         num_landmarks: K.
-        latent: numbers of the vector; 10 for moving digits, 24 for KTH, 64 for BAIR in the paper.
+        latent: dimension of the latent vector; 10 for moving digits, 24 for KTH, 64 for BAIR in the
+            paper.
         width: channels of the LSTMs.
-        depth: layers of the first one; the others have one.
-        state: kind of state: mean and ``cholesky`` factor, or ``points`` alone.
+        depth: layers of the main LSTM; the others have one.
+        state: state type: mean and ``cholesky`` factor, or ``points`` alone.
 
     Shapes:
         states (B, T, K, S), steps, noise (B, T - 1 + steps, latent) -> (B, T - 1 + steps, K, S),
-        the predictions of states 2 ... T + steps; ``look``, if given, maps a predicted state
-        (B, 1, K S) to the one that the next step gets
+        the predictions of states 2 ... T + steps; ``feedback``, if given, maps a predicted state
+        (B, 1, K S) to the input of the next step
     Source: svg sec 3
     Differs: it predicts the change, not the state
     """
@@ -48,10 +50,10 @@ class LearnedPrior(nn.Module):
     ) -> None:
         super().__init__()
         self.state, self.latent = state, latent
-        numbers = NUMBERS[state] * num_landmarks
-        self.lstm = nn.LSTM(2 * numbers + latent, width, depth, batch_first=True)
-        self.linear = nn.Linear(width, numbers)
-        self.prior, self.posterior = (nn.LSTM(numbers, width, batch_first=True) for _ in range(2))
+        state_dim = NUMBERS[state] * num_landmarks
+        self.lstm = nn.LSTM(2 * state_dim + latent, width, depth, batch_first=True)
+        self.linear = nn.Linear(width, state_dim)
+        self.prior, self.posterior = (nn.LSTM(state_dim, width, batch_first=True) for _ in range(2))
         self.guess, self.tell = (nn.Linear(width, 2 * latent) for _ in range(2))
         self.divergence: Tensor | None = None
 
@@ -60,37 +62,42 @@ class LearnedPrior(nn.Module):
         states: Tensor,
         steps: int,
         noise: Tensor | None = None,
-        look: Callable[[Tensor], Tensor] | None = None,
+        feedback: Callable[[Tensor], Tensor] | None = None,
     ) -> Tensor:
         state = at_least_float32(states).flatten(2)  # (B, T, S K)
         past, future = state[:, :-1], state[:, 1:]
         if noise is None:
             shape = (len(state), past.shape[1] + steps, self.latent)
             noise = torch.randn(shape).to(state) if self.training else state.new_zeros(shape)
-        known, unknown = noise.tensor_split((past.shape[1],), dim=1)
+        past_noise, future_noise = noise.tensor_split((past.shape[1],), dim=1)
 
-        told = _normal(self.tell(self.posterior(future)[0]))
-        hidden, remembered = self.prior(past)
-        self.divergence = kl_divergence(*told, *_normal(self.guess(hidden)))
-        change = torch.diff(past, dim=1, prepend=past[:, :1])
-        hidden, memory = self.lstm(torch.cat((past, change, _drawn(*told, known)), dim=-1))
+        posterior = _split_gaussian(self.tell(self.posterior(future)[0]))
+        hidden, prior_state = self.prior(past)
+        self.divergence = kl_divergence(*posterior, *_split_gaussian(self.guess(hidden)))
+        velocity = torch.diff(past, dim=1, prepend=past[:, :1])
+        hidden, lstm_state = self.lstm(
+            torch.cat((past, velocity, _reparameterize(*posterior, past_noise)), dim=-1)
+        )
         predicted = [past + self.linear(hidden)]
 
-        before, now = state[:, -2:][:, :1], state[:, -1:]
-        for drawn in unknown.unbind(dim=1):
-            hidden, remembered = self.prior(now, remembered)
-            vector = _drawn(*_normal(self.guess(hidden)), drawn[:, None])
-            hidden, memory = self.lstm(torch.cat((now, now - before, vector), dim=-1), memory)
-            predicted.append(now + self.linear(hidden))
-            before, now = now, predicted[-1] if look is None else look(predicted[-1])
+        previous, current = state[:, -2:][:, :1], state[:, -1:]
+        for step_noise in future_noise.unbind(dim=1):
+            hidden, prior_state = self.prior(current, prior_state)
+            latent = _reparameterize(*_split_gaussian(self.guess(hidden)), step_noise[:, None])
+            hidden, lstm_state = self.lstm(
+                torch.cat((current, current - previous, latent), dim=-1), lstm_state
+            )
+            predicted.append(current + self.linear(hidden))
+            previous = current
+            current = predicted[-1] if feedback is None else feedback(predicted[-1])
         return torch.cat(predicted, dim=1).unflatten(2, states.shape[2:])
 
 
-def _normal(numbers: Tensor) -> tuple[Tensor, Tensor]:
-    """Return mean and logarithm of the variance."""
-    mean, spread = at_least_float32(numbers).chunk(2, dim=-1)
-    return mean, spread.clamp(-WIDEST, WIDEST)
+def _split_gaussian(params: Tensor) -> tuple[Tensor, Tensor]:
+    """Return mean and log variance."""
+    mean, log_var = at_least_float32(params).chunk(2, dim=-1)
+    return mean, log_var.clamp(-MAX_LOG_VAR, MAX_LOG_VAR)
 
 
-def _drawn(mean: Tensor, spread: Tensor, noise: Tensor) -> Tensor:
-    return mean + (spread / 2).exp() * noise
+def _reparameterize(mean: Tensor, log_var: Tensor, noise: Tensor) -> Tensor:
+    return mean + (log_var / 2).exp() * noise

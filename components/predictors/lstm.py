@@ -12,13 +12,13 @@ from registry.roles import PREDICTORS
 
 @PREDICTORS.register_module("predictors/lstm")
 class Lstm(nn.Module):
-    """State and last change in, next change out; after the seen states it reads its predictions.
+    """Map a state and its last change to the next change; autoregressive after the context.
 
     Args:
         num_landmarks: K.
         width: channels of each LSTM layer.
         depth: LSTM layers.
-        state: kind of state: mean and ``cholesky`` factor, or ``points`` alone, as in DRNET.
+        state: state type: mean and ``cholesky`` factor, or ``points`` alone, as in DRNET.
 
     Shapes:
         states (B, T, K, S), steps -> (B, T - 1 + steps, K, S), the predictions of states
@@ -31,18 +31,19 @@ class Lstm(nn.Module):
         self, *, num_landmarks: int, width: int = 256, depth: int = 3, state: Kind = "cholesky"
     ) -> None:
         super().__init__()
-        self.state, numbers = state, NUMBERS[state] * num_landmarks
-        self.lstm = nn.LSTM(2 * numbers, width, depth, batch_first=True)
-        self.linear = nn.Linear(width, numbers)
+        self.state, state_dim = state, NUMBERS[state] * num_landmarks
+        self.lstm = nn.LSTM(2 * state_dim, width, depth, batch_first=True)
+        self.linear = nn.Linear(width, state_dim)
 
     def forward(self, states: Tensor, steps: int) -> Tensor:
         state = at_least_float32(states).flatten(2)  # (B, T, S K)
-        change = torch.diff(state, dim=1, prepend=state[:, :1])
-        memory, predicted = None, []
+        velocity = torch.diff(state, dim=1, prepend=state[:, :1])
+        lstm_state, predicted = None, []
         for _ in range(max(steps, 1)):
-            hidden, memory = self.lstm(torch.cat((state, change), dim=-1), memory)
-            change = self.linear(hidden)
-            predicted.append(state + change)  # after the first pass, one state at a time
-            state, change = predicted[-1][:, -1:], change[:, -1:]
-        count = states.shape[1] - 1 + steps  # without free steps, the last one is not needed
-        return torch.cat(predicted, dim=1)[:, :count].unflatten(2, states.shape[2:])
+            hidden, lstm_state = self.lstm(torch.cat((state, velocity), dim=-1), lstm_state)
+            velocity = self.linear(hidden)
+            predicted.append(state + velocity)  # after the first pass, one state at a time
+            state, velocity = predicted[-1][:, -1:], velocity[:, -1:]
+        # with steps=0, the last prediction is not needed
+        num_predictions = states.shape[1] - 1 + steps
+        return torch.cat(predicted, dim=1)[:, :num_predictions].unflatten(2, states.shape[2:])

@@ -1,4 +1,4 @@
-"""SAVP's generator: each frame is the last one, moved by a few kernels, with new pixels."""
+"""SAVP's generator: each frame is the last one, warped by predicted kernels, plus new pixels."""
 
 from __future__ import annotations
 
@@ -19,26 +19,29 @@ from registry.roles import PREDICTORS
 if TYPE_CHECKING:
     from registry.testing.example_inputs import Example
 
-SIDE, MOVED = 5, 4  # of a kernel; kernels
-LEAST = 1e-12  # of a kernel's numbers
-WIDEST = 10.0  # logarithm of a variance
+KERNEL_SIZE, NUM_KERNELS = 5, 4  # predicted (CDNA) kernels
+MIN_KERNEL_WEIGHT = 1e-12  # before a kernel is normalised
+MAX_LOG_VAR = 10.0  # log variances are clamped to this magnitude
 
 Memory = list[tuple[Tensor, Tensor] | None]
 
 
 @PREDICTORS.register_module("predictors/savp")
 class Savp(nn.Module):
-    """A U-Net of convolutional LSTMs finds kernels, new pixels, and which of them to take where.
+    """A U-Net of convolutional LSTMs predicts kernels, new pixels and compositing masks.
 
-    It sees the last frame, the first one and a latent vector. Of a step whose outcome is known, the
-    vector is read off both frames; otherwise it is drawn from a standard normal distribution.
+    It receives the last frame, the first frame and a latent vector. Where the next frame is known,
+    a posterior network infers the vector from both frames; otherwise it is sampled from a standard
+    normal distribution.
 
     Args:
         image_size: side of the frames, a multiple of 8.
-        latent: numbers of the vector; 32 for KTH, 8 for BAIR. 0 for the deterministic variant.
+        latent: dimension of the latent vector; 32 for KTH, 8 for BAIR. 0 for the deterministic
+            variant.
         width: channels of the largest map; 32 in the official code.
-        posterior_width: the same of the network that reads the vector; 64 in the official code.
-        train_context: frames that it sees in training before it goes on from its own.
+        posterior_width: the same for the posterior network; 64 in the official code.
+        train_context: ground-truth frames in training, after which it continues from its
+            predictions.
 
     Shapes:
         frames (B, T, 3, H, W), steps, noise (B, T - 1 + steps, latent)
@@ -47,7 +50,7 @@ class Savp(nn.Module):
         [0, 1]
     Source: savp sec 3
     Differs: as in the official code for 64 pixels, which has maps of 32, 16 and 8 at any size here;
-        in training, its own frames are fed back from the beginning instead of more and more often
+        in training, its own frames are fed back from the beginning instead of by scheduled sampling
     """
 
     def __init__(
@@ -63,18 +66,18 @@ class Savp(nn.Module):
         self.latent, self.train_context = latent, train_context
         self.divergence: Tensor | None = None
         w, z = width, latent
-        shrinking = ((6, w, 5), (w, 2 * w, 3), (2 * w, 4 * w, 3))
-        self.shrink = nn.ModuleList(_layer(a + z, b, kernel) for a, b, kernel in shrinking)
+        encoder_specs = ((6, w, 5), (w, 2 * w, 3), (2 * w, 4 * w, 3))
+        self.shrink = nn.ModuleList(_conv_block(a + z, b, kernel) for a, b, kernel in encoder_specs)
         self.grow = nn.ModuleList(
-            _layer(a + z, b, 3) for a, b in ((4 * w, 2 * w), (4 * w, w), (2 * w, w))
+            _conv_block(a + z, b, 3) for a, b in ((4 * w, 2 * w), (4 * w, w), (2 * w, w))
         )
-        memories = (w, 2 * w, 4 * w, 2 * w, w)
-        self.memories = nn.ModuleList(_ConvLstm(inputs=c + z, width=c) for c in memories)
-        self.kernels = nn.Linear(4 * w * (image_size // 8) ** 2, MOVED * SIDE**2)
-        self.paint = nn.Sequential(*_layer(w, w, 3), Conv2d(w, 3, 3, padding=1))
-        self.features = _layer(w, w, 3)
-        layers = MOVED + 3  # the last frame, the first one and new pixels
-        self.masks = Conv2d(w + 3 * layers, layers, 3, padding=1)
+        lstm_widths = (w, 2 * w, 4 * w, 2 * w, w)
+        self.memories = nn.ModuleList(_ConvLstm(inputs=c + z, width=c) for c in lstm_widths)
+        self.kernels = nn.Linear(4 * w * (image_size // 8) ** 2, NUM_KERNELS * KERNEL_SIZE**2)
+        self.paint = nn.Sequential(*_conv_block(w, w, 3), Conv2d(w, 3, 3, padding=1))
+        self.features = _conv_block(w, w, 3)
+        num_layers = NUM_KERNELS + 3  # the last frame, the first one and new pixels
+        self.masks = Conv2d(w + 3 * num_layers, num_layers, 3, padding=1)
         if latent:
             p = posterior_width
             self.vectors = nn.LSTM(latent, latent, batch_first=True)
@@ -87,64 +90,72 @@ class Savp(nn.Module):
             )
 
     def forward(self, frames: Tensor, steps: int, noise: Tensor | None = None) -> Tensor:
-        true = frames.unbind(dim=1)
-        vectors = self._vectors(frames, steps, noise)
+        real_frames = frames.unbind(dim=1)
+        latents = self._sample_latents(frames, steps, noise)
         memory: Memory = [None] * len(self.memories)
-        found: list[Tensor] = []
-        for t, vector in enumerate(vectors.unbind(dim=1)):
-            known = t < (min(self.train_context, len(true)) if self.training else len(true))
-            image = true[t] if known else found[-1]
-            found.append(self._next(image, true[0], vector, memory))
-        return torch.stack(found, dim=1)
+        predicted: list[Tensor] = []
+        for t, latent in enumerate(latents.unbind(dim=1)):
+            use_real = t < (
+                min(self.train_context, len(real_frames)) if self.training else len(real_frames)
+            )
+            image = real_frames[t] if use_real else predicted[-1]
+            predicted.append(self._predict_frame(image, real_frames[0], latent, memory))
+        return torch.stack(predicted, dim=1)
 
-    def _vectors(self, frames: Tensor, steps: int, noise: Tensor | None) -> Tensor:
+    def _sample_latents(self, frames: Tensor, steps: int, noise: Tensor | None) -> Tensor:
         """Return the latent vector (B, T - 1 + steps, latent) of each step."""
-        batch, count = frames.shape[0], frames.shape[1] - 1
-        shape = (batch, count + steps, self.latent)
+        batch, num_pairs = frames.shape[0], frames.shape[1] - 1
+        shape = (batch, num_pairs + steps, self.latent)
         if noise is None:
             noise = torch.randn(shape).to(frames) if self.training else frames.new_zeros(shape)
         if not self.latent:
             return noise
-        if count:
+        if num_pairs:
             pairs = torch.cat((frames[:, :-1], frames[:, 1:]), dim=2).flatten(0, 1)
-            told = at_least_float32(self.posterior(2 * pairs - 1)).unflatten(0, (batch, count))
-            mean, spread = told.chunk(2, dim=-1)
-            spread = spread.clamp(-WIDEST, WIDEST)
-            self.divergence = kl_divergence(mean, spread, torch.zeros_like(mean), 0 * spread)
-            known = mean + (spread / 2).exp() * noise[:, :count]
-            noise = torch.cat((known, noise[:, count:]), dim=1)
-        vectors: Tensor = self.vectors(noise)[0]
-        return vectors
+            posterior = at_least_float32(self.posterior(2 * pairs - 1)).unflatten(
+                0, (batch, num_pairs)
+            )
+            mean, log_var = posterior.chunk(2, dim=-1)
+            log_var = log_var.clamp(-MAX_LOG_VAR, MAX_LOG_VAR)
+            self.divergence = kl_divergence(mean, log_var, torch.zeros_like(mean), 0 * log_var)
+            inferred = mean + (log_var / 2).exp() * noise[:, :num_pairs]
+            noise = torch.cat((inferred, noise[:, num_pairs:]), dim=1)
+        latents: Tensor = self.vectors(noise)[0]
+        return latents
 
-    def _next(self, image: Tensor, first: Tensor, vector: Tensor, memory: Memory) -> Tensor:
+    def _predict_frame(
+        self, image: Tensor, first: Tensor, latent: Tensor, memory: Memory
+    ) -> Tensor:
         """Return the frame after ``image``; ``memory`` is updated."""
         x, levels = torch.cat((image, first), dim=1), []
-        for number, layer in enumerate(self.shrink):
-            x = F.avg_pool2d(layer(_told(x, vector)), 2)
-            x = self._remember(number, x, vector, memory)
+        for index, layer in enumerate(self.shrink):
+            x = F.avg_pool2d(layer(_concat_latent(x, latent)), 2)
+            x = self._step_lstm(index, x, latent, memory)
             levels.append(x)
-        kernels = at_least_float32(self.kernels(x.flatten(1))).unflatten(1, (MOVED, SIDE, SIDE))
+        kernels = at_least_float32(self.kernels(x.flatten(1))).unflatten(
+            1, (NUM_KERNELS, KERNEL_SIZE, KERNEL_SIZE)
+        )
         centre = torch.zeros_like(kernels)
-        centre[..., SIDE // 2, SIDE // 2] = 1
-        kernels = (kernels + centre).clamp_min(LEAST)
+        centre[..., KERNEL_SIZE // 2, KERNEL_SIZE // 2] = 1
+        kernels = (kernels + centre).clamp_min(MIN_KERNEL_WEIGHT)
         kernels = kernels / kernels.sum(dim=(2, 3), keepdim=True)
-        for number, layer in enumerate(self.grow):
-            if number:
-                x = torch.cat((x, levels[-1 - number]), dim=1)
-            x = layer(upsample2()(_told(x, vector)))
-            if number < 2:
-                x = self._remember(3 + number, x, vector, memory)
-        moved = apply_kernels(at_least_float32(image), kernels)
-        painted = at_least_float32(self.paint(x)).sigmoid()
-        others = torch.stack((image, first, painted.to(image.dtype)), dim=1)
-        layers = torch.cat((moved, others.to(moved.dtype)), dim=1)  # (B, L, 3, H, W)
-        seen = torch.cat((self.features(x), layers.flatten(1, 2).to(x.dtype)), dim=1)
-        masks = at_least_float32(self.masks(seen)).softmax(dim=1)
+        for index, layer in enumerate(self.grow):
+            if index:
+                x = torch.cat((x, levels[-1 - index]), dim=1)
+            x = layer(upsample2()(_concat_latent(x, latent)))
+            if index < 2:
+                x = self._step_lstm(3 + index, x, latent, memory)
+        warped = apply_kernels(at_least_float32(image), kernels)
+        synthesised = at_least_float32(self.paint(x)).sigmoid()
+        others = torch.stack((image, first, synthesised.to(image.dtype)), dim=1)
+        layers = torch.cat((warped, others.to(warped.dtype)), dim=1)  # (B, L, 3, H, W)
+        mask_inputs = torch.cat((self.features(x), layers.flatten(1, 2).to(x.dtype)), dim=1)
+        masks = at_least_float32(self.masks(mask_inputs)).softmax(dim=1)
         return (masks[:, :, None] * layers).sum(dim=1)
 
-    def _remember(self, number: int, x: Tensor, vector: Tensor, memory: Memory) -> Tensor:
-        hidden, cell = self.memories[number](_told(x, vector), memory[number])
-        memory[number] = (hidden, cell)
+    def _step_lstm(self, index: int, x: Tensor, latent: Tensor, memory: Memory) -> Tensor:
+        hidden, cell = self.memories[index](_concat_latent(x, latent), memory[index])
+        memory[index] = (hidden, cell)
         return hidden
 
     def example(self, make: Example) -> tuple[Any, ...]:
@@ -171,18 +182,18 @@ class _ConvLstm(nn.Module):
             memory = zeros, zeros
         hidden, cell = memory
         gates = self.norm(self.gates(torch.cat((x, hidden), dim=1)))
-        enter, new, forget, leave = gates.chunk(4, dim=1)
-        cell = cell * (forget + 1).sigmoid() + enter.sigmoid() * new.tanh()
-        return self.last(cell).tanh() * leave.sigmoid(), cell
+        input_gate, candidate, forget_gate, output_gate = gates.chunk(4, dim=1)
+        cell = cell * (forget_gate + 1).sigmoid() + input_gate.sigmoid() * candidate.tanh()
+        return self.last(cell).tanh() * output_gate.sigmoid(), cell
 
 
-def _told(x: Tensor, vector: Tensor) -> Tensor:
-    """Join a vector to every pixel."""
-    if not vector.shape[1]:
+def _concat_latent(x: Tensor, latent: Tensor) -> Tensor:
+    """Concatenate a latent vector to the channels of every pixel."""
+    if not latent.shape[1]:
         return x
-    return torch.cat((x, vector[..., None, None].expand(-1, -1, *x.shape[2:]).to(x.dtype)), dim=1)
+    return torch.cat((x, latent[..., None, None].expand(-1, -1, *x.shape[2:]).to(x.dtype)), dim=1)
 
 
-def _layer(inputs: int, outputs: int, kernel: int) -> nn.Sequential:
+def _conv_block(inputs: int, outputs: int, kernel: int) -> nn.Sequential:
     conv = Conv2d(inputs, outputs, kernel, padding=kernel // 2)
     return nn.Sequential(conv, InstanceNorm(outputs), nn.ReLU())

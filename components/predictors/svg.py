@@ -1,4 +1,4 @@
-"""SVG: frames become vectors, these are continued, and a decoder draws them."""
+"""SVG: encode frames to vectors, predict the next vectors, and decode them."""
 
 from __future__ import annotations
 
@@ -17,16 +17,16 @@ if TYPE_CHECKING:
 
 @PREDICTORS.register_module("predictors/svg")
 class Svg(nn.Module):
-    """encoder -> predictor -> decoder, which also sees the larger maps of an earlier frame.
+    """encoder -> predictor -> decoder, with skip connections from an earlier frame.
 
-    After the given frames, it reads those that it has drawn.
+    After the context frames, it encodes its own predictions.
 
     Args:
         encoder: a frame to a vector and larger maps: ``encoders/embedding``.
-        predictor: continues the vectors, taken as points: ``predictors/learned_prior``.
+        predictor: predicts the next vectors, reshaped to points: ``predictors/learned_prior``.
         decoder: ``decoders/embedding``.
-        train_context: whose maps it sees: in the official code those of the frame before, but at
-            most of this one.
+        train_context: number of context frames in training. As in the official code, skip
+            connections come from the previous frame, but at the latest from the last of these.
 
     Shapes:
         frames (B, T, 3, H, W), steps, noise -> (B, T - 1 + steps, 3, H, W)
@@ -44,34 +44,37 @@ class Svg(nn.Module):
         self.divergence: Tensor | None = None
 
     def forward(self, frames: Tensor, steps: int, noise: Tensor | None = None) -> Tensor:
-        states, levels = self._read(frames)
+        states, levels = self._encode(frames)
         last = min(self.train_context, frames.shape[1]) - 1
-        joined = [level[:, last : last + 1] for level in levels]
-        drawn: list[Tensor] = []
+        skips = [level[:, last : last + 1] for level in levels]
+        generated: list[Tensor] = []
 
-        def look(state: Tensor) -> Tensor:
-            drawn.append(self._draw(state, joined))
-            return self._read(drawn[-1])[0].flatten(2)
+        def feedback(state: Tensor) -> Tensor:
+            generated.append(self._decode(state, skips))
+            return self._encode(generated[-1])[0].flatten(2)
 
-        call: Any = self.predictor  # with noise, and with frames between the steps
-        ahead = call(states, steps, noise, look)[:, : frames.shape[1] - 1]
+        predictor: Any = self.predictor  # also takes noise and a feedback function
+        context_predictions = predictor(states, steps, noise, feedback)[:, : frames.shape[1] - 1]
         self.divergence = self.predictor.divergence
-        if ahead.shape[1]:
-            before = torch.arange(ahead.shape[1], device=frames.device).clamp(max=last)
-            drawn.insert(0, self._draw(ahead, [level[:, before] for level in levels]))
-        return torch.cat(drawn, dim=1)
+        if context_predictions.shape[1]:
+            times = torch.arange(context_predictions.shape[1], device=frames.device)
+            skip_index = times.clamp(max=last)
+            generated.insert(
+                0, self._decode(context_predictions, [level[:, skip_index] for level in levels])
+            )
+        return torch.cat(generated, dim=1)
 
-    def _read(self, frames: Tensor) -> tuple[Tensor, list[Tensor]]:
+    def _encode(self, frames: Tensor) -> tuple[Tensor, list[Tensor]]:
         """Return the vectors of frames as points (B, T, D / 2, 2), and their larger maps."""
-        found, shape = as_encoding(self.encoder(frames.flatten(0, 1))), frames.shape[:2]
-        levels = need(found, "levels", "encoders/embedding")
-        return need(found, "maps").view(*shape, -1, 2), [x.unflatten(0, shape) for x in levels]
+        encoding, shape = as_encoding(self.encoder(frames.flatten(0, 1))), frames.shape[:2]
+        levels = need(encoding, "levels", "encoders/embedding")
+        return need(encoding, "maps").view(*shape, -1, 2), [x.unflatten(0, shape) for x in levels]
 
-    def _draw(self, states: Tensor, levels: list[Tensor]) -> Tensor:
-        """Return frames (B, T, 3, H, W) of states (B, T, ...), joined to the maps of others."""
+    def _decode(self, states: Tensor, levels: list[Tensor]) -> Tensor:
+        """Return frames (B, T, 3, H, W) of states (B, T, ...), with the given skip connections."""
         vectors = states.flatten(0, 1).flatten(1)[..., None, None]
-        joined = Appearance(levels=tuple(level.flatten(0, 1) for level in levels))
-        return self.decoder(vectors, joined).unflatten(0, states.shape[:2])
+        appearance = Appearance(levels=tuple(level.flatten(0, 1) for level in levels))
+        return self.decoder(vectors, appearance).unflatten(0, states.shape[:2])
 
     def example(self, make: Example) -> tuple[Any, ...]:
         return make.clip(), 2

@@ -16,7 +16,7 @@ class UnpairedPoses(nn.Module):
     """A critic that distinguishes predicted pose images from drawn poses of other objects.
 
     Args:
-        critic: judges pose images.
+        critic: discriminates pose images.
         image_size: side of the pose images.
         history: number of earlier predictions kept to train the critic; 0 for none, official 50.
 

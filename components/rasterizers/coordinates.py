@@ -1,4 +1,4 @@
-"""Landmarks that are not drawn: a decoder gets their coordinates as numbers."""
+"""Pass landmark coordinates to the decoder as a vector, without drawing them."""
 
 from __future__ import annotations
 

@@ -16,18 +16,18 @@ from registry.roles import RASTERIZERS
 
 @RASTERIZERS.register_module("rasterizers/edge_graph")
 class EdgeGraph(nn.Module):
-    """Draw the lines between all pairs of landmarks; where several meet, the brightest is seen.
+    """Draw the lines between all pairs of landmarks; where several meet, the brightest wins.
 
     A line's strength is softplus(rate * parameter), about 0.018 at the start, and the same for all
     images: the graph is learned with the rest.
 
     Args:
         num_landmarks: K; there are K (K - 1) / 2 edges.
-        image_size: height and width of the picture.
+        image_size: height and width of the image.
         thickness: squared distance at which a line has fallen to 1 / e.
         rate: how much faster than other parameters the strengths learn under Adam, whose steps do
             not depend on the size of gradients.
-        grid: coordinate convention of the picture; ``corners`` in the official code.
+        grid: coordinate convention of the image; ``corners`` in the official code.
 
     Shapes:
         Landmarks with xy (B, K, 2) -> (B, 1, H, W)
@@ -48,8 +48,8 @@ class EdgeGraph(nn.Module):
         super().__init__()
         self.image_size, self.thickness, self.rate, self.grid = image_size, thickness, rate, grid
         # only its upper triangle is used; a matrix, as in official checkpoints
-        start = torch.randn(num_landmarks, num_landmarks) / 10 - 4
-        self.raw = nn.Parameter(start / rate)
+        initial = torch.randn(num_landmarks, num_landmarks) / 10 - 4
+        self.raw = nn.Parameter(initial / rate)
         self.pairs = list(combinations(range(num_landmarks), 2))
 
     def forward(self, landmarks: Landmarks) -> Tensor:

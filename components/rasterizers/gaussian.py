@@ -18,7 +18,7 @@ class Gaussian(nn.Module):
 
     Args:
         image_size: height and width of the image.
-        stride: reduction factor of the maps; 8 in IMM.
+        stride: downsampling factor of the maps; 8 in IMM.
         kernel: ``rational`` 1 / (1 + m) (factorized, Lorenz) or ``exponential`` exp(-m), with m the
             squared Mahalanobis distance.
         variance: variance of landmarks without a covariance, in every direction.

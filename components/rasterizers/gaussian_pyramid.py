@@ -47,11 +47,11 @@ class GaussianPyramid(nn.Module):
         self.scales = list(zip(steps, variances))
 
     def forward(self, landmarks: Landmarks) -> Tensor:
-        least = min(variance for _, variance in self.scales)
+        min_variance = min(variance for _, variance in self.scales)
         drawn = []
         for step, variance in self.scales:
             side, cov = self.size // step, circular(landmarks.xy, 2 * variance)  # exp(-d^2 / 2 v)
             maps = draw_gaussians(landmarks.xy, cov, side, side, "exponential", self.grid)
-            maps = (least / variance) ** 0.5 * maps
+            maps = (min_variance / variance) ** 0.5 * maps
             drawn.append(maps.repeat_interleave(step, dim=-2).repeat_interleave(step, dim=-1))
         return torch.cat(drawn, dim=1)

@@ -1,4 +1,4 @@
-"""Zhang et al.'s maps for the decoder: to which landmark, or to the background, a pixel belongs."""
+"""Zhang et al.'s decoder input: soft assignments of pixels to landmarks and background."""
 
 from __future__ import annotations
 
@@ -20,7 +20,8 @@ class Shares(nn.Module):
 
     Args:
         image_size: height and width of the image.
-        deviations: standard deviations of the Gaussians, in contract units; one set of maps each.
+        deviations: standard deviations of the Gaussians, in normalized coordinates; one set of maps
+            each.
 
     Shapes:
         Landmarks with xy (B, K, 2) -> (B, L (K + 1), H, W): for each of L deviations, K landmarks
@@ -29,7 +30,7 @@ class Shares(nn.Module):
         (0, 1), the K + 1 maps of a deviation sum to 1
     Source: zhang sec 3
     Differs: densities have the factor 1 / variance; in the official code it is 1 / variance^2 over
-        the number of pixels, by which large images are almost all background
+        the number of pixels, which makes large images almost all background
     """
 
     def __init__(
@@ -44,7 +45,8 @@ class Shares(nn.Module):
     def forward(self, landmarks: Landmarks) -> Tensor:
         size = self.size
         maps = [
-            shares(landmarks.xy, s**2, 2 / (math.pi * s**2), size, size) for s in self.deviations
+            shares(landmarks.xy, std**2, 2 / (math.pi * std**2), size, size)
+            for std in self.deviations
         ]
         return torch.cat(maps, dim=1)
 
@@ -59,6 +61,6 @@ def shares(xy: Tensor, variance: float, peak: float, height: int, width: int) ->
     Source: zhang sec 3
     """
     xy = at_least_float32(xy)
-    squares = mahalanobis(xy, circular(xy, variance), height, width, "half_pixel")
-    logits = math.log(peak) - 0.5 * squares
+    sq_distance = mahalanobis(xy, circular(xy, variance), height, width, "half_pixel")
+    logits = math.log(peak) - 0.5 * sq_distance
     return torch.cat((logits, torch.zeros_like(logits[:, :1])), dim=1).softmax(dim=1)

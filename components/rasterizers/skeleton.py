@@ -16,15 +16,15 @@ from registry.roles import RASTERIZERS
 
 @RASTERIZERS.register_module("rasterizers/skeleton")
 class Skeleton(nn.Module):
-    """Draw keypoints as one picture of their limbs, brightest on the limb.
+    """Draw keypoints as one image of their limbs, brightest on the limb.
 
     Args:
-        edges: limbs, pairs of landmark numbers; (k, k) draws point k alone.
-        image_size: height and width of the picture.
+        edges: limbs, pairs of landmark indices; (k, k) draws point k alone.
+        image_size: height and width of the image.
         sigma: fall-off; a limb's value is exp(-d^2 / sigma^2), or exp(-d / sigma^2) if not squared.
         squared: use the squared distance (paper) or the distance (official code).
         reduction: how limbs are combined; ``max`` is exact, with memory independent of the edges.
-        grid: coordinate convention of the picture; ``corners`` in the official code.
+        grid: coordinate convention of the image; ``corners`` in the official code.
 
     Shapes:
         Landmarks with xy (B, K, 2) -> (B, 1, H, W)
@@ -65,10 +65,10 @@ class Skeleton(nn.Module):
                 f"{xy.shape[1]} landmarks."
             )
         if self.reduction == "max":
-            near = nearest_squared_distance(xy, self.limbs, size, size, self.grid)
-            value = self._profile(near)[:, None]
+            sq_distance = nearest_squared_distance(xy, self.limbs, size, size, self.grid)
+            value = self._intensity(sq_distance)[:, None]
         else:
-            limbs = self._profile(squared_distances(xy, self.limbs, size, size, self.grid))
+            limbs = self._intensity(squared_distances(xy, self.limbs, size, size, self.grid))
             if self.reduction == "softmax":
                 value = (limbs.softmax(dim=1) * limbs).sum(dim=1, keepdim=True)
             else:
@@ -83,6 +83,6 @@ class Skeleton(nn.Module):
         strengths[a, b] = strengths[b, a] = 1
         return strengths
 
-    def _profile(self, d2: Tensor) -> Tensor:
-        distance = d2 if self.squared else (d2 + 1e-6).sqrt()
+    def _intensity(self, sq_distance: Tensor) -> Tensor:
+        distance = sq_distance if self.squared else (sq_distance + 1e-6).sqrt()
         return torch.exp(-distance / self.sigma**2)

@@ -22,7 +22,7 @@ def frozen_call(module: Callable[..., Any], *args: Any) -> Any:
         module: an nn.Module, even if the protocol of its slot does not show it.
         args: its inputs.
     """
-    if not torch.is_grad_enabled():  # nothing to hide, and exporters need a plain call
+    if not torch.is_grad_enabled():  # nothing to detach, and exporters need a plain call
         return module(*args)
     net = cast(nn.Module, module)
     return functional_call(net, {k: p.detach() for k, p in net.named_parameters()}, args)
@@ -35,7 +35,7 @@ def critic_scores(
     *condition: Tensor,
     replay: Callable[[Tensor], Tensor] | None = None,
 ) -> CriticScores:
-    """Score a generated and a real batch for both players at once.
+    """Score a generated and a real batch for both the generator's and the critic's loss.
 
     Args:
         critic: maps an image and conditions to a Judgement.
@@ -49,19 +49,23 @@ def critic_scores(
     Shapes:
         fake, real (B, C, H, W)
     """
-    fixed = [value.detach() for value in condition]
-    old = [fake.detach(), *fixed]
+    detached_condition = [value.detach() for value in condition]
+    fake_inputs = [fake.detach(), *detached_condition]
     if replay is not None:
-        old = list(replay(torch.cat(old, dim=1)).split([value.shape[1] for value in old], dim=1))
+        fake_inputs = list(
+            replay(torch.cat(fake_inputs, dim=1)).split(
+                [value.shape[1] for value in fake_inputs], dim=1
+            )
+        )
     generator = as_judgement(frozen_call(critic, fake, *condition))
-    wanted: tuple[Tensor, ...] = ()
+    real_features: tuple[Tensor, ...] = ()
     if generator.features:
         # in this order: spectral normalisation makes one step per call
-        wanted = frozen_call(critic, real, *condition).features
+        real_features = frozen_call(critic, real, *condition).features
     return CriticScores(
         generator=generator.scores,
         generator_features=generator.features,
-        real_features=wanted,
-        fake=as_judgement(critic(*old)).scores,
-        real=as_judgement(critic(real.detach(), *fixed)).scores,
+        real_features=real_features,
+        fake=as_judgement(critic(*fake_inputs)).scores,
+        real=as_judgement(critic(real.detach(), *detached_condition)).scores,
     )

@@ -16,7 +16,7 @@ from components.ops.landmark_states import to_states
 from registry.contract import Landmarks, Motion, each, need
 from registry.protocols import MotionDecoder
 
-LEAST_AREA = 1e-3  # minimum area of a hull (the image has 4); a thinner one says nothing on size
+MIN_HULL_AREA = 1e-3  # the image has area 4; a thinner hull gives no reliable scale
 
 
 def relative_motion(
@@ -26,7 +26,7 @@ def relative_motion(
 
     Affine maps are multiplied by A = driving inverse(initial). Covariances C become A C A^T, where
     A = L(driving) inverse(L(initial)) takes the initial Gaussian to the driving one (L: Cholesky
-    factor): they stay symmetric and positive definite, and at the initial frame the source's own.
+    factor): they stay symmetric and positive definite, and equal the source's at the initial frame.
 
     Args:
         source: landmarks of one image.
@@ -41,18 +41,22 @@ def relative_motion(
     Differs: the covariances' rule is ours; ``adapt_scale`` is off in the official configurations,
         on in the official demonstration
     """
-    start, now, since = (at_least_float32(part.xy) for part in (source, driving, initial))
-    areas = _hull_area(start), _hull_area(since)
-    scale = (areas[0] / areas[1]) ** 0.5 if adapt_scale and min(areas) > LEAST_AREA else 1.0
+    source_xy, driving_xy, initial_xy = (
+        at_least_float32(landmarks.xy) for landmarks in (source, driving, initial)
+    )
+    areas = _hull_area(source_xy), _hull_area(initial_xy)
+    scale = (areas[0] / areas[1]) ** 0.5 if adapt_scale and min(areas) > MIN_HULL_AREA else 1.0
     cov = affine = None
     if driving.cov is not None:
-        change = product(_factor(driving), inverse(_factor(initial)))
+        change = product(_cholesky_factor(driving), inverse(_cholesky_factor(initial)))
         cov = product(product(change, at_least_float32(need(source, "cov"))), change.mT)
     if driving.affine is not None:
-        parts = (driving, initial, source)
-        after, before, own = (at_least_float32(need(part, "affine")) for part in parts)
-        affine = product(product(after, inverse(before)), own)
-    xy = start + scale * (now - since)
+        poses = (driving, initial, source)
+        driving_affine, initial_affine, source_affine = (
+            at_least_float32(need(landmarks, "affine")) for landmarks in poses
+        )
+        affine = product(product(driving_affine, inverse(initial_affine)), source_affine)
+    xy = source_xy + scale * (driving_xy - initial_xy)
     return Landmarks(xy=xy, cov=cov, affine=affine, score=driving.score)
 
 
@@ -62,7 +66,7 @@ def _hull_area(xy: Tensor) -> float:
     return float(cv2.contourArea(hull))
 
 
-def _factor(landmarks: Landmarks) -> Tensor:
+def _cholesky_factor(landmarks: Landmarks) -> Tensor:
     """Return the lower Cholesky factors of the covariances."""
     l11, l21, l22 = to_states(landmarks.xy, need(landmarks, "cov"))[..., 2:].unbind(-1)
     rows = (l11, torch.zeros_like(l11), l21, l22)
@@ -87,62 +91,64 @@ def pose_distance(landmarks: Landmarks, other: Landmarks) -> Tensor:
 
 
 def resize_visibility(motion: Motion, like: Tensor, align_corners: bool = False) -> Tensor:
-    """Return the visibility of the size of ``like``: the one predicted for it, or one resized.
+    """Return the visibility mask at the size of ``like``: as predicted, or else resized.
 
     Shapes:
         Motion, (B, C, i, j) -> (B, 1, i, j)
     Source: tpsm sec 3
     """
     size = like.shape[-2:]
-    for found in motion.visibilities or ():
-        if found.shape[-2:] == size:
-            return found
-    found = need(motion, "visibility")
-    if found.shape[-2:] == size:
-        return found
-    return F.interpolate(found, size=size, mode="bilinear", align_corners=align_corners)
+    for visibility in motion.visibilities or ():
+        if visibility.shape[-2:] == size:
+            return visibility
+    visibility = need(motion, "visibility")
+    if visibility.shape[-2:] == size:
+        return visibility
+    return F.interpolate(visibility, size=size, mode="bilinear", align_corners=align_corners)
 
 
 def feature_pairs(
     decoder: MotionDecoder, features: Sequence[Tensor], driving: Tensor, motion: Motion
 ) -> list[tuple[Tensor, Tensor]]:
-    """Return the decoder's features of the source, moved, and of the driving image, by level.
+    """Return the decoder's features of the warped source and of the driving image, by level.
 
     Both are 0 where the source is occluded. Only the motion gets gradients.
 
     Args:
         decoder: one whose ``encode`` returns a list of maps.
-        features: what it returned for the source.
+        features: the result of ``encode`` for the source.
         driving: the driving images (B, 3, H, W).
-        motion: between them.
+        motion: the motion from the driving to the source images.
 
     Shapes:
         -> pairs of (B, C, i, j)
     Source: tpsm sec 3
     """
     with torch.no_grad():
-        wanted = decoder.encode(driving)
+        driving_features = decoder.encode(driving)
     pairs = []
-    for own, other in zip(features, wanted):
-        if other is not driving:  # an image to move, not a feature
-            mask = resize_visibility(motion, own).detach()
-            pairs.append((mask * decoder.deform(own.detach(), motion), mask * other))
+    for source_level, driving_level in zip(features, driving_features):
+        if driving_level is not driving:  # skip the input image itself
+            mask = resize_visibility(motion, source_level).detach()
+            pairs.append(
+                (mask * decoder.deform(source_level.detach(), motion), mask * driving_level)
+            )
     return pairs
 
 
-def expand_batch(one: Any, times: int) -> Any:
+def expand_batch(item: Any, batch_size: int) -> Any:
     """Repeat one image's tensors, or containers of them, for a batch without copying.
 
     Shapes:
-        (1, ...) -> (times, ...)
+        (1, ...) -> (batch_size, ...)
     """
-    return each(one, lambda tensor: tensor.expand(times, *tensor.shape[1:]))
+    return each(item, lambda tensor: tensor.expand(batch_size, *tensor.shape[1:]))
 
 
-def swap_halves(both: Any) -> Any:
+def swap_halves(batch: Any) -> Any:
     """Exchange the halves of a batch of tensors, or of containers of them.
 
     Shapes:
         (2 B, ...) -> (2 B, ...)
     """
-    return each(both, lambda tensor: tensor.roll(len(tensor) // 2, 0))
+    return each(batch, lambda tensor: tensor.roll(len(tensor) // 2, 0))

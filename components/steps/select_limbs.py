@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from torch import Tensor
 
-SHARE = 0.5  # of the strongest limb's strength; weaker ones are not shown
+MIN_RELATIVE_STRENGTH = 0.5  # of the strongest limb's strength; weaker ones are not shown
 
 
 def select_limbs(strengths: Tensor | None) -> list[tuple[int, int]]:
@@ -20,4 +20,4 @@ def select_limbs(strengths: Tensor | None) -> list[tuple[int, int]]:
     largest = float(upper.max()) if upper.numel() else 0.0
     if largest <= 0:
         return []
-    return [(int(a), int(b)) for a, b in (upper >= SHARE * largest).nonzero()]
+    return [(int(a), int(b)) for a, b in (upper >= MIN_RELATIVE_STRENGTH * largest).nonzero()]

@@ -32,47 +32,49 @@ class AdditiveUNet(nn.Module):
         self, *, inputs: int, first: int, downs: int, widths: Sequence[int], outputs: int
     ) -> None:
         super().__init__()
-        f = first or 2 * inputs
+        stem_width = first or 2 * inputs
         blocks = [
             [
-                *conv_norm_relu(inputs, f, norm="instance"),
-                *conv_norm_relu(f, 2 * f, norm="instance"),
-                *conv_norm_relu(2 * f, 4 * f, stride=2, norm="instance"),
-                *conv_norm_relu(4 * f, 4 * f, norm="instance"),
+                *conv_norm_relu(inputs, stem_width, norm="instance"),
+                *conv_norm_relu(stem_width, 2 * stem_width, norm="instance"),
+                *conv_norm_relu(2 * stem_width, 4 * stem_width, stride=2, norm="instance"),
+                *conv_norm_relu(4 * stem_width, 4 * stem_width, norm="instance"),
             ]
         ]
-        sizes = [4 * f]
+        encoder_widths = [4 * stem_width]
         for _ in range(downs - 1):
-            c = sizes[-1]
-            down = conv_norm_relu(c, 2 * c, stride=2, norm="instance")
-            blocks.append([*down, *conv_norm_relu(2 * c, 2 * c, norm="instance")])
-            sizes.append(2 * c)
+            channels = encoder_widths[-1]
+            down = conv_norm_relu(channels, 2 * channels, stride=2, norm="instance")
+            blocks.append([*down, *conv_norm_relu(2 * channels, 2 * channels, norm="instance")])
+            encoder_widths.append(2 * channels)
         self.blocks = nn.ModuleList(nn.Sequential(*block) for block in blocks)
-        self.features = sizes[0]
-        deepest = sizes[-1]
-        current = [deepest, *widths]
+        self.features = encoder_widths[0]
+        deepest = encoder_widths[-1]
+        decoder_widths = [deepest, *widths]
         self.bottom = nn.Sequential(*conv_norm_relu(deepest, deepest, kernel=1, norm="instance"))
         self.skips = nn.ModuleList(
-            Conv2d(size, width, 1) for size, width in zip(reversed(sizes), current[:-1])
+            Conv2d(size, width, 1)
+            for size, width in zip(reversed(encoder_widths), decoder_widths[:-1])
         )
         self.before = nn.ModuleList(
-            nn.Sequential(*conv_norm_relu(a, b, norm="instance")) for a, b in zip(current, widths)
+            nn.Sequential(*conv_norm_relu(a, b, norm="instance"))
+            for a, b in zip(decoder_widths, widths)
         )
         self.after = nn.ModuleList(
             nn.Sequential(*conv_norm_relu(b, b, norm="instance")) for b in widths
         )
-        self.head = Conv2d(current[-1], outputs, 1)
+        self.head = Conv2d(decoder_widths[-1], outputs, 1)
 
     def forward(self, image: Tensor) -> tuple[Tensor, Tensor]:
         """Return the output and the first block's features."""
-        found = []
+        features = []
         for block in self.blocks:
             image = block(image)
-            found.append(image)
-        x = self.bottom(found[-1])
+            features.append(image)
+        x = self.bottom(features[-1])
         for skip, before, after, feature in zip(
-            self.skips, self.before, self.after, reversed(found)
+            self.skips, self.before, self.after, reversed(features)
         ):
             x = before(x + F.relu(skip(feature)))
             x = after(F.interpolate(x, scale_factor=2, mode="bilinear", align_corners=True))
-        return self.head(x), found[0]
+        return self.head(x), features[0]

@@ -82,10 +82,10 @@ class Residual(nn.Module):
 
 
 class AvgpoolHourglass(nn.Module):
-    """Levels of Down, then of Up, each joined with the features of its size on the way down.
+    """Levels of Down, then of Up, each concatenated with the skip connection of its size.
 
     Args:
-        inputs: channels of the input, which is also the last to be joined.
+        inputs: channels of the input, which is also the last skip connection.
         width: block expansion; level i has width * 2^(i + 1) channels, at most ``max_width``.
         max_width: maximum channels of a level.
         depth: number of levels; the sides of the input must be multiples of 2^depth.
@@ -113,17 +113,17 @@ class AvgpoolHourglass(nn.Module):
     ) -> None:
         super().__init__()
         widths = [inputs, *(min(max_width, width * 2 ** (i + 1)) for i in range(depth))]
-        below = [min(max_width, width * 2**i) for i in range(depth)]  # outputs of each Up
+        up_widths = [min(max_width, width * 2**i) for i in range(depth)]  # outputs of each Up
         self.downs = nn.ModuleList(Down(a, b, norm) for a, b in pairwise(widths))
         self.ups = nn.ModuleList(
-            Up(widths[i + 1] * (1 if i == depth - 1 else 2) + extra, below[i], norm)
+            Up(widths[i + 1] * (1 if i == depth - 1 else 2) + extra, up_widths[i], norm)
             for i in reversed(range(depth))
         )
-        self.level_channels = [below[i] + widths[i] + extra for i in reversed(range(depth))]
+        self.level_channels = [up_widths[i] + widths[i] + extra for i in reversed(range(depth))]
         self.channels = self.level_channels[-1]
 
     def forward(self, x: Tensor) -> Tensor:
-        """Return the joined features."""
+        """Return the output features."""
         return self.up(self.down(x))
 
     def down(self, x: Tensor) -> list[Tensor]:
@@ -144,15 +144,15 @@ class AvgpoolHourglass(nn.Module):
         return skips
 
     def up(self, skips: Sequence[Tensor]) -> Tensor:
-        """Return the joined features, given the result of :meth:`down` plus any extra channels."""
+        """Return the output features, given the result of :meth:`down` plus any extra channels."""
         return self.levels(skips)[-1]
 
     def levels(self, skips: Sequence[Tensor]) -> list[Tensor]:
-        """Return the joined features of every level, smallest map first; the last is ``up``'s."""
+        """Return the output features of every level, smallest map first; the last is ``up``'s."""
         *skips, x = skips
-        found = []
+        outputs = []
         for up, skip in zip(self.ups, reversed(skips)):
             x = up(x)
             x = torch.cat((x, match_memory_format(skip, x)), dim=1)
-            found.append(x)
-        return found
+            outputs.append(x)
+        return outputs

@@ -12,15 +12,15 @@ from components.layers.conv import Conv2d
 
 
 class LightUNet(nn.Module):
-    """Levels down and up, joined by addition, with widths w, 2 w, 3 w ...
+    """A U-Net with additive skip connections, with widths w, 2 w, 3 w ...
 
     Args:
         inputs: input channels.
         width: w, also the number of features.
         outputs: output channels.
-        halve: read the input with stride 2, so that no layer works at its full size.
-        levels: how often maps are halved after that; with larger images, one more sees as much of
-            them.
+        halve: use stride 2 in the first layer, so that no layer runs at full resolution.
+        levels: number of further downsampling steps; add one per doubling of the image size to keep
+            the relative receptive field.
 
     Shapes:
         (B, inputs, H, W) -> (B, outputs, h, w), features (B, width, h, w); h = H / 2 with ``halve``
@@ -33,19 +33,20 @@ class LightUNet(nn.Module):
         kernel, stride = (5, 2) if halve else (3, 1)
         self.first = nn.Sequential(*conv_norm_relu(inputs, width, kernel=kernel, stride=stride))
         widths = [width * factor for factor in range(1, levels + 2)]
-        steps = list(pairwise(widths))
+        width_pairs = list(pairwise(widths))
         self.down = nn.ModuleList(
-            nn.Sequential(*conv_norm_relu(a, b, stride=2), *conv_norm_relu(b, b)) for a, b in steps
+            nn.Sequential(*conv_norm_relu(a, b, stride=2), *conv_norm_relu(b, b))
+            for a, b in width_pairs
         )
-        self.before = nn.ModuleList(nn.Sequential(*conv_norm_relu(b, a)) for a, b in steps)
-        self.after = nn.ModuleList(nn.Sequential(*conv_norm_relu(a, a)) for a, _ in steps)
+        self.before = nn.ModuleList(nn.Sequential(*conv_norm_relu(b, a)) for a, b in width_pairs)
+        self.after = nn.ModuleList(nn.Sequential(*conv_norm_relu(a, a)) for a, _ in width_pairs)
         self.head = Conv2d(width, outputs, 3, padding=1)
 
     def forward(self, image: Tensor) -> tuple[Tensor, Tensor]:
-        x, passed = self.first(image), []
+        x, skips = self.first(image), []
         for down in self.down:
-            passed.append(x)
+            skips.append(x)
             x = down(x)
         for before, after in zip(reversed(self.before), reversed(self.after)):
-            x = after(F.interpolate(before(x), scale_factor=2, mode="nearest") + passed.pop())
+            x = after(F.interpolate(before(x), scale_factor=2, mode="nearest") + skips.pop())
         return self.head(x), x

@@ -1,4 +1,4 @@
-"""The U-Net as the factorized paper describes it: modules of one convolution, skips joined."""
+"""The U-Net as the factorized paper describes it: single convolutions, concatenated skips."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ class PlainUNet(nn.Module):
     Args:
         inputs: input channels.
         downs: channels of the modules that halve the map.
-        widths: channels of the modules that double it; each is joined to the features of the same
-            size before pooling.
+        widths: channels of the modules that double it; each is concatenated with the features of
+            the same size before pooling.
         outputs: channels of the last 1x1 convolution.
 
     Shapes:
@@ -45,12 +45,12 @@ class PlainUNet(nn.Module):
 
     def forward(self, image: Tensor) -> tuple[Tensor, Tensor]:
         """Return the output and the first module's features, before pooling."""
-        found = []
+        features = []
         x = image
         for down in self.down:
-            found.append(down(x))
-            x = F.max_pool2d(found[-1], 2)
-        for up, skip in zip(self.up, reversed(found)):
+            features.append(down(x))
+            x = F.max_pool2d(features[-1], 2)
+        for up, skip in zip(self.up, reversed(features)):
             x = F.interpolate(up(x), scale_factor=2, mode="bilinear", align_corners=False)
             x = torch.cat((x, skip), dim=1)
-        return self.head(x), found[0]
+        return self.head(x), features[0]

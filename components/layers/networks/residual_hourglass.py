@@ -1,4 +1,4 @@
-"""Hourglasses of pre-activation residual blocks, joined by sums."""
+"""Hourglasses of pre-activation residual blocks, with additive skip connections."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The hourglass of Zhang et al.: convolutions on every level and on the way across."""
+"""The hourglass of Zhang et al., with convolutions on every level and skip connection."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def convolutions(count: int, inputs: int, outputs: int) -> nn.Sequential:
 
 
 class SkipHourglass(nn.Module):
-    """Four levels of two convolutions, halved by pooling; three more lead across to the way up.
+    """Four levels of two convolutions with pooling, and three convolutions on each skip.
 
     Args:
         inputs: input channels.
@@ -31,15 +31,15 @@ class SkipHourglass(nn.Module):
     Shapes:
         (B, inputs, H, W) -> (B, outputs, H, W)
     Source: zhang sec 3
-    Differs: on the way up there are two convolutions per level, added to the three; what the code
-        has there was not at hand
+    Differs: the decoder has two convolutions per level, added to the skip's output; the official
+        decoder's code was not available
     """
 
     def __init__(self, *, inputs: int, width: int, outputs: int) -> None:
         super().__init__()
         widths = (width, 2 * width, 2 * width, 2 * width)
-        above = (inputs, *widths)
-        self.downs = nn.ModuleList(convolutions(2, a, w) for a, w in zip(above, widths))
+        in_widths = (inputs, *widths)
+        self.downs = nn.ModuleList(convolutions(2, a, w) for a, w in zip(in_widths, widths))
         self.across = nn.ModuleList(convolutions(3, w, w) for w in widths[:-1])
         self.ups = nn.ModuleList(convolutions(2, b, w) for b, w in zip(widths[1:], widths))
         self.head = Conv2d(widths[0], outputs, 1)
@@ -47,11 +47,11 @@ class SkipHourglass(nn.Module):
     def forward(self, x: Tensor) -> Tensor:
         """Return maps as large as the input, of any range."""
         first, *others = self.downs
-        found = [first(x)]
+        skips = [first(x)]
         for down in others:
-            found.append(down(F.max_pool2d(found[-1], 2)))
-        x = found.pop()
-        for seen, across, up in reversed(list(zip(found, self.across, self.ups))):
-            x = F.interpolate(x, seen.shape[-2:], mode="bilinear", align_corners=False)
-            x = up(x) + across(seen)
+            skips.append(down(F.max_pool2d(skips[-1], 2)))
+        x = skips.pop()
+        for skip, across, up in reversed(list(zip(skips, self.across, self.ups))):
+            x = F.interpolate(x, skip.shape[-2:], mode="bilinear", align_corners=False)
+            x = up(x) + across(skip)
         return self.head(x)

@@ -16,7 +16,7 @@ class ToVector(nn.Module):
     """Strided convolutions until one pixel is left: the first half of pix2pix's U-Net.
 
     Args:
-        size: numbers of the vector.
+        size: dimension of the vector.
         image_size: side of the images, a power of two.
         width: channels of the first map; the next ones have 2, 4 and 8 times as many.
         inputs: channels of the images.
@@ -30,29 +30,29 @@ class ToVector(nn.Module):
         super().__init__()
         widths = [inputs, *map_widths(image_size, width), size]
         self.steps = nn.ModuleList()
-        for number, (a, b) in enumerate(pairwise(widths)):
+        for index, (a, b) in enumerate(pairwise(widths)):
             layers: list[nn.Module] = [Conv2d(a, b, 4, stride=2, padding=1, bias=False)]
-            if number > 0:
+            if index > 0:
                 layers.insert(0, nn.LeakyReLU(0.2))
-                if number < len(widths) - 2:
+                if index < len(widths) - 2:
                     layers.append(nn.BatchNorm2d(b))
             self.steps.append(nn.Sequential(*layers))
 
     def forward(self, image: Tensor) -> tuple[Tensor, tuple[Tensor, ...]]:
-        found = [image]
+        features = [image]
         for step in self.steps:
-            found.append(step(found[-1]))
-        return found[-1], tuple(found[1:-1])
+            features.append(step(features[-1]))
+        return features[-1], tuple(features[1:-1])
 
 
 class FromVector(nn.Module):
-    """A vector grows to an image; maps of a :class:`ToVector` can be joined to it on the way.
+    """Upsample a vector to an image, optionally with skip connections from a :class:`ToVector`.
 
     Args:
-        size: numbers of the vector.
-        image_size, width: as of the :class:`ToVector`.
+        size: dimension of the vector.
+        image_size, width: as in the :class:`ToVector`.
         outputs: channels of the image.
-        joined: maps are joined to it.
+        joined: concatenate the encoder's maps as skip connections.
 
     Shapes:
         vector (B, size, 1, 1), maps -> (B, outputs, H, W)
@@ -76,10 +76,10 @@ class FromVector(nn.Module):
 
     def forward(self, vector: Tensor, maps: Sequence[Tensor] = ()) -> Tensor:
         x = vector
-        for number, step in enumerate(self.steps, 1):
+        for index, step in enumerate(self.steps, 1):
             x = step(x)
             if maps:
-                x = torch.cat((x, maps[-number]), dim=1)
+                x = torch.cat((x, maps[-index]), dim=1)
         return self.last(x)
 
 
@@ -89,7 +89,7 @@ def map_widths(image_size: int, width: int) -> list[int]:
     Raises:
         ValueError: the side of the image is not a power of two.
     """
-    count = image_size.bit_length() - 1
-    if image_size != 2**count or count < 2:
+    num_levels = image_size.bit_length() - 1
+    if image_size != 2**num_levels or num_levels < 2:
         raise ValueError(f"image_size={image_size} must be a power of two, and at least 4.")
-    return [width * min(2**i, 8) for i in range(count - 1)]
+    return [width * min(2**i, 8) for i in range(num_levels - 1)]

@@ -13,7 +13,7 @@ from registry.errors import ConfigError
 from registry.io.downloads import MissingWeightsError
 from registry.io.external_weights import read_weights
 
-# widths of the branches: plain; reduced, then 3x3x3 (twice); after pooling
+# widths of the branches: 1x1x1; reduction and 3x3x3 (twice); after pooling
 _BLOCKS = {
     "Mixed_3b": (64, 96, 128, 16, 32, 32),
     "Mixed_3c": (128, 128, 192, 32, 96, 64),
@@ -58,8 +58,8 @@ class I3d(nn.Module):
                 x = _pool(x, _POOLS[name])
             x = self.get_submodule(name)(x)
         x = F.avg_pool3d(x, (min(2, x.shape[2]), 7, 7), stride=1)
-        found: Tensor = self.logits["conv3d"](x).mean(dim=(2, 3, 4))
-        return found
+        logits: Tensor = self.logits["conv3d"](x).mean(dim=(2, 3, 4))
+        return logits
 
 
 class _Unit(nn.Module):
@@ -71,40 +71,47 @@ class _Unit(nn.Module):
         self.bn = nn.BatchNorm3d(out_channels, eps=1e-3)
 
     def forward(self, x: Tensor) -> Tensor:
-        x = _padded(x, self.conv3d.kernel_size, self.conv3d.stride)
+        x = _pad_same(x, self.conv3d.kernel_size, self.conv3d.stride)
         return F.relu(self.bn(self.conv3d(x)))
 
 
 class _Mixed(nn.Module):
-    """Four branches side by side."""
+    """An Inception block of four parallel branches."""
 
     def __init__(
-        self, channels: int, plain: int, few: int, many: int, less: int, more: int, pooled: int
+        self,
+        channels: int,
+        width_1x1: int,
+        reduce_a: int,
+        width_a: int,
+        reduce_b: int,
+        width_b: int,
+        pool_width: int,
     ) -> None:
         super().__init__()
-        self.b0 = _Unit(channels, plain, 1)
-        self.b1a, self.b1b = _Unit(channels, few, 1), _Unit(few, many, 3)
-        self.b2a, self.b2b = _Unit(channels, less, 1), _Unit(less, more, 3)
-        self.b3b = _Unit(channels, pooled, 1)
+        self.b0 = _Unit(channels, width_1x1, 1)
+        self.b1a, self.b1b = _Unit(channels, reduce_a, 1), _Unit(reduce_a, width_a, 3)
+        self.b2a, self.b2b = _Unit(channels, reduce_b, 1), _Unit(reduce_b, width_b, 3)
+        self.b3b = _Unit(channels, pool_width, 1)
 
     def forward(self, x: Tensor) -> Tensor:
-        around = _pool(x, (3, 3, 3), stride=1)
-        branches = self.b0(x), self.b1b(self.b1a(x)), self.b2b(self.b2a(x)), self.b3b(around)
+        pooled = _pool(x, (3, 3, 3), stride=1)
+        branches = self.b0(x), self.b1b(self.b1a(x)), self.b2b(self.b2a(x)), self.b3b(pooled)
         return torch.cat(branches, dim=1)
 
 
 def _pool(x: Tensor, window: tuple[int, ...], stride: int = 2) -> Tensor:
     strides = tuple(min(stride, size) for size in window)
-    return F.max_pool3d(_padded(x, window, strides), window, strides)  # never below 0: after ReLU
+    return F.max_pool3d(_pad_same(x, window, strides), window, strides)  # never below 0: after ReLU
 
 
-def _padded(x: Tensor, window: tuple[int, ...], strides: tuple[int, ...]) -> Tensor:
-    """Pad with zeros as TensorFlow does for "same", the odd one at the end."""
-    sides: list[int] = []
+def _pad_same(x: Tensor, window: tuple[int, ...], strides: tuple[int, ...]) -> Tensor:
+    """Pad with zeros as TensorFlow does for "same", the extra element at the end."""
+    padding: list[int] = []
     for length, size, step in zip(x.shape[:1:-1], window[::-1], strides[::-1]):
-        missing = max(size - (length % step or step), 0)
-        sides += [missing // 2, missing - missing // 2]
-    return F.pad(x, sides)
+        total = max(size - (length % step or step), 0)
+        padding += [total // 2, total - total // 2]
+    return F.pad(x, padding)
 
 
 @cache
@@ -112,7 +119,7 @@ def i3d(weights: str) -> I3d:
     """Return the frozen network, shared by all callers.
 
     Args:
-        weights: ``random``, or a file: that of the metric's docstring.
+        weights: ``random``, or the path of the file named in the metric's docstring.
 
     Raises:
         ConfigError: there is no such file, or it does not fit.

@@ -32,7 +32,7 @@ def lpips_network(trunk: str) -> nn.Module:
     """
     import lpips  # slow to import, and only this metric needs it
 
-    state = None if trunk == "random" else _trunk(trunk)
+    state = None if trunk == "random" else _load_trunk_weights(trunk)
     with warnings.catch_warnings(), torch.random.fork_rng(devices=[]):
         warnings.filterwarnings("ignore", module="torchvision", message=".*deprecated since 0.13")
         # lpips would read its own weights in a way that torch 2.16 refuses
@@ -41,7 +41,7 @@ def lpips_network(trunk: str) -> nn.Module:
         read_weights(Path(lpips.__file__).parent / "weights/v0.1/alex.pth"), strict=False
     )
     if state is None:
-        _fill(network.net)
+        _init_random(network.net)
     else:
         try:
             network.net.load_state_dict(state)
@@ -50,12 +50,12 @@ def lpips_network(trunk: str) -> nn.Module:
     return network.requires_grad_(False).eval()
 
 
-def _trunk(source: str) -> dict[str, Tensor]:
-    state = _download() if source == "torchvision" else _read(Path(source))
+def _load_trunk_weights(source: str) -> dict[str, Tensor]:
+    state = _download() if source == "torchvision" else _read_file(Path(source))
     try:
         return {
-            f"slice{part}.{index}.{name}": state[f"features.{index}.{name}"]
-            for index, part in _CONVS.items()
+            f"slice{slice_index}.{index}.{name}": state[f"features.{index}.{name}"]
+            for index, slice_index in _CONVS.items()
             for name in ("weight", "bias")
         }
     except KeyError as error:
@@ -70,7 +70,7 @@ def _download() -> dict[str, Tensor]:
     return torchvision_state_dict(AlexNet_Weights.IMAGENET1K_V1, "AlexNet", "trunk")
 
 
-def _read(path: Path) -> dict[str, Tensor]:
+def _read_file(path: Path) -> dict[str, Tensor]:
     if not path.is_file():
         raise MissingWeightsError(
             f"no AlexNet weights at '{path}'. Set trunk= to 'torchvision' or the path of a "
@@ -79,7 +79,7 @@ def _read(path: Path) -> dict[str, Tensor]:
     return dict(read_weights(path))
 
 
-def _fill(trunk: nn.Module) -> None:
+def _init_random(trunk: nn.Module) -> None:
     """Draw He-scaled filters from a fixed seed, the same in every run and process."""
     generator = torch.Generator().manual_seed(19)
     for parameter in trunk.parameters():

@@ -17,8 +17,8 @@ from registry.errors import ConfigError
 from registry.io.downloads import MissingWeightsError, torchvision_state_dict
 from registry.io.external_weights import read_weights
 
-SMALLEST = 128  # pixels: RAFT's coarsest correlation map must be at least 2 x 2
-MULTIPLE = 8  # RAFT works on maps of 1/8 of the size
+MIN_SIZE = 128  # pixels: RAFT's coarsest correlation map must be at least 2 x 2
+SIZE_MULTIPLE = 8  # RAFT works on maps of 1/8 of the size
 
 
 class Raft(nn.Module):
@@ -34,7 +34,7 @@ class Raft(nn.Module):
         updates: refinement steps, starting from zero flow.
 
     Shapes:
-        two (B, 3, H, W) in [0, 1] -> (B, 2, H, W), differences (x, y) of contract coordinates
+        two (B, 3, H, W) in [0, 1] -> (B, 2, H, W), displacements (x, y) in normalized coordinates
     Raises:
         ConfigError: weights are unavailable or do not fit.
     """
@@ -45,17 +45,21 @@ class Raft(nn.Module):
         super().__init__()
         self.updates = updates
         self.net = _build(network, weights)
-        for part in list(self.net.modules()):
-            for name, child in part.named_children():
+        for module in list(self.net.modules()):
+            for name, child in module.named_children():
                 if isinstance(child, nn.BatchNorm2d):  # its statistics are weights too
-                    fixed = FrozenBatchNorm2d(child.num_features, child.eps)
-                    fixed.load_state_dict(child.state_dict())
-                    setattr(part, name, fixed)
-        for part in list(self.net.modules()):
-            held = [*part.named_parameters(recurse=False), *part.named_buffers(recurse=False)]
-            for name, value in held:  # buffers outside the state dict: never trained, never saved
-                delattr(part, name)
-                part.register_buffer(name, value.detach(), persistent=False)
+                    frozen = FrozenBatchNorm2d(child.num_features, child.eps)
+                    frozen.load_state_dict(child.state_dict())
+                    setattr(module, name, frozen)
+        for module in list(self.net.modules()):
+            tensors = [
+                *module.named_parameters(recurse=False),
+                *module.named_buffers(recurse=False),
+            ]
+            # buffers outside the state dict: never trained, never saved
+            for name, value in tensors:
+                delattr(module, name)
+                module.register_buffer(name, value.detach(), persistent=False)
 
     def _apply(self, fn: Callable[[Tensor], Tensor], recurse: bool = True) -> Raft:
         # RAFT's internal coordinates are float32: changing the precision would break it
@@ -63,10 +67,12 @@ class Raft(nn.Module):
 
     def forward(self, image: Tensor, other: Tensor) -> Tensor:
         height, width = image.shape[-2:]
-        size = [max(-(-side // MULTIPLE) * MULTIPLE, SMALLEST) for side in (height, width)]
+        size = [
+            max(-(-side // SIZE_MULTIPLE) * SIZE_MULTIPLE, MIN_SIZE) for side in (height, width)
+        ]
         flow = self.net(*(2 * _resize(x.float(), size) - 1 for x in (image, other)), self.updates)
-        found = _resize(to_contract(flow[-1]), [height, width])
-        return found.to(at_least_float32(image).dtype)
+        resized = _resize(to_contract(flow[-1]), [height, width])
+        return resized.to(at_least_float32(image).dtype)
 
 
 def _resize(maps: Tensor, size: list[int]) -> Tensor:
@@ -78,9 +84,9 @@ def _resize(maps: Tensor, size: list[int]) -> Tensor:
 def _build(network: str, weights: str) -> nn.Module:
     from torchvision.models import get_model, get_model_weights, list_models, optical_flow
 
-    known = list_models(optical_flow)
-    if network not in known:
-        raise ConfigError(f"no flow network '{network}'; use one of {', '.join(known)}.")
+    available = list_models(optical_flow)
+    if network not in available:
+        raise ConfigError(f"no flow network '{network}'; use one of {', '.join(available)}.")
     with torch.random.fork_rng(devices=[]):
         torch.manual_seed(19)  # the same random filters in every run and process
         net: nn.Module = get_model(network, weights=None)
@@ -90,7 +96,7 @@ def _build(network: str, weights: str) -> nn.Module:
         net.load_state_dict(torchvision_state_dict(get_model_weights(network)["DEFAULT"], network))
         return net
     try:
-        net.load_state_dict(_read(Path(weights)))
+        net.load_state_dict(_read_file(Path(weights)))
     except RuntimeError as error:
         reason = str(error).splitlines()[1].strip() if "\n" in str(error) else str(error)
         raise ConfigError(
@@ -99,7 +105,7 @@ def _build(network: str, weights: str) -> nn.Module:
     return net
 
 
-def _read(path: Path) -> dict[str, Any]:
+def _read_file(path: Path) -> dict[str, Any]:
     if not path.is_file():
         raise MissingWeightsError(
             f"no RAFT weights at '{path}'. Set weights= to 'torchvision' or the path of a "

@@ -18,21 +18,21 @@ Backbone = Literal["vgg16", "vgg19"]
 Weights = dict[str, tuple[Tensor, Tensor]]
 
 
-def _numbered(*depths: int) -> dict[str, tuple[int, int]]:
-    """Number the layers of blocks with these numbers of convolutions, each ending in a pooling."""
-    found, index = {}, 0
+def _index_layers(*depths: int) -> dict[str, tuple[int, int]]:
+    """Index the convolutions of blocks of the given depths, each block ending in a pooling."""
+    layers, index = {}, 0
     for block, depth in enumerate(depths, start=1):
         for i in range(1, depth + 1):
-            found[f"conv{block}_{i}"] = (index, min(2 ** (block - 1), 8))
+            layers[f"conv{block}_{i}"] = (index, min(2 ** (block - 1), 8))
             index += 2  # convolution, ReLU
         index += 1
-    return found
+    return layers
 
 
 # name -> (torchvision's index in ``features``, multiple of the first width)
 CONVS: dict[Backbone, dict[str, tuple[int, int]]] = {
-    "vgg16": _numbered(2, 2, 3, 3, 3),
-    "vgg19": _numbered(2, 2, 4, 4, 4),
+    "vgg16": _index_layers(2, 2, 3, 3, 3),
+    "vgg19": _index_layers(2, 2, 4, 4, 4),
 }
 
 
@@ -56,25 +56,25 @@ def load_weights(
         ConfigError: the weights are unavailable or do not fit.
     """
     if source == "random":
-        return _random(convs, width, backbone, channels)
+        return _random_weights(convs, width, backbone, channels)
     if width != 64:
         raise ConfigError(
             f"{backbone.upper()} weights have width 64, not {width}; another width needs "
             "weights='random'."
         )
-    found = _read(source, convs, backbone)
-    given = found[convs[0]][0].shape[1] if convs else channels
-    if given != channels:
+    weights = _read_pretrained(source, convs, backbone)
+    expected = weights[convs[0]][0].shape[1] if convs else channels
+    if expected != channels:
         raise ConfigError(
-            f"{source}: the first convolution takes {given} channels, but input_range gives it "
+            f"{source}: the first convolution takes {expected} channels, but input_range gives it "
             f"{channels}. Use input_range='grey' for the colourisation network and only for it."
         )
-    return found
+    return weights
 
 
-def _read(source: Path | str, convs: Sequence[str], backbone: Backbone) -> Weights:
+def _read_pretrained(source: Path | str, convs: Sequence[str], backbone: Backbone) -> Weights:
     if source == "torchvision":
-        return _by_index(_download(backbone), convs, "torchvision", backbone)
+        return _from_state_dict(_download(backbone), convs, "torchvision", backbone)
     assert isinstance(source, Path)
     if not source.is_file():
         raise MissingWeightsError(
@@ -84,7 +84,7 @@ def _read(source: Path | str, convs: Sequence[str], backbone: Backbone) -> Weigh
         )
     if source.suffix == ".mat":
         return _from_matconvnet(source, convs)
-    return _by_index(read_weights(source), convs, str(source), backbone)
+    return _from_state_dict(read_weights(source), convs, str(source), backbone)
 
 
 def _download(backbone: Backbone) -> dict[str, Tensor]:
@@ -94,47 +94,47 @@ def _download(backbone: Backbone) -> dict[str, Tensor]:
     return torchvision_state_dict(weights, backbone.upper())
 
 
-def _by_index(
-    state: dict[str, Tensor], convs: Sequence[str], where: str, backbone: Backbone
+def _from_state_dict(
+    state: dict[str, Tensor], convs: Sequence[str], source: str, backbone: Backbone
 ) -> Weights:
-    found = {}
+    weights = {}
     for name in convs:
         index, _ = CONVS[backbone][name]
         try:
-            found[name] = (state[f"features.{index}.weight"], state[f"features.{index}.bias"])
+            weights[name] = (state[f"features.{index}.weight"], state[f"features.{index}.bias"])
         except KeyError as error:
             raise ConfigError(
-                f"{where}: not {backbone.upper()} weights with torchvision's names: no {error}."
+                f"{source}: not {backbone.upper()} weights with torchvision's names: no {error}."
             ) from error
-    return found
+    return weights
 
 
 def _from_matconvnet(path: Path, convs: Sequence[str]) -> Weights:
     from scipy.io import loadmat
 
     layers = loadmat(path, squeeze_me=True, struct_as_record=False)["layers"]
-    found = {}
+    weights = {}
     for layer in layers:
         if layer.name in convs:
             kernel, bias = layer.weights
             # MatConvNet stores (height, width, in, out)
-            found[layer.name] = (
+            weights[layer.name] = (
                 torch.from_numpy(np.ascontiguousarray(kernel.transpose(3, 2, 0, 1), np.float32)),
                 torch.from_numpy(np.ascontiguousarray(bias.reshape(-1), np.float32)),
             )
-    missing = [name for name in convs if name not in found]
+    missing = [name for name in convs if name not in weights]
     if missing:
         raise ConfigError(f"{path}: not a MatConvNet VGG: no layer {missing[0]}.")
-    return found
+    return weights
 
 
-def _random(convs: Sequence[str], width: int, backbone: Backbone, channels: int) -> Weights:
+def _random_weights(convs: Sequence[str], width: int, backbone: Backbone, channels: int) -> Weights:
     """Return He-scaled filters from a fixed seed, the same in every run and process."""
     generator = torch.Generator().manual_seed(19)
-    found, inputs = {}, channels
+    weights, inputs = {}, channels
     for name in convs:
         outputs = CONVS[backbone][name][1] * width
         kernel = torch.randn(outputs, inputs, 3, 3, generator=generator) * (2 / (9 * inputs)) ** 0.5
-        found[name] = (kernel, torch.zeros(outputs))
+        weights[name] = (kernel, torch.zeros(outputs))
         inputs = outputs
-    return found
+    return weights

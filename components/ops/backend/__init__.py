@@ -1,1 +1,1 @@
-"""Faster implementations for particular hardware, and what selects them."""
+"""Faster implementations for particular hardware, and their dispatch."""

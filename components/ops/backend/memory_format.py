@@ -1,4 +1,4 @@
-"""The order of maps in memory. Networks run with channels last; some operations lose that."""
+"""Memory format of feature maps: networks use channels_last, which some operations lose."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from components.ops.backend.tracing import is_traced
 
 
 def match_memory_format(x: Tensor, like: Tensor) -> Tensor:
-    """Return maps (B, C, H, W) with channels last if ``like``, maps or kernels, has them so.
+    """Return ``x`` (B, C, H, W) in channels_last if ``like``, maps or kernels, is in that format.
 
-    A sum or a concatenation with maps of the other order would pass that on, and each later
+    A sum or a concatenation with maps of the other format would propagate it, and each later
     convolution would copy its input.
     """
     if is_traced() or like.is_contiguous() or like.stride(1) != 1:

@@ -9,15 +9,15 @@ from torch import Tensor
 
 
 class Sparse:
-    """A matrix (m, n) of scipy's, for products without a gradient.
+    """A SciPy sparse matrix (m, n), for products without a gradient.
 
-    Torch's bags of embeddings compute them: that is faster than copying the rows together for
-    dense products with a matrix that is this small.
+    They are computed by ``torch.embedding_bag``, which for such small matrices is faster than
+    gathering the rows for a dense product.
     """
 
     def __init__(self, matrix: Any, dtype: torch.dtype) -> None:
         self.shape: tuple[int, int] = matrix.shape
-        self.bags = [_bags(each.tocsr(), dtype) for each in (matrix, matrix.T)]
+        self.bags = [_embedding_bag_args(operand.tocsr(), dtype) for operand in (matrix, matrix.T)]
 
     def __call__(self, rows: Tensor, transposed: bool = False) -> Tensor:
         """Return the product with contiguous values, taken as n rows; if ``transposed``, as m.
@@ -29,7 +29,7 @@ class Sparse:
         return torch.embedding_bag(table, *self.bags[transposed])[0]
 
 
-def _bags(matrix: Any, dtype: torch.dtype) -> tuple[Any, ...]:
+def _embedding_bag_args(matrix: Any, dtype: torch.dtype) -> tuple[Any, ...]:
     """Return the arguments of ``torch.embedding_bag`` for weighted sums."""
     matrix.eliminate_zeros()
     index, starts = torch.tensor(matrix.indices), torch.tensor(matrix.indptr)
@@ -37,11 +37,11 @@ def _bags(matrix: Any, dtype: torch.dtype) -> tuple[Any, ...]:
 
 
 def block_matrix(matrices: Any, inputs: int) -> Any:
-    """Return scipy's matrix that applies each of several small ones to each of several inputs.
+    """Return a sparse matrix that applies each of P small matrices to each of the inputs.
 
     Shapes:
         matrices (P, m, n) -> (P * inputs * m, inputs * n)
     """
     from scipy import sparse
 
-    return sparse.vstack([sparse.kron(sparse.eye(inputs), each, "csr") for each in matrices])
+    return sparse.vstack([sparse.kron(sparse.eye(inputs), block, "csr") for block in matrices])

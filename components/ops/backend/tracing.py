@@ -1,4 +1,4 @@
-"""Whether operations are run or recorded."""
+"""Detect tracing by torch.compile, TorchScript or an exporter."""
 
 from __future__ import annotations
 
@@ -6,5 +6,5 @@ import torch
 
 
 def is_traced() -> bool:
-    """Return whether a compiler or an exporter is recording; they need plain formulas."""
+    """Return whether a compiler or an exporter is tracing; they need the reference operations."""
     return torch.compiler.is_compiling() or torch.jit.is_tracing()  # type: ignore[attr-defined]

@@ -1,4 +1,4 @@
-"""Reducing images without aliasing."""
+"""Downsampling images without aliasing."""
 
 from __future__ import annotations
 
@@ -21,15 +21,17 @@ def antialias_downsample(image: Tensor, factor: int) -> Tensor:
     if factor == 1:
         return image
     sigma = (factor - 1) / 2
-    reach = round(4 * sigma)
+    radius = round(4 * sigma)
     image = at_least_float32(image)
-    offsets = reach * axis(2 * reach + 1, "corners", image)
+    offsets = radius * axis(2 * radius + 1, "corners", image)
     kernel = torch.exp(-offsets.square() / (2 * sigma**2))
     kernel = kernel / kernel.sum()
     # one axis after the other, only at kept pixels; not in bfloat16, whose eight bits are too few
     # for a target
     with torch.autocast(image.device.type, enabled=False):
-        single = image.flatten(0, 1)[:, None]
-        rows = F.conv2d(single, kernel[None, None, :, None], stride=(factor, 1), padding=(reach, 0))
-        both = F.conv2d(rows, kernel[None, None, None], stride=(1, factor), padding=(0, reach))
-    return both[:, 0].unflatten(0, image.shape[:2])
+        channels = image.flatten(0, 1)[:, None]
+        rows = F.conv2d(
+            channels, kernel[None, None, :, None], stride=(factor, 1), padding=(radius, 0)
+        )
+        blurred = F.conv2d(rows, kernel[None, None, None], stride=(1, factor), padding=(0, radius))
+    return blurred[:, 0].unflatten(0, image.shape[:2])

@@ -1,4 +1,4 @@
-"""How close one image is to another; images in [0, 1]."""
+"""Image quality measures (PSNR, SSIM) for images in [0, 1]."""
 
 from __future__ import annotations
 
@@ -47,12 +47,13 @@ def ssim_terms(x: Tensor, y: Tensor) -> tuple[Tensor, Tensor]:
     Range:
         (0, 1], [-1, 1]
     """
-    x1, y1, xx, yy, xy = gaussian_blur(torch.cat((x, y, x * x, y * y, x * y), dim=1), 1.5).chunk(
-        5, dim=1
-    )
+    local_moments = gaussian_blur(torch.cat((x, y, x * x, y * y, x * y), dim=1), 1.5)
+    mean_x, mean_y, xx, yy, xy = local_moments.chunk(5, dim=1)
     c1, c2 = 0.01**2, 0.03**2
-    luminance = (2 * x1 * y1 + c1) / (x1 * x1 + y1 * y1 + c1)
-    structure = (2 * (xy - x1 * y1) + c2) / (xx - x1 * x1 + yy - y1 * y1 + c2)
+    luminance = (2 * mean_x * mean_y + c1) / (mean_x * mean_x + mean_y * mean_y + c1)
+    structure = (2 * (xy - mean_x * mean_y) + c2) / (
+        xx - mean_x * mean_x + yy - mean_y * mean_y + c2
+    )
     return luminance, structure
 
 

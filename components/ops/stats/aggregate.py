@@ -22,8 +22,8 @@ def split_frame_number(name: str) -> tuple[str, int] | None:
 
     Frames with the same first part follow each other in time. They may be files, such as 0012.jpg.
     """
-    number = re.search(r"\d+(?=(\.[A-Za-z]+)?$)", name)
-    return (name[: number.start()], int(number[0])) if number else None
+    match = re.search(r"\d+(?=(\.[A-Za-z]+)?$)", name)
+    return (name[: match.start()], int(match[0])) if match else None
 
 
 def aggregate_frames(
@@ -40,37 +40,37 @@ def aggregate_frames(
     Raises:
         ValueError: no frame has a score, or clips and activities do not match.
     """
-    known = np.isfinite(scores)
-    if not known.any():
+    valid = np.isfinite(scores)
+    if not valid.any():
         raise ValueError(
             "no frame has an annotated keypoint and a distance to normalise its error by; annotate "
             "some, or correct the data."
         )
-    row = summarize(scores[known], [name for name, keep in zip(names, known) if keep], activities)
-    if not known.all():
-        row["extra"]["frames left out"] = float((~known).sum())
+    row = summarize(scores[valid], [name for name, keep in zip(names, valid) if keep], activities)
+    if not valid.all():
+        row["extra"]["frames left out"] = float((~valid).sum())
     return row
 
 
 def aggregate_steps(
-    scores: Sequence[NDArray[Any]], names: Sequence[str], seen: int | None
+    scores: Sequence[NDArray[Any]], names: Sequence[str], context: int | None
 ) -> dict[str, Any]:
-    """Return the same for images, or for predicted frames, with a figure per time step.
+    """Like `aggregate_frames`, for images or predicted frames, with a mean per time step.
 
     Args:
         scores: (B, T) of each batch; infinite ones are left out, and some must be finite.
         names: ``<clip>/<frame>`` of each item.
-        seen: number of frames before the predicted ones, which are numbered from ``seen`` + 1;
-            None for images.
+        context: number of frames before the predicted ones, which are numbered from ``context`` +
+            1; None for images.
     """
     table = np.concatenate(scores).astype(np.float64)
     keep = ~np.isinf(table)  # NaN is kept, so that it shows in the result
     row = summarize(table[keep], np.repeat(names, table.shape[1])[keep.ravel()].tolist())
-    if seen is not None:
+    if context is not None:
         for time, column in enumerate(table.T):
             finite = column[~np.isinf(column)]
             if len(finite):
-                row["extra"][f"frame {seen + 1 + time}"] = float(finite.mean())
+                row["extra"][f"frame {context + 1 + time}"] = float(finite.mean())
     return row
 
 
@@ -82,7 +82,7 @@ def summarize(
     With activities, also ``activities``, the mean of each; the value is then the mean of these.
     """
     clips = np.array([clip_name(name) for name in names])
-    groups = _activity_of(clips, activities)
+    groups = _assign_activities(clips, activities)
     means = np.bincount(groups, scores) / np.bincount(groups)
     row = {
         "value": float(means.mean()),
@@ -93,40 +93,42 @@ def summarize(
     return row | ({"activities": dict(zip(activities, means.tolist()))} if activities else {})
 
 
-def _activity_of(clips: NDArray[np.str_], activities: Sequence[str]) -> NDArray[np.int64]:
-    """Return the activity number of each frame; all 0 without activities."""
+def _assign_activities(clips: NDArray[np.str_], activities: Sequence[str]) -> NDArray[np.int64]:
+    """Return the activity index of each frame; all 0 without activities."""
     if not activities:
         return np.zeros(len(clips), np.int64)
-    starts = np.array([clip.rpartition("/")[2].lower() for clip in clips])
+    clip_names = np.array([clip.rpartition("/")[2].lower() for clip in clips])
     groups = np.full(len(clips), -1)
-    for number, activity in enumerate(activities):
-        chosen = np.char.startswith(starts, activity)
-        if not chosen.any():
+    for index, activity in enumerate(activities):
+        matches = np.char.startswith(clip_names, activity)
+        if not matches.any():
             raise ValueError(
                 f"no clip is named '{activity}...', so the mean over activities would not match "
                 f"the paper's; clips are named like '{clips[0]}'. Correct activities= or add data."
             )
-        groups[chosen] = number
+        groups[matches] = index
     if (groups < 0).any():
-        other = clips[int(np.argmax(groups < 0))]
-        raise ValueError(f"clip '{other}' belongs to none of the activities; correct activities=.")
+        unmatched = clips[int(np.argmax(groups < 0))]
+        raise ValueError(
+            f"clip '{unmatched}' belongs to none of the activities; correct activities=."
+        )
     return groups
 
 
 def _bootstrap(
-    scores: Array, clips: NDArray[np.str_], groups: NDArray[np.int64], rounds: int = 1000
+    scores: Array, clips: NDArray[np.str_], groups: NDArray[np.int64], num_resamples: int = 1000
 ) -> list[float]:
     """Resample whole clips within their activity: frames of a clip are not independent."""
     clip = np.unique(clips, return_inverse=True)[1]
     if not clip.any():  # one clip
         clip = np.arange(len(scores))
     sums, counts = np.bincount(clip, scores), np.bincount(clip)
-    group_of = np.zeros(len(sums), int)
-    group_of[clip] = groups
+    clip_groups = np.zeros(len(sums), int)
+    clip_groups[clip] = groups
     rng = np.random.default_rng(0)
     means = []
-    for group in np.unique(group_of):
-        own = np.flatnonzero(group_of == group)
-        draw = own[rng.integers(len(own), size=(rounds, len(own)))]
-        means.append(sums[draw].sum(axis=1) / counts[draw].sum(axis=1))
+    for group in np.unique(clip_groups):
+        members = np.flatnonzero(clip_groups == group)
+        resampled = members[rng.integers(len(members), size=(num_resamples, len(members)))]
+        means.append(sums[resampled].sum(axis=1) / counts[resampled].sum(axis=1))
     return [float(v) for v in np.quantile(np.mean(means, axis=0), (0.025, 0.975))]

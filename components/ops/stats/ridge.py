@@ -1,4 +1,4 @@
-"""Ridge regression with the penalty chosen by cross-validation, and gaps in annotation."""
+"""Ridge regression with a cross-validated penalty, for partly annotated keypoints."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ from components.ops.stats.aggregate import clip_name
 Array = NDArray[Any]
 
 PENALTIES = 10.0 ** np.arange(-6, 4.01, 1 / 3)  # times the mean row's sum of squares
-CLEARLY = 1.5  # ratio of squared errors
-PARTS = 5  # minimum number of groups left out in turn when choosing a penalty
-TOGETHER = 100  # maximum frames of a group
-ROUNDS = 100  # of exchanging labels; a few are enough
+MAX_ERROR_RATIO = 1.5  # the equivariant fit is used below this multiple of the linear fit's error
+MIN_FOLDS = 5  # cross-validation groups when choosing a penalty
+MAX_GROUP_FRAMES = 100  # frames of one cross-validation group
+MAX_SWAP_ROUNDS = 100  # iterations of `fix_swapped_labels`; a few are enough
 
 
 def fit_by_visibility(truth: Array, count: int, predict: Callable[[Array, Array], Array]) -> Array:
@@ -33,155 +33,167 @@ def fit_by_visibility(truth: Array, count: int, predict: Callable[[Array, Array]
     Returns:
         (N, J, 2); NaN for keypoints that are never annotated.
     """
-    known = np.isfinite(truth).all(axis=-1)
-    found = np.full((count, *truth.shape[1:]), np.nan)
-    patterns, pattern_of = np.unique(known.T, axis=0, return_inverse=True)
-    for number, rows in enumerate(patterns):
-        own = np.flatnonzero(pattern_of.reshape(-1) == number)
+    annotated = np.isfinite(truth).all(axis=-1)
+    predictions = np.full((count, *truth.shape[1:]), np.nan)
+    patterns, pattern_index = np.unique(annotated.T, axis=0, return_inverse=True)
+    for index, rows in enumerate(patterns):
+        keypoints = np.flatnonzero(pattern_index.reshape(-1) == index)
         if rows.any():
-            wanted = truth[rows][:, own].reshape(rows.sum(), -1)
-            found[:, own] = predict(rows, wanted).reshape(count, len(own), 2)
-    return found
+            targets = truth[rows][:, keypoints].reshape(rows.sum(), -1)
+            predictions[:, keypoints] = predict(rows, targets).reshape(count, len(keypoints), 2)
+    return predictions
 
 
 def cross_validation_groups(names: Sequence[str]) -> Array:
-    """Return group numbers (F,): `ridge` leaves out neighbouring frames of a clip together.
+    """Return group indices (F,): `ridge` holds out neighbouring frames of a clip together.
 
-    A group has at most a fifth of the frames, and at most 100. Frame by frame, the next one of an
-    animal that rests would say what the one left out is, and any penalty would look good.
+    A group has at most a fifth of the frames, and at most 100. If single frames were held out, the
+    neighbouring frames of a resting animal would leak their labels, and any penalty would look
+    good.
 
     Args:
         names: ``<clip>/<frame>`` of each frame, in the order of time within a clip.
     """
-    size = min(TOGETHER, -(-len(names) // PARTS))
-    places: dict[str, int] = defaultdict(int)
+    size = min(MAX_GROUP_FRAMES, -(-len(names) // MIN_FOLDS))
+    frames_seen: dict[str, int] = defaultdict(int)
     groups: dict[tuple[str, int], int] = {}
-    found = []
+    group_ids = []
     for clip in map(clip_name, names):
-        part = places[clip] // size
-        places[clip] += 1
-        found.append(groups.setdefault((clip, part), len(groups)))
-    return np.array(found)
+        chunk = frames_seen[clip] // size
+        frames_seen[clip] += 1
+        group_ids.append(groups.setdefault((clip, chunk), len(groups)))
+    return np.array(group_ids)
 
 
 def fix_swapped_labels(x: Array, truth: Array, order: Sequence[int]) -> tuple[Array, Array]:
-    """Exchange left and right of the labels that a linear map then fits better; find outliers.
+    """Swap left and right labels where that improves a linear fit, and find outliers.
 
     The map is fitted again until at most ten frames change. Frames are outliers if their mean
     distance to the last fit is more than three standard deviations above that of all. The official
     code of AutoLink does the same.
 
     Args:
-        x: (F, P), what the map is fitted on, by least squares.
+        x: (F, P), the features of the least-squares fit.
         truth: (F, J, 2), every keypoint known.
         order: of the keypoints with left and right exchanged.
 
     Returns:
-        The labels (F, J, 2), and which frames are no outliers (F,).
+        The labels (F, J, 2), and the inlier mask (F,).
     """
     truth = truth.copy()
-    for _ in range(ROUNDS):
+    for _ in range(MAX_SWAP_ROUNDS):
         weights = np.linalg.lstsq(x, truth.reshape(len(x), -1), rcond=1e-6)[0]
-        missed, other = (
+        error, swapped_error = (
             np.linalg.norm((x @ weights).reshape(truth.shape) - labels, axis=-1).mean(axis=1)
             for labels in (truth, truth[:, order])
         )
-        better = other < missed
-        truth[better] = truth[better][:, order]
-        if better.sum() <= 10:
+        swap = swapped_error < error
+        truth[swap] = truth[swap][:, order]
+        if swap.sum() <= 10:
             break
-    missed = np.minimum(missed, other)
-    return truth, missed <= missed.mean() + 3 * missed.std()
+    error = np.minimum(error, swapped_error)
+    return truth, error <= error.mean() + 3 * error.std()
 
 
-def ridge_on_points(x: Array, y: Array, tested: Array, groups: Array) -> Array:
-    """Predict keypoints from landmarks by `ridge`, or by one that turns and moves with them.
+def ridge_on_points(x: Array, y: Array, x_test: Array, groups: Array) -> Array:
+    """Predict keypoints from landmarks by `ridge` or its rotation-equivariant variant.
 
-    The second one sums complex multiples of the landmarks, relative to their mean, so what it
-    learned from an animal that looks to the left holds for any direction and place. It is used
-    unless the plain one clearly better predicts groups left out of the fit, which say little about
-    directions that no fitted row has.
+    The variant sums complex multiples of the centred landmarks, so a fit on an animal that faces
+    left holds for any orientation and position. It is used unless the linear fit is clearly better
+    on held-out groups, because these say little about orientations missing from the training rows.
 
-    Shapes: x (F, K, 2), y (F, 2 J), tested (N, K, 2), groups (F,) numbers; returns (N, 2 J).
+    Shapes: x (F, K, 2), y (F, 2 J), x_test (N, K, 2), groups (F,) indices; returns (N, 2 J).
     """
-    given = (x, y, tested, groups)
-    return _on_points(*((part.tobytes(), part.dtype.str, part.shape) for part in given))
+    arrays = (x, y, x_test, groups)
+    return _cached_ridge_on_points(
+        *((array.tobytes(), array.dtype.str, array.shape) for array in arrays)
+    )
 
 
-@lru_cache(maxsize=32)  # all protocols of an evaluation ask for the same
-def _on_points(*given: tuple[bytes, str, tuple[int, ...]]) -> Array:
-    x, y, tested, groups = (np.frombuffer(data, kind).reshape(shape) for data, kind, shape in given)
-    plain, error = _ridge(x.reshape(len(x), -1), y, tested.reshape(len(tested), -1), groups)
-    x, tested, wanted = (part.reshape(len(part), -1, 2) @ (1, 1j) for part in (x, tested, y))
-    here, there = x.mean(axis=1, keepdims=True), tested.mean(axis=1, keepdims=True)
-    turning, other = _ridge(x - here, wanted - here, tested - there, groups)
-    turning = np.ascontiguousarray(turning + there).view(float)
-    return turning if other < CLEARLY * error else plain
+@lru_cache(maxsize=32)  # all protocols of an evaluation request the same fit
+def _cached_ridge_on_points(*arrays: tuple[bytes, str, tuple[int, ...]]) -> Array:
+    x, y, x_test, groups = (
+        np.frombuffer(data, dtype).reshape(shape) for data, dtype, shape in arrays
+    )
+    linear, linear_error = _ridge(x.reshape(len(x), -1), y, x_test.reshape(len(x_test), -1), groups)
+    x, x_test, targets = (array.reshape(len(array), -1, 2) @ (1, 1j) for array in (x, x_test, y))
+    centroid, test_centroid = x.mean(axis=1, keepdims=True), x_test.mean(axis=1, keepdims=True)
+    equivariant, equivariant_error = _ridge(
+        x - centroid, targets - centroid, x_test - test_centroid, groups
+    )
+    equivariant = np.ascontiguousarray(equivariant + test_centroid).view(float)
+    return equivariant if equivariant_error < MAX_ERROR_RATIO * linear_error else linear
 
 
-def ridge(x: Array, y: Array, tested: Array, groups: Array) -> Array:
+def ridge(x: Array, y: Array, x_test: Array, groups: Array) -> Array:
     """Predict other rows by ridge regression with an unpenalised intercept.
 
-    The one of `PENALTIES` is used that best predicts each group of rows when it is left out of the
-    fit. This needs no second fit: (I - H)^-1 (y - H y) is the error on the group left out. With one
-    group no penalty can be chosen, and the mean is predicted.
+    The penalty is the one in `PENALTIES` with the smallest leave-one-group-out error. That needs no
+    refitting: (I - H)^-1 (y - H y) is the error on the held-out group. With one group no penalty
+    can be chosen, and the mean is predicted.
 
-    Shapes: x (F, P), y (F, Q), tested (N, P), groups (F,) numbers; returns (N, Q).
+    Shapes: x (F, P), y (F, Q), x_test (N, P), groups (F,) indices; returns (N, Q).
     """
-    return _ridge(x, y, tested, groups)[0]
+    return _ridge(x, y, x_test, groups)[0]
 
 
-def _ridge(x: Array, y: Array, tested: Array, groups: Array) -> tuple[Array, float]:
-    """Return what `ridge` does, and the squared error of groups left out of the fit.
+def _ridge(x: Array, y: Array, x_test: Array, groups: Array) -> tuple[Array, float]:
+    """Return the predictions of `ridge` and their leave-one-group-out squared error.
 
-    Complex rows have no intercept, and half the penalty: this is what real rows would get if each
-    were there in four directions, a quarter turn apart.
+    Complex rows have no intercept, and half the penalty: this equals a real fit with each row
+    repeated at four rotations of 90 degrees.
     """
-    turns = np.iscomplexobj(x)
-    centre, mean = (0.0, np.zeros(y.shape[1])) if turns else (x.mean(axis=0), y.mean(axis=0))
-    x, y, tested = x - centre, y - mean, tested - centre
+    is_complex = np.iscomplexobj(x)
+    centre, mean = (0.0, np.zeros(y.shape[1])) if is_complex else (x.mean(axis=0), y.mean(axis=0))
+    x, y, x_test = x - centre, y - mean, x_test - centre
     wide, adjoint = x.shape[0] <= x.shape[1], x.conj().T
-    squares, vectors = np.linalg.eigh(x @ adjoint if wide else adjoint @ x)  # the smaller one
-    keep = squares > 1e-10 * squares.max()
-    numbers, sizes = np.unique(groups, return_counts=True)
-    if not keep.any() or len(numbers) == 1:  # no predictors, or no way to choose the penalty
-        return np.broadcast_to(mean, (len(tested), y.shape[1])), float("inf")
-    squares, vectors = squares[keep], vectors[:, keep]
-    singular = np.sqrt(squares)
+    eigenvalues, vectors = np.linalg.eigh(x @ adjoint if wide else adjoint @ x)  # the smaller one
+    keep = eigenvalues > 1e-10 * eigenvalues.max()
+    group_ids, sizes = np.unique(groups, return_counts=True)
+    if not keep.any() or len(group_ids) == 1:  # no predictors, or no way to choose the penalty
+        return np.broadcast_to(mean, (len(x_test), y.shape[1])), float("inf")
+    eigenvalues, vectors = eigenvalues[keep], vectors[:, keep]
+    singular = np.sqrt(eigenvalues)
     left = vectors if wide else x @ vectors / singular  # x = left * singular @ right.conj().T
     right = adjoint @ left / singular if wide else vectors
     projected = left.conj().T @ y
 
-    intercept = 0.0 if turns else len(x) ** -0.5
+    intercept = 0.0 if is_complex else len(x) ** -0.5
     basis = np.column_stack([left, np.full(len(x), intercept)])
     projected = np.vstack([projected, np.zeros(y.shape[1])])
-    members = []  # groups of equal size together
+    batches = []  # groups of equal size together
     for size in np.unique(sizes):
-        rows = np.stack([np.flatnonzero(groups == number) for number in numbers[sizes == size]])
-        own, wanted = basis[rows], y[rows]
-        across, products = own.conj().swapaxes(1, 2), None
+        rows = np.stack(
+            [np.flatnonzero(groups == group_id) for group_id in group_ids[sizes == size]]
+        )
+        group_basis, targets = basis[rows], y[rows]
+        group_adjoint, products = group_basis.conj().swapaxes(1, 2), None
         if basis.shape[1] < size:
-            products = across @ own, across @ wanted
-        members.append((own, wanted, products))
+            products = group_adjoint @ group_basis, group_adjoint @ targets
+        batches.append((group_basis, targets, products))
 
-    def left_out(shrinkage: Array) -> float:
-        """Return the squared error of groups left out of the fit: (I - H)^-1 residual."""
+    def held_out_error(shrinkage: Array) -> float:
+        """Return the squared error of held-out groups: (I - H)^-1 residual."""
         root, fitted, total = np.sqrt(shrinkage)[:, None], shrinkage[:, None] * projected, 0.0
-        for own, wanted, products in members:
+        for group_basis, targets, products in batches:
             if products is None:
-                hat = own * shrinkage @ own.conj().swapaxes(1, 2)
-                missed = np.linalg.solve(np.eye(len(hat[0])) - hat, wanted - own @ fitted)
+                hat = group_basis * shrinkage @ group_basis.conj().swapaxes(1, 2)
+                residual = np.linalg.solve(
+                    np.eye(len(hat[0])) - hat, targets - group_basis @ fitted
+                )
             else:  # by Woodbury, to invert the smaller matrix
-                gram, crossed = products
+                gram, cross_product = products
                 inner = np.eye(len(root)) - root * gram * root.T
-                change = np.linalg.solve(inner, root * (crossed - gram @ fitted))
-                missed = wanted - own @ (fitted - root * change)
-            total += float((np.abs(missed) ** 2).sum())
+                change = np.linalg.solve(inner, root * (cross_product - gram @ fitted))
+                residual = targets - group_basis @ (fitted - root * change)
+            total += float((np.abs(residual) ** 2).sum())
         return total
 
-    penalties = PENALTIES * squares.sum() / len(x) / (2 if turns else 1)
-    tried = [np.append(squares / (squares + penalty), 1.0) for penalty in penalties]
-    errors = [left_out(shrinkage) for shrinkage in tried]
-    shrinkage = tried[int(np.argmin(errors))]
-    found: Array = mean + tested @ right @ ((shrinkage[:-1] / singular)[:, None] * projected[:-1])
-    return found, min(errors)
+    penalties = PENALTIES * eigenvalues.sum() / len(x) / (2 if is_complex else 1)
+    shrinkages = [np.append(eigenvalues / (eigenvalues + penalty), 1.0) for penalty in penalties]
+    errors = [held_out_error(shrinkage) for shrinkage in shrinkages]
+    shrinkage = shrinkages[int(np.argmin(errors))]
+    predictions: Array = mean + x_test @ right @ (
+        (shrinkage[:-1] / singular)[:, None] * projected[:-1]
+    )
+    return predictions, min(errors)
