@@ -135,7 +135,7 @@ def animate(
 
 
 def check_paths(out: Path, *inputs: Path) -> None:
-    """Check the paths before anything is loaded; an input is never overwritten."""
+    """Check the paths before the model is loaded; an input is never overwritten."""
     if out.suffix.lower() not in (".mp4", ".gif"):
         raise ValueError(f"--out '{out}' must end in .mp4 or .gif.")
     for path in inputs:

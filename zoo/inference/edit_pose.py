@@ -191,7 +191,7 @@ def swap(ref: str | Path, images: Sequence[str | Path], out: str | Path) -> int:
         image = editor.restore_aspect_ratio(image, number).repeat(scale, 0).repeat(scale, 1)
         height, width = image.shape[:2]
         top, left = (cell_height - height) // 2, (cell_width - width) // 2
-        cell = blank.copy()
+        cell: Frame = blank.copy()
         cell[top : top + height, left : left + width] = image
         return cell
 

@@ -95,7 +95,7 @@ def _write_json_list(file: TextIO, items: Iterable[Any]) -> None:
 
 def _iter_coco_annotations(tracks: Tracks) -> Iterator[dict[str, Any]]:
     """Yield an annotation for each individual that has a point in a frame."""
-    present = np.isfinite(tracks.xy).all(axis=-1)
+    present = np.asarray(np.isfinite(tracks.xy).all(axis=-1))
     for number, (t, individual) in enumerate(np.argwhere(present.any(axis=-1)), 1):
         xy, has_point = tracks.xy[t, individual], present[t, individual]
         box = [*xy[has_point].min(axis=0).tolist(), *np.ptp(xy[has_point], axis=0).tolist()]
@@ -257,7 +257,7 @@ def _write_sleap_analysis(path: Path, tracks: Tracks) -> None:
     sleap_io.save_analysis_h5(_sleap_template(tracks, open_video=False), str(path))
     points = _stack_scores(tracks)
     present = np.isfinite(points[..., 0]).any(axis=-1)
-    arrays = {
+    arrays: dict[str, Any] = {
         "tracks": points[..., :2],
         "point_scores": points[..., 2],
         "track_occupancy": present.astype(np.uint8),
