@@ -269,7 +269,10 @@ def test_convert_installs_the_authors_checkpoint(command, monkeypatch, tmp_path)
 def test_a_keypointgan_folder_is_the_model_and_a_file_its_regressor(tmp_path):
     (tmp_path / "580000_net_regressor.pth").touch()
     for path, name in (("", "h36m"), ("580000_net_regressor.pth", "h36m-regressor")):
-        assert convert._config("keypointgan", None, tmp_path / path)[0] == f"keypointgan-{name}"
+        assert (
+            convert._resolve_config("keypointgan", None, tmp_path / path)[0]
+            == f"keypointgan-{name}"
+        )
 
 
 NAMESPACE_SCRIPT = f"""
