@@ -17,7 +17,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(folder: str | None, fix: bool) -> CommandResult:
     """Run the command."""
-    from zoo.models.locate import doctor
+    from zoo.models.doctor import doctor
 
     findings = doctor(folder, fix=fix)
     remaining = doctor(folder) if fix and findings else findings

@@ -19,7 +19,7 @@ from zoo.formatting import format_number, to_json
 from zoo.models.model_card import ORIGINS
 
 if TYPE_CHECKING:
-    from zoo.models.locate import ModelInfo
+    from zoo.models.info import ModelInfo
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -30,7 +30,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(ref: str, namespace: str | None = None) -> CommandResult:
     """Run the command."""
-    from zoo.models.locate import info
+    from zoo.models.info import info
     from zoo.package.schema import read_json
 
     details = info(ref, namespace=namespace)

@@ -91,7 +91,7 @@ def run(
     from registry.config.loader import load_config
     from registry.runtime.device import use_device
     from zoo.hub.repository import push
-    from zoo.models.locate import info
+    from zoo.models.info import info
     from zoo.models.package_run import package_run
     from zoo.package.reader import open_package
 

@@ -40,7 +40,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 def run(ref: str, dry_run: bool, uninstall: bool = False, **options: Any) -> CommandResult:
     """Run the command."""
     from zoo.models import installed
-    from zoo.models.locate import pull
+    from zoo.models.pull import pull
 
     if uninstall:
         if options.get("dest") or options.get("revision"):

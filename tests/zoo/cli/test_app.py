@@ -296,7 +296,7 @@ def test_doctor(ask, monkeypatch):
             state.pop("rest", None)
         return found
 
-    monkeypatch.setattr("zoo.models.locate.doctor", doctor)
+    monkeypatch.setattr("zoo.models.doctor.doctor", doctor)
     assert ask("doctor") == (1, "x: damaged\nleft over: y\n", "")
     code, out, _ = ask("doctor", "--fix", "--json")
     assert (code, json.loads(out)) == (
