@@ -47,7 +47,7 @@ from zoo.models.listing import names as names  # noqa: E402
 
 if TYPE_CHECKING:
     from zoo.fewshot.fit import fit as fit
-    from zoo.hub.repository import push as push
+    from zoo.hub.upload import push as push
     from zoo.inference.predict import predict as predict
     from zoo.models.architecture import architectures as architectures
     from zoo.models.doctor import doctor as doctor
@@ -74,7 +74,7 @@ _LAZY_IMPORTS = {
     "load": "zoo.models.load",
     "predict": "zoo.inference.predict",
     "pull": "zoo.models.pull",
-    "push": "zoo.hub.repository",
+    "push": "zoo.hub.upload",
     "save": "zoo.models.save",
     "verify": "zoo.models.verify",
 }

@@ -166,6 +166,6 @@ def _natural_sort_key(entry: Entry) -> list[Any]:
 def _is_cached(entry: Entry) -> bool:
     if entry.repo_id is None or entry.commit is None:
         return entry.folder is not None and (entry.folder / "manifest.json").is_file()
-    from zoo.hub.repository import is_cached
+    from zoo.hub.download import is_cached
 
     return is_cached(entry.repo_id, entry.commit)

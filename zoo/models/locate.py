@@ -100,12 +100,12 @@ def locate(
         return LocatedPackage(entry, package)
     if entry is not None and entry.repo_id is None:
         raise NoWeightsError(no_weights_message(entry))
-    from zoo.hub import repository
+    from zoo.hub.download import download_package
 
     repo_id, access = resolve_hub_source(reference, entry, access)
     if entry is not None and entry.weights == "none":
         return _download_from_namespace(entry, repo_id, access, weights)
-    package, commit = repository.download_package(repo_id, access, weights=weights)
+    package, commit = download_package(repo_id, access, weights=weights)
     if entry is None:
         return LocatedPackage(entry_from_package(package, "hub", repo_id), package, repo_id, commit)
     if reference.revision is None and entry.digest not in (None, package.digest):
@@ -148,10 +148,10 @@ def _download_from_namespace(
     entry: Entry, repo_id: str, access: Access, weights: bool
 ) -> LocatedPackage:
     """Fetch the weights of an entry from the user's namespace, and check that they fit it."""
-    from zoo.hub import repository
+    from zoo.hub.download import download_package
 
     try:
-        package, commit = repository.download_package(repo_id, access, weights=weights)
+        package, commit = download_package(repo_id, access, weights=weights)
     except UnknownEntryError as error:
         if access.revision is not None:
             raise

@@ -49,12 +49,12 @@ def verify(
     problems: list[str] = []
     differences: dict[str, float] = {}
     if against == "hub":
-        from zoo.hub import repository
+        from zoo.hub.upload import verify_remote
 
         if located.repo_id is None or located.commit is None:
             problems.append(f"{ref} does not come from the Hub.")
         else:
-            problems += repository.verify_remote(
+            problems += verify_remote(
                 located.repo_id, located.commit, located.package, options.token
             )
     if deep:
