@@ -135,9 +135,9 @@ class Video:
             rows = {frame: matched for frame, matched in rows.items() if frame < num_frames}
             assigned, remaining = self._assign(rows, crops)
             for crop_index, crop in enumerate(crops or [Crop(0, np.empty((0, 4)))], 1):
-                frames = (
-                    range(crop.start, crop.start + len(crop.boxes)) if crops else range(num_frames)
-                )
+                # if nothing was readable, the first frame's error becomes the reason for skipping
+                length = len(crop.boxes) if crops else max(num_frames, 1)
+                frames = range(crop.start, crop.start + length)
                 images = _make_image_source(clip, frames)
                 if crop.blobs:
                     images = partial(_iter_isolated, images, crop.blobs, background, threshold)

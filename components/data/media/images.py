@@ -8,7 +8,7 @@ import os
 import struct
 import warnings
 import zlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, cast
 
@@ -43,7 +43,7 @@ PILLOW_ERRORS = (
     *(zlib.error, Image.DecompressionBombError),
 )
 # Used directly, because `Image.open` applies Pillow's own size limit, which is a global setting.
-_HEADER_PARSERS = {
+_HEADER_PARSERS: dict[bytes, Callable[[Path], Image.Image]] = {
     b"\xff\xd8": JpegImagePlugin.JpegImageFile,
     b"\x89PNG": PngImagePlugin.PngImageFile,
     b"GIF8": GifImagePlugin.GifImageFile,

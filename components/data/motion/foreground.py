@@ -132,8 +132,8 @@ def estimate_background(frames: Array) -> tuple[Array, float]:
         if not ghosts:
             break
         for band in bands:
-            masks = np.stack([np.unpackbits(mask[band], axis=1) for _, mask in ghosts])
-            masks = masks[..., : frames.shape[2]] > 0
+            bits = np.stack([np.unpackbits(mask[band], axis=1) for _, mask in ghosts])
+            masks = bits[..., : frames.shape[2]] > 0
             covered = masks.any(axis=0)
             if not covered.any():
                 continue

@@ -137,7 +137,8 @@ def encode_clip(
         return EncodedClip(rows, [(clip.name, skipped[0][1] if skipped else "it has no frames")])
     background = timestamps = None
     if clip.scene is not None and original_size is not None:
-        background = (*original_size, _encode_image(clip.scene, suffix))
+        width, height = original_size
+        background = (width, height, _encode_image(clip.scene, suffix))
     if isinstance(clip, RecordedClip) and clip.reader is not None:
         with contextlib.suppress(OSError):  # the frames' own errors are among `skipped`
             timestamps = clip.reader.timestamps()

@@ -215,6 +215,13 @@ def test_prepare_reads_every_video_of_a_folder_and_names_other_files(tmp_path, n
     assert len(list(find_clips(raw / "c.rec")[0].frames())) == 8
 
 
+def test_prepare_says_why_no_image_of_a_folder_was_read(tmp_path):
+    (tmp_path / "raw").mkdir()
+    (tmp_path / "raw/a.ppm").write_bytes(b"P6 60000 60000 255\n" + bytes(64))
+    with pytest.raises(ValueError, match=r"a\.ppm' has 60000 x 60000 pixels"):
+        prepare_recordings("video", tmp_path / "raw", tmp_path / "set")
+
+
 def test_a_late_frame_of_a_looped_clip_is_reached_by_seeking(tmp_path):
     path = encode(tmp_path / "loop.avi", gray_frames(800), "-c:v mjpeg -q:v 2")
     reader, calls = VideoReader(path), []

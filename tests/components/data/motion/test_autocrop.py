@@ -3,6 +3,7 @@
 import csv
 import sqlite3
 import struct
+import tracemalloc
 from pathlib import Path
 
 import cv2
@@ -179,6 +180,26 @@ def test_two_people_whose_clothes_are_seen_apart_are_two_clips():
         assert np.abs(middles - 40 - 85 * number).max() < 15
 
 
+def test_a_long_recording_is_read_twice_and_costs_under_a_kilobyte_per_frame():
+    scene, peaks = floor(120, 90), []
+    for length in (150, 1500):
+        frames_read = []
+
+        def read(length=length, frames_read=frames_read):
+            for t in range(length):
+                frames_read.append(None)
+                yield animal(scene, *np.divide(walk(t), 2), size=6)
+
+        tracemalloc.start()
+        try:
+            [crop] = autocrop(read, 25.0).crops
+            peaks.append(tracemalloc.get_traced_memory()[1])
+        finally:
+            tracemalloc.stop()
+        assert (len(crop.boxes), len(frames_read)) == (length, 2 * length)
+    assert peaks[1] - peaks[0] < 1000 * 1350
+
+
 def test_notes_say_what_is_wrong():
     scene = floor()
     still = run_autocrop([scene] * 40)
@@ -274,7 +295,7 @@ def test_a_recording_is_cropped_as_the_training_images_were(tmp_path, monkeypatc
     assert main(arguments) == 0
     write_video("grey.mp4", [np.full((64, 64, 3), 128, np.uint8)] * 9, 25)
     with pytest.warns(UserWarning, match="Do not trust their landmarks. Add --crop"):
-        list(predict("wide", ["grey.mp4"], "found"))
+        predict("wide", "grey.mp4")
 
 
 def test_a_phone_clip_becomes_an_overlay_in_its_own_pixels_with_two_commands(tmp_path, monkeypatch):
