@@ -92,7 +92,8 @@ def draw_training_images(job: Job, rows: int = 6) -> np.ndarray | None:
     side = batch.driving.shape[-1]
     scale = max(1, 160 // side)
     if batch.poses is not None:  # shows whether the prior matches the subjects in size and position
-        limbs = job.module.pipeline.limbs()
+        pipeline: Any = job.module.pipeline
+        limbs = pipeline.limbs()
         pairs = zip(batch.driving[:rows], batch.poses)
         visible_columns["prior poses"] = [
             overlay(image, pose, limbs, scale) for image, pose in pairs

@@ -220,7 +220,8 @@ def _make_thumbnails(images: Tensor) -> Tensor:
 
 def _standardize(images: Tensor) -> Tensor:
     """Remove brightness and contrast."""
-    return F.normalize(images - images.mean(dim=(1, 2), keepdim=True), dim=(1, 2))
+    centred = images - images.mean(dim=(1, 2), keepdim=True)
+    return F.normalize(centred.flatten(1), dim=1).view_as(images)
 
 
 def _max_correlation(images: Tensor, others: Tensor) -> Tensor:

@@ -61,7 +61,7 @@ def wrap_distributed(model: torch.nn.Module, *, sync_batch_norm: bool) -> Any:
         # unlike mmengine's and torch's, this conversion keeps the activation of BatchNormAct2d
         from timm.layers.norm_act import convert_sync_batchnorm
 
-        model = convert_sync_batchnorm(model)
+        model = convert_sync_batchnorm(model)  # type: ignore[no-untyped-call]
     device = next(model.parameters()).device
     # not LOCAL_RANK: Slurm may show each process only its own GPU
     device_ids = [device.index] if device.type == "cuda" else None
@@ -244,7 +244,7 @@ def _train(cfg: Mapping[str, Any], work_dir: Path, resume: str | Path | None, la
 
 def prepare_training_data(job: Job, rank: int, world_size: int) -> None:
     """Let the pipeline derive its training data from ``data.train``, cached in the run's folder."""
-    pipeline = job.module.pipeline
+    pipeline: Any = job.module.pipeline
     if job.state is not None:  # the loop restores everything later; the weights are needed now
         checkpoint.load_submodule(pipeline, job.state, "pipeline", str(job.resume))
     # the model config is part of the key: the weights do not determine the landmarks alone

@@ -226,12 +226,12 @@ def test_training_never_sees_annotation():
 
 
 def test_ranks_share_the_draws_of_one_process():
-    whole = list(RankSampler(iterations=3, batch_size=4, rank=0, ranks=1))
-    parts = [list(RankSampler(iterations=3, batch_size=2, rank=r, ranks=2)) for r in (0, 1)]
+    whole = list(RankSampler(iterations=3, batch_size=4, rank=0, world_size=1))
+    parts = [list(RankSampler(iterations=3, batch_size=2, rank=r, world_size=2)) for r in (0, 1)]
     for step in range(3):
         together = parts[0][2 * step : 2 * step + 2] + parts[1][2 * step : 2 * step + 2]
         assert sorted(together) == whole[4 * step : 4 * step + 4]
-    resumed = RankSampler(iterations=3, batch_size=4, rank=0, ranks=1)
+    resumed = RankSampler(iterations=3, batch_size=4, rank=0, world_size=1)
     resumed.start = 2
     assert list(resumed) == whole[8:]
 

@@ -22,7 +22,7 @@ PLUGIN = """
 import os, signal, sys, time
 from pathlib import Path
 from registry import HOOKS
-from registry.training.runner import Hook
+from mmengine.hooks import Hook
 
 HERE = Path(__file__).parent
 
