@@ -15,7 +15,7 @@ from registry.roles import DATASETS
 
 Array = NDArray[Any]
 
-VIDEOS = {"train": range(1, 11), "val": range(11, 16)}
+SPLIT_VIDEOS = {"train": range(1, 11), "val": range(11, 16)}
 
 
 @DATASETS.register_module("datasets/bbc_pose")
@@ -72,17 +72,17 @@ class BBCPose:
             )
         self.root, self.image_size, self.crop = Path(root), image_size, crop
         self.pair_range = pair_range if split == "train" else None
-        read = self._tested if split == "test" else self._annotated
-        self._videos, self._frames, self._joints = read(VIDEOS.get(split, range(0)))
-        found = np.unique(self._videos, return_index=True, return_counts=True)
-        spans = zip(*(part.tolist() for part in found))
+        read = self._read_test if split == "test" else self._read_trainval
+        self._videos, self._frames, self._joints = read(SPLIT_VIDEOS.get(split, range(0)))
+        unique = np.unique(self._videos, return_index=True, return_counts=True)
+        spans = zip(*(column.tolist() for column in unique))
         self._spans: dict[int, tuple[int, int]] = {v: (start, count) for v, start, count in spans}
         self._sizes: dict[int, tuple[int, int]] = {}
 
-    def _annotated(self, videos: range) -> tuple[Array, Array, Array]:
-        """Return video (N,), frame (N,) and joints (N, 2, 7) of videos, in order of time."""
-        found = []
-        entries = self._load("bbcpose")[0]
+    def _read_trainval(self, videos: range) -> tuple[Array, Array, Array]:
+        """Return video (N,), frame (N,) and joints (N, 2, 7) of videos, in temporal order."""
+        per_video = []
+        entries = self._load_mat("bbcpose")[0]
         for video in videos:
             # fields by position: name, type, source, train_frames, train_joints
             frames, joints = list(entries[video - 1])[3:5] if video <= len(entries) else ([], [])
@@ -94,16 +94,16 @@ class BBCPose:
                 )
             order = np.argsort(frames, kind="stable")
             joints = joints.reshape(2, 7, -1).transpose(2, 0, 1)[order]
-            found.append((np.full(len(frames), video), frames[order], joints))
-        return _together(*(np.concatenate(parts) for parts in zip(*found)))
+            per_video.append((np.full(len(frames), video), frames[order], joints))
+        return _cast_annotations(*(np.concatenate(columns) for columns in zip(*per_video)))
 
-    def _tested(self, _: range) -> tuple[Array, Array, Array]:
-        """Return the same of the test frames, in the order of results.mat."""
+    def _read_test(self, _: range) -> tuple[Array, Array, Array]:
+        """Return video, frame and joints of the test frames, in the order of results.mat."""
         # fields by position: gt, frames, videos
-        joints, frames, videos, *_rest = self._load("results")[0][0]
-        return _together(videos, frames, joints.reshape(2, 7, -1).transpose(2, 0, 1))
+        joints, frames, videos, *_rest = self._load_mat("results")[0][0]
+        return _cast_annotations(videos, frames, joints.reshape(2, 7, -1).transpose(2, 0, 1))
 
-    def _load(self, name: str) -> Array:
+    def _load_mat(self, name: str) -> Array:
         from scipy.io import loadmat  # slow to import
 
         path = self.root / "code" / f"{name}.mat"
@@ -157,8 +157,8 @@ class BBCPose:
         target = fit_image(read_image(self._path(index)), self.image_size, crop=box)[0]
         source = target.copy()
         if self.pair_range is not None:
-            other = read_image(self._path(self._partner(index, rng)))
-            source = fit_image(other, self.image_size, crop=box)[0]
+            source_frame = read_image(self._path(self._sample_source(index, rng)))
+            source = fit_image(source_frame, self.image_size, crop=box)[0]
         points = self.keypoints(index)
         return {
             "target": target,
@@ -169,17 +169,17 @@ class BBCPose:
             "name": f"{self._videos[index]}/{self._frames[index]}",
         }
 
-    def _partner(self, index: int, rng: np.random.Generator) -> int:
+    def _sample_source(self, index: int, rng: np.random.Generator) -> int:
         assert self.pair_range is not None
         low, high = self.pair_range
         start, count = self._spans[int(self._videos[index])]
-        place, left = index - start, start + count - index
-        if left > low:
-            return index + int(rng.integers(low, min(high, left)))
-        return index - min(place, int(rng.integers(low, high)))
+        position, remaining = index - start, start + count - index
+        if remaining > low:
+            return index + int(rng.integers(low, min(high, remaining)))
+        return index - min(position, int(rng.integers(low, high)))
 
 
-def _together(videos: Array, frames: Array, joints: Array) -> tuple[Array, Array, Array]:
+def _cast_annotations(videos: Array, frames: Array, joints: Array) -> tuple[Array, Array, Array]:
     # files store small unsigned integers, whose differences would wrap around
-    numbers = (array.reshape(-1).astype(np.int64) for array in (videos, frames))
-    return *numbers, joints.astype(np.float64)  # type: ignore[return-value]
+    indices = (array.reshape(-1).astype(np.int64) for array in (videos, frames))
+    return *indices, joints.astype(np.float64)  # type: ignore[return-value]

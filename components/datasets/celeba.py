@@ -22,7 +22,7 @@ SPLITS = ("train", "mafl_train", "mafl_test")
 class CelebA:
     """Single faces, from which a transform makes pairs; source and target are the same image.
 
-    Images are stretched to a square of 5/4 of `image_size` (160 for 128), whose centre is used.
+    Images are stretched to a square of 5/4 of `image_size` (160 for 128), then centre-cropped.
 
     Args:
         root: folder with `Img/img_align_celeba*/000001.jpg`, `Anno/list_landmarks_align_celeba.txt`
@@ -68,40 +68,40 @@ class CelebA:
                 "unpack them into Img of root=."
             )
         self._folder = folders[0]
-        self.files = self._chosen()
-        rows = self._lines("Anno/list_landmarks_align_celeba.txt", "CelebA")[2:]
-        where = {line.split(maxsplit=1)[0]: line for line in rows}
-        if lost := [file for file in self.files if file not in where]:
+        self.files = self._select_files()
+        rows = self._read_lines("Anno/list_landmarks_align_celeba.txt", "CelebA")[2:]
+        row_by_file = {line.split(maxsplit=1)[0]: line for line in rows}
+        if missing := [file for file in self.files if file not in row_by_file]:
             raise ValueError(
                 f"datasets/celeba: '{self.root}/Anno/list_landmarks_align_celeba.txt' has no row "
-                f"for {lost[0]}. Download it again."
+                f"for {missing[0]}. Download it again."
             )
-        numbers = [where[file].split()[1:] for file in self.files]
-        self._points = np.array(numbers, np.float64).reshape(-1, 5, 2)
+        coordinates = [row_by_file[file].split()[1:] for file in self.files]
+        self._points = np.array(coordinates, np.float64).reshape(-1, 5, 2)
         self._size: tuple[int, int] | None = None
 
-    def _chosen(self) -> list[str]:
-        training = self._lines("MAFL/training.txt", "MAFL")
-        kept = len(training) * 9 // 10
+    def _select_files(self) -> list[str]:
+        training = self._read_lines("MAFL/training.txt", "MAFL")
+        num_train = len(training) * 9 // 10
         if self.split == "mafl_train":
-            return training[:kept]
-        testing = self._lines("MAFL/testing.txt", "MAFL")
+            return training[:num_train]
+        testing = self._read_lines("MAFL/testing.txt", "MAFL")
         if self.split == "mafl_test":
             return testing
-        left_out = {*testing, *training[kept:]}
-        rows = (line.split() for line in self._lines("Eval/list_eval_partition.txt", "CelebA"))
-        return [file for file, part in rows if part == "0" and file not in left_out]
+        excluded = {*testing, *training[num_train:]}
+        rows = (line.split() for line in self._read_lines("Eval/list_eval_partition.txt", "CelebA"))
+        return [file for file, partition in rows if partition == "0" and file not in excluded]
 
-    def _lines(self, name: str, of: str) -> list[str]:
+    def _read_lines(self, name: str, release: str) -> list[str]:
         path = self.root / name
         if not path.is_file():
-            origin = {
+            urls = {
                 "CelebA": "mmlab.ie.cuhk.edu.hk/projects/CelebA.html",
                 "MAFL": "github.com/zhzhanp/TCDCN-face-alignment",
             }
             raise FileNotFoundError(
-                f"datasets/celeba: no file '{path}' of {of}. Download it from {origin[of]} and "
-                f"put it at {name} of root=."
+                f"datasets/celeba: no file '{path}' of {release}. Download it from {urls[release]} "
+                f"and put it at {name} of root=."
             )
         return [
             line.strip() for line in path.read_text(encoding="utf-8").splitlines() if line.strip()
@@ -123,17 +123,17 @@ class CelebA:
 
     def keypoints(self, index: int) -> Array:
         """Return the five points of a face, (5, 2) float32, without decoding the image."""
-        whole = to_normalized(self._points[index], fit_affine(self._original(index)))
-        points: Array = whole * np.float32(self._large / self.image_size)
+        uncropped = to_normalized(self._points[index], fit_affine(self._original_size(index)))
+        points: Array = uncropped * np.float32(self._resize_size / self.image_size)
         return points
 
-    def _original(self, index: int) -> tuple[int, int]:
+    def _original_size(self, index: int) -> tuple[int, int]:
         self._size = self._size or size_of(self._path(index))  # all are 178 x 218
         return self._size
 
     @property
-    def _large(self) -> int:
-        """Side of the square whose centre is the image; the difference of the sides is even."""
+    def _resize_size(self) -> int:
+        """Side before the centre crop; it exceeds `image_size` by an even number."""
         return self.image_size + 2 * (self.image_size // 8)
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
@@ -144,14 +144,17 @@ class CelebA:
             used, in pixels of the file; name "<split>/<file without suffix>".
         """
         margin = self.image_size // 8
-        large = fit_image(read_image(self._path(index)), self._large)[0]
-        target = large[margin : margin + self.image_size, margin : margin + self.image_size].copy()
+        resized = fit_image(read_image(self._path(index)), self._resize_size)[0]
+        target = resized[
+            margin : margin + self.image_size, margin : margin + self.image_size
+        ].copy()
         points = self.keypoints(index)
         return {
             "target": target,
             "source": target.copy(),
             "keypoints": points,
             "visible": (np.abs(points) <= 1).all(axis=1).astype(np.float32),
-            "size": fit_size(self._original(index)) * np.float32(self.image_size / self._large),
+            "size": fit_size(self._original_size(index))
+            * np.float32(self.image_size / self._resize_size),
             "name": f"{self.split}/{Path(self.files[index]).stem}",
         }

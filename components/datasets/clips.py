@@ -1,4 +1,4 @@
-"""Clips of consecutive frames from a data set of frames."""
+"""Clips of consecutive frames from a dataset of frames."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class Clips:
     """One window of consecutive frames per clip; clips that are too short are in `skipped_clips`.
 
     Args:
-        frame_dataset: any data set with `clip_ranges()` (name and frame numbers of each clip),
+        frame_dataset: any dataset with `clip_ranges()` (name and frame indices of each clip),
             `image(number)` and `size(number)` (width and height in original pixels), such as
             datasets/puppets or datasets/frames.
         length: frames per window.
@@ -52,10 +52,10 @@ class Clips:
             original pixels; name "<clip>/<number of the first frame>".
         """
         name, frames = self.clips[index]
-        part = random_window(len(frames), self.length, rng)
-        images = [self.frame_dataset.image(number) for number in frames[part]]
+        window = random_window(len(frames), self.length, rng)
+        images = [self.frame_dataset.image(frame) for frame in frames[window]]
         return {
             "frames": np.stack(images),
-            "size": self.frame_dataset.size(frames[part][0]),
-            "name": f"{name}/{part.start:06d}",
+            "size": self.frame_dataset.size(frames[window][0]),
+            "name": f"{name}/{window.start:06d}",
         }

@@ -14,7 +14,7 @@ from components.data.media.resize import fit_image, fit_size
 from components.data.media.video import is_image, read_image
 from registry.roles import DATASETS
 
-VIEW = re.compile(r"_\d_?([a-z]+)$")  # 01_4_full, or ...01_4full in flattened names
+VIEW_PATTERN = re.compile(r"_\d_?([a-z]+)$")  # 01_4_full, or ...01_4full in flattened names
 
 
 @DATASETS.register_module("datasets/deepfashion")
@@ -60,29 +60,31 @@ class DeepFashion:
             )
         self.split, self.image_size = split, image_size
         # only the benchmark's own folder: others beside it may hold the same images enlarged
-        inside = Path(root, "Img/img")
-        self._folder = inside if inside.is_dir() else Path(root)
-        found = [
+        image_dir = Path(root, "Img/img")
+        self._folder = image_dir if image_dir.is_dir() else Path(root)
+        paths = [
             path
             for path in self._folder.rglob("*")
-            if is_image(path) and (view := VIEW.search(path.stem)) and view[1] in views
+            if is_image(path) and (view := VIEW_PATTERN.search(path.stem)) and view[1] in views
         ]
-        if not found:
+        if not paths:
             raise FileNotFoundError(
                 f"datasets/deepfashion: no image of the views {', '.join(views)} in "
                 f"'{self._folder}'. Set root= to a folder with Img/img of the in-shop benchmark, "
                 "or with flattened names such as fashionWOMENDressesid0000000201_4full.jpg."
             )
-        found.sort(key=self._identity)
-        order = np.random.default_rng(0).permutation(len(found))
-        fifth = math.ceil(len(found) / 5)
-        chosen = order[:fifth] if split == "test" else order[fifth:]
-        self.files = [found[i] for i in np.sort(chosen)]
+        paths.sort(key=self._canonical_name)
+        order = np.random.default_rng(0).permutation(len(paths))
+        num_test = math.ceil(len(paths) / 5)
+        indices = order[:num_test] if split == "test" else order[num_test:]
+        self.files = [paths[i] for i in np.sort(indices)]
 
-    def _identity(self, path: Path) -> str:
+    def _canonical_name(self, path: Path) -> str:
         """Return the name of an image common to both layouts, without separators."""
-        flat = path.stem.startswith("fashion")
-        name = path.stem if flat else path.relative_to(self._folder).with_suffix("").as_posix()
+        is_flattened = path.stem.startswith("fashion")
+        name = (
+            path.stem if is_flattened else path.relative_to(self._folder).with_suffix("").as_posix()
+        )
         return re.sub("^fashion|[/_]", "", name)
 
     def __len__(self) -> int:

@@ -28,10 +28,10 @@ class FlowPairs:
     the smallest gap are left out (see `skipped_clips`).
 
     Args:
-        frame_dataset: any data set with `clip_ranges()`, `image(number)` and `size(number)`, such
+        frame_dataset: any dataset with `clip_ranges()`, `image(number)` and `size(number)`, such
             as datasets/frames; exact flow also needs `flow(number, other)`, as in datasets/puppets.
-        gaps: distances of source and target in frames; each item draws one possible in its clip.
-        flow: "exact" asks the frame data set; "dis" estimates it on demand (dense inverse
+        gaps: distances of source and target in frames; each item draws one that fits its clip.
+        flow: "exact" reads it from `frame_dataset`; "dis" estimates it on demand (dense inverse
             search, about 1 ms for 64 x 64 pixels, 9 ms for 256 x 256); a folder is read as
             filled by `keypoint-zoo prepare flow`.
         stride: side in pixels of the squares over which flow is averaged.
@@ -58,33 +58,33 @@ class FlowPairs:
                 f"datasets/flow_pairs: {type(frame_dataset).__name__} does not know its exact "
                 "flow. Set flow='dis', or flow= to a folder filled by keypoint-zoo prepare flow."
             )
-        clips, least = frame_dataset.clip_ranges(), 2 * min(gaps)
-        self.clips = [(name, frames) for name, frames in clips if len(frames) >= least]
-        self.skipped_clips = [name for name, frames in clips if len(frames) < least]
+        clips, min_frames = frame_dataset.clip_ranges(), 2 * min(gaps)
+        self.clips = [(name, frames) for name, frames in clips if len(frames) >= min_frames]
+        self.skipped_clips = [name for name, frames in clips if len(frames) < min_frames]
         if not self.clips:
             raise ValueError(
-                f"datasets/flow_pairs: no clip has {least} frames. Use smaller gaps= or longer "
-                "clips."
+                f"datasets/flow_pairs: no clip has {min_frames} frames. Use smaller gaps= or "
+                "longer clips."
             )
         self._ends = np.cumsum([len(frames) for _, frames in self.clips])
-        first = frame_dataset.image(self.clips[0][1][0])
-        if len(first) % stride:
+        first_image = frame_dataset.image(self.clips[0][1][0])
+        if len(first_image) % stride:
             raise ValueError(
-                f"datasets/flow_pairs: the image side of {len(first)} pixels must be a multiple of "
-                f"stride={stride}."
+                f"datasets/flow_pairs: the image side of {len(first_image)} pixels must be a "
+                f"multiple of stride={stride}."
             )
         counts = [(name, len(frames)) for name, frames in self.clips]
-        self.description = cache_description(counts, self.gaps, first, stride)
+        self.description = cache_description(counts, self.gaps, first_image, stride)
         self._flow = flow
         self._cache: FlowCache | None = None
         if flow not in ("exact", "dis"):
             self._cache = FlowCache(Path(flow), self.description)
         self.keypoint_names = frame_dataset.keypoint_names
         self.edges, self.flip_pairs = frame_dataset.edges, frame_dataset.flip_pairs
-        # annotations are looked up by item; without them if items are not the frames in order
+        # keypoints are looked up by item index, which only works if item i is frame i
         ranges = [range(0), *(frames for _, frames in clips)]
         in_order = all(a.stop == b.start for a, b in pairwise(ranges))
-        self._annotated = in_order and ranges[-1].stop == len(frame_dataset)
+        self._has_keypoints = in_order and ranges[-1].stop == len(frame_dataset)
 
     def __len__(self) -> int:
         return int(self._ends[-1])
@@ -96,37 +96,40 @@ class FlowPairs:
     def keypoints(self, index: int) -> NDArray[np.float32] | None:
         """Return the target's keypoints (J, 2), or None."""
         clip, t = self._locate(index)
-        if not self._annotated:
+        if not self._has_keypoints:
             return None
-        found: NDArray[np.float32] | None = self.frame_dataset.keypoints(self.clips[clip][1][t])
-        return found
+        keypoints: NDArray[np.float32] | None = self.frame_dataset.keypoints(self.clips[clip][1][t])
+        return keypoints
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return frame `index` of all clips, a source at a gap that `rng` draws, and their flow.
 
         Shapes: target, source (H, W, 3) uint8 RGB; flow (H / stride, W / stride, 2) float32, the
-            displacement of each pixel from target to source, (x, y) in contract units; size
+            displacement of each pixel from target to source, (x, y) in normalized units; size
             (2,) float32, width and height of the target in original pixels; name
             "<clip>/<number of the target in it>".
         """
         clip, t = self._locate(index)
         name, frames = self.clips[clip]
-        near = [(gap, partner_frame(t, len(frames), gap)) for gap in self.gaps]
-        possible = [(gap, at) for gap, at in near if at is not None]
-        gap, at = possible[rng.integers(len(possible))]
-        number, other = frames[t], frames[at]
-        target, source = self.frame_dataset.image(number), self.frame_dataset.image(other)
+        candidates = [(gap, partner_frame(t, len(frames), gap)) for gap in self.gaps]
+        valid = [(gap, source_t) for gap, source_t in candidates if source_t is not None]
+        gap, source_t = valid[rng.integers(len(valid))]
+        target_index, source_index = frames[t], frames[source_t]
+        target, source = (
+            self.frame_dataset.image(target_index),
+            self.frame_dataset.image(source_index),
+        )
         if self._cache is not None:
             flow = self._cache.read(clip, t, gap)
         elif self._flow == "dis":
             flow = downsample_flow(dis_flow(target, source), self.stride)
         else:
-            exact: Any = self.frame_dataset  # has flow(): the constructor checked
-            flow = downsample_flow(exact.flow(number, other), self.stride)
+            dataset: Any = self.frame_dataset  # has flow(): the constructor checked
+            flow = downsample_flow(dataset.flow(target_index, source_index), self.stride)
         return {
             "target": target,
             "source": source,
             "flow": flow,
-            "size": self.frame_dataset.size(number),
+            "size": self.frame_dataset.size(target_index),
             "name": f"{name}/{t:06d}",
         }

@@ -18,7 +18,7 @@ from registry.roles import DATASETS
 
 Array = NDArray[Any]
 
-SCENES = 512  # kept at most, one per clip
+MAX_CACHED_BACKGROUNDS = 512  # one per clip
 
 
 @DATASETS.register_module("datasets/frames")
@@ -27,13 +27,13 @@ class Frames:
 
     `root` is a set made by `keypoint-zoo prepare`, a video, or a folder in which every folder that
     holds images is a clip and every video is a clip. Frames of files are resized once and kept in
-    memory if all of them fit into `cache_mb`: videos and strips when the data set is built (only
+    memory if all of them fit into `cache_mb`: videos and strips when the dataset is built (only
     then is their length known), images at first use.
 
     Args:
         root: prepared set, folder or video file.
         image_size: side of the square images.
-        split: use this part of a prepared set, such as "train".
+        split: use this split of a prepared set, such as "train".
         pair: "clip" takes the source from the target's clip and leaves out clips of one frame
             (see `skipped_clips`); "same" uses one frame as source and target, for images without
             clips, from which a transform makes the pair; "random" has one item per clip: two of its
@@ -41,32 +41,32 @@ class Frames:
             first frame of the clip as source (reconstruction).
         pair_range: for pair="clip", smallest and largest distance of the source from the target in
             frames, before or after it; in a clip that is too short, the farthest frame is used. If
-            None, what `keypoint-zoo prepare video` chose from the motion, else (1, 60).
+            None, the range that `keypoint-zoo prepare video` derived from the motion, else (1, 60).
         id_sampling: for pair="random", one item per identity; one of its clips is drawn.
         include: keep clips whose name matches one of these patterns ("subject[0-4]*"), or all.
         exclude: drop clips whose name matches one of these patterns.
         labelled_only: only annotated frames are targets; any frame can be a source.
-        fold: (k, n), with labelled_only: of n equal parts of the annotated frames, each a stretch
-            of time, use only number k, from 0.
-        exclude_fold: (k, n), with labelled_only: use all parts but this one.
+        fold: (k, n), with labelled_only: split the annotated frames into n equal, temporally
+            contiguous folds and use only fold k, counted from 0.
+        exclude_fold: (k, n), with labelled_only: use all folds except fold k.
         half: use only this half of every clip, so that images (first half) and a pose prior
             (second half) of the same clips never overlap.
         annotations: COCO (.json) or CSV file of keypoints; its paths may have more or fewer parent
             folders than those below `root`; frames of a video are named as in
             `Annotations.files`, those of a prepared set `<clip>/<frame>`.
-        strip: each image holds the square frames of a clip side by side. This and all that follow
-            are for files; in a prepared set they are already decided.
+        strip: each image holds the square frames of a clip side by side. This and the following
+            arguments apply to files; a prepared set fixes them when it is created.
         fit: "stretch", "pad" or "crop" to a square; `components/data/media/resize.py` maps points
             back.
-        crop: (left, top, width, height) in original pixels, inside the picture, cut out of every
+        crop: (left, top, width, height) in original pixels, inside the image, cut out of every
             frame first.
         clip_columns: columns of a CSV `annotations` that identify the clip of an image, such as
             ("identity", "video"); only images in the table are used.
         edges: limbs, by keypoint name or position; if empty, those of the COCO file.
         flip_pairs: (left, right) keypoints, by name or position.
         cache_mb: memory for resized frames; if they do not fit, they are decoded at every access.
-        scene: also give the empty scene behind each frame, the median of its clip; the camera must
-            stand still, the crop may follow what moves.
+        scene: also return the background of each frame, the median of its clip; the camera must
+            be static, but the crop may follow the foreground.
 
     Attributes:
         random_target: the target depends on the generator, not only on the index.
@@ -118,12 +118,12 @@ class Frames:
                 "labelled_only."
             )
         self.image_size, self.pair, self._half = image_size, pair, half
-        self._scenes: OrderedDict[int, tuple[Background, Array]] | None = (
+        self._backgrounds: OrderedDict[int, tuple[Background, Array]] | None = (
             OrderedDict() if scene else None
         )
         self.random_target = pair == "random"
-        shortest = 2 if pair == "clip" else 1
-        of_files: dict[str, Any] = {
+        min_frames = 2 if pair == "clip" else 1
+        file_options: dict[str, Any] = {
             "strip": strip,
             "crop": crop,
             "clip_columns": clip_columns,
@@ -132,38 +132,40 @@ class Frames:
         }
         self._clips: FrameStore | FileFrames
         if is_prepared(root):
-            if given := [name for name, value in of_files.items() if value]:
+            if conflicts := [name for name, value in file_options.items() if value]:
                 raise ValueError(
-                    f"datasets/frames: '{root}' is a prepared set, in which {given[0]} is already "
-                    "decided. Leave it out."
+                    f"datasets/frames: '{root}' is a prepared set, in which {conflicts[0]} is "
+                    "already decided. Leave it out."
                 )
             self._clips = FrameStore(
                 root, image_size, split=split, include=include, exclude=exclude,
                 annotations=annotations,
             )  # fmt: skip
-            long = np.flatnonzero(self._clips.lengths >= shortest)
+            long_clips = np.flatnonzero(self._clips.lengths >= min_frames)
             self.skipped_clips: list[str] = []
-            if len(long) < len(self._clips.lengths):
-                short = np.flatnonzero(self._clips.lengths < shortest)
-                self.skipped_clips = [self._clips.name(clip) for clip in short[:1000].tolist()]
-                if not len(long):
+            if len(long_clips) < len(self._clips.lengths):
+                short_clips = np.flatnonzero(self._clips.lengths < min_frames)
+                self.skipped_clips = [
+                    self._clips.name(clip) for clip in short_clips[:1000].tolist()
+                ]
+                if not len(long_clips):
                     raise ValueError(
                         f"datasets/frames: no clip of '{root}' has two frames, which a pair needs. "
                         "Use pair='same'."
                     )
-                self._clips.keep(long)
+                self._clips.keep(long_clips)
         else:
             self._check_files(
                 root, split, annotations, labelled_only, clip_columns, edges, flip_pairs
             )
-            of_files["annotations"] = annotations
+            file_options["annotations"] = annotations
             self._clips = FileFrames(
-                Path(root), image_size, shortest=shortest, include=include, exclude=exclude,
-                fit=fit, cache_mb=cache_mb, **of_files,
+                Path(root), image_size, shortest=min_frames, include=include, exclude=exclude,
+                fit=fit, cache_mb=cache_mb, **file_options,
             )  # fmt: skip
             self.skipped_clips = self._clips.skipped_clips
-        chosen = getattr(self._clips, "about", {}).get("pair_range", (1, 60))
-        self.pair_range: tuple[int, int] = pair_range or tuple(chosen)
+        default_range = getattr(self._clips, "about", {}).get("pair_range", (1, 60))
+        self.pair_range: tuple[int, int] = pair_range or tuple(default_range)
         self.keypoint_names = self._clips.keypoint_names
         self.room: float | None = getattr(self._clips, "room", None)
         self.edges, self.flip_pairs = self._clips.edges, self._clips.flip_pairs
@@ -171,30 +173,34 @@ class Frames:
         lengths = self._clips.lengths
         self._ends = np.cumsum(lengths)
         middle = (lengths + 1) // 2
-        # what is used of each clip: [first, last)
-        self._first = middle if half == "second" else np.zeros_like(lengths)
-        self._last = middle if half == "first" else lengths
-        self._item_ends = np.cumsum(self._last - self._first)
+        # the frames [start, stop) of each clip are used
+        self._used_starts = middle if half == "second" else np.zeros_like(lengths)
+        self._used_stops = middle if half == "first" else lengths
+        self._item_ends = np.cumsum(self._used_stops - self._used_starts)
         self._labelled: Array | None = None
         if labelled_only:
             frames = self._clips.labelled
             clip = np.searchsorted(self._ends, frames, side="right")
             t = frames - self._ends[clip] + lengths[clip]
-            self._labelled = frames[(self._first[clip] <= t) & (t < self._last[clip])]
-            if number := fold or exclude_fold:
-                chosen = np.arange(len(self._labelled)) * number[1] // len(self._labelled)
-                self._labelled = self._labelled[(chosen == number[0]) == (exclude_fold is None)]
+            self._labelled = frames[(self._used_starts[clip] <= t) & (t < self._used_stops[clip])]
+            if fold_spec := fold or exclude_fold:
+                fold_ids = np.arange(len(self._labelled)) * fold_spec[1] // len(self._labelled)
+                self._labelled = self._labelled[
+                    (fold_ids == fold_spec[0]) == (exclude_fold is None)
+                ]
             if not len(self._labelled):
                 raise ValueError(
                     f"datasets/frames: no frame of '{root}' (half={half!r}) is annotated. Prepare "
                     "it with --set annotations=FILE."
                 )
-        self._groups: list[Array] | None = None
+        self._identity_groups: list[Array] | None = None
         if id_sampling:
-            known = [one or name for one, name in zip(self.identities(), self._clips.names())]
-            found = np.unique(known, return_inverse=True)[1]
-            order = np.argsort(found, kind="stable")
-            self._groups = np.split(order, np.cumsum(np.bincount(found))[:-1])
+            identities = [
+                identity or name for identity, name in zip(self.identities(), self._clips.names())
+            ]
+            identity_ids = np.unique(identities, return_inverse=True)[1]
+            order = np.argsort(identity_ids, kind="stable")
+            self._identity_groups = np.split(order, np.cumsum(np.bincount(identity_ids))[:-1])
 
     @staticmethod
     def _check_files(
@@ -202,28 +208,28 @@ class Frames:
         split: str | tuple[str, ...] | None,
         annotations: str | None,
         labelled_only: bool,
-        *of_annotations: Any,
+        *annotation_options: Any,
     ) -> None:
         if not Path(root).exists():
-            how = prepare_hint(root) or (
+            hint = prepare_hint(root) or (
                 "Set root= to an existing folder of images, folder of clips, or video file."
             )
-            raise FileNotFoundError(f"datasets/frames: no folder '{root}'. {how}")
+            raise FileNotFoundError(f"datasets/frames: no folder '{root}'. {hint}")
         if split is not None:
             raise ValueError(
                 f"datasets/frames: split={split!r} needs a prepared set, which '{root}' is not. "
                 "Make one with `keypoint-zoo prepare`, or leave split out."
             )
-        if (labelled_only or any(of_annotations)) and not annotations:
+        if (labelled_only or any(annotation_options)) and not annotations:
             raise ValueError(
                 "datasets/frames: labelled_only, clip_columns, edges and flip_pairs "
                 "need annotations. Set annotations= to a CSV or COCO file."
             )
 
     def identities(self) -> list[str]:
-        """Return who or what is seen in each clip, or the empty string.
+        """Return the identity of the subject of each clip, or the empty string.
 
-        In the names of files it stands before a "#".
+        In file names, the identity is the prefix before "#".
         """
         if isinstance(self._clips, FrameStore):
             return self._clips.identities()
@@ -233,41 +239,41 @@ class Frames:
         if self._labelled is not None:
             return len(self._labelled)
         if self.pair == "random":
-            return len(self._groups or self._ends)
+            return len(self._identity_groups or self._ends)
         return int(self._item_ends[-1])
 
     def _locate(self, index: int) -> tuple[int, int]:
         """Return the clip of an item's target and the target's position in it."""
         if self._labelled is not None:
-            return self._place(int(self._labelled[index]))
+            return self._locate_frame(int(self._labelled[index]))
         clip = int(self._item_ends.searchsorted(index, side="right"))
-        return clip, index - int(self._item_ends[clip]) + int(self._last[clip])
+        return clip, index - int(self._item_ends[clip]) + int(self._used_stops[clip])
 
-    def _place(self, frame: int) -> tuple[int, int]:
-        """Return the clip and the position in it of a frame of all clips."""
+    def _locate_frame(self, frame: int) -> tuple[int, int]:
+        """Convert a global frame index to the clip and the position within it."""
         clip = int(np.searchsorted(self._ends, frame, side="right"))
         return clip, frame - int(self._ends[clip]) + int(self._clips.lengths[clip])
 
     def clip_ranges(self) -> list[tuple[str, range]]:
-        """Return the name of each clip and the numbers of its frames, for `image`."""
+        """Return the name of each clip and the indices of its frames, for `image`."""
         starts = self._ends - self._clips.lengths
-        spans = zip((starts + self._first).tolist(), (starts + self._last).tolist())
+        spans = zip((starts + self._used_starts).tolist(), (starts + self._used_stops).tolist())
         return [(name, range(*span)) for name, span in zip(self._clips.names(), spans)]
 
     def image(self, index: int) -> Array:
         """Return one frame (image_size, image_size, 3), uint8 RGB."""
-        return self._clips.image(*self._place(index))
+        return self._clips.image(*self._locate_frame(index))
 
     def size(self, index: int) -> Array:
-        """Return width and height (2,) float32, in original pixels, of what `image` shows."""
-        return self._clips.size(*self._place(index))
+        """Return width and height (2,) float32, of a frame's region in original pixels."""
+        return self._clips.size(*self._locate_frame(index))
 
     def keypoints(self, index: int) -> Array | None:
         """Return the target's keypoints (J, 2), without decoding it; None if one is missing."""
         if self.pair == "random" or not self.keypoint_names:
             return None
-        xy, there = self._clips.points(*self._locate(index))
-        return xy if there.size and there.all() else None
+        xy, annotated = self._clips.points(*self._locate(index))
+        return xy if annotated.size and annotated.all() else None
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return one pair; `rng` draws the source, and for pair="random" also the target.
@@ -278,47 +284,51 @@ class Frames:
             occluded or not, and inside the image.
         """
         if self.pair == "random":
-            clip = int(rng.choice(self._groups[index])) if self._groups else index
-            source, t = np.sort(rng.integers(self._clips.lengths[clip], size=2)).tolist()
+            clip = int(rng.choice(self._identity_groups[index])) if self._identity_groups else index
+            source_t, t = np.sort(rng.integers(self._clips.lengths[clip], size=2)).tolist()
         else:
             clip, t = self._locate(index)
-            source = {"same": t, "first": 0}.get(self.pair, -1)
-            if source < 0:
-                source = self._partner(t, int(self._first[clip]), int(self._last[clip]), rng)
+            source_t = {"same": t, "first": 0}.get(self.pair, -1)
+            if source_t < 0:
+                source_t = self._sample_source(
+                    t, int(self._used_starts[clip]), int(self._used_stops[clip]), rng
+                )
         target = self._clips.image(clip, t)
-        other = target.copy() if source == t else self._clips.image(clip, source)
-        scenes = {}
-        if self._scenes is not None:
-            scene, windows = lru_get(self._scenes, clip, self._make_scene, SCENES)
-            scenes["scene"] = scene.behind(target, windows[t])
-            scenes["source_scene"] = scene.behind(other, windows[source])
+        source = target.copy() if source_t == t else self._clips.image(clip, source_t)
+        backgrounds = {}
+        if self._backgrounds is not None:
+            background, windows = lru_get(
+                self._backgrounds, clip, self._estimate_background, MAX_CACHED_BACKGROUNDS
+            )
+            backgrounds["scene"] = background.behind(target, windows[t])
+            backgrounds["source_scene"] = background.behind(source, windows[source_t])
         sample = {
             "target": target,
-            "source": other,
-            **scenes,
+            "source": source,
+            **backgrounds,
             "size": self._clips.size(clip, t),
             "name": f"{self._clips.name(clip)}/{self._clips.frame_name(clip, t)}",
         }
         if self.keypoint_names:
-            xy, there = self._clips.points(clip, t)
+            xy, annotated = self._clips.points(clip, t)
             inside = (np.abs(xy) <= 1).all(-1)
-            sample |= {"keypoints": xy, "visible": (there & inside).astype(np.float32)}
+            sample |= {"keypoints": xy, "visible": (annotated & inside).astype(np.float32)}
         return sample
 
-    def _make_scene(self, clip: int) -> tuple[Background, Array]:
+    def _estimate_background(self, clip: int) -> tuple[Background, Array]:
         if isinstance(self._clips, FrameStore):
             windows = self._clips.windows(clip)
-            if known := self._clips.scene(clip):
-                return known, windows
+            if stored := self._clips.scene(clip):
+                return stored, windows
         else:  # each frame shows the same part of its recording
             windows = np.tile([0.0, 0.0, 1.0, 1.0], (int(self._clips.lengths[clip]), 1))
         return estimate_clip_background(partial(self._clips.image, clip), windows), windows
 
-    def _partner(self, t: int, start: int, end: int, rng: np.random.Generator) -> int:
+    def _sample_source(self, t: int, start: int, end: int, rng: np.random.Generator) -> int:
         low, high = self.pair_range
         first, last = max(t - high, start), min(t + high + 1, end)
         before, after = range(first, t - low + 1), range(max(t + max(low, 1), first), last)
         if not before and not after:
             return start if 2 * t >= start + end else end - 1
-        drawn = int(rng.integers(len(before) + len(after)))
-        return before[drawn] if drawn < len(before) else after[drawn - len(before)]
+        choice = int(rng.integers(len(before) + len(after)))
+        return before[choice] if choice < len(before) else after[choice - len(before)]

@@ -1,4 +1,4 @@
-"""Poses without images: an unpaired prior from the annotations of another data set."""
+"""Poses without images: an unpaired prior from the annotations of another dataset."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from registry.roles import DATASETS
 
 Array = NDArray[Any]
 
-MARGIN = 0.95  # a pose placed with fit="box" stays in [-MARGIN, MARGIN]
+MAX_COORDINATE = 0.95  # a pose placed with fit="box" stays in [-MAX_COORDINATE, MAX_COORDINATE]
 
 
 @DATASETS.register_module("datasets/poses")
@@ -26,7 +26,7 @@ class Poses:
     Args:
         source: set made by `keypoint-zoo prepare`; or an annotation file: COCO, a table, .pts (also
             a folder of them), DeepLabCut, SLEAP or imglab.
-        split: use this part of a prepared set, such as "prior".
+        split: use this split of a prepared set, such as "prior".
         midpoints: keypoints to add, each (name, first, second): ("neck", "left_shoulder",
             "right_shoulder").
         select: names or positions of the keypoints to keep, in this order; all if empty.
@@ -34,16 +34,16 @@ class Poses:
             if neither `edges` nor `select` is given.
         flip_pairs: (left, right) keypoints, also by name or position.
         fit: "image" keeps each pose where it is in its image; "box" gives it a random size and
-            place, as a prior for images of another data set.
+            position, as a prior for images of another dataset.
         size: (width, height) of the images, for files that do not contain it.
         box_height: smallest and largest height of the box of a pose, as a fraction of the image
             height; a wide pose is scaled down to fit.
-        box_shift: maximum offset of the box's middle from `center`, in contract units, in each
+        box_shift: maximum offset of the box's centre from `center`, in normalized units, in each
             direction.
-        center: position of the box's middle.
-        torso: two keypoints, such as ("neck", "pelvis"); `box_height` and the middle then refer to
+        center: position of the box's centre.
+        torso: two keypoints, such as ("neck", "pelvis"); `box_height` and the centre then refer to
             the line between them, so that raised arms do not make a person small.
-        seed: seed of sizes and places.
+        seed: seed of sizes and positions.
 
     Raises:
         FileNotFoundError: the source does not exist.
@@ -73,34 +73,38 @@ class Poses:
     ) -> None:
         if fit not in ("image", "box"):
             raise ValueError(f"datasets/poses: fit={fit!r} must be 'image' or 'box'.")
-        found = self._read(source, split)
+        annotations = self._read(source, split)
 
-        names, xy, there = found.names, found.xy, found.visible > MISSING
+        names, xy, annotated = annotations.names, annotations.xy, annotations.visible > MISSING
         for name, *ends in midpoints:
             a, b = keypoint_indices(names, ends)
             names = (*names, name)
             xy = np.concatenate([xy, (xy[:, [a]] + xy[:, [b]]) / 2], axis=1)
-            there = np.concatenate([there, there[:, [a]] & there[:, [b]]], axis=1)
-        kept = list(keypoint_indices(names, select or names))
-        whole: Array = np.all(there[:, kept], axis=1)
-        self.dropped = int((~whole).sum())  # poses with a missing keypoint
-        if not whole.any():
+            annotated = np.concatenate([annotated, annotated[:, [a]] & annotated[:, [b]]], axis=1)
+        selected = list(keypoint_indices(names, select or names))
+        complete: Array = np.all(annotated[:, selected], axis=1)
+        self.dropped = int((~complete).sum())  # poses with a missing keypoint
+        if not complete.any():
             raise ValueError(
-                f"datasets/poses: no pose of {len(whole)} in '{source}' has all "
+                f"datasets/poses: no pose of {len(complete)} in '{source}' has all "
                 "keypoints. Leave some out with select=."
             )
-        self.keypoint_names = tuple(names[j] for j in kept)
-        given = edges or (() if select else found.edges)
-        self.edges = tuple(keypoint_indices(self.keypoint_names, edge) for edge in given)
-        self.flip_pairs = tuple(keypoint_indices(self.keypoint_names, two) for two in flip_pairs)
+        self.keypoint_names = tuple(names[j] for j in selected)
+        limbs = edges or (() if select else annotations.edges)
+        self.edges = tuple(keypoint_indices(self.keypoint_names, edge) for edge in limbs)
+        self.flip_pairs = tuple(keypoint_indices(self.keypoint_names, pair) for pair in flip_pairs)
 
-        xy = xy[whole][:, kept]
+        xy = xy[complete][:, selected]
         if fit == "box":
-            part = list(keypoint_indices(self.keypoint_names, torso)) or list(range(len(kept)))
+            reference = list(keypoint_indices(self.keypoint_names, torso)) or list(
+                range(len(selected))
+            )
             rng = np.random.default_rng(seed)
-            self._poses = _placed(xy, part, box_height, np.array(center), box_shift, rng)
+            self._poses = _place_randomly(
+                xy, reference, box_height, np.array(center), box_shift, rng
+            )
             return
-        sizes = found.sizes[whole] if size is None else np.array([size])
+        sizes = annotations.sizes[complete] if size is None else np.array([size])
         if not sizes.all():
             raise ValueError(
                 f"datasets/poses: '{source}' does not contain the size of its images. "
@@ -109,8 +113,8 @@ class Poses:
         self._poses = from_pixel(xy, sizes[:, None]).astype(np.float32)
 
     def _read(self, source: str, split: str | tuple[str, ...] | None) -> Annotations:
-        if how := "" if Path(source).exists() else prepare_hint(source):
-            raise FileNotFoundError(f"datasets/poses: no '{source}'. {how}")
+        if hint := "" if Path(source).exists() else prepare_hint(source):
+            raise FileNotFoundError(f"datasets/poses: no '{source}'. {hint}")
         if is_prepared(source):
             return read_prepared(source, split)
         if split:
@@ -121,29 +125,36 @@ class Poses:
         return len(self._poses)
 
     def keypoints(self, index: int) -> Array:
-        """Return pose `index`, (K, 2) float32 in contract coordinates."""
+        """Return pose `index`, (K, 2) float32 in normalized coordinates."""
         return self._poses[index].copy()
 
 
-def _placed(
+def _place_randomly(
     xy: Array,
-    part: list[int],
+    reference: list[int],
     box_height: tuple[float, float],
     center: Array,
     box_shift: float,
     rng: np.random.Generator,
 ) -> Array:
-    """Scale each pose (N, K, 2) so that `part` gets a random length, its middle near `center`."""
+    """Give the `reference` points of poses (N, K, 2) a random length, centred near `center`."""
     low, high = xy.min(axis=1, keepdims=True), xy.max(axis=1, keepdims=True)
-    chosen = xy[:, part]
-    first, last = chosen.min(axis=1, keepdims=True), chosen.max(axis=1, keepdims=True)
-    line = np.linalg.norm(last - first, axis=-1) if len(part) == 2 else (last - first)[..., 1]
-    length = 2 * rng.uniform(*box_height, (len(xy), 1))
-    largest = 2 * MARGIN / np.maximum((high - low).max(axis=-1), 1e-6)
-    scale = np.minimum(length / np.maximum(line, 1e-6), largest)[..., None]
-    placed = scale * (xy - (first + last) / 2) + center
+    reference_xy = xy[:, reference]
+    ref_low, ref_high = (
+        reference_xy.min(axis=1, keepdims=True),
+        reference_xy.max(axis=1, keepdims=True),
+    )
+    ref_length = (
+        np.linalg.norm(ref_high - ref_low, axis=-1)
+        if len(reference) == 2
+        else (ref_high - ref_low)[..., 1]
+    )
+    target_length = 2 * rng.uniform(*box_height, (len(xy), 1))
+    max_scale = 2 * MAX_COORDINATE / np.maximum((high - low).max(axis=-1), 1e-6)
+    scale = np.minimum(target_length / np.maximum(ref_length, 1e-6), max_scale)[..., None]
+    placed = scale * (xy - (ref_low + ref_high) / 2) + center
     placed += rng.uniform(-box_shift, box_shift, (len(xy), 1, 2))
     # push poses that extend beyond the image back inside
     low, high = placed.min(axis=1, keepdims=True), placed.max(axis=1, keepdims=True)
-    placed += np.maximum(-MARGIN - low, 0) - np.maximum(high - MARGIN, 0)
+    placed += np.maximum(-MAX_COORDINATE - low, 0) - np.maximum(high - MAX_COORDINATE, 0)
     return placed.astype(np.float32)

@@ -1,8 +1,8 @@
-"""Puppets: articulated figures over patterned backgrounds, drawn from a seed while training runs.
+"""Puppets: articulated figures over patterned backgrounds, generated on the fly from a seed.
 
 A clip has one figure (proportions, clothes), one background and one smooth motion. A skeleton is a
-table of bones. Kinematics turns angles into joints; each drawn bone is a small picture, made once
-per clip and moved by one similarity transform per frame. Geometry is in contract coordinates, so
+table of bones. Kinematics turns angles into joints; each drawn bone is a small texture, made once
+per clip and moved by one similarity transform per frame. Geometry is in normalized coordinates, so
 poses do not depend on the image size; lengths in the tables use the same unit (the image is 2
 wide).
 """
@@ -36,12 +36,12 @@ from registry.roles import DATASETS
 
 SPLITS = ("train", "test", "prior")  # the position is part of every seed
 CACHED_CLIPS = 512  # about 50 KB each for 64 x 64 images, 140 KB for 128 x 128
-LIMIT = 0.92  # joints stay in [-LIMIT, LIMIT]
-FINE = 4  # limb pictures are drawn this many times larger, then averaged: antialiasing
+MAX_COORDINATE = 0.92  # joints stay in [-MAX_COORDINATE, MAX_COORDINATE]
+SUPERSAMPLING = 4  # textures are drawn this many times larger, then averaged, for antialiasing
 
 
 class Motion(NamedTuple):
-    """What moves in a clip of F frames with J joints and P drawn bones."""
+    """The motion of a clip of F frames with J joints and P drawn bones."""
 
     points: np.ndarray  # (F, J, 2) joints
     angles: np.ndarray  # (F, P) direction of each drawn bone, radians
@@ -50,11 +50,11 @@ class Motion(NamedTuple):
 
 
 class Looks(NamedTuple):
-    """What stays the same in a clip."""
+    """The appearance of a clip, constant over its frames."""
 
     canvas: np.ndarray  # the background with a margin, uint8
     drift: np.ndarray  # (F, 2) shift of a moving background
-    textures: list[np.ndarray]  # P pictures (h, w, 4) uint8, colours multiplied by alpha
+    textures: list[np.ndarray]  # P textures (h, w, 4) uint8, colours multiplied by alpha
     frames: np.ndarray  # (P, 2, 3) from texture pixels to (u, v)
     order: list[int]  # drawn bones, farthest first
 
@@ -79,9 +79,9 @@ class Puppets:
         frames_per_clip: length of a clip; longer clips are not slower.
         background: "static", or "moving" for one that drifts within the clip.
         skeleton: "human" from the front or "animal" from its left.
-        seed: seed of everything that is drawn.
+        seed: seed of all random choices.
         pair_range: smallest and largest distance from target to source frame; None for any other.
-        scene: also give the scene behind each frame, as the clip's images show it.
+        scene: also return the background of each frame, estimated from the clip's images.
     """
 
     generated = True
@@ -99,48 +99,58 @@ class Puppets:
         pair_range: tuple[int, int] | None = None,
         scene: bool = False,
     ) -> None:
-        for name, value, known in (
+        for name, value, choices in (
             ("split", split, SPLITS),
             ("background", background, ("static", "moving")),
             ("skeleton", skeleton, tuple(SKELETONS)),
         ):
-            if value not in known:
+            if value not in choices:
                 raise ValueError(
-                    f"datasets/puppets: {name} must be one of {', '.join(known)}, not {value!r}."
+                    f"datasets/puppets: {name} must be one of {', '.join(choices)}, not {value!r}."
                 )
-        for name, size, least in (
+        for name, size, minimum in (
             ("image_size", image_size, 16),
             ("clips", clips, 1),
             ("frames_per_clip", frames_per_clip, 2),
             ("seed", seed, 0),
         ):
-            if size < least:
-                raise ValueError(f"datasets/puppets: {name} must be at least {least}, not {size}.")
-        nearest, farthest = pair_range or (1, frames_per_clip)
+            if size < minimum:
+                raise ValueError(
+                    f"datasets/puppets: {name} must be at least {minimum}, not {size}."
+                )
+        min_gap, max_gap = pair_range or (1, frames_per_clip)
         half = frames_per_clip // 2  # the maximum distance from the middle frame
-        if not 1 <= nearest <= min(farthest, half):
+        if not 1 <= min_gap <= min(max_gap, half):
             raise ValueError(
                 f"datasets/puppets: pair_range={pair_range} leaves a frame without a partner. Use "
                 f"(min, max) with 1 <= min <= max and min <= {half}, half a clip."
             )
         self.split, self.image_size, self.seed = split, image_size, seed
         self.clips, self.frames_per_clip = clips, frames_per_clip
-        self.background, self.pair_range = background, (nearest, farthest)
+        self.background, self.pair_range = background, (min_gap, max_gap)
         self.scene = scene
         self._skeleton = SKELETONS[skeleton]
         self._bones = with_mirrored_bones(self._skeleton)
         self._drawn = [bone for bone in self._bones if bone.outline]
         self.keypoint_names = (self._skeleton.root, *(bone.joint for bone in self._bones))
-        at = self._at = {name: j for j, name in enumerate(self.keypoint_names)}
-        self.edges = tuple((at[bone.parent], at[bone.joint]) for bone in self._bones)
-        left = [name for name in at if name.startswith("left_")]
-        self.flip_pairs = tuple((at[name], at[name.replace("left", "right")]) for name in left)
+        joint_index = self._joint_index = {name: j for j, name in enumerate(self.keypoint_names)}
+        self.edges = tuple(
+            (joint_index[bone.parent], joint_index[bone.joint]) for bone in self._bones
+        )
+        left_joints = [name for name in joint_index if name.startswith("left_")]
+        self.flip_pairs = tuple(
+            (joint_index[name], joint_index[name.replace("left", "right")]) for name in left_joints
+        )
         # A joint is visible if any of its bones is visible there. The background (0) hides nothing.
-        owned = [{b.joint, b.parent, *(place for place, _ in b.outline)} for b in self._drawn]
-        self._owners = np.array([[True, *(name in names for names in owned)] for name in at])
+        bone_joints = [
+            {b.joint, b.parent, *(position for position, _ in b.outline)} for b in self._drawn
+        ]
+        self._joint_visible_on = np.array(
+            [[True, *(name in names for names in bone_joints)] for name in joint_index]
+        )
         self._motions: OrderedDict[int, Motion] = OrderedDict()
-        self._looks: OrderedDict[int, Looks] = OrderedDict()
-        self._scenes: OrderedDict[int, tuple[Background, np.ndarray]] = OrderedDict()
+        self._appearances: OrderedDict[int, Looks] = OrderedDict()
+        self._backgrounds: OrderedDict[int, tuple[Background, np.ndarray]] = OrderedDict()
 
     def __len__(self) -> int:
         return self.clips * self.frames_per_clip
@@ -149,20 +159,22 @@ class Puppets:
         """Return target frame `index`, annotated, and a source frame that `rng` picks."""
         clip, frame = self._locate(index)
         distance = np.abs(np.arange(self.frames_per_clip) - frame)
-        nearest, farthest = self.pair_range
-        partners = np.flatnonzero((nearest <= distance) & (distance <= farthest))
+        min_gap, max_gap = self.pair_range
+        candidates = np.flatnonzero((min_gap <= distance) & (distance <= max_gap))
         target, mask, keypoints, visible = self.render(clip, frame)
-        other = int(rng.choice(partners))
-        source = self.render(clip, other)[0]
-        scenes = {}
+        source_frame = int(rng.choice(candidates))
+        source = self.render(clip, source_frame)[0]
+        backgrounds = {}
         if self.scene:
-            scene, windows = lru_get(self._scenes, clip, self._make_scene, CACHED_CLIPS)
-            scenes["scene"] = scene.behind(target, windows[frame])
-            scenes["source_scene"] = scene.behind(source, windows[other])
+            scene, windows = lru_get(
+                self._backgrounds, clip, self._estimate_background, CACHED_CLIPS
+            )
+            backgrounds["scene"] = scene.behind(target, windows[frame])
+            backgrounds["source_scene"] = scene.behind(source, windows[source_frame])
         return {
             "target": target,
             "source": source,
-            **scenes,
+            **backgrounds,
             "keypoints": keypoints,
             "visible": visible,
             "mask": mask,
@@ -176,7 +188,7 @@ class Puppets:
         return self._motion(clip).points[frame].astype(np.float32)
 
     def clip_ranges(self) -> list[tuple[str, range]]:
-        """Return the name of each clip and the numbers of its frames, for `image`."""
+        """Return the name of each clip and the indices of its frames, for `image`."""
         length = self.frames_per_clip
         return [
             (f"{self.split}/{clip:05d}", range(clip * length, (clip + 1) * length))
@@ -198,91 +210,100 @@ class Puppets:
         image, parts = self.parts(clip, frame)
         points = self._motion(clip).points[frame]
         x, y = np.rint(to_pixel(points, self.image_size)).astype(int).T
-        visible = self._owners[np.arange(len(points)), parts[y, x]]
+        visible = self._joint_visible_on[np.arange(len(points)), parts[y, x]]
         mask = (parts > 0).astype(np.uint8)
         return image, mask, points.astype(np.float32), visible.astype(np.float32)
 
     def transforms(self, clip: int, frame: int) -> np.ndarray:
-        """Return (P, 2, 3): affines from each drawn bone's own (u, v) to contract coordinates.
+        """Return (P, 2, 3): affines from each drawn bone's own (u, v) to normalized coordinates.
 
         With `parts` this is the exact motion: a point of bone p at x in frame a is in frame b at
         transforms_b[p] applied to the inverse of transforms_a[p] applied to x.
         """
         motion = self._motion(clip)
         sin, cos = np.sin(motion.angles[frame]), np.cos(motion.angles[frame])
-        turn = np.stack([sin, -cos, cos, sin], axis=1).reshape(-1, 2, 2) * motion.scale[frame]
-        start = motion.points[frame, [self._at[bone.parent] for bone in self._drawn]]
-        return np.concatenate([turn, start[:, :, None]], axis=2)
+        linear = np.stack([sin, -cos, cos, sin], axis=1).reshape(-1, 2, 2) * motion.scale[frame]
+        start = motion.points[frame, [self._joint_index[bone.parent] for bone in self._drawn]]
+        return np.concatenate([linear, start[:, :, None]], axis=2)
 
     def parts(self, clip: int, frame: int) -> tuple[np.ndarray, np.ndarray]:
         """Return the image (H, H, 3) and, per pixel, 1 + the drawn bone visible there, or 0."""
-        size, margin, looks = self.image_size, self.image_size // 4, self._look(clip)
-        image = looks.canvas[margin : margin + size, margin : margin + size].copy()
+        size, margin, appearance = self.image_size, self.image_size // 4, self._look(clip)
+        image = appearance.canvas[margin : margin + size, margin : margin + size].copy()
         if self.background == "moving":
-            x, y = ((len(looks.canvas) - 1 + looks.drift[frame] * size) / 2).tolist()
-            image = cv2.getRectSubPix(looks.canvas, (size, size), (x, y))
+            x, y = ((len(appearance.canvas) - 1 + appearance.drift[frame] * size) / 2).tolist()
+            image = cv2.getRectSubPix(appearance.canvas, (size, size), (x, y))
         parts = np.zeros((size, size), np.uint8)
-        place = self.transforms(clip, frame)
-        place = place[:, :, :2] @ looks.frames + place[:, :, 2:] * (0, 0, 1)  # to contract
-        place = place * (size / 2) + np.array([0, 0, to_pixel(0, size)])  # to image pixels
-        for p in looks.order:
-            texture, matrix = looks.textures[p], place[p]
+        affines = self.transforms(clip, frame)
+        affines = affines[:, :, :2] @ appearance.frames + affines[:, :, 2:] * (
+            0,
+            0,
+            1,
+        )  # to normalized
+        affines = affines * (size / 2) + np.array([0, 0, to_pixel(0, size)])  # to image pixels
+        for p in appearance.order:
+            texture, matrix = appearance.textures[p], affines[p]
             h, w = texture.shape[:2]
             corners = matrix @ np.array([[-1, w, -1, w], [-1, -1, h, h], [1, 1, 1, 1]])
             x0, y0 = np.maximum(np.floor(corners.min(axis=1)), 0).astype(int).tolist()
             x1, y1 = np.minimum(np.ceil(corners.max(axis=1)) + 1, size).astype(int).tolist()
             matrix[:, 2] -= (x0, y0)
             patch = cv2.warpAffine(texture, matrix, (x1 - x0, y1 - y0))
-            alpha, under = patch[:, :, 3:], image[y0:y1, x0:x1]
+            alpha, region = patch[:, :, 3:], image[y0:y1, x0:x1]
             # No overflow: a colour multiplied by alpha never exceeds alpha.
-            under[:] = patch[:, :, :3] + (under * (255 - alpha.astype(np.uint16)) + 127) // 255
+            region[:] = patch[:, :, :3] + (region * (255 - alpha.astype(np.uint16)) + 127) // 255
             parts[y0:y1, x0:x1][alpha[:, :, 0] > 127] = p + 1
         return image, parts
 
     def flow(self, index: int, other: int) -> np.ndarray:
         """Return the displacement of each pixel of frame `index` to its position in frame `other`.
 
-        Exact for what covers most of the pixel (see `parts`), even if hidden in the other frame.
+        Exact for the part that covers most of the pixel (see `parts`), even if hidden in the other
+        frame.
 
-        Shapes: (H, H, 2) float32, differences (x, y) of contract coordinates.
+        Shapes: (H, H, 2) float32, differences (x, y) of normalized coordinates.
         Raises: ValueError if the two are frames of different clips.
         """
-        (clip, frame), (same, there) = self._locate(index), self._locate(other)
-        if clip != same:
+        (clip, frame), (other_clip, other_frame) = self._locate(index), self._locate(other)
+        if clip != other_clip:
             raise ValueError(
                 f"datasets/puppets: frames {index} and {other} belong to different clips."
             )
-        before, after = self.transforms(clip, frame), self.transforms(clip, there)
-        moves = np.zeros((1 + len(before), 2, 3))  # z -> displacement; background first
-        turn = after[:, :, :2] @ np.linalg.inv(before[:, :, :2])
-        moves[1:, :, :2] = turn - np.eye(2)
-        moves[1:, :, 2:] = after[:, :, 2:] - turn @ before[:, :, 2:]
+        before, after = self.transforms(clip, frame), self.transforms(clip, other_frame)
+        part_flows = np.zeros((1 + len(before), 2, 3))  # z -> displacement; background first
+        linear = after[:, :, :2] @ np.linalg.inv(before[:, :, :2])
+        part_flows[1:, :, :2] = linear - np.eye(2)
+        part_flows[1:, :, 2:] = after[:, :, 2:] - linear @ before[:, :, 2:]
         if self.background == "moving":
             drift = self._look(clip).drift
-            moves[0, :, 2] = drift[frame] - drift[there]
+            part_flows[0, :, 2] = drift[frame] - drift[other_frame]
         z = from_pixel(np.arange(self.image_size), self.image_size)
-        seen = moves[self.parts(clip, frame)[1]]  # (H, H, 2, 3)
-        flow = seen[..., 0] * z[:, None] + seen[..., 1] * z[:, None, None] + seen[..., 2]
+        pixel_flows = part_flows[self.parts(clip, frame)[1]]  # (H, H, 2, 3)
+        flow = (
+            pixel_flows[..., 0] * z[:, None]
+            + pixel_flows[..., 1] * z[:, None, None]
+            + pixel_flows[..., 2]
+        )
         return flow.astype(np.float32)
 
     def _locate(self, index: int) -> tuple[int, int]:
         if not 0 <= index < len(self):
-            raise IndexError(f"datasets/puppets: no frame {index}; the data set has {len(self)}.")
+            raise IndexError(f"datasets/puppets: no frame {index}; the dataset has {len(self)}.")
         return divmod(index, self.frames_per_clip)
 
     def _rng(self, clip: int, stream: int) -> np.random.Generator:
         if not 0 <= clip < self.clips:
-            raise IndexError(f"datasets/puppets: no clip {clip}; the data set has {self.clips}.")
+            raise IndexError(f"datasets/puppets: no clip {clip}; the dataset has {self.clips}.")
         return np.random.default_rng((self.seed, SPLITS.index(self.split), clip, stream))
 
     def _motion(self, clip: int) -> Motion:
         return lru_get(self._motions, clip, self._make_motion, CACHED_CLIPS)
 
     def _look(self, clip: int) -> Looks:
-        return lru_get(self._looks, clip, self._make_looks, CACHED_CLIPS)
+        return lru_get(self._appearances, clip, self._make_appearance, CACHED_CLIPS)
 
-    def _make_scene(self, clip: int) -> tuple[Background, np.ndarray]:
-        """Return the scene, found in the clip's images, and the window of each frame."""
+    def _estimate_background(self, clip: int) -> tuple[Background, np.ndarray]:
+        """Return the background estimated from the clip's images and the window of each frame."""
         size, length = self.image_size, self.frames_per_clip
         windows = np.tile([0.0, 0.0, size, size], (length, 1))
         read = cache(lambda frame: self.parts(clip, frame)[0])
@@ -291,35 +312,46 @@ class Puppets:
         return estimate_clip_background(read, windows), windows
 
     def _make_motion(self, clip: int) -> Motion:
-        rng, at, frames = self._rng(clip, 0), self._at, self.frames_per_clip
-        build = rng.uniform(0.88, 1.12, (2, len(self._bones)))  # lengths, widths
-        twins = [j for j, bone in enumerate(self._bones) if bone.joint.startswith("right_")]
-        build[:, twins] = build[:, np.array(twins) - 1]  # both sides have the same build
-        lengths, widths = build * [[bone.length for bone in self._bones], np.ones(len(self._bones))]
+        rng, joint_index, frames = self._rng(clip, 0), self._joint_index, self.frames_per_clip
+        proportions = rng.uniform(0.88, 1.12, (2, len(self._bones)))  # lengths, widths
+        right_bones = [j for j, bone in enumerate(self._bones) if bone.joint.startswith("right_")]
+        proportions[:, right_bones] = proportions[
+            :, np.array(right_bones) - 1
+        ]  # both sides have the same proportions
+        lengths, widths = proportions * [
+            [bone.length for bone in self._bones],
+            np.ones(len(self._bones)),
+        ]
         # The whole figure: lean, size, centre x, centre y. Then each bone's relative angle.
         low, high = np.array([(-14, 14), (0.86, 1.02), (-0.22, 0.22), (-0.1, 0.1)]).T
-        lean, scale, *centre = _waves(rng, frames, low, high, np.array([10, 0.06, 0.1, 0.06])).T
+        lean, scale, *centre = _random_trajectories(
+            rng, frames, low, high, np.array([10, 0.06, 0.1, 0.06])
+        ).T
         low, high = np.array([bone.angle for bone in self._bones]).T
-        bends = _waves(rng, frames, low, high, np.array([bone.swing for bone in self._bones]))
+        bends = _random_trajectories(
+            rng, frames, low, high, np.array([bone.swing for bone in self._bones])
+        )
 
-        angles = np.zeros((frames, len(at)))
-        points = np.zeros((frames, len(at), 2))
+        angles = np.zeros((frames, len(joint_index)))
+        points = np.zeros((frames, len(joint_index), 2))
         angles[:, 0] = np.deg2rad(lean)
         for j, bone in enumerate(self._bones, start=1):
-            angles[:, j] = angles[:, at[bone.parent]] + np.deg2rad(bends[:, j - 1])
+            angles[:, j] = angles[:, joint_index[bone.parent]] + np.deg2rad(bends[:, j - 1])
             step = np.stack([np.sin(angles[:, j]), np.cos(angles[:, j])], axis=1)
-            points[:, j] = points[:, at[bone.parent]] + lengths[j - 1] * step
+            points[:, j] = points[:, joint_index[bone.parent]] + lengths[j - 1] * step
 
         discs = []
         for bone in self._drawn:
-            j, start = at[bone.joint], points[0, at[bone.parent]]
+            j, start = joint_index[bone.joint], points[0, joint_index[bone.parent]]
             sin, cos = np.sin(angles[0, j]), np.cos(angles[0, j])
             rows = []
-            for place, radius in bone.outline:
-                if isinstance(place, str):  # rigid with the bone, so any frame gives it
-                    u, v = (points[0, at[place]] - start) @ np.array([[sin, -cos], [cos, sin]])
+            for position, radius in bone.outline:
+                if isinstance(position, str):  # rigid with the bone, so any frame gives it
+                    u, v = (points[0, joint_index[position]] - start) @ np.array(
+                        [[sin, -cos], [cos, sin]]
+                    )
                 else:
-                    u, v = place * lengths[j - 1], 0.0
+                    u, v = position * lengths[j - 1], 0.0
                 rows.append((u, v, radius * widths[j - 1]))
             discs.append(np.array(rows))
 
@@ -327,15 +359,17 @@ class Puppets:
         points += np.stack(centre, axis=1)[:, None]
         # One shrink and one shift for the whole clip keep every joint inside and the motion smooth.
         low, high = points.min(axis=(0, 1)), points.max(axis=(0, 1))
-        shrink = min(1.0, 2 * LIMIT / (high - low).max())
-        shift = np.maximum(-LIMIT - low * shrink, 0) - np.maximum(high * shrink - LIMIT, 0)
-        drawn = [at[bone.joint] for bone in self._drawn]
-        return Motion(points * shrink + shift, angles[:, drawn], scale * shrink, discs)
+        shrink = min(1.0, 2 * MAX_COORDINATE / (high - low).max())
+        shift = np.maximum(-MAX_COORDINATE - low * shrink, 0) - np.maximum(
+            high * shrink - MAX_COORDINATE, 0
+        )
+        drawn_joints = [joint_index[bone.joint] for bone in self._drawn]
+        return Motion(points * shrink + shift, angles[:, drawn_joints], scale * shrink, discs)
 
-    def _make_looks(self, clip: int) -> Looks:
+    def _make_appearance(self, clip: int) -> Looks:
         rng, motion, skeleton = self._rng(clip, 1), self._motion(clip), self._skeleton
         swing = np.full(2, 0.3)
-        drift = _waves(rng, self.frames_per_clip, -swing / 2, swing / 2, swing)
+        drift = _random_trajectories(rng, self.frames_per_clip, -swing / 2, swing / 2, swing)
         canvas = random_background(rng, self.image_size)
         mean = canvas.mean(axis=(0, 1)) / 255
         dark, dim, bright = (0.0, 0.0, 0.0), (0.35, 0.35, 0.35), (1.0, 1.0, 1.0)
@@ -350,36 +384,39 @@ class Puppets:
             low = (discs[:, :2] - discs[:, 2:]).min(axis=0) - 1 / density
             high = (discs[:, :2] + discs[:, 2:]).max(axis=0) + 1 / density
             w, h = np.ceil((high - low) * density).astype(int).tolist()
-            u = low[0] + (np.arange(w * FINE) + 0.5) / (FINE * density)
-            v = low[1] + (np.arange(h * FINE) + 0.5) / (FINE * density)
-            picture = np.empty((h * FINE, w * FINE, 4), np.float32)
+            u = low[0] + (np.arange(w * SUPERSAMPLING) + 0.5) / (SUPERSAMPLING * density)
+            v = low[1] + (np.arange(h * SUPERSAMPLING) + 0.5) / (SUPERSAMPLING * density)
+            texture = np.empty((h * SUPERSAMPLING, w * SUPERSAMPLING, 4), np.float32)
             eyes = skeleton.eyes if bone.joint == skeleton.face else ()
-            picture[:, :, :3] = paint_bone(bone, discs, u, v[:, None], palette, period, style, eyes)
-            picture[:, :, 3] = 1
-            alpha = np.zeros(picture.shape[:2], np.float32)
+            texture[:, :, :3] = paint_bone(bone, discs, u, v[:, None], palette, period, style, eyes)
+            texture[:, :, 3] = 1
+            alpha = np.zeros(texture.shape[:2], np.float32)
             cv2.fillConvexPoly(
-                alpha, to_fixed_point((convex_hull(discs) - low) * density * FINE), 255, shift=6
+                alpha,
+                to_fixed_point((convex_hull(discs) - low) * density * SUPERSAMPLING),
+                255,
+                shift=6,
             )
-            picture *= alpha[:, :, None]
-            textures.append(np.rint(cv2.resize(picture, (w, h), interpolation=cv2.INTER_AREA)))
+            texture *= alpha[:, :, None]
+            textures.append(np.rint(cv2.resize(texture, (w, h), interpolation=cv2.INTER_AREA)))
             u0, v0 = low + 0.5 / density
             frames.append([[1 / density, 0, u0], [0, 1 / density, v0]])
 
         # A human seen from the front may be slightly turned, which puts one side's limbs behind.
-        far = {"left": False, "right": True}
+        is_far = {"left": False, "right": True}
         if skeleton.twin < 0:
-            far = {side: bool(rng.random() < 0.25) for side in far}
-        depth = [bone.depth[far.get(bone.joint.split("_")[0], False)] for bone in self._drawn]
+            is_far = {side: bool(rng.random() < 0.25) for side in is_far}
+        depth = [bone.depth[is_far.get(bone.joint.split("_")[0], False)] for bone in self._drawn]
         order = np.argsort(depth, kind="stable").tolist()
         return Looks(canvas, drift, [t.astype(np.uint8) for t in textures], np.array(frames), order)
 
 
-def _waves(
+def _random_trajectories(
     rng: np.random.Generator, frames: int, low: np.ndarray, high: np.ndarray, swing: np.ndarray
 ) -> np.ndarray:
-    """Return (frames, n): values of [low, high] plus two sinusoids of at most `swing` together."""
-    slow_fast = ([[1 / 90], [1 / 45]], [[1 / 45], [1 / 20]])  # cycles per frame
-    speed, phase = rng.uniform(*slow_fast, (2, len(low))), rng.random((2, len(low)))
-    height = rng.uniform(0.5, 1.0, (2, len(low))) * [[0.75], [0.25]] * swing
-    turn = 2 * np.pi * (np.arange(frames)[:, None, None] * speed + phase)
-    return rng.uniform(low, high) + (height * np.sin(turn)).sum(axis=1)
+    """Return (frames, n): a constant in [low, high] plus two sinusoids of up to `swing` in sum."""
+    frequency_bounds = ([[1 / 90], [1 / 45]], [[1 / 45], [1 / 20]])  # cycles per frame
+    frequency, phase = rng.uniform(*frequency_bounds, (2, len(low))), rng.random((2, len(low)))
+    amplitude = rng.uniform(0.5, 1.0, (2, len(low))) * [[0.75], [0.25]] * swing
+    angle = 2 * np.pi * (np.arange(frames)[:, None, None] * frequency + phase)
+    return rng.uniform(low, high) + (amplitude * np.sin(angle)).sum(axis=1)

@@ -15,9 +15,9 @@ from registry.roles import DATASETS
 
 Array = NDArray[Any]
 
-MASKS = "BackgroudMask"  # spelt so in the release
+MASK_DIR = "BackgroudMask"  # spelt so in the release
 
-JOINTS = (
+JOINT_NAMES = (
     "hip",
     "right_hip",
     "right_knee",
@@ -81,18 +81,18 @@ class SimpleH36M:
     Source: keypointgan sec 5.1; keypointgan table 1
     Differs: none in the numbers. Landmark files store (y, x): the official code swaps them, then
         draws and predicts (x, y). Its labels 2p - 1 are kept, so they are at most half a pixel off
-        the pixel centres of the contract.
+        the pixel centres of normalized coordinates.
     """
 
     train_subjects = ("S1", "S5", "S6", "S7", "S8", "S9")
     test_subjects = ("S11",)
     activities = ("directions", "discussion", "greeting", "posing", "waiting", "walking")
     layout = (
-        f"S*/WithBackground/<sequence>/<n>.jpg, S*/{MASKS}/<sequence>/<n>.png and "
+        f"S*/WithBackground/<sequence>/<n>.jpg, S*/{MASK_DIR}/<sequence>/<n>.png and "
         "S*/Landmarks/<sequence>/<n>.mat"
     )
 
-    keypoint_names = JOINTS
+    keypoint_names = JOINT_NAMES
     edges = (
         (1, 11),
         (2, 1),
@@ -136,39 +136,43 @@ class SimpleH36M:
             raise ValueError("datasets/simple_h36m: role='prior' needs split='train'.")
         self.root, self.split = Path(root), split
         self.image_size, self.use_mask = image_size, use_mask
-        self._low, self._high = sample_window
+        self._min_gap, self._max_gap = sample_window
         subjects = self.train_subjects if split == "train" else self.test_subjects
         self._sequences = [
-            (subject, name, self._frames(subject, name, role))
+            (subject, name, self._list_frames(subject, name, role))
             for subject in subjects
-            for name in self._names(subject)
+            for name in self._list_sequences(subject)
         ]
         # a pair needs a later frame at the minimum distance or more
-        pairs = split == "train" and role != "prior"
-        last = self._low if pairs else 0
-        starts = [range(0, len(frames) - last, stride) for _, _, frames in self._sequences]
+        draws_pairs = split == "train" and role != "prior"
+        min_gap = self._min_gap if draws_pairs else 0
+        starts = [range(0, len(frames) - min_gap, stride) for _, _, frames in self._sequences]
         longest = max(map(len, starts))
         self._items = [
-            (s, own[i % len(own)])
-            for s, own in enumerate(starts)
-            for i in range(longest if pairs and sampling == "sequence" and own else len(own))
+            (s, positions[i % len(positions)])
+            for s, positions in enumerate(starts)
+            for i in range(
+                longest if draws_pairs and sampling == "sequence" and positions else len(positions)
+            )
         ]
 
-    def _names(self, subject: str) -> list[str]:
-        folder = self.root / subject / MASKS
+    def _list_sequences(self, subject: str) -> list[str]:
+        folder = self.root / subject / MASK_DIR
         names = sorted(f.name for f in folder.iterdir() if f.is_dir()) if folder.is_dir() else []
-        chosen = [n for start in self.activities for n in names if n.lower().startswith(start)]
-        if not chosen:
+        selected = [
+            n for activity in self.activities for n in names if n.lower().startswith(activity)
+        ]
+        if not selected:
             raise FileNotFoundError(
                 f"datasets/simple_h36m: no sequence in '{folder}'. Download human_images.tar.gz, "
                 "linked from github.com/YutingZhang/lmdis-rep, and set root= to its folder with "
                 f"{self.layout}."
             )
-        return chosen
+        return selected
 
-    def _frames(self, subject: str, name: str, role: str) -> list[int]:
+    def _list_frames(self, subject: str, name: str, role: str) -> list[int]:
         # not zero-padded: sort as numbers
-        frames = sorted(int(f.stem) for f in (self.root / subject / MASKS / name).glob("*.png"))
+        frames = sorted(int(f.stem) for f in (self.root / subject / MASK_DIR / name).glob("*.png"))
         half = len(frames) // 2
         if self.split == "test" or role == "all":
             return frames
@@ -191,17 +195,17 @@ class SimpleH36M:
         points = loadmat(self._file(*self._items[index], "Landmarks", ".mat"))["keypoints_2d"]
         return (2 * points[:, ::-1] - 1).astype(np.float32)
 
-    def _image(self, sequence: int, position: int) -> tuple[Array, Array, Array]:
+    def _load_frame(self, sequence: int, position: int) -> tuple[Array, Array, Array]:
         image = read_image(self._file(sequence, position, "WithBackground", ".jpg"))
-        mask = read_image(self._file(sequence, position, MASKS, ".png"))[..., :1]
+        mask = read_image(self._file(sequence, position, MASK_DIR, ".png"))[..., :1]
         if self.use_mask:
             image = np.rint(image * (mask / 255)).astype(np.uint8)
-        inside = fit_image(mask[..., 0], self.image_size)[0] > 127
+        foreground = fit_image(mask[..., 0], self.image_size)[0] > 127
         h, w = image.shape[:2]
-        return fit_image(image, self.image_size)[0], inside.astype(np.uint8), fit_size((w, h))
+        return fit_image(image, self.image_size)[0], foreground.astype(np.uint8), fit_size((w, h))
 
     def clip_ranges(self) -> list[tuple[str, range]]:
-        """Return `(name, numbers of its frames)` per sequence; with `sampling="frame"`."""
+        """Return `(name, indices of its frames)` per sequence; with `sampling="frame"`."""
         counts = Counter(s for s, _ in self._items)
         ends = np.cumsum([counts[s] for s in range(len(self._sequences))])
         return [
@@ -211,11 +215,11 @@ class SimpleH36M:
 
     def image(self, index: int) -> Array:
         """Return a frame (image_size, image_size, 3) uint8 RGB."""
-        return self._image(*self._items[index])[0]
+        return self._load_frame(*self._items[index])[0]
 
     def size(self, index: int) -> Array:
         """Return width and height of a frame's file in pixels, (2,) float32."""
-        return self._image(*self._items[index])[2]
+        return self._load_frame(*self._items[index])[2]
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return one pair; `rng` draws the source.
@@ -226,17 +230,19 @@ class SimpleH36M:
         """
         s, i = self._items[index]
         subject, name, frames = self._sequences[s]
-        target, mask, size = self._image(s, i)
+        target, mask, size = self._load_frame(s, i)
         source = target.copy()
-        if self.split == "train" and self._high:
-            last = min(i + self._high, len(frames) - 1)
-            source, *_ = self._image(s, int(rng.integers(min(i + self._low, last), last + 1)))
+        if self.split == "train" and self._max_gap:
+            last = min(i + self._max_gap, len(frames) - 1)
+            source, *_ = self._load_frame(
+                s, int(rng.integers(min(i + self._min_gap, last), last + 1))
+            )
         return {
             "target": target,
             "source": source,
             "mask": mask,
             "keypoints": self.keypoints(index),
-            "visible": np.ones(len(JOINTS), np.float32),
+            "visible": np.ones(len(JOINT_NAMES), np.float32),
             "size": size,
             "name": f"{subject}/{name}/{frames[i]:06d}",
         }

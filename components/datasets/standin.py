@@ -1,4 +1,4 @@
-"""Random images and keypoints of a given shape, for when licensed data is not at hand."""
+"""Random images and keypoints of a given shape, for when licensed data is unavailable."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from registry.roles import DATASETS
 
 @DATASETS.register_module("datasets/standin")
 class StandIn:
-    """One clip of noise with every field of a data set, so that any config builds and runs.
+    """One clip of noise with every field of a dataset, so that any config builds and runs.
 
     Args:
         image_size: side of the square images.
@@ -45,7 +45,7 @@ class StandIn:
         return len(self._images)
 
     def clip_ranges(self) -> list[tuple[str, range]]:
-        """Return the name of the clip and the numbers of its frames, for `image`."""
+        """Return the name of the clip and the indices of its frames, for `image`."""
         return [("standin", range(len(self)))]
 
     def image(self, index: int) -> NDArray[np.uint8]:

@@ -17,9 +17,9 @@ class Adversarial(nn.Module):
 
     Args:
         scores: field of the outputs that holds the critic's scores.
-        weight: factor; 10 in KeypointGAN, 1 in the factorized model.
+        weight: loss weight; 10 in KeypointGAN, 1 in the factorized model.
         target: 1, the score of real samples; 0.5 so that the critic cannot tell (DRNET).
-        reduction: over scales; the factorized model takes their sum.
+        reduction: reduction over scales; the factorized model takes their sum.
 
     Source: keypointgan eq 6; factorized sec D; drnet sec 3
     Differs: as in the official code, adversarial and perceptual terms have the same weight (the
@@ -41,7 +41,7 @@ class Adversarial(nn.Module):
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         scores = need(outputs, self.scores, "a pipeline with a prior or a critic, given data.prior")
-        found = map(at_least_float32, scores.generator)
-        terms = [(score - self.target).square().mean() for score in found]
+        generated = map(at_least_float32, scores.generator)
+        terms = [(score - self.target).square().mean() for score in generated]
         total = cast(Tensor, sum(terms))
         return self.weight * total / (len(terms) if self.reduction == "mean" else 1)

@@ -14,11 +14,11 @@ class Alignment(nn.Module):
     """weight * mean over landmarks of sum_u sum_v |u - T(v)|^2 p(u) p'(v).
 
     p is a landmark's map in the driving image, p' in its warped view; T maps the view to the image.
-    It is the distance of the means, squared, plus the variances of both maps: so maps also shrink
-    to points. The double sum is computed from the moments, in linear time.
+    This equals the squared distance of the means plus the variances of both maps, so maps also
+    shrink to points. The double sum is computed from the moments, in linear time.
 
     Args:
-        weight: factor.
+        weight: loss weight.
 
     Shapes:
         landmarks.prob and warped_landmarks.prob (B, K, h, w) -> scalar
@@ -34,31 +34,35 @@ class Alignment(nn.Module):
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         view = need(outputs, "warped_landmarks", "transforms/second_view")
         warp = need(batch, "warp", "transforms/second_view")
-        maps = "a bottleneck that reads maps"
-        prob, seen = need(outputs.landmarks, "prob", maps), need(view, "prob", maps)
+        provider = "a bottleneck that reads maps"
+        prob, view_prob = need(outputs.landmarks, "prob", provider), need(view, "prob", provider)
         height, width = prob.shape[-2:]
-        places = plane(height, width, like=prob)[None]
-        return self.weight * alignment(prob, seen, places, warp.grid(*seen.shape[-2:])).mean()
+        positions = plane(height, width, like=prob)[None]
+        return (
+            self.weight
+            * alignment(prob, view_prob, positions, warp.grid(*view_prob.shape[-2:])).mean()
+        )
 
 
-def alignment(prob: Tensor, seen: Tensor, places: Tensor, carried: Tensor) -> Tensor:
+def alignment(prob: Tensor, view_prob: Tensor, positions: Tensor, view_positions: Tensor) -> Tensor:
     """Return E|u|^2 + E|T(v)|^2 - 2 E[u] E[T(v)] of each landmark.
 
     Args:
-        prob, seen: (B, K, h, w) maps of image and view.
-        places, carried: (B or 1, h, w, 2), where their pixels lie in the image: u and T(v).
+        prob, view_prob: (B, K, h, w) maps of image and view.
+        positions, view_positions: (B or 1, h, w, 2), where their pixels lie in the image: u and
+            T(v).
 
     Shapes:
         -> (B, K)
     Source: thewlis sec 3
     """
-    u, u_squares = _expected(prob, places)
-    v, v_squares = _expected(seen, carried)
+    u, u_squares = _position_moments(prob, positions)
+    v, v_squares = _position_moments(view_prob, view_positions)
     return u_squares + v_squares - 2 * (u * v).sum(dim=-1)
 
 
-def _expected(prob: Tensor, places: Tensor) -> tuple[Tensor, Tensor]:
-    """Return the mean place (B, K, 2) and its mean square (B, K); no matrix products, for bf16."""
-    prob, places = at_least_float32(prob), at_least_float32(places)
-    mean = (prob[..., None] * places[:, None]).sum(dim=(2, 3))
-    return mean, (prob * places.square().sum(dim=-1)[:, None]).sum(dim=(2, 3))
+def _position_moments(prob: Tensor, positions: Tensor) -> tuple[Tensor, Tensor]:
+    """Return the mean position (B, K, 2) and its mean square (B, K); no matmul, for bf16."""
+    prob, positions = at_least_float32(prob), at_least_float32(positions)
+    mean = (prob[..., None] * positions[:, None]).sum(dim=(2, 3))
+    return mean, (prob * positions.square().sum(dim=-1)[:, None]).sum(dim=(2, 3))

@@ -1,4 +1,4 @@
-"""Learn landmarks from annotation."""
+"""Supervised heatmap loss on annotated keypoints."""
 
 from __future__ import annotations
 
@@ -12,18 +12,18 @@ from components.ops.pixel_coordinates import from_pixel, to_pixel
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
-REACH = 5  # deviations; beyond them lies a millionth of a spot
+WINDOW_RADIUS_STD = 5  # a millionth of a Gaussian's mass lies beyond it
 
 
 @LOSSES.register_module("losses/annotated")
 class Annotated(nn.Module):
-    """weight * mean over annotated keypoints of the cross-entropy of a spot there and the map.
+    """weight * mean over annotated keypoints of the cross-entropy with a Gaussian target.
 
-    Landmark k is keypoint k. The maps of earlier stages of an encoder add theirs.
+    Landmark k is keypoint k. The losses of an encoder's earlier stages are added.
 
     Args:
-        weight: factor.
-        deviation: of the spot, a Gaussian; the image is 2 wide.
+        weight: loss weight.
+        deviation: standard deviation of the target; the image is 2 wide.
 
     Shapes:
         outputs.landmarks.prob (B, K, h, w), batch.keypoints (B, K, 2), batch.visible (B, K)
@@ -38,31 +38,40 @@ class Annotated(nn.Module):
         self.weight, self.deviation = weight, deviation
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        found = (need(outputs, "landmarks"), *(outputs.earlier_landmarks or ()))
-        maps = [at_least_float32(need(one, "prob", "bottlenecks/peak")) for one in found]
-        data = "an annotated data set (data.train)"
-        xy, there = need(batch, "keypoints", data), need(batch, "visible", data)
+        stages = (need(outputs, "landmarks"), *(outputs.earlier_landmarks or ()))
+        maps = [at_least_float32(need(stage, "prob", "bottlenecks/peak")) for stage in stages]
+        provider = "an annotated dataset (data.train)"
+        xy, visible = need(batch, "keypoints", provider), need(batch, "visible", provider)
         if xy.shape[1] != maps[0].shape[1]:
             raise ValueError(
                 f"losses/annotated: {maps[0].shape[1]} landmarks, but {xy.shape[1]} annotated "
                 f"keypoints. Set num_landmarks={xy.shape[1]}."
             )
-        # the spot is a product of one along x and one along y; only its window of the map is read
+        # the Gaussian is separable in x and y; only the window around it is read from the map
         height, width = maps[0].shape[-2:]
         x, y = xy.to(maps[0]).nan_to_num().unbind(-1)
-        (columns, along_x), (rows, along_y) = self._spot(x, width), self._spot(y, height)
+        (columns, along_x), (rows, along_y) = (
+            self._gaussian_1d(x, width),
+            self._gaussian_1d(y, height),
+        )
         window = (rows[..., None] * width + columns[..., None, :]).flatten(2)
-        spot = (along_y[..., None] * along_x[..., None, :]).flatten(2)
+        target = (along_y[..., None] * along_x[..., None, :]).flatten(2)
         total = maps[0].new_zeros(())
         for prob in maps:
-            missed = -(spot * prob.flatten(2).gather(2, window).clamp_min(1e-9).log()).sum(dim=-1)
-            total = total + (missed * there).sum() / there.sum().clamp_min(1)
+            cross_entropy = -(target * prob.flatten(2).gather(2, window).clamp_min(1e-9).log()).sum(
+                dim=-1
+            )
+            total = total + (cross_entropy * visible).sum() / visible.sum().clamp_min(1)
         return self.weight * total
 
-    def _spot(self, places: Tensor, size: int) -> tuple[Tensor, Tensor]:
-        """Return the pixels (B, K, n) of an axis around places (B, K), and their shares of 1."""
-        nearest = to_pixel(places, size).round().clamp(0, size - 1).long()
-        pixels = around(nearest, min(math.ceil(REACH * self.deviation * size / 2), size - 1))
-        far = (from_pixel(pixels.to(places), size) - places[..., None]) / self.deviation
-        inside = pixels.clamp(0, size - 1)
-        return inside, torch.where(pixels == inside, -far.square() / 2, -torch.inf).softmax(dim=-1)
+    def _gaussian_1d(self, centers: Tensor, size: int) -> tuple[Tensor, Tensor]:
+        """Return the pixels (B, K, n) of an axis around centers (B, K), and weights of sum 1."""
+        nearest = to_pixel(centers, size).round().clamp(0, size - 1).long()
+        pixels = around(
+            nearest, min(math.ceil(WINDOW_RADIUS_STD * self.deviation * size / 2), size - 1)
+        )
+        z_scores = (from_pixel(pixels.to(centers), size) - centers[..., None]) / self.deviation
+        clamped = pixels.clamp(0, size - 1)
+        return clamped, torch.where(pixels == clamped, -z_scores.square() / 2, -torch.inf).softmax(
+            dim=-1
+        )

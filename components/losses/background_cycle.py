@@ -1,4 +1,4 @@
-"""TPSM's background loss: its motion there and back is none."""
+"""TPSM's background loss: forward and backward background motion must cancel."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class BackgroundCycle(nn.Module):
     A maps the driving image's background to the source's, B the other way.
 
     Args:
-        weight: factor.
+        weight: loss weight.
 
     Source: tpsm sec 3
     """
@@ -30,8 +30,10 @@ class BackgroundCycle(nn.Module):
         self.weight = weight
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        maps = need(outputs, "background")
-        there, back = maps.unbind(dim=1)
-        last = maps.new_tensor((0.0, 0.0, 1.0)).expand(len(maps), 1, 3)
-        both = product(torch.cat((there, last), dim=1), torch.cat((back, last), dim=1))
-        return self.weight * F.l1_loss(both, torch.eye(3).to(both).expand_as(both))
+        affines = need(outputs, "background")
+        to_source, to_driving = affines.unbind(dim=1)
+        last_row = affines.new_tensor((0.0, 0.0, 1.0)).expand(len(affines), 1, 3)
+        cycle = product(
+            torch.cat((to_source, last_row), dim=1), torch.cat((to_driving, last_row), dim=1)
+        )
+        return self.weight * F.l1_loss(cycle, torch.eye(3).to(cycle).expand_as(cycle))

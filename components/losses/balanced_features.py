@@ -16,11 +16,11 @@ from registry.roles import LOSSES
 class BalancedFeatures(nn.Module):
     """Sum over taps of e / (0.99 c + 0.01 e), e the mean squared difference of VGG19's features.
 
-    It is multiplied by ``batch.weight``, if any, before the mean. The error in the divisor passes a
-    gradient, too, so a tap counts less where its error is large.
+    It is multiplied by ``batch.weight``, if any, before the mean. Gradients also flow through
+    the divisor, so a tap counts less where its error is large.
 
     Args:
-        weights: of VGG19: ``torchvision`` (downloads once), a file, or ``random`` for runs and
+        weights: VGG19 weights: ``torchvision`` (downloads once), a file, or ``random`` for runs and
             tests without a download, as in ``losses/perceptual``.
         taps: ``input`` and convolutions, after their ReLU.
         layer_scales: c, the typical error of each tap.
@@ -40,7 +40,7 @@ class BalancedFeatures(nn.Module):
     reads = ("render", "batch.target")
     fetches_weights = True
 
-    usual: Tensor
+    usual: Tensor  # layer_scales
 
     def __init__(
         self,
@@ -68,9 +68,9 @@ class BalancedFeatures(nn.Module):
         return balanced(errors, self.usual).sum()
 
 
-def balanced(error: Tensor, usual: Tensor | float) -> Tensor:
-    """Return error / (0.99 usual + 0.01 error).
+def balanced(error: Tensor, scale: Tensor | float) -> Tensor:
+    """Return error / (0.99 scale + 0.01 error).
 
     Source: bkind sec 3
     """
-    return error / (0.99 * usual + 0.01 * error)
+    return error / (0.99 * scale + 0.01 * error)

@@ -1,4 +1,4 @@
-"""Each landmark's map must lie in one place: Zhang et al.'s concentration constraint."""
+"""Each landmark's map must have a single peak: Zhang et al.'s concentration constraint."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ class Concentration(nn.Module):
     """weight * mean over images of the sum over landmarks of 2 pi e s^2.
 
     s is the standard deviation of the landmark's map, the mean of those along x and y, in units of
-    the image's side. 2 pi e s^2 is the exponential of the entropy of a Gaussian as wide.
+    the image's side. 2 pi e s^2 is the exponential of the entropy of a Gaussian of that width.
 
     Args:
-        weight: factor; 100 in the official code.
+        weight: loss weight; 100 in the official code.
 
     Shapes:
         landmarks.prob (B, K, h, w) -> scalar
@@ -36,6 +36,6 @@ class Concentration(nn.Module):
         landmarks = need(outputs, "landmarks", "a pipeline with landmarks")
         _, cov = moments(need(landmarks, "prob", "a bottleneck that reads maps"))
         variances = cov.diagonal(dim1=-2, dim2=-1) / 4  # the image is 2 wide
-        # the floor, a deviation of 0.01 % of the side, keeps the root's slope finite
-        spread = variances.clamp_min(1e-8).sqrt().mean(dim=-1).square()
-        return self.weight * 2 * math.pi * math.e * spread.sum(dim=-1).mean()
+        # the minimum (a std of 0.01 % of the side) keeps the gradient of sqrt finite
+        variance = variances.clamp_min(1e-8).sqrt().mean(dim=-1).square()
+        return self.weight * 2 * math.pi * math.e * variance.sum(dim=-1).mean()

@@ -1,4 +1,4 @@
-"""Spread landmarks over all of what moves."""
+"""Spread landmarks over the whole foreground."""
 
 from __future__ import annotations
 
@@ -16,14 +16,15 @@ from registry.roles import LOSSES
 class Covering(nn.Module):
     """weight * mean over foreground pixels z of min(``max_sq_distance``, min_k |z - p_k|^2).
 
-    That is the error of k-means whose centres are the landmarks. Rendering alone leaves several of
-    them at one place, and none on ears and legs, as drawing what is small well gains little.
+    That is the error of k-means whose centres are the landmarks. Reconstruction alone leaves
+    several landmarks at one position and none on ears and legs, since small parts add little to its
+    error.
 
     Args:
-        weight: factor.
-        temperature: squared distances that differ by less count as equal, so that a landmark is
-            drawn by pixels that another one is just nearer to.
-        max_sq_distance: squared distance beyond which a pixel draws no landmark: a shadow, or
+        weight: loss weight.
+        temperature: temperature of the soft minimum, in squared distance, so that a landmark is
+            also attracted by pixels that are slightly nearer to another one.
+        max_sq_distance: squared distance beyond which a pixel attracts no landmark: a shadow, or
             another animal.
 
     Shapes:
@@ -41,11 +42,13 @@ class Covering(nn.Module):
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         xy = at_least_float32(need(outputs, "landmarks", "a pipeline with landmarks").xy)
-        there = foreground_mask(need(batch, "target"), need(batch, "scene"))
-        there = at_least_float32(F.avg_pool2d(there, 2))
-        places = plane(there.shape[-2], there.shape[-1], like=xy).flatten(0, 1)
-        there = there.flatten(1)  # (B, P)
-        apart = (places[:, None] - xy[:, None]).square().sum(dim=-1)  # (B, P, K)
-        apart = F.pad(apart, (0, 1), value=self.max_sq_distance)
-        nearest = -self.temperature * torch.logsumexp(-apart / self.temperature, dim=-1)
-        return self.weight * ((nearest * there).sum(dim=1) / (there.sum(dim=1) + 1)).mean()
+        foreground = foreground_mask(need(batch, "target"), need(batch, "scene"))
+        foreground = at_least_float32(F.avg_pool2d(foreground, 2))
+        pixels = plane(foreground.shape[-2], foreground.shape[-1], like=xy).flatten(0, 1)
+        foreground = foreground.flatten(1)  # (B, P)
+        sq_distances = (pixels[:, None] - xy[:, None]).square().sum(dim=-1)  # (B, P, K)
+        sq_distances = F.pad(sq_distances, (0, 1), value=self.max_sq_distance)
+        nearest = -self.temperature * torch.logsumexp(-sq_distances / self.temperature, dim=-1)
+        return (
+            self.weight * ((nearest * foreground).sum(dim=1) / (foreground.sum(dim=1) + 1)).mean()
+        )

@@ -17,8 +17,8 @@ class Critic(nn.Module):
 
     Args:
         scores: field of the outputs that holds the critic's scores.
-        weight: factor; 2 in FOMM and Monkey-Net, which do not halve.
-        reduction: over scales; the factorized model takes their sum.
+        weight: loss weight; 2 in FOMM and Monkey-Net, which do not halve.
+        reduction: reduction over scales; the factorized model takes their sum.
 
     Source: keypointgan eq 5; factorized sec D; drnet sec 3
     Differs: labels are reversed (real 1), as in the official code

@@ -1,4 +1,4 @@
-"""A curriculum: a loss that joins the others later."""
+"""A curriculum: a loss that is enabled after a number of steps."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ class Delayed(nn.Module):
     """0 before training step ``start``, then the loss itself.
 
     Args:
-        loss: any loss.
+        loss: the wrapped loss.
         start: the first step in which it counts; steps begin with 1.
 
     Source: bkind sec 3

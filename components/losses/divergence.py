@@ -1,4 +1,4 @@
-"""The price of what a predictor learned from the outcome."""
+"""KL term of a stochastic predictor."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ if TYPE_CHECKING:
 
 @LOSSES.register_module("losses/divergence")
 class Divergence(nn.Module):
-    """weight * mean over steps of the divergence of the told from the guessed latent vector.
+    """weight * mean over steps of the KL divergence of the latent posterior from the prior.
 
     Args:
-        weight: factor; SVG's beta.
+        weight: loss weight; SVG's beta.
 
     Shapes:
         divergence (B, T) -> scalar
@@ -33,8 +33,8 @@ class Divergence(nn.Module):
         self.weight = weight
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        by = "a predictor that draws the future, such as predictors/learned_prior"
-        return self.weight * at_least_float32(need(outputs, "divergence", by)).mean()
+        provider = "a stochastic predictor, such as predictors/learned_prior"
+        return self.weight * at_least_float32(need(outputs, "divergence", provider)).mean()
 
     def example(self, make: Example) -> tuple[Any, ...]:
         return Outputs(divergence=make.uniform(4)), make.batch()

@@ -12,10 +12,10 @@ from registry.roles import LOSSES
 
 @LOSSES.register_module("losses/diversity")
 class Diversity(nn.Module):
-    """weight * mean over images of K - sum_u max_k p_k(u), with p_k summed over patches before.
+    """weight * mean over images of K - sum_u max_k p_k(u), with p_k sum-pooled over patches.
 
     Args:
-        weight: factor.
+        weight: loss weight.
         patch: side of the patches in pixels of the maps; they do not overlap. Landmarks are pushed
             out of each other's patch.
 
@@ -35,8 +35,8 @@ class Diversity(nn.Module):
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         landmarks = need(outputs, "landmarks", "a pipeline with landmarks")
         prob = at_least_float32(need(landmarks, "prob", "a bottleneck that reads maps"))
-        # patches that stick out at the right and lower border are completed by zeros
-        right, below = (-side % self.patch for side in (prob.shape[-1], prob.shape[-2]))
-        mass = F.avg_pool2d(F.pad(prob, (0, right, 0, below)), self.patch) * self.patch**2
-        largest = mass.amax(dim=1).sum(dim=(-2, -1))
-        return self.weight * (prob.shape[1] - largest).mean()
+        # zero-pad incomplete patches at the right and bottom border
+        pad_right, pad_bottom = (-side % self.patch for side in (prob.shape[-1], prob.shape[-2]))
+        mass = F.avg_pool2d(F.pad(prob, (0, pad_right, 0, pad_bottom)), self.patch) * self.patch**2
+        max_mass = mass.amax(dim=1).sum(dim=(-2, -1))
+        return self.weight * (prob.shape[1] - max_mass).mean()

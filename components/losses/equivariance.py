@@ -20,8 +20,8 @@ class Equivariance(nn.Module):
     densities over the driving image: each pixel is weighted by the area it covers there.
 
     Args:
-        weight: factor of the means; 5 in the official code.
-        covariance_weight: factor of the covariances; 0.1 in the official code.
+        weight: loss weight of the means; 5 in the official code.
+        covariance_weight: loss weight of the covariances; 0.1 in the official code.
 
     Source: lorenz sec 3
     Differs: compared in the driving image; the official code warps both views and compares in the
@@ -37,14 +37,14 @@ class Equivariance(nn.Module):
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         view = need(outputs, "warped_landmarks", "transforms/second_view")
         warp = need(batch, "warp", "transforms/second_view")
-        maps = "a bottleneck that reads maps"
-        mean, cov = moments(need(outputs.landmarks, "prob", maps))
-        prob = need(view, "prob", maps)
-        carried_mean, carried_cov = carried_moments(prob, warp.grid(*prob.shape[-2:]))
-        # 1e-6 keeps the root's slope finite where both covariances are equal
-        frobenius = ((cov - carried_cov).square().sum(dim=(-2, -1)) + 1e-6).sqrt()
-        values = (mean - carried_mean).square().mean()
-        return self.weight * values + self.covariance_weight * frobenius.mean()
+        provider = "a bottleneck that reads maps"
+        mean, cov = moments(need(outputs.landmarks, "prob", provider))
+        prob = need(view, "prob", provider)
+        mapped_mean, mapped_cov = carried_moments(prob, warp.grid(*prob.shape[-2:]))
+        # 1e-6 keeps the gradient of sqrt finite where both covariances are equal
+        frobenius = ((cov - mapped_cov).square().sum(dim=(-2, -1)) + 1e-6).sqrt()
+        mean_error = (mean - mapped_mean).square().mean()
+        return self.weight * mean_error + self.covariance_weight * frobenius.mean()
 
 
 def carried_moments(prob: Tensor, grid: Tensor) -> tuple[Tensor, Tensor]:
@@ -55,10 +55,10 @@ def carried_moments(prob: Tensor, grid: Tensor) -> tuple[Tensor, Tensor]:
     Source: lorenz sec 3
     """
     prob = at_least_float32(prob)
-    places = at_least_float32(grid).movedim(-1, 1)
-    density = prob * areas(places)
+    positions = at_least_float32(grid).movedim(-1, 1)
+    density = prob * areas(positions)
     density = density / density.sum(dim=(-2, -1), keepdim=True)
-    x, y = places.split(1, dim=1)  # (B, 1, h, w)
+    x, y = positions.split(1, dim=1)  # (B, 1, h, w)
     mean_x, mean_y = ((density * p).sum(dim=(-2, -1), keepdim=True) for p in (x, y))
     dx, dy = x - mean_x, y - mean_y  # (B, K, h, w)
     entries = [(density * product).sum(dim=(-2, -1)) for product in (dx * dx, dx * dy, dy * dy)]
@@ -66,7 +66,7 @@ def carried_moments(prob: Tensor, grid: Tensor) -> tuple[Tensor, Tensor]:
     return torch.cat((mean_x, mean_y), dim=-1)[..., 0, :], cov
 
 
-def areas(places: Tensor) -> Tensor:
+def areas(positions: Tensor) -> Tensor:
     """Return the area that each pixel covers in the image it comes from, up to a common factor.
 
     The Jacobian uses Sobel filters; border pixels take their neighbours' value.
@@ -75,8 +75,8 @@ def areas(places: Tensor) -> Tensor:
         (B, 2, h, w) -> (B, 1, h, w)
     Source: lorenz sec 3
     """
-    down = places[..., :-2, :] + 2 * places[..., 1:-1, :] + places[..., 2:, :]
-    along = places[..., :-2] + 2 * places[..., 1:-1] + places[..., 2:]
-    x_u, y_u = (down[..., 2:] - down[..., :-2]).split(1, dim=1)  # from column to column
-    x_v, y_v = (along[..., 2:, :] - along[..., :-2, :]).split(1, dim=1)  # from row to row
+    smoothed_y = positions[..., :-2, :] + 2 * positions[..., 1:-1, :] + positions[..., 2:, :]
+    smoothed_x = positions[..., :-2] + 2 * positions[..., 1:-1] + positions[..., 2:]
+    x_u, y_u = (smoothed_y[..., 2:] - smoothed_y[..., :-2]).split(1, dim=1)  # from column to column
+    x_v, y_v = (smoothed_x[..., 2:, :] - smoothed_x[..., :-2, :]).split(1, dim=1)  # from row to row
     return F.pad((x_u * y_v - x_v * y_u).abs(), (1, 1, 1, 1), mode="replicate")

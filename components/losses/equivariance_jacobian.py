@@ -1,4 +1,4 @@
-"""FOMM's equivariance of local maps: those of a warped view turn and stretch with the warp."""
+"""FOMM's Jacobian equivariance: local affine maps must rotate and stretch with the warp."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class EquivarianceJacobian(nn.Module):
     of the landmarks of its warped view; T maps the view to the image.
 
     Args:
-        weight: factor.
+        weight: loss weight.
 
     Source: fomm eq 12; fomm sec 3.3
     """
@@ -34,11 +34,11 @@ class EquivarianceJacobian(nn.Module):
         view = need(outputs, "warped_landmarks", "transforms/second_view")
         warp = need(batch, "warp", "transforms/second_view")
         landmarks = need(outputs, "landmarks", "a pipeline with landmarks")
-        affine, moved = (
-            need(found, "affine", "a bottleneck that reads local maps, as bottlenecks/affine")
-            for found in (landmarks, view)
+        affine, view_affine = (
+            need(points, "affine", "a bottleneck that reads local maps, as bottlenecks/affine")
+            for points in (landmarks, view)
         )
-        carried = product(warp.slope(at_least_float32(view.xy)), moved)
-        difference = product(inverse(affine), carried)
+        mapped = product(warp.slope(at_least_float32(view.xy)), view_affine)
+        difference = product(inverse(affine), mapped)
         difference = difference - torch.eye(2, dtype=difference.dtype, device=difference.device)
         return self.weight * difference.abs().mean()

@@ -1,4 +1,4 @@
-"""BKinD's equivariance: landmarks of a turned image, drawn, match the turned drawing."""
+"""BKinD's equivariance: the heatmaps of a rotated image must match the rotated heatmaps."""
 
 from __future__ import annotations
 
@@ -19,17 +19,17 @@ class EquivarianceMaps(nn.Module):
     """weight * mean over pixels of (W(G) - G')^2 / (2 pi variance).
 
     G and G' are Gaussians of height 1 drawn at the landmarks of the driving image and of its warped
-    view, W warps as the image was. G passes no gradient: the view's landmarks follow the image's.
+    view, W is the warp of the image. G is detached: the view's landmarks follow the image's.
     Unlike ``losses/equivariance_points``, it does not pull at landmarks that are far off.
 
     Args:
         size: side of the maps; half of the image's in the official code.
-        variance: of the Gaussians.
-        weight: factor.
+        variance: variance of the Gaussians.
+        weight: loss weight.
         grid: coordinate convention of the maps; ``corners`` in the official code.
 
     Source: bkind sec 3
-    Differs: one view per image and step; the official code compares with three, turned by 90, 180
+    Differs: one view per image and step; the official code compares with three, rotated by 90, 180
         and 270 degrees, and takes their mean
     """
 
@@ -50,10 +50,12 @@ class EquivarianceMaps(nn.Module):
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         view = need(outputs, "warped_landmarks", "transforms/second_view")
         spline = need(batch, "warp", "transforms/second_view")
-        own = self._drawn(need(outputs, "landmarks", "a pipeline with landmarks").xy.detach())
-        wanted = warp(own, spline.grid(self.size, self.size))
-        return self.weight * F.mse_loss(self._drawn(view.xy), wanted)
+        heatmaps = self._draw_heatmaps(
+            need(outputs, "landmarks", "a pipeline with landmarks").xy.detach()
+        )
+        target = warp(heatmaps, spline.grid(self.size, self.size))
+        return self.weight * F.mse_loss(self._draw_heatmaps(view.xy), target)
 
-    def _drawn(self, xy: Tensor) -> Tensor:
+    def _draw_heatmaps(self, xy: Tensor) -> Tensor:
         cov = circular(xy, 2 * self.variance)  # exp(-d^2 / 2 v)
         return draw_gaussians(xy, cov, self.size, self.size, "exponential", self.grid)

@@ -19,7 +19,7 @@ class EquivariancePoints(nn.Module):
     image.
 
     Args:
-        weight: factor.
+        weight: loss weight.
         distance: ``l1`` in FOMM; ``l2`` in Zhang et al., with a weight of 10 000 on the sum over
             landmarks in the official code.
 
@@ -36,6 +36,6 @@ class EquivariancePoints(nn.Module):
         view = need(outputs, "warped_landmarks", "transforms/second_view")
         warp = need(batch, "warp", "transforms/second_view")
         landmarks = need(outputs, "landmarks", "a pipeline with landmarks")
-        carried = warp(at_least_float32(view.xy))
-        error = at_least_float32(landmarks.xy) - carried
+        mapped = warp(at_least_float32(view.xy))
+        error = at_least_float32(landmarks.xy) - mapped
         return self.weight * (error.abs() if self.distance == "l1" else error.square()).mean()

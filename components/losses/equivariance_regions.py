@@ -1,4 +1,4 @@
-"""Equivariance of measured regions: those of a warped view stretch and turn with the warp."""
+"""Equivariance of measured regions: those of a warped view stretch and rotate with the warp."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ class EquivarianceRegions(nn.Module):
     is relative: shrinking all regions does not reduce it.
 
     Args:
-        weight: factor.
+        weight: loss weight.
 
     Source: mraa sec 3
     Differs: covariances are compared, not frames read from them, whose axes have no direction
@@ -36,10 +36,10 @@ class EquivarianceRegions(nn.Module):
         view = need(outputs, "warped_landmarks", "transforms/second_view")
         warp = need(batch, "warp", "transforms/second_view")
         landmarks = need(outputs, "landmarks", "a pipeline with landmarks")
-        cov, seen = (at_least_float32(need(found, "cov")) for found in (landmarks, view))
+        cov, view_cov = (at_least_float32(need(points, "cov")) for points in (landmarks, view))
         eye = torch.eye(2, dtype=cov.dtype, device=cov.device)
-        slope = warp.slope(at_least_float32(view.xy))
-        carried = product(product(slope, seen), slope.mT)
-        scale = inverse(sqrt_spd(cov + ROUND * eye))
-        found = product(product(scale, carried + ROUND * eye), scale)
-        return self.weight * (found - eye).abs().mean()
+        jacobian = warp.slope(at_least_float32(view.xy))
+        mapped_cov = product(product(jacobian, view_cov), jacobian.mT)
+        whitening = inverse(sqrt_spd(cov + ROUND * eye))
+        relative = product(product(whitening, mapped_cov + ROUND * eye), whitening)
+        return self.weight * (relative - eye).abs().mean()

@@ -1,4 +1,4 @@
-"""Feature matching: a render looks like its target to the layers of the critic."""
+"""Feature matching: a render and its target must have the same critic features."""
 
 from __future__ import annotations
 

@@ -30,9 +30,9 @@ class FlowAgreement(nn.Module):
             motion field instead.
         network: ``raft_small`` or ``raft_large``.
         updates: refinement steps of the estimator.
-        weight: factor.
+        weight: loss weight.
         variance: variance of the window; that of FOMM's drawn landmarks.
-        warmup: training steps over which the factor rises to ``weight``.
+        warmup: training steps over which the loss weight rises to ``weight``.
 
     Raises:
         ConfigError: weights are unavailable; random ones are never a fallback.
@@ -54,31 +54,31 @@ class FlowAgreement(nn.Module):
         super().__init__()
         self.raft = Raft(network, weights, updates) if weights else None
         self.weight, self.variance = weight, variance
-        seen = ("render", "batch.source") if weights else ("motion",)
-        self.reads = ("landmarks", "batch.flow", *seen)
+        flow_inputs = ("render", "batch.source") if weights else ("motion",)
+        self.reads = ("landmarks", "batch.flow", *flow_inputs)
         self.warmup = Warmup(warmup)
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         points = need(outputs, "landmarks", "a pipeline with landmarks").xy.detach()
-        wanted = at_least_float32(need(batch, "flow", "datasets/flow_pairs (data.train)"))
-        found = self._flow(outputs, batch)
-        size = found.shape[-2:]
-        if wanted.shape[-2:] != size:
-            wanted = F.interpolate(
-                wanted, size, mode="bilinear", align_corners=False, antialias=True
+        target_flow = at_least_float32(need(batch, "flow", "datasets/flow_pairs (data.train)"))
+        predicted_flow = self._predict_flow(outputs, batch)
+        size = predicted_flow.shape[-2:]
+        if target_flow.shape[-2:] != size:
+            target_flow = F.interpolate(
+                target_flow, size, mode="bilinear", align_corners=False, antialias=True
             )
-        error = (found - wanted).abs().sum(dim=1, keepdim=True)
-        near = windows(points, self.variance, *size) * error  # (B, K, h, w)
-        return self.weight * self.warmup() * near.sum(dim=(1, 2, 3)).mean()
+        error = (predicted_flow - target_flow).abs().sum(dim=1, keepdim=True)
+        weighted_error = windows(points, self.variance, *size) * error  # (B, K, h, w)
+        return self.weight * self.warmup() * weighted_error.sum(dim=(1, 2, 3)).mean()
 
-    def _flow(self, outputs: Outputs, batch: Batch) -> Tensor:
+    def _predict_flow(self, outputs: Outputs, batch: Batch) -> Tensor:
         """Return the flow (B, 2, h, w) from the render to the source image."""
         if self.raft is not None:
             render = need(outputs, "render", "a pipeline with a decoder")
             return self.raft(render, need(batch, "source", "the training dataset (data.train)"))
         motion = need(outputs, "motion", "pipelines/motion_transfer")
-        places = at_least_float32(motion.grid)
-        height, width = places.shape[1:3]
+        grid = at_least_float32(motion.grid)
+        height, width = grid.shape[1:3]
         # the identity of the sampler, whatever grid the landmarks use
-        still = plane(height, width, "half_pixel", places)
-        return (places - still).movedim(-1, 1)
+        identity = plane(height, width, "half_pixel", grid)
+        return (grid - identity).movedim(-1, 1)

@@ -17,14 +17,15 @@ class FlowPoints(nn.Module):
 
     p are the landmarks of the driving image, p' those of the source, F(p) the mean of the true flow
     from driving to source image in a Gaussian window around p. F(p) passes no gradient to p: it
-    fixes the distance of the points, and p must not seek a place where the flow suits p'.
+    fixes the distance of the points, and p must not drift to a position where the flow suits p'.
 
     Args:
-        weight: factor.
+        weight: loss weight.
         variance: variance of the window, as for FOMM's drawn landmarks; a standard deviation of 0.1
             is 3 of 64 pixels: most of a limb's width, enough to average noise but not other limbs.
-        warmup: training steps over which the factor rises to ``weight``: landmarks are meaningless
-            at first, and collapsing to still points is the easy way to follow small flow.
+        warmup: training steps over which the loss weight rises to ``weight``: landmarks are
+            meaningless at first, and collapsing to still points is the easy way to follow small
+            flow.
 
     Source: lee eq 6; lee sec 1.1
     Differs: the paper compares images inside windows; this form, from the official code of Zhang et
@@ -40,8 +41,8 @@ class FlowPoints(nn.Module):
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         points = at_least_float32(need(outputs, "landmarks", "a pipeline with landmarks").xy)
-        found = need(outputs, "source_landmarks", "pipelines/motion_transfer")
+        source_landmarks = need(outputs, "source_landmarks", "pipelines/motion_transfer")
         flow = need(batch, "flow", "datasets/flow_pairs (data.train)")
-        moved = points + sample(flow, points.detach(), self.variance)
-        error = (moved - at_least_float32(found.xy)).square().sum(dim=-1)
+        advected = points + sample(flow, points.detach(), self.variance)
+        error = (advected - at_least_float32(source_landmarks.xy)).square().sum(dim=-1)
         return self.weight * self.warmup() * error.mean()

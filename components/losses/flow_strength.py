@@ -1,4 +1,4 @@
-"""Landmarks are drawn to what moves: the reward for strong optical flow in Zhang et al.'s code."""
+"""Attract landmarks to motion: the reward for strong optical flow in Zhang et al.'s code."""
 
 from __future__ import annotations
 
@@ -15,17 +15,17 @@ class FlowStrength(nn.Module):
     """-weight * mean over landmarks of |F(p)|.
 
     |F(p)| is the mean length of the flow in a Gaussian window around landmark p of the driving
-    image. Unlike in ``losses/flow_points``, p feels the window's slope: it climbs towards stronger
-    flow. A pair without motion has no say.
+    image. Unlike in ``losses/flow_points``, gradients reach p through the window and move it
+    towards stronger flow. A pair without motion contributes nothing.
 
     Args:
-        weight: factor; lengths are in contract units, of which the image is 2 wide.
-        variance: variance of the window. A landmark feels only flow that the window reaches.
+        weight: loss weight; lengths are in normalized units, of which the image is 2 wide.
+        variance: variance of the window. Only flow inside the window attracts a landmark.
 
     Shapes:
         landmarks.xy (B, K, 2), batch.flow (B, 2, h, w) -> scalar, at most 0
     Source: zhang sec 4
-    Differs: the official code has this term as an option; its constants were not at hand
+    Differs: the official code has this term as an option; its constants were not available
     """
 
     reads = ("landmarks", "batch.flow")

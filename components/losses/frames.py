@@ -16,11 +16,11 @@ class Frames(nn.Module):
     """weight * mean (predicted - true)^2 over pixels and frames, or with ``l1`` their distance.
 
     Args:
-        weight: factor.
+        weight: loss weight.
         distance: ``l2`` in SVG, ``l1`` in SAVP.
 
     Shapes:
-        frames (B, n, 3, H, W), batch.frames (B, T, 3, H, W), whose last n are meant -> scalar
+        frames (B, n, 3, H, W), batch.frames (B, T, 3, H, W), whose last n are the targets -> scalar
     Source: svg sec 3; savp sec 3
     """
 
@@ -32,6 +32,6 @@ class Frames(nn.Module):
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         predicted = at_least_float32(need(outputs, "frames", "pipelines/next_frames"))
-        true = need(batch, "frames", "a data set of clips (data.train)")[:, -predicted.shape[1] :]
-        error = predicted - true
+        target = need(batch, "frames", "a dataset of clips (data.train)")[:, -predicted.shape[1] :]
+        error = predicted - target
         return self.weight * (error.square() if self.distance == "l2" else error.abs()).mean()

@@ -21,11 +21,11 @@ class LandmarkFeatures(nn.Module):
     passes no gradient to the landmark, which would otherwise move to where errors are small.
 
     Args:
-        weights: of VGG19: ``torchvision`` (downloads once), a file, or ``random`` for runs and
+        weights: VGG19 weights: ``torchvision`` (downloads once), a file, or ``random`` for runs and
             tests without a download, as in ``losses/perceptual``.
         taps: convolutions to compare, after their ReLU; by default FOMM's.
         variance: variance of the window; that of FOMM's drawn landmarks.
-        weight: factor.
+        weight: loss weight.
         width: channels of the first convolution, 64 in VGG; others only with random filters.
 
     Shapes:
@@ -62,8 +62,14 @@ class LandmarkFeatures(nn.Module):
         render = need(outputs, "render", "a pipeline with a decoder")
         target = need(batch, "target", "the training dataset (data.train)")
         total = points.new_zeros(())
-        for found, wanted in zip(self.vgg.features(render), self.vgg.features(target)):
-            error = (at_least_float32(found) - at_least_float32(wanted)).abs().mean(dim=1)
-            near = windows(points, self.variance, *error.shape[-2:]).sum(dim=1)
-            total = total + (near * error).sum(dim=(1, 2)).mean()
+        for render_features, target_features in zip(
+            self.vgg.features(render), self.vgg.features(target)
+        ):
+            error = (
+                (at_least_float32(render_features) - at_least_float32(target_features))
+                .abs()
+                .mean(dim=1)
+            )
+            window = windows(points, self.variance, *error.shape[-2:]).sum(dim=1)
+            total = total + (window * error).sum(dim=(1, 2)).mean()
         return self.weight * total

@@ -1,4 +1,4 @@
-"""Teach foreground, mask and background by what moved in the clip."""
+"""Supervise foreground, mask and background by background subtraction."""
 
 from __future__ import annotations
 
@@ -13,16 +13,17 @@ from registry.roles import LOSSES
 
 @LOSSES.register_module("losses/layers")
 class Layers(nn.Module):
-    """Compare each layer with what the clip says about it.
+    """Compare each layer with a pseudo-label derived from the clip's background.
 
-    Pixels that differ from the clip's empty scene have moved. There, the mask is 1 and the
-    foreground is the image; elsewhere the mask is 0. The background is the scene behind the source,
-    from which it is painted: if the camera moves, nothing says where it looked in the other image.
+    Pixels that differ from the clip's background are foreground. On them, the target of the mask is
+    1 and that of the foreground layer is the image; elsewhere the target of the mask is 0. The
+    background layer is decoded from the source, so its target is the source's background: with a
+    moving camera, the view of the other image is unknown to it.
 
     Args:
         mask, foreground, background: weights of the three errors: cross-entropy, and two mean
             absolute differences of colours.
-        pos_weight: weight of a moved pixel in the cross-entropy, where others have 1.
+        pos_weight: weight of a foreground pixel in the cross-entropy, where others have 1.
 
     Shapes:
         outputs.layers, batch.target, batch.scene and the source's (B, 3, H, W) -> scalar
@@ -46,24 +47,23 @@ class Layers(nn.Module):
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         layers = need(outputs, "layers", "a pipeline with a compositor")
         target = need(batch, "target")
-        there = foreground_mask(
-            target, need(batch, "scene")
-        ).detach()  # gradients are for the outputs only
-        there = at_least_float32(there)
+        # a pseudo-label: no gradient flows through it
+        foreground = foreground_mask(target, need(batch, "scene")).detach()
+        foreground = at_least_float32(foreground)
         mask = at_least_float32(need(layers, "mask", "compositors/opacity")).clamp(1e-6, 1 - 1e-6)
-        weight = 1 + (self.pos_weight - 1) * there
+        weight = 1 + (self.pos_weight - 1) * foreground
         scene = need(batch, "source_scene")
-        hidden = 1 + 9 * foreground_mask(need(batch, "source"), scene)
+        background_weight = 1 + 9 * foreground_mask(need(batch, "source"), scene)
         errors = (
-            F.binary_cross_entropy(mask, there, weight),
-            _difference(layers.foreground, target, there),
-            _difference(layers.background, scene, hidden),
+            F.binary_cross_entropy(mask, foreground, weight),
+            _weighted_l1(layers.foreground, target, foreground),
+            _weighted_l1(layers.background, scene, background_weight),
         )
         total: Tensor = sum(weight * error for weight, error in zip(self.weights, errors))  # type: ignore[assignment]
         return total
 
 
-def _difference(image: Tensor, target: Tensor, weight: Tensor) -> Tensor:
+def _weighted_l1(image: Tensor, target: Tensor, weight: Tensor) -> Tensor:
     """Return the weighted mean over pixels and colours of |image - target|."""
-    apart = (at_least_float32(image) - target).abs().mean(dim=1, keepdim=True)
-    return (weight * apart).sum() / (weight.sum() + 1)
+    error = (at_least_float32(image) - target).abs().mean(dim=1, keepdim=True)
+    return (weight * error).sum() / (weight.sum() + 1)

@@ -17,14 +17,14 @@ class Likelihood(nn.Module):
     """weight * mean over images of the sum over pixels and colours of (render - target)^2 / 2.
 
     Args:
-        weight: factor; 0.1 in the official code.
-        milestones: training steps after which the factor is ten times as large, once for each; (100
-            000, 200 000) in the official code, where the learning rate falls to a tenth.
+        weight: loss weight; 0.1 in the official code.
+        milestones: training steps at each of which the weight is multiplied by 10;
+            (100 000, 200 000) in the official code, where the learning rate falls to a tenth.
 
     Shapes:
         render and batch.target (B, 3, H, W) -> scalar
     Source: zhang sec 3
-    Differs: without the likelihood's constant, log(2 pi) / 2 per number
+    Differs: without the likelihood's constant, log(2 pi) / 2 per element
     """
 
     reads = ("render", "batch.target")
@@ -33,7 +33,7 @@ class Likelihood(nn.Module):
     def __init__(self, *, weight: float = 0.1, milestones: Sequence[int] = ()) -> None:
         super().__init__()
         self.weight, self.milestones = weight, tuple(milestones)
-        self.register_buffer("done", torch.tensor(0))  # saved, so that a resumed run goes on
+        self.register_buffer("done", torch.tensor(0))  # step count, saved for resuming
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         render = at_least_float32(need(outputs, "render", "a pipeline with a decoder"))

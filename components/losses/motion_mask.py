@@ -1,4 +1,4 @@
-"""Teach dense motion what belongs to the background."""
+"""Supervise the background weight of dense motion by background subtraction."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from registry.roles import LOSSES
 
 @LOSSES.register_module("losses/motion_mask")
 class MotionMask(nn.Module):
-    """weight * cross-entropy of the landmarks' share of each pixel's motion and of what has moved.
+    """weight * cross-entropy of the landmarks' total motion weight with the foreground mask.
 
-    Pixels that differ from the clip's empty scene have moved. Without this loss a short training
-    often ends where nothing moves at all, since a wrong motion costs more than none.
+    Pixels that differ from the clip's background are foreground. Without this loss, a short run
+    often converges to zero motion, since a wrong motion costs more than none.
 
     Args:
-        weight: factor.
+        weight: loss weight.
 
     Shapes:
         outputs.motion.weights (B, K + 1, h, w), batch.driving, batch.scene (B, 3, H, W) -> scalar
@@ -33,7 +33,7 @@ class MotionMask(nn.Module):
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         weights = need(need(outputs, "motion"), "weights", "motions/dense_motion")
-        there = foreground_mask(need(batch, "driving"), need(batch, "scene")).detach()
-        there = F.interpolate(there, weights.shape[-2:], mode="area")
-        share = 1 - weights[:, :1].clamp(1e-6, 1 - 1e-6)
-        return self.weight * F.binary_cross_entropy(share, there)
+        foreground = foreground_mask(need(batch, "driving"), need(batch, "scene")).detach()
+        foreground = F.interpolate(foreground, weights.shape[-2:], mode="area")
+        landmark_weight = 1 - weights[:, :1].clamp(1e-6, 1 - 1e-6)
+        return self.weight * F.binary_cross_entropy(landmark_weight, foreground)

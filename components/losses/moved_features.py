@@ -1,4 +1,4 @@
-"""TPSM's warp loss: the source's moved features are those of the driving image."""
+"""TPSM's warp loss: the source's warped features must match those of the driving image."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from registry.roles import LOSSES
 
 @LOSSES.register_module("losses/moved_features")
 class MovedFeatures(nn.Module):
-    """weight * sum over the decoder's levels of mean |features of driving - moved features|.
+    """weight * sum over the decoder's levels of mean |features of driving - warped features|.
 
     Both are masked where the source is occluded. Gradients reach the motion only, so the features
     cannot agree by losing detail, nor the masks by hiding it.
 
     Args:
-        weight: factor.
+        weight: loss weight.
 
     Source: tpsm sec 3
     """

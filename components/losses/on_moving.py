@@ -1,4 +1,4 @@
-"""Keep landmarks on what moves."""
+"""Keep landmarks on the moving foreground."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from registry.roles import LOSSES
 
 @LOSSES.register_module("losses/on_moving")
 class OnMoving(nn.Module):
-    """weight * mean over landmarks of -log of the share of their map that lies on what moves.
+    """weight * mean over landmarks of -log of their probability mass on the foreground.
 
     The logarithm pulls hardest at landmarks that are far away from it, which no other loss reaches.
 
     Args:
-        weight: factor.
-        radius: by which what moves is widened, in widths of the image.
+        weight: loss weight.
+        radius: dilation of the foreground, as a fraction of the image width.
 
     Shapes:
         outputs.landmarks.prob (B, K, h, w), batch.target, batch.scene (B, 3, H, W) -> scalar
@@ -34,10 +34,10 @@ class OnMoving(nn.Module):
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         prob = at_least_float32(need(need(outputs, "landmarks"), "prob"))
-        there = foreground_mask(need(batch, "target"), need(batch, "scene"))
-        there = F.interpolate(there, prob.shape[-2:], mode="area")
-        reach = round(self.radius * prob.shape[-1])
-        near = dilate(there, reach)
-        share = (prob * near).sum(dim=(-2, -1))
-        seen = near.amax(dim=(-2, -1)) > 0.5  # something moves in this image
-        return -self.weight * (share.clamp_min(1e-6).log() * seen).mean()
+        foreground = foreground_mask(need(batch, "target"), need(batch, "scene"))
+        foreground = F.interpolate(foreground, prob.shape[-2:], mode="area")
+        radius_px = round(self.radius * prob.shape[-1])
+        dilated = dilate(foreground, radius_px)
+        mass = (prob * dilated).sum(dim=(-2, -1))
+        has_foreground = dilated.amax(dim=(-2, -1)) > 0.5
+        return -self.weight * (mass.clamp_min(1e-6).log() * has_foreground).mean()

@@ -50,6 +50,6 @@ def part_window(xy: Tensor, height: int, width: int, radius: float, threshold: f
     Source: lorenz sec 3
     """
     cov = circular(at_least_float32(xy), radius**2)
-    near = draw_gaussians(xy, cov, height, width).sum(dim=1, keepdim=True).clamp(max=1)
-    near = near * (near > threshold)
-    return near / near.sum(dim=(-2, -1), keepdim=True)
+    window = draw_gaussians(xy, cov, height, width).sum(dim=1, keepdim=True).clamp(max=1)
+    window = window * (window > threshold)
+    return window / window.sum(dim=(-2, -1), keepdim=True)

@@ -18,7 +18,7 @@ from components.ops.image.antialias import antialias_downsample
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
-_INPUT = {
+_INPUT_NORMALIZATION = {
     # name -> (scale, mean, std) applied to an image in [0, 1]
     "imagenet": (1.0, (0.485, 0.456, 0.406), (0.229, 0.224, 0.225)),
     "caffe": (255.0, (123.68, 116.779, 103.939), (1.0, 1.0, 1.0)),
@@ -32,7 +32,7 @@ _INPUT = {
 class Perceptual(nn.Module):
     """weight * sum or mean over taps of w_tap * mean squared or absolute feature difference.
 
-    Each is summed over a pyramid of reduced images, and multiplied by ``batch.weight``, if any.
+    Each is summed over a pyramid of downsampled images, and multiplied by ``batch.weight``, if any.
 
     Args:
         weights: ``torchvision`` (downloads once), a file (torchvision's ``.pth`` or
@@ -44,15 +44,15 @@ class Perceptual(nn.Module):
             has no ReLU.
         tap_weights: one per tap; None divides each tap by its running mean instead, and averages;
             ``undivided`` is then the mean of all taps' errors before the division.
-        running_start: first running means, one per tap; None starts with the first errors.
-        input_range: what VGG is fed: ``imagenet`` mean and std, ``caffe`` 0..255 minus the mean,
-            ``signed`` [-1, 1], ``difference`` [0, 2] (BKinD); ``grey`` the mean of the channels
-            minus 114.451 / 255 (the colourisation network of IMM), with ``input`` the colours
-            0..255.
+        running_start: initial running means, one per tap; None starts with the first errors.
+        input_range: input normalization: ``imagenet`` mean and std, ``caffe`` 0..255 minus the
+            mean, ``signed`` [-1, 1], ``difference`` [0, 2] (BKinD); ``grey`` the mean of the
+            channels minus 114.451 / 255 (the colourisation network of IMM), with ``input`` the
+            colours 0..255.
         distance: ``l2`` squares the differences, ``l1`` (FOMM) takes absolute values.
         scales: scales of the pyramid; 1 is the image itself, 0.5 half its size.
         input_size: resize images to this side first, 224 in AutoLink; None keeps their size.
-        weight: factor; 10 in KeypointGAN, 6000 in IMM (its sum of six taps times 1000).
+        weight: loss weight; 10 in KeypointGAN, 6000 in IMM (its sum of six taps times 1000).
         width: channels of the first convolution, 64 in VGG; others only with random filters.
 
     Shapes:
@@ -93,9 +93,9 @@ class Perceptual(nn.Module):
     ) -> None:
         super().__init__()
         convs = list(CONVS[backbone])
-        for name, given in (("tap_weights", tap_weights), ("running_start", running_start)):
-            if given is not None and len(given) != len(taps):
-                raise ValueError(f"{len(taps)} taps but {len(given)} {name}; set one per tap.")
+        for name, values in (("tap_weights", tap_weights), ("running_start", running_start)):
+            if values is not None and len(values) != len(taps):
+                raise ValueError(f"{len(taps)} taps but {len(values)} {name}; set one per tap.")
         unknown = set(taps) - {"input", *convs}
         if unknown:
             raise ValueError(
@@ -110,21 +110,23 @@ class Perceptual(nn.Module):
         self.weight = weight
         last = max((convs.index(tap) for tap in taps if tap != "input"), default=-1)
         self.convs = convs[: last + 1]
-        scale, mean, std = _INPUT[input_range]
+        scale, mean, std = _INPUT_NORMALIZATION[input_range]
         self.scale, self.grey = scale, input_range == "grey"
         path = weights if weights in ("torchvision", "random") else Path(weights)
         # buffers outside the state dict: never trained, never saved, moved with the module
-        found = load_weights(path, self.convs, width, backbone, channels=len(mean))
-        for name, (kernel, bias) in found.items():
+        parameters = load_weights(path, self.convs, width, backbone, channels=len(mean))
+        for name, (kernel, bias) in parameters.items():
             self.register_buffer(f"{name}_kernel", kernel, persistent=False)
             self.register_buffer(f"{name}_bias", bias, persistent=False)
         self.register_buffer("mean", torch.tensor(mean).view(1, -1, 1, 1), persistent=False)
         self.register_buffer("std", torch.tensor(std).view(1, -1, 1, 1), persistent=False)
-        fixed = None if tap_weights is None else torch.tensor(tap_weights, dtype=torch.float32)
-        self.register_buffer("tap_weights", fixed, persistent=False)
-        if fixed is None:
-            first = torch.tensor(running_start or [0.0] * len(taps), dtype=torch.float32)
-            self.register_buffer("running", first)
+        fixed_weights = (
+            None if tap_weights is None else torch.tensor(tap_weights, dtype=torch.float32)
+        )
+        self.register_buffer("tap_weights", fixed_weights, persistent=False)
+        if fixed_weights is None:
+            initial = torch.tensor(running_start or [0.0] * len(taps), dtype=torch.float32)
+            self.register_buffer("running", initial)
             self.register_buffer("started", torch.tensor(running_start is not None))
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
@@ -133,16 +135,16 @@ class Perceptual(nn.Module):
         return self.weight * self.compare(render, target, batch.weight)
 
     def compare(self, image: Tensor, target: Tensor, weight: Tensor | None = None) -> Tensor:
-        """Return the loss, without its factor, of two batches of images in [0, 1].
+        """Return the loss, without its weight, of two batches of images in [0, 1].
 
         Shapes:
             (B, 3, H, W), (B, 3, H, W), (B, 1, H, W) or None -> scalar
         """
         if self.input_size is not None:
-            resized = partial(
+            resize = partial(
                 F.interpolate, size=self.input_size, mode="bilinear", align_corners=False
             )
-            image, target = resized(image), resized(target)
+            image, target = resize(image), resize(target)
         errors = torch.stack(
             [
                 self.errors(
@@ -167,25 +169,25 @@ class Perceptual(nn.Module):
             (B, 3, H, W), (B, 3, H, W), (B, 1, H, W) or None -> (taps,)
         """
         with torch.no_grad():
-            wanted = self.features(target)
+            target_features = self.features(target)
         return torch.stack(
             [
                 mean_error(at_least_float32(a), at_least_float32(b), weight, self.distance)
-                for a, b in zip(self.features(image), wanted)
+                for a, b in zip(self.features(image), target_features)
             ]
         )
 
     @torch.no_grad()
     def _update_running(self, errors: Tensor) -> None:
-        moved = 0.99 * self.running + 0.01 * errors
-        self.running.copy_(torch.where(self.started, moved, errors))
+        updated = 0.99 * self.running + 0.01 * errors
+        self.running.copy_(torch.where(self.started, updated, errors))
         self.started.fill_(True)
 
     def features(self, image: Tensor) -> list[Tensor]:
         """Return the tapped features, in the order of ``taps``."""
         x = image.mean(dim=1, keepdim=True) if self.grey else image
         x = (self.scale * x - self.mean) / self.std
-        found = {"input": 255 * image if self.grey else x}
+        activations = {"input": 255 * image if self.grey else x}
         for name in self.convs:
             if name.endswith("_1") and name != "conv1_1":
                 x = F.max_pool2d(x, 2)
@@ -193,8 +195,8 @@ class Perceptual(nn.Module):
             if self.relu:
                 x = F.relu_(x)
             if name in self.taps:
-                found[name] = x
-        return [found[tap] for tap in self.taps]
+                activations[name] = x
+        return [activations[tap] for tap in self.taps]
 
 
 def mean_error(

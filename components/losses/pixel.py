@@ -16,8 +16,8 @@ class Pixel(nn.Module):
     """weight * mean |image - target|, or with ``l2`` weight * mean (image - target)^2.
 
     Args:
-        output_key: which image: the render, or the moved source before any repainting.
-        weight: factor.
+        output_key: the image to compare: the render, or the warped source before inpainting.
+        weight: loss weight.
         distance: ``l2`` in DRNET.
 
     Source: monkeynet sec 3.4; drnet sec 3

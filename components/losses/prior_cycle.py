@@ -14,7 +14,7 @@ class PriorCycle(nn.Module):
     """weight * mean |Phi(Psi(y_bar, x')) - y_bar|.
 
     Args:
-        weight: factor; 10 is CycleGAN's.
+        weight: loss weight; 10 is CycleGAN's.
 
     Source: keypointgan sec F.3
     Differs: the paper does not name the norm; L1 is CycleGAN's

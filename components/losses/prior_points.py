@@ -1,4 +1,4 @@
-"""The regressor's point term: it must read back the points of a drawn prior pose."""
+"""The regressor's point term: it must recover the points of a rasterized prior pose."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ class PriorPoints(nn.Module):
     """weight * mean (eta(beta(p)) - p)^2 over unpaired prior poses p.
 
     Args:
-        weight: factor; 1 in pre-training, 0.9 while fine-tuning.
+        weight: loss weight; 1 in pre-training, 0.9 while fine-tuning.
 
     Raises:
         ValueError: the poses and the model have different numbers of points.
@@ -29,12 +29,12 @@ class PriorPoints(nn.Module):
         self.weight = weight
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        read = need(outputs, "prior_landmarks", "a pipeline given data.prior")
+        predicted = need(outputs, "prior_landmarks", "a pipeline given data.prior")
         poses = need(batch, "poses")
-        if read.xy.shape != poses.shape:
+        if predicted.xy.shape != poses.shape:
             raise ValueError(
                 f"the poses of data.prior have {poses.shape[1]} points, but the model has "
-                f"{read.xy.shape[1]}. Set num_landmarks={poses.shape[1]} and the edges between "
-                "them."
+                f"{predicted.xy.shape[1]}. Set num_landmarks={poses.shape[1]} and the edges "
+                "between them."
             )
-        return self.weight * (read.xy - poses).square().mean()
+        return self.weight * (predicted.xy - poses).square().mean()

@@ -14,7 +14,7 @@ class Redraw(nn.Module):
     """weight * mean (beta(eta(y)) - y)^2, y held fixed.
 
     Args:
-        weight: factor; 0.1 in paper and code.
+        weight: loss weight; 0.1 in paper and code.
 
     Source: keypointgan sec F.2
     """

@@ -21,7 +21,7 @@ class SameAppearance(nn.Module):
     The halves of a batch must show the same clips: see ``transforms/both_ways``.
 
     Args:
-        weight: factor.
+        weight: loss weight.
 
     Shapes:
         appearance.image (2 B, D, h, w) -> scalar
@@ -35,8 +35,8 @@ class SameAppearance(nn.Module):
         self.weight = weight
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        found = need(outputs, "appearance", "a pipeline with an appearance encoder")
-        maps = at_least_float32(need(found, "image", "an encoder of maps"))
+        appearance = need(outputs, "appearance", "a pipeline with an appearance encoder")
+        maps = at_least_float32(need(appearance, "image", "an encoder of maps"))
         half = len(maps) // 2
         return self.weight * (maps[:half] - maps[half : 2 * half]).square().sum(dim=1).mean()
 

@@ -13,14 +13,14 @@ from registry.roles import LOSSES
 class Separation(nn.Module):
     """weight * mean over images of the sum over i != j of exp(-|p_i - p_j|^2 / (2 bandwidth^2)).
 
-    Every pair counts twice. Landmarks at exactly the same place have no slope and stay there: read
-    them from different maps.
+    Every pair counts twice. Landmarks at exactly the same position get no gradient and stay
+    there, so read them from different maps.
 
     Args:
-        weight: factor; 20 for 10 landmarks in the official code.
-        bandwidth: distance at which the push is strongest, in contract units (the image is 2 wide);
-            0.16 for 10 landmarks and 0.08 for 30 in the official code, less where landmarks should
-            sit close.
+        weight: loss weight; 20 for 10 landmarks in the official code.
+        bandwidth: distance at which the repulsion is strongest, in normalized units (the image is 2
+            wide); 0.16 for 10 landmarks and 0.08 for 30 in the official code, less where landmarks
+            should sit close.
 
     Shapes:
         landmarks.xy (B, K, 2) -> scalar
@@ -35,7 +35,7 @@ class Separation(nn.Module):
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         xy = at_least_float32(need(outputs, "landmarks", "a pipeline with landmarks").xy)
-        squares = (xy[:, :, None] - xy[:, None]).square().sum(dim=-1)  # (B, K, K)
-        near = (-0.5 * squares / self.bandwidth**2).exp()
-        pairs = near.sum(dim=(1, 2)) - near.diagonal(dim1=1, dim2=2).sum(dim=1)
+        sq_distances = (xy[:, :, None] - xy[:, None]).square().sum(dim=-1)  # (B, K, K)
+        kernel = (-0.5 * sq_distances / self.bandwidth**2).exp()
+        pairs = kernel.sum(dim=(1, 2)) - kernel.diagonal(dim1=1, dim2=2).sum(dim=1)
         return self.weight * pairs.mean()

@@ -16,7 +16,7 @@ class State(nn.Module):
     """Distance of predicted from true states, over all predicted steps.
 
     Args:
-        distance: ``l2``, the mean of (predicted - true)^2 over all numbers of a state, or ``l1``,
+        distance: ``l2``, the mean of (predicted - true)^2 over all elements of a state, or ``l1``,
             the mean of |predicted - true| over the points plus that over the rest.
 
     Source: factorized sec D; monkeynet sec 3.5
@@ -31,8 +31,8 @@ class State(nn.Module):
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         predicted = need(outputs, "states", "pipelines/forecast")
-        true = need(outputs, "true_states", "pipelines/forecast")
-        error = at_least_float32(predicted) - at_least_float32(true)
+        target = need(outputs, "true_states", "pipelines/forecast")
+        error = at_least_float32(predicted) - at_least_float32(target)
         if self.distance == "l2":
             return error.square().mean()
         return error[..., :2].abs().mean() + error[..., 2:].abs().mean()

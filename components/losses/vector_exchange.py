@@ -1,4 +1,4 @@
-"""Descriptor vector exchange: a place is found again by what other images' places look like."""
+"""Descriptor vector exchange: match pixels through the descriptors of an auxiliary image."""
 
 from __future__ import annotations
 
@@ -20,16 +20,16 @@ if TYPE_CHECKING:
 class VectorExchange(nn.Module):
     """weight * mean over u of sum_v p(v | u) |v - T(u)|^power, in pixels of the image.
 
-    u are the places of the warped view, v those of the driving image, and T maps the view to the
+    u are the pixels of the warped view, v those of the driving image, and T maps the view to the
     image. p(v | u) compares descriptors, after that of u was replaced by the mean of the
-    descriptors of another image, weighted by how much they look like it. So descriptors have to be
-    the same on all individuals. The same with the landmarks' references instead of the other image
-    teaches these.
+    descriptors of another image, weighted by their similarity to it. Descriptors therefore have to
+    be consistent across individuals. A second term, with the landmarks' reference descriptors in
+    place of the other image, trains these references.
 
     Args:
-        weight: factor.
-        power: of the distance; 0.5 in the official code.
-        stride: look at every second place of the view along each side only, or fewer.
+        weight: loss weight.
+        power: exponent of the distance; 0.5 in the official code.
+        stride: use every stride-th pixel of the view along each axis.
 
     Shapes:
         descriptors (B, C, h, w) of both, references (B, K, C) -> scalar
@@ -46,27 +46,37 @@ class VectorExchange(nn.Module):
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         view = need(outputs, "warped_landmarks", "transforms/second_view")
         warp = need(batch, "warp", "transforms/second_view")
-        found = need(outputs, "landmarks", "a pipeline with landmarks")
-        image = at_least_float32(need(found, "descriptors"))
-        height, width = image.shape[-2:]
-        some = (..., slice(None, None, self.stride), slice(None, None, self.stride))
-        there = at_least_float32(need(view, "descriptors"))[some].flatten(2).mT  # (B, n, C)
-        here = image.flatten(2).mT
+        landmarks = need(outputs, "landmarks", "a pipeline with landmarks")
+        descriptors = at_least_float32(need(landmarks, "descriptors"))
+        height, width = descriptors.shape[-2:]
+        strided = (..., slice(None, None, self.stride), slice(None, None, self.stride))
+        view_vectors = (
+            at_least_float32(need(view, "descriptors"))[strided].flatten(2).mT
+        )  # (B, n, C)
+        image_vectors = descriptors.flatten(2).mT
         with torch.no_grad():
-            places = plane(height, width, like=image).flatten(0, 1)
-            carried = warp.grid(height, width).movedim(-1, 1)[some].flatten(2).mT.to(places)
+            positions = plane(height, width, like=descriptors).flatten(0, 1)
+            true_positions = (
+                warp.grid(height, width).movedim(-1, 1)[strided].flatten(2).mT.to(positions)
+            )
             side = batch.warped.shape[-1] if batch.warped is not None else width
-            apart = (torch.cdist(carried, places[None]) * side / 2) ** self.power
-        total = image.new_zeros(())
-        for others in (here.roll(1, 0), at_least_float32(need(found, "references"))):
-            exchanged = (there @ others.mT).softmax(dim=-1) @ others
-            total = total + ((exchanged @ here.mT).softmax(dim=-1) * apart).sum(dim=-1).mean()
+            distances = (torch.cdist(true_positions, positions[None]) * side / 2) ** self.power
+        total = descriptors.new_zeros(())
+        for auxiliary in (
+            image_vectors.roll(1, 0),
+            at_least_float32(need(landmarks, "references")),
+        ):
+            exchanged = (view_vectors @ auxiliary.mT).softmax(dim=-1) @ auxiliary
+            total = (
+                total
+                + ((exchanged @ image_vectors.mT).softmax(dim=-1) * distances).sum(dim=-1).mean()
+            )
         return self.weight * total
 
     def example(self, make: Example) -> tuple[Any, ...]:
-        def seen() -> Landmarks:
+        def make_landmarks() -> Landmarks:
             maps = F.normalize(make.maps(5), dim=1)
             references = F.normalize(make.uniform(make.landmarks, 5, low=-1), dim=2)
             return Landmarks(xy=make.points().xy, descriptors=maps, references=references)
 
-        return Outputs(landmarks=seen(), warped_landmarks=seen()), make.batch()
+        return Outputs(landmarks=make_landmarks(), warped_landmarks=make_landmarks()), make.batch()

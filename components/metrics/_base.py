@@ -18,11 +18,11 @@ Array = NDArray[Any]
 Normaliser = Literal["image", "eyes", "pixels"]
 Eyes = Sequence[int | Sequence[int]]
 UNITS = {"image": "% of image", "eyes": "% of eye distance", "pixels": "px"}
-_CLOSE = 1 / 64  # eyes closer to each other than one pixel of 128 are not a usable unit
+_MIN_EYE_DISTANCE = 1 / 64  # eyes closer to each other than one pixel of 128 are not a usable unit
 
 
 def item_names(batch: Batch, count: int) -> Sequence[str]:
-    """Return the names of the items, or their numbers if they have no names."""
+    """Return the names of the items, or their indices if they have no names."""
     return batch.name or [str(i) for i in range(count)]
 
 
@@ -30,45 +30,45 @@ def get_landmarks(outputs: Outputs) -> Landmarks:
     """Return the landmarks of the driving images.
 
     Raises:
-        ValueError: one has no position.
+        ValueError: a position is not finite.
     """
-    found: Landmarks = need(outputs, "landmarks", "a pipeline with a bottleneck")
-    lost = ~found.xy.isfinite().all(dim=-1).all(dim=0)
-    if lost.any():  # left out, such frames would make the score better
+    landmarks: Landmarks = need(outputs, "landmarks", "a pipeline with a bottleneck")
+    invalid = ~landmarks.xy.isfinite().all(dim=-1).all(dim=0)
+    if invalid.any():  # skipping such frames would improve the score
         raise ValueError(
-            f"the position of landmark {int(lost.int().argmax())} is not finite (NaN or infinite) "
-            "in some frames, so the model cannot be scored. Its weights, or those of a judge, "
-            "are damaged."
+            f"the position of landmark {int(invalid.int().argmax())} is not finite (NaN or "
+            "infinite) in some frames, so the model cannot be scored. Its weights, or those of an "
+            "evaluation network, are damaged."
         )
-    return found
+    return landmarks
 
 
 def to_numpy(tensor: Tensor) -> Array:
-    """Return a tensor in double precision."""
+    """Return a tensor as a float64 array."""
     return tensor.detach().cpu().double().numpy()
 
 
 def scale_offsets(offsets: Any, sides: Any) -> Any:
-    """Convert offsets from contract coordinates (an image is 2 wide and high) to other units.
+    """Convert offsets from normalized coordinates (an image is 2 wide and high) to other units.
 
     Args:
         offsets: (..., 2).
-        sides: width and height of the image in the new unit: a number, or (..., 2).
+        image_sizes: width and height of the image in the new unit: a number, or (..., 2).
     """
     return offsets * sides / 2
 
 
 def offset_lengths(offsets: Array, sides: Any) -> Array:
     """Return the lengths (...) of converted offsets."""
-    found: Array = np.linalg.norm(scale_offsets(offsets, sides), axis=-1)
-    return found
+    lengths: Array = np.linalg.norm(scale_offsets(offsets, sides), axis=-1)
+    return lengths
 
 
 class ImageScore:
     """Mean over frames of what `compare` returns, for renders or for each predicted frame.
 
     Renders are compared with their targets, and the baseline copies the source. Predicted frames
-    are compared with the last ones of their clip, with an additional figure per time step; their
+    are compared with the last ones of their clip, with an additional value per time step; their
     baselines are those of the pipeline. Images are clipped to [0, 1].
 
     ``extra.samples`` (B, N, T, 3, H, W) of the outputs holds further forecasts of the same frames:
@@ -87,8 +87,8 @@ class ImageScore:
     def __init__(self) -> None:
         self.scores: list[Array] = []
         self.names: list[str] = []
-        self.best: list[Array] = []  # per clip, if there are several forecasts
-        self.seen: int | None = None
+        self.best_scores: list[Array] = []  # per clip, if there are several forecasts
+        self.num_context: int | None = None
 
     def compare(self, image: Tensor, target: Tensor) -> Tensor:
         """Return one or more scores for each image."""
@@ -97,35 +97,35 @@ class ImageScore:
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch."""
         if outputs.frames is not None:
-            self.seen = context_length(batch, outputs.frames.shape[1])
+            self.num_context = context_length(batch, outputs.frames.shape[1])
             images = outputs.frames
-            targets = need(batch, "frames", "a data set of clips (data.test)")[:, self.seen :]
+            targets = need(batch, "frames", "a dataset of clips (data.test)")[:, self.num_context :]
         else:
             images = need(outputs, "render", "a pipeline with a decoder")[:, None]
-            targets = need(batch, "target", "the data set (data.test)")[:, None]
+            targets = need(batch, "target", "the dataset (data.test)")[:, None]
         forecasts = [images, *outputs.extra.get("samples", images[:, :0]).unbind(1)]
-        scores = np.stack([self._frame_by_frame(each, targets) for each in forecasts])
+        scores = np.stack([self._score_frames(forecast, targets) for forecast in forecasts])
         self.scores.append(scores.mean(axis=0))
         if len(forecasts) > 1:
             best = np.max if self.higher_is_better else np.min
-            self.best.append(best(scores.mean(axis=2), axis=0))
+            self.best_scores.append(best(scores.mean(axis=2), axis=0))
         self.names += item_names(batch, len(images))
 
-    def _frame_by_frame(self, images: Tensor, targets: Tensor) -> Array:
+    def _score_frames(self, images: Tensor, targets: Tensor) -> Array:
         pairs = zip(images.clamp(0, 1).unbind(1), targets.unbind(1))
         scores = [self.compare(image, target) for image, target in pairs]
-        found: Array = torch.stack(scores, dim=1).cpu().numpy()
-        return found
+        stacked: Array = torch.stack(scores, dim=1).cpu().numpy()
+        return stacked
 
     def guess(self, batch: Batch) -> Outputs | None:
         """Copy the source."""
         return None if batch.source is None else Outputs(render=batch.source)
 
     def compute(self) -> dict[str, Any]:
-        """Return metric, unit, value, interval, n, and further figures under ``extra``."""
-        row = aggregate_steps(self.scores, self.names, self.seen)
-        if self.best:
-            row["extra"]["best forecast"] = float(np.concatenate(self.best).mean())
+        """Return metric, unit, value, interval, n, and further statistics under ``extra``."""
+        row = aggregate_steps(self.scores, self.names, self.num_context)
+        if self.best_scores:
+            row["extra"]["best forecast"] = float(np.concatenate(self.best_scores).mean())
         return {"metric": self.metric, "unit": self.unit, **row}
 
 
@@ -135,7 +135,7 @@ def context_length(batch: Batch, predicted: int) -> int:
     Raises:
         ValueError: the clip is shorter than the prediction.
     """
-    total = need(batch, "frames", "a data set of clips (data.test)").shape[1]
+    total = need(batch, "frames", "a dataset of clips (data.test)").shape[1]
     if total < predicted:
         raise ValueError(f"{predicted} frames were predicted, but the clips have only {total}.")
     return int(total - predicted)
@@ -147,8 +147,8 @@ class KeypointScore:
     Args:
         normaliser: ``image``: percent of the image side; ``eyes``: percent of the distance between
             two keypoints, without frames where it is below 1/64 (a pixel of 128); ``pixels``:
-            original pixels of the crop, whose size the data set provides.
-        eyes: the two keypoints; for each also several, whose mean is meant.
+            original pixels of the crop, whose size the dataset provides.
+        eyes: the two keypoints; each may be a list of keypoints, which are averaged.
         activities: name prefixes that group clips; the value is then the mean of the groups' means,
             which are also reported, as is the mean over frames.
         landmarks, keypoints: which landmarks correspond to which keypoints; None for all.
@@ -176,71 +176,74 @@ class KeypointScore:
         self.radius_px, self.accuracy_scale = radius_px, accuracy_scale
         self.higher_is_better = radius_px is not None
         self.found: list[Array] = []
-        self.truth: list[Array] = []
-        self.sides: list[Array] = []
+        self.targets: list[Array] = []
+        self.image_sizes: list[Array] = []
         self.names: list[str] = []
 
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch: landmarks; keypoints, size, name."""
-        truth = to_numpy(need(batch, "keypoints", "an annotated data set (data.test)"))
+        targets = to_numpy(need(batch, "keypoints", "an annotated dataset (data.test)"))
         self.found.append(to_numpy(get_landmarks(outputs).xy))
-        self.truth.append(truth)
-        self.sides.append(self._sides(batch, truth))
-        self.names += item_names(batch, len(truth))
+        self.targets.append(targets)
+        self.image_sizes.append(self._image_sizes(batch, targets))
+        self.names += item_names(batch, len(targets))
 
-    def _sides(self, batch: Batch, truth: Array) -> Array:
+    def _image_sizes(self, batch: Batch, targets: Array) -> Array:
         """Return width and height of each image in the unit (B, 2); NaN if not measurable."""
         if self.normaliser == "image":
-            return np.full((len(truth), 2), 100.0)
+            return np.full((len(targets), 2), 100.0)
         if self.normaliser == "eyes":
-            one, other = (
-                select_points(truth, np.atleast_1d(eye).tolist()).mean(axis=1) for eye in self.eyes
+            first_eye, second_eye = (
+                select_points(targets, np.atleast_1d(eye).tolist()).mean(axis=1)
+                for eye in self.eyes
             )
-            apart = np.linalg.norm(one - other, axis=-1, keepdims=True)
-            return np.repeat(200 / np.where(apart >= _CLOSE, apart, np.nan), 2, axis=1)
-        return to_numpy(need(batch, "size", "every data set here (data.test)"))
+            eye_distance = np.linalg.norm(first_eye - second_eye, axis=-1, keepdims=True)
+            return np.repeat(
+                200 / np.where(eye_distance >= _MIN_EYE_DISTANCE, eye_distance, np.nan), 2, axis=1
+            )
+        return to_numpy(need(batch, "size", "every dataset here (data.test)"))
 
     def of_frames(self, points: Array) -> Array:
         """Return the score (N,) of each frame; NaN if it has no annotation or is not measurable.
 
         Shapes: points (N, J, 2), the predicted keypoints.
         """
-        truth = select_points(np.concatenate(self.truth), self.keypoints)
-        sides = np.concatenate(self.sides)[:, None]
-        distance = offset_lengths(points - truth, sides)
-        known = np.isfinite(truth).all(axis=-1)
+        targets = select_points(np.concatenate(self.targets), self.keypoints)
+        sizes = np.concatenate(self.image_sizes)[:, None]
+        distance = offset_lengths(points - targets, sizes)
+        annotated = np.isfinite(targets).all(axis=-1)
         if self.radius_px is not None:
             within = 100.0 * (self.accuracy_scale * distance <= self.radius_px)
             distance = np.where(np.isfinite(distance), within, np.nan)
-        total, count = np.where(known, distance, 0).sum(axis=1), known.sum(axis=1)
+        total, count = np.where(annotated, distance, 0).sum(axis=1), annotated.sum(axis=1)
         return np.divide(total, count, out=np.full(len(count), np.nan), where=count > 0)
 
     def matched(self) -> tuple[Array, Array]:
-        """Return found and annotated keypoints (N, J, 2) of the frames seen by `update`."""
+        """Return predicted and annotated keypoints (N, J, 2) of the frames seen by `update`."""
         points = select_points(np.concatenate(self.found), self.landmarks)
-        return points, select_points(np.concatenate(self.truth), self.keypoints)
+        return points, select_points(np.concatenate(self.targets), self.keypoints)
 
-    def exchanged(self, points: Array, others: Array) -> tuple[float, float]:
-        """Return the mean over frames if an oracle takes the better pose, and how often others are.
+    def oracle_flip_score(self, points: Array, others: Array) -> tuple[float, float]:
+        """Return the mean score if an oracle picks the better pose, and how often it flips.
 
         Shapes: points, others (N, J, 2); others have left and right exchanged.
         """
-        plain, flipped = self.of_frames(points), self.of_frames(others)
-        known = np.isfinite(plain)
-        better = np.minimum(plain, flipped)[known].mean()
-        return float(better), float((flipped < plain)[known].mean())
+        scores, flipped_scores = self.of_frames(points), self.of_frames(others)
+        valid = np.isfinite(scores)
+        best = np.minimum(scores, flipped_scores)[valid].mean()
+        return float(best), float((flipped_scores < scores)[valid].mean())
 
     def row(self, points: Array) -> dict[str, Any]:
-        """Return value, interval, n and extra of such points, and warnings if there are any."""
+        """Return value, interval, n and extra of predicted points, and any warnings."""
         row = aggregate_frames(self.of_frames(points), self.names, self.activities)
-        never = (
-            np.isnan(select_points(np.concatenate(self.truth), self.keypoints))
+        unannotated = (
+            np.isnan(select_points(np.concatenate(self.targets), self.keypoints))
             .any(axis=2)
             .all(axis=0)
         )
-        if never.any():
-            numbers = ", ".join(map(str, np.flatnonzero(never)))
-            row["warnings"] = [f"keypoints {numbers}: annotated in no test frame, so not scored"]
+        if unannotated.any():
+            indices = ", ".join(map(str, np.flatnonzero(unannotated)))
+            row["warnings"] = [f"keypoints {indices}: annotated in no test frame, so not scored"]
         return row
 
     def score(self, points: Array, of_landmarks: bool = False) -> float:
@@ -254,22 +257,22 @@ class KeypointScore:
             NaN if `points` lacks a scored keypoint.
         """
         points = select_points(points, self.landmarks if of_landmarks else self.keypoints)
-        truth = select_points(np.concatenate(self.truth), self.keypoints)
-        missing = np.isfinite(truth) & ~np.isfinite(points)
+        targets = select_points(np.concatenate(self.targets), self.keypoints)
+        missing = np.isfinite(targets) & ~np.isfinite(points)
         return float("nan") if missing.any() else float(self.row(points)["value"])
 
 
 def select_points(points: Array, chosen: Sequence[int] | None) -> Array:
-    """Return some of the points (..., J, 2), or all.
+    """Return the `chosen` points of (..., J, 2), or all if it is None.
 
     Raises:
         ValueError: there is no such point.
     """
     if chosen is None:
         return points
-    if lacking := [point for point in chosen if point >= points.shape[-2]]:
+    if out_of_range := [point for point in chosen if point >= points.shape[-2]]:
         raise ValueError(
-            f"the score needs point {lacking[0]}, but there are only {points.shape[-2]}, from 0: "
-            "it belongs to other data."
+            f"the score needs point {out_of_range[0]}, but there are only {points.shape[-2]}, from "
+            "0: it belongs to other data."
         )
     return points[..., list(chosen), :]

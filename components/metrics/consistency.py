@@ -1,4 +1,4 @@
-"""Whether a landmark marks the same place on every individual."""
+"""Whether a landmark marks the same body part on every individual."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from registry.roles import METRICS
 
 @METRICS.register_module("metrics/consistency")
 class Consistency:
-    """Where landmarks lie beside the annotation, and how much that differs between individuals.
+    """How much the offset of landmarks from annotated keypoints varies between individuals.
 
     Each landmark belongs to the keypoint from which its offset varies least. Its mean offset in a
-    clip should be the same in all clips, of which each shows another individual. The score is the
-    distance from the mean of all clips, in percent of the image, mean over landmarks. Proportions
-    differ, so even a landmark that finds a body part has a little. If there is one clip, its frames
-    are compared instead.
+    clip should be the same in all clips, each of which shows a different individual. The score is
+    the distance from the mean of all clips, in percent of the image, mean over landmarks.
+    Proportions differ, so even a landmark that tracks a body part scores slightly above 0. If there
+    is one clip, its frames are compared instead.
 
     Source: none
     """
@@ -34,18 +34,18 @@ class Consistency:
 
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch: landmarks; keypoints, name."""
-        keypoints = to_numpy(need(batch, "keypoints", "an annotated data set (data.test)"))
-        found = to_numpy(get_landmarks(outputs).xy)
-        for name, xy, points in zip(item_names(batch, len(found)), found, keypoints):
+        keypoints = to_numpy(need(batch, "keypoints", "an annotated dataset (data.test)"))
+        landmarks = to_numpy(get_landmarks(outputs).xy)
+        for name, xy, points in zip(item_names(batch, len(landmarks)), landmarks, keypoints):
             self.offsets[clip_name(name)].append(xy[:, None] - points)
 
     def guess(self, batch: Batch) -> Outputs:
-        """Return one still landmark in the middle."""
-        images = need(batch, "driving", "the data set (data.test)")
+        """Return one static landmark at the image centre."""
+        images = need(batch, "driving", "the dataset (data.test)")
         return Outputs(landmarks=Landmarks(xy=images.new_zeros(len(images), 1, 2)))
 
     def compute(self) -> dict[str, Any]:
-        """Return metric, unit, value, interval, n, and further figures under ``extra``.
+        """Return metric, unit, value, interval, n, and further statistics under ``extra``.
 
         Raises:
             ValueError: no keypoint is annotated twice.
@@ -58,17 +58,19 @@ class Consistency:
             warnings.simplefilter("ignore", RuntimeWarning)
             means = np.stack([np.nanmean(clip, axis=0) for clip in clips.values()])
             squares = np.stack([np.nanmean(clip**2, axis=0) for clip in clips.values()])
-            middle = np.nanmean(means, axis=0)  # (K, J, 2)
-            spread = (np.nanmean(squares, axis=0) - middle**2).sum(axis=-1)
-        spread[:, np.isfinite(means).all(axis=(1, 3)).sum(axis=0) < 2] = np.nan
-        if np.isnan(spread).all():
+            overall_mean = np.nanmean(means, axis=0)  # (K, J, 2)
+            variance = (np.nanmean(squares, axis=0) - overall_mean**2).sum(axis=-1)
+        variance[:, np.isfinite(means).all(axis=(1, 3)).sum(axis=0) < 2] = np.nan
+        if np.isnan(variance).all():
             raise ValueError(
                 "metrics/consistency compares clips, but no keypoint is annotated in two of them."
             )
-        own = np.nanargmin(spread, axis=1)
-        each = np.arange(len(own))
-        apart = offset_lengths(means[:, each, own] - middle[each, own], 100)  # (clips, K)
-        seen = np.flatnonzero(np.isfinite(apart).any(axis=1))
-        names = [f"{list(clips)[i]}/" for i in seen]
-        row = summarize(np.nanmean(apart[seen], axis=1), names)
+        keypoint_ids = np.nanargmin(variance, axis=1)
+        landmark_ids = np.arange(len(keypoint_ids))
+        deviations = offset_lengths(
+            means[:, landmark_ids, keypoint_ids] - overall_mean[landmark_ids, keypoint_ids], 100
+        )  # (clips, K)
+        valid_clips = np.flatnonzero(np.isfinite(deviations).any(axis=1))
+        names = [f"{list(clips)[i]}/" for i in valid_clips]
+        row = summarize(np.nanmean(deviations[valid_clips], axis=1), names)
         return {"metric": "inconsistency", "unit": "% of image", **row}

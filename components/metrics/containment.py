@@ -33,35 +33,36 @@ class Containment:
     higher_is_better = True
 
     def __init__(self) -> None:
-        self.shares: list[Array] = []
+        self.masses: list[Array] = []
         self.names: list[str] = []
 
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch."""
-        mask = to_float64(_mask(batch))
-        maps = "a bottleneck that reads probability maps"
-        prob = to_float64(need(get_landmarks(outputs), "prob", maps))
-        shares = (prob * F.adaptive_avg_pool2d(mask, prob.shape[-2:])).sum(dim=(2, 3))
-        self.shares.append(100 * to_numpy(shares))
+        mask = to_float64(_get_mask(batch))
+        provider = "a bottleneck that reads probability maps"
+        prob = to_float64(need(get_landmarks(outputs), "prob", provider))
+        height, width = prob.shape[-2:]
+        masses = (prob * F.adaptive_avg_pool2d(mask, (height, width))).sum(dim=(2, 3))
+        self.masses.append(100 * to_numpy(masses))
         self.names += item_names(batch, len(mask))
 
     def guess(self, batch: Batch) -> Outputs:
         """Return one landmark spread over the whole image."""
-        prob = torch.ones_like(_mask(batch))
+        prob = torch.ones_like(_get_mask(batch))
         prob /= prob[0].numel()
         return Outputs(landmarks=Landmarks(xy=prob.new_zeros(len(prob), 1, 2), prob=prob))
 
     def compute(self) -> dict[str, Any]:
-        """Return metric, unit, value, interval, n, and further figures under ``extra``."""
-        shares = np.concatenate(self.shares)
-        row = summarize(shares.mean(axis=1), self.names)
-        of_landmark = shares.mean(axis=0)
-        row["extra"]["least contained"] = float(np.min(of_landmark))
-        for k in np.argsort(of_landmark):
-            row["extra"][f"landmark {k}"] = float(of_landmark[k])
+        """Return metric, unit, value, interval, n, and further statistics under ``extra``."""
+        masses = np.concatenate(self.masses)
+        row = summarize(masses.mean(axis=1), self.names)
+        per_landmark = masses.mean(axis=0)
+        row["extra"]["least contained"] = float(np.min(per_landmark))
+        for k in np.argsort(per_landmark):
+            row["extra"][f"landmark {k}"] = float(per_landmark[k])
         return {"metric": "containment", "unit": "% of mass", **row}
 
 
-def _mask(batch: Batch) -> Tensor:
-    mask: Tensor = need(batch, "mask", "a data set with foreground masks (data.test)")
+def _get_mask(batch: Batch) -> Tensor:
+    mask: Tensor = need(batch, "mask", "a dataset with foreground masks (data.test)")
     return mask

@@ -22,17 +22,18 @@ Moments = tuple[int, Any, Any]
 class EmbeddingDistance(ImageScore):
     """Squared distance of embeddings, as in the official script, mean over frames.
 
-    Also reported: the Euclidean distance that the name promises, and the Frechet distance between
-    all embeddings of renders and all of targets, which is the FID if the judge is its Inception
-    network. The judge must be provided, and results of different judges are not comparable. With
-    few frames, a Frechet distance is too high: compare only equal numbers.
+    Also reported: the Euclidean distance that the name AED implies, and the Frechet distance
+    between all embeddings of renders and all of targets, which is the FID if the evaluation network
+    is Inception. That network must be provided, and results of different ones are not comparable.
+    With few frames, a Frechet distance is biased upwards: compare only equal sample sizes.
 
     Args:
-        encoder: the judge, any encoder: its features, else its codes, else its maps; maps are
-            averaged over the image, codes of parts are concatenated. A network trained on another
-            range or size must convert its input itself.
-        weights: checkpoint of a run whose encoder is the judge; ``own`` if it has its own weights.
-        submodule: the judge's name in that run.
+        encoder: the evaluation network, any encoder: its features, else its codes, else its maps;
+            maps are averaged over the image, codes of parts are concatenated. A network trained on
+            another range or size must convert its input itself.
+        weights: checkpoint of a run whose encoder is the evaluation network; ``own`` if it has its
+            own weights.
+        submodule: the evaluation network's name in that run.
 
     Raises:
         ConfigError: the checkpoint does not fit.
@@ -52,25 +53,25 @@ class EmbeddingDistance(ImageScore):
             load_submodule(cast(nn.Module, encoder), load(weights), submodule, weights)
         super().__init__()
         self.encoder = encoder.eval()
-        self.all: list[Moments] = [(0, 0.0, 0.0), (0, 0.0, 0.0)]  # of renders, of targets
+        self.moments: list[Moments] = [(0, 0.0, 0.0), (0, 0.0, 0.0)]  # of renders, of targets
 
     @torch.no_grad()
     def compare(self, image: Tensor, target: Tensor) -> Tensor:
         """Return the squared distance of each image (B,)."""
         encoder = self.encoder.to(image.device)
-        first, second = (_embedding(as_encoding(encoder(x.float()))) for x in (image, target))
-        self.all = [
+        first, second = (_pool_embedding(as_encoding(encoder(x.float()))) for x in (image, target))
+        self.moments = [
             (n + len(x), total + x.sum(dim=0), squares + x.T @ x)
-            for (n, total, squares), x in zip(self.all, (first, second))
+            for (n, total, squares), x in zip(self.moments, (first, second))
         ]
         return (first - second).square().sum(dim=1)
 
     def compute(self) -> dict[str, Any]:
-        """Return metric, unit, value, interval, n, and further figures under ``extra``."""
+        """Return metric, unit, value, interval, n, and further statistics under ``extra``."""
         row = super().compute()
         row["extra"]["Euclidean"] = float(np.sqrt(np.concatenate(self.scores)).mean())
-        if self.all[0][0] > 1:
-            row["extra"]["Frechet"] = frechet_distance(*self.all)
+        if self.moments[0][0] > 1:
+            row["extra"]["Frechet"] = frechet_distance(*self.moments)
         return row
 
 
@@ -88,13 +89,13 @@ def frechet_distance(first: Moments, second: Moments) -> float:
         roots.append(vectors * values.clamp(min=0).sqrt() @ vectors.T)
         traces.append(covariance.trace())
     # the trace of (A B)^(1/2) is the sum of the singular values of A^(1/2) B^(1/2)
-    mixed = torch.linalg.svdvals(roots[0] @ roots[1]).sum()
-    return float((means[0] - means[1]).square().sum() + sum(traces) - 2 * mixed)
+    cross_trace = torch.linalg.svdvals(roots[0] @ roots[1]).sum()
+    return float((means[0] - means[1]).square().sum() + sum(traces) - 2 * cross_trace)
 
 
-def _embedding(found: Encoding) -> Tensor:
+def _pool_embedding(encoding: Encoding) -> Tensor:
     """Return one vector per image (B, D) in double precision."""
-    value = next(v for v in (found.features, found.codes, found.maps) if v is not None)
+    value = next(v for v in (encoding.features, encoding.codes, encoding.maps) if v is not None)
     if value.ndim == 4:
         value = value.mean(dim=(2, 3))
     return to_float64(value.flatten(1))

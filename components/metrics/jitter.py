@@ -26,7 +26,7 @@ class Jitter:
 
     Uniform motion has no jitter, whatever its speed. A frame is scored if both frames next to it by
     number (in the name, ``<clip>/<frame>``) are present. Also reported are how far landmarks move
-    per frame, since still landmarks (the baseline) have no jitter either, and both figures for the
+    per frame, since still landmarks (the baseline) have no jitter either, and both values for the
     annotated keypoints, which show the jitter of real motion. Landmarks that jump at random have
     about 1.7 times as much jitter as movement.
 
@@ -38,26 +38,26 @@ class Jitter:
     baseline = "still_landmarks"
 
     def __init__(self) -> None:
-        self.found: list[Array] = []
-        self.truth: list[Array] = []
+        self.predictions: list[Array] = []
+        self.targets: list[Array] = []
         self.names: list[str] = []
 
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch."""
         xy = get_landmarks(outputs).xy
         unknown = xy.new_full((len(xy), 1, 2), torch.nan)
-        self.found.append(to_numpy(xy))
-        self.truth.append(to_numpy(unknown if batch.keypoints is None else batch.keypoints))
+        self.predictions.append(to_numpy(xy))
+        self.targets.append(to_numpy(unknown if batch.keypoints is None else batch.keypoints))
         self.names += item_names(batch, len(xy))
 
     def guess(self, batch: Batch) -> Outputs:
-        """Return one still landmark in the middle."""
-        images = need(batch, "driving", "the data set (data.test)")
+        """Return one static landmark at the image centre."""
+        images = need(batch, "driving", "the dataset (data.test)")
         return Outputs(landmarks=Landmarks(xy=images.new_zeros(len(images), 1, 2)))
 
     def compute(self) -> dict[str, Any]:
-        """Return metric, unit, value, interval, n, and further figures under ``extra``."""
-        triples = _triples(self.names)
+        """Return metric, unit, value, interval, n, and further statistics under ``extra``."""
+        triples = _consecutive_triples(self.names)
         if not len(triples):
             raise ValueError(
                 "metrics/jitter: no three consecutive frames of a clip are evaluated. "
@@ -65,41 +65,46 @@ class Jitter:
                 "data.test fewer clips). Names must end in frame numbers."
             )
         names = [self.names[i] for i in triples[:, 1]]
-        jitter, movement = _differences(self.found, triples)
+        jitter, movement = _finite_differences(self.predictions, triples)
         row = aggregate_frames(jitter, names)
         row["extra"]["movement"] = float(movement.mean())
         if movement.any():
             row["extra"]["jitter per movement"] = row["value"] / row["extra"]["movement"]
-        of_truth = [values[np.isfinite(values)] for values in _differences(self.truth, triples)]
-        for name, values in zip(("keypoints", "movement of keypoints"), of_truth):
+        target_differences = [
+            values[np.isfinite(values)] for values in _finite_differences(self.targets, triples)
+        ]
+        for name, values in zip(("keypoints", "movement of keypoints"), target_differences):
             if len(values):
                 row["extra"][name] = float(values.mean())
         return {"metric": "jitter", "unit": UNITS["image"], **row}
 
 
-def _triples(names: list[str]) -> Array:
+def _consecutive_triples(names: list[str]) -> Array:
     """Return the indices (N, 3) of the frames before, at and after each scored frame."""
-    places: dict[tuple[str, int], int] = {}
-    for place, name in enumerate(names):
-        if found := split_frame_number(name):
-            places[found] = place
+    indices: dict[tuple[str, int], int] = {}
+    for index, name in enumerate(names):
+        if key := split_frame_number(name):
+            indices[key] = index
     triples = [
-        (places[clip, i - 1], place, places[clip, i + 1])
-        for (clip, i), place in places.items()
-        if (clip, i - 1) in places and (clip, i + 1) in places
+        (indices[clip, i - 1], index, indices[clip, i + 1])
+        for (clip, i), index in indices.items()
+        if (clip, i - 1) in indices and (clip, i + 1) in indices
     ]
     return np.array(triples, int).reshape(-1, 3)
 
 
-def _differences(points: list[Array], triples: Array) -> tuple[Array, Array]:
+def _finite_differences(points: list[Array], triples: Array) -> tuple[Array, Array]:
     """Return second and first differences in percent of the image, mean over known points (N,)."""
-    before, now, after = np.concatenate(points)[triples.T]
-    second, first = offset_lengths(after - 2 * now + before, 100), offset_lengths(after - now, 100)
-    known = np.isfinite(second)
-    count = known.sum(axis=1)
+    before, current, after = np.concatenate(points)[triples.T]
+    second, first = (
+        offset_lengths(after - 2 * current + before, 100),
+        offset_lengths(after - current, 100),
+    )
+    valid = np.isfinite(second)
+    count = valid.sum(axis=1)
     unknown = np.full(len(count), np.nan)
     means = [
-        np.divide(np.where(known, d, 0).sum(axis=1), count, out=unknown.copy(), where=count > 0)
+        np.divide(np.where(valid, d, 0).sum(axis=1), count, out=unknown.copy(), where=count > 0)
         for d in (second, first)
     ]
     return means[0], means[1]

@@ -24,19 +24,19 @@ class KeypointDistance(ImageScore):
     """Average keypoint distance in pixels, as in the official script, and the missing rate.
 
     The mean absolute difference of coordinates, over the points found in both images, then over
-    frames. Also reported: the Euclidean distance that the name promises; the missing rate, the
+    frames. Also reported: the Euclidean distance that the name AKD implies; the missing rate, the
     fraction of points found in the target but not in the render, mean over frames; and the number
-    of frames left out because no point was found in the render or in the target. The judge must be
-    provided, and results of different judges are not comparable.
+    of frames left out because no point was found in the render or in the target. The detector must
+    be provided, and results of different detectors are not comparable.
 
     Args:
-        detector: the judge, a bottleneck (from a plugin) that takes images (B, 3, H, W) in [0, 1];
-            a ``score`` of 0 means that a point was not found.
+        detector: the evaluation network, a bottleneck (from a plugin) that takes images (B, 3, H,
+            W) in [0, 1]; a ``score`` of 0 means that a point was not found.
         encoder, bottleneck: alternatively, those of a pipeline trained here.
         weights: checkpoint of that pipeline, which finds all its points in every image.
 
     Raises:
-        ConfigError: neither or both judges are given, or the checkpoint does not fit.
+        ConfigError: neither or both kinds of detector are given, or the checkpoint does not fit.
     Source: fomm sec 4; monkeynet sec 4; lee table 1
     Differs: a target without points is left out (the official script stops there)
     """
@@ -51,12 +51,12 @@ class KeypointDistance(ImageScore):
         bottleneck: Bottleneck | None = None,
         weights: str | None = None,
     ) -> None:
-        parts = {"encoder": encoder, "bottleneck": bottleneck}
-        given = [value is not None for value in (*parts.values(), weights)]
-        if any(given) is (detector is not None) or any(given) is not all(given):
+        modules = {"encoder": encoder, "bottleneck": bottleneck}
+        provided = [value is not None for value in (*modules.values(), weights)]
+        if any(provided) is (detector is not None) or any(provided) is not all(provided):
             raise ConfigError("set either detector, or encoder, bottleneck and weights of a run.")
         super().__init__()
-        self.detector = detector or _Trained(parts, str(weights))
+        self.detector = detector or _TrainedDetector(modules, str(weights))
 
     @torch.no_grad()
     def compare(self, image: Tensor, target: Tensor) -> Tensor:
@@ -64,28 +64,28 @@ class KeypointDistance(ImageScore):
         detector = self.detector
         if isinstance(detector, nn.Module):
             detector = detector.to(image.device).eval()
-        ours, theirs = detector(image.float()), detector(target.float())
-        xy, true_xy = ours.xy, theirs.xy
-        found, wanted = (
-            xy.new_ones(xy.shape[:2]) if each.score is None else each.score > 0
-            for each in (ours, theirs)
+        predicted, reference = detector(image.float()), detector(target.float())
+        xy, true_xy = predicted.xy, reference.xy
+        in_render, in_target = (
+            xy.new_ones(xy.shape[:2]) if points.score is None else points.score > 0
+            for points in (predicted, reference)
         )
-        side = xy.new_tensor(image.shape[:-3:-1])  # width, height
-        offset = scale_offsets(to_float64(xy - true_xy), to_float64(side))
-        found, wanted = found.to(offset.device), wanted.to(offset.device)
-        both, wanted = found.bool() & wanted.bool(), wanted.bool()
+        size = xy.new_tensor(image.shape[:-3:-1])  # width, height
+        offset = scale_offsets(to_float64(xy - true_xy), to_float64(size))
+        in_render, in_target = in_render.to(offset.device), in_target.to(offset.device)
+        both, in_target = in_render.bool() & in_target.bool(), in_target.bool()
         values = torch.stack((offset.abs().mean(dim=-1), offset.norm(dim=-1)), dim=-1)
         values = values.where(both[..., None], 0.0).sum(dim=1) / both.sum(dim=1, keepdim=True)
-        missing = (wanted & ~both).sum(dim=1) / wanted.sum(dim=1).double()
+        missing = (in_target & ~both).sum(dim=1) / in_target.sum(dim=1).double()
         return torch.cat((values, missing[:, None]), dim=1)  # NaN: no point to compare
 
     def compute(self) -> dict[str, Any]:
-        """Return metric, unit, value, interval, n, and further figures under ``extra``."""
+        """Return metric, unit, value, interval, n, and further statistics under ``extra``."""
         table = np.concatenate(self.scores)
         names = np.repeat(self.names, table.shape[1])
         difference, distance, missing = table.reshape(-1, 3).T
-        there, compared = np.isfinite(missing), np.isfinite(difference)
-        if not there.any():
+        has_target, compared = np.isfinite(missing), np.isfinite(difference)
+        if not has_target.any():
             raise ValueError(
                 "metrics/keypoint_distance: the detector finds no point in any true frame; "
                 "evaluate on images it was trained for, or use another detector."
@@ -95,22 +95,22 @@ class KeypointDistance(ImageScore):
             row = summarize(difference[compared], names[compared].tolist())
             row["extra"]["Euclidean"] = float(distance[compared].mean())
         row["extra"] |= {
-            "missing rate": float(missing[there].mean()),
-            "frames without points in the render": float((there & ~compared).sum()),
-            "frames without points in the target": float((~there).sum()),
+            "missing rate": float(missing[has_target].mean()),
+            "frames without points in the render": float((has_target & ~compared).sum()),
+            "frames without points in the target": float((~has_target).sum()),
         }
         return {"metric": self.metric, "unit": self.unit, **row}
 
 
-class _Trained(nn.Module):
+class _TrainedDetector(nn.Module):
     """The landmarks of a trained pipeline as a detector."""
 
-    def __init__(self, parts: dict[str, Any], weights: str) -> None:
+    def __init__(self, modules: dict[str, Any], weights: str) -> None:
         super().__init__()
         state = load(weights)
-        for name, part in parts.items():
-            load_submodule(part, state, name, weights)
-        self.encoder, self.bottleneck = parts["encoder"], parts["bottleneck"]
+        for name, module in modules.items():
+            load_submodule(module, state, name, weights)
+        self.encoder, self.bottleneck = modules["encoder"], modules["bottleneck"]
 
     def forward(self, maps: Tensor) -> Landmarks:
         return self.bottleneck(as_encoding(self.encoder(maps)).maps)

@@ -22,9 +22,9 @@ class KeypointError(KeypointScore):
             the two points of ``eyes``, without frames where it is below 1/64 (a pixel of 128);
             ``pixels``: original pixels of the crop.
         landmarks, keypoints: which landmarks are scored against which keypoints; None for all.
-        eyes: keypoint numbers of the two eye points (36, 45 are the outer corners of 300-W); or of
-            the points of each eye, whose mean is meant.
-        flip_pairs: left/right landmark numbers; also reports the error if an oracle exchanges them
+        eyes: keypoint indices of the two eye points (36, 45 are the outer corners of 300-W); or of
+            the points of each eye, which are averaged.
+        flip_pairs: left/right landmark indices; also reports the error if an oracle exchanges them
             when that is better, and how often it does.
         activities: name prefixes that group clips; the value is then the mean of the groups' means,
             as in the paper; these and the mean over frames are also reported.
@@ -49,23 +49,25 @@ class KeypointError(KeypointScore):
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch: landmarks; keypoints, size, name."""
         super().update(outputs, batch)
-        flip_order(self.found[-1].shape[1], self.flip_pairs)  # refuses unknown ones at once
-        found = select_points(self.found[-1], self.landmarks).shape[1]
-        wanted = select_points(self.truth[-1], self.keypoints).shape[1]
-        if found != wanted:
+        flip_order(self.found[-1].shape[1], self.flip_pairs)  # fail early on invalid pairs
+        num_landmarks = select_points(self.found[-1], self.landmarks).shape[1]
+        num_keypoints = select_points(self.targets[-1], self.keypoints).shape[1]
+        if num_landmarks != num_keypoints:
             raise ValueError(
-                f"{found} landmarks but {wanted} keypoints; choose some with the metric's "
-                "landmarks= and keypoints=."
+                f"{num_landmarks} landmarks but {num_keypoints} keypoints; choose some with the "
+                "metric's landmarks= and keypoints=."
             )
 
     def compute(self) -> dict[str, Any]:
-        """Return metric, unit, value, interval, n, and further figures under ``extra``."""
-        found = np.concatenate(self.found)
-        points = select_points(found, self.landmarks)
+        """Return metric, unit, value, interval, n, and further statistics under ``extra``."""
+        predictions = np.concatenate(self.found)
+        points = select_points(predictions, self.landmarks)
         row = self.row(points)
         if self.flip_pairs:
-            other = found[:, flip_order(found.shape[1], self.flip_pairs)]
-            better, often = self.exchanged(points, select_points(other, self.landmarks))
-            row["extra"]["oracle left/right"] = better
-            row["extra"]["exchanged by the oracle"] = often
+            flipped = predictions[:, flip_order(predictions.shape[1], self.flip_pairs)]
+            oracle_error, flip_rate = self.oracle_flip_score(
+                points, select_points(flipped, self.landmarks)
+            )
+            row["extra"]["oracle left/right"] = oracle_error
+            row["extra"]["exchanged by the oracle"] = flip_rate
         return {"metric": "keypoint_error", "unit": UNITS[self.normaliser], **row}

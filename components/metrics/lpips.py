@@ -34,5 +34,5 @@ class Lpips(ImageScore):
         """Return the distance of each image (B,)."""
         network = self.network.to(image.device)
         # normalize: from [0, 1] to the [-1, 1] that the network takes
-        found: Tensor = network(image.float(), target.float(), normalize=True).flatten()
-        return found
+        distances: Tensor = network(image.float(), target.float(), normalize=True).flatten()
+        return distances

@@ -30,37 +30,42 @@ class MaskIou:
     higher_is_better = True
 
     def __init__(self) -> None:
-        self.sum = torch.zeros(())
+        self.mask_sum = torch.zeros(())
         self.count = 0
-        self.figures: list[Array] = []
+        self.statistics: list[Array] = []
         self.names: list[str] = []
 
     def fit(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch of ``data.fit`` to the mean mask."""
-        mask = to_float64(need(batch, "mask", "a data set with foreground masks (data.fit)"))
-        self.sum, self.count = self.sum.to(mask) + mask.sum(dim=0), self.count + len(mask)
+        mask = to_float64(need(batch, "mask", "a dataset with foreground masks (data.fit)"))
+        self.mask_sum, self.count = (
+            self.mask_sum.to(mask) + mask.sum(dim=0),
+            self.count + len(mask),
+        )
 
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch of the test set."""
-        truth = need(batch, "mask", "a data set with foreground masks (data.test)") > 0.5
+        target = need(batch, "mask", "a dataset with foreground masks (data.test)") > 0.5
         layers = need(outputs, "layers", "a pipeline with a compositor")
         mask = to_float64(need(layers, "mask", "a compositor with a mask (compositors/mask_blend)"))
-        found, truth = mask > 0.5, truth.to(mask.device)
-        both, either = (part.sum(dim=(1, 2, 3)) for part in (found & truth, found | truth))
-        iou = (both / either).nan_to_num(1.0)  # both masks are empty
+        predicted, target = mask > 0.5, target.to(mask.device)
+        intersection, union = (
+            region.sum(dim=(1, 2, 3)) for region in (predicted & target, predicted | target)
+        )
+        iou = (intersection / union).nan_to_num(1.0)  # both masks are empty
         means = (mask.mean(dim=(1, 2, 3)), (2 * mask - 1).abs().mean(dim=(1, 2, 3)))
-        self.figures.append(np.stack([to_numpy(figure) for figure in (100 * iou, *means)]))
-        self.names += item_names(batch, len(truth))
+        self.statistics.append(np.stack([to_numpy(values) for values in (100 * iou, *means)]))
+        self.names += item_names(batch, len(target))
 
     def guess(self, batch: Batch) -> Outputs:
         """Predict the mean mask of ``data.fit`` for any image."""
-        image = need(batch, "driving", "the data set (data.test)")
-        mask = (self.sum / self.count).expand(len(image), -1, -1, -1)
+        image = need(batch, "driving", "the dataset (data.test)")
+        mask = (self.mask_sum / self.count).expand(len(image), -1, -1, -1)
         return Outputs(layers=Layers(foreground=image, background=image, mask=mask))
 
     def compute(self) -> dict[str, Any]:
-        """Return metric, unit, value, interval, n, and further figures under ``extra``."""
-        iou, mean, binarisation = np.concatenate(self.figures, axis=1)
+        """Return metric, unit, value, interval, n, and further statistics under ``extra``."""
+        iou, mean, binarisation = np.concatenate(self.statistics, axis=1)
         row = summarize(iou, self.names)
         row["extra"] = {
             "mask mean": float(mean.mean()),

@@ -1,4 +1,4 @@
-"""How well what moves is redrawn; needs no annotation."""
+"""Reconstruction error on the moving region; needs no annotation."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from components.ops.stats.aggregate import summarize
 from registry.contract import Batch, Outputs, need
 from registry.roles import METRICS
 
-PAIR = ("source", "target")
+PAIR_FIELDS = ("source", "target")
 
 
 @METRICS.register_module("metrics/moving_region")
 class MovingRegion:
     """Absolute error of renders where source and target differ, in percent of copying the source.
 
-    A still background is easily redrawn and would hide the error of what moves in front of it. Only
+    A static background is easy to reconstruct and would hide the error on the foreground. Only
     pixels count in which a colour of the two images differs by more than 15 of 255. The value is
     the error in all of them together; pairs without such a pixel are left out. Test data of single
     images (``pair="same"``) have none.
@@ -39,7 +39,7 @@ class MovingRegion:
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch: render; source, target, name."""
         render = to_float64(need(outputs, "render", "a pipeline with a decoder")).clamp(0, 1)
-        source, target = (to_float64(need(batch, k, "a data set of pairs")) for k in PAIR)
+        source, target = (to_float64(need(batch, k, "a dataset of pairs")) for k in PAIR_FIELDS)
         moving = (source - target).abs().amax(dim=1) > MOVED / 255
         errors = [
             ((image - target).abs().mean(dim=1) * moving).sum(dim=(1, 2))
@@ -53,14 +53,14 @@ class MovingRegion:
         return None if batch.source is None else Outputs(render=batch.source)
 
     def compute(self) -> dict[str, Any]:
-        """Return metric, unit, value, interval, n, and further figures under ``extra``."""
-        own, copied = np.concatenate(self.errors).T
-        moves = copied > 0
-        if not moves.any():
+        """Return metric, unit, value, interval, n, and further statistics under ``extra``."""
+        render_error, copy_error = np.concatenate(self.errors).T
+        has_motion = copy_error > 0
+        if not has_motion.any():
             raise ValueError(
                 "metrics/moving_region: source and target are the same in all test images. "
                 "Use test data whose pairs are different frames of a clip."
             )
-        names = [name for name, keep in zip(self.names, moves) if keep]
-        row = summarize(100 * own[moves] / copied[moves].mean(), names)
+        names = [name for name, keep in zip(self.names, has_motion) if keep]
+        row = summarize(100 * render_error[has_motion] / copy_error[has_motion].mean(), names)
         return {"metric": "moving_region_error", "unit": "% of copying", **row}

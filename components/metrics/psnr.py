@@ -30,7 +30,7 @@ class Psnr(ImageScore):
         return psnr(image, target)
 
     def compute(self) -> dict[str, Any]:
-        """Return metric, unit, value, interval, n, and further figures under ``extra``."""
+        """Return metric, unit, value, interval, n, and further statistics under ``extra``."""
         scores = np.concatenate(self.scores)
         exact = np.isinf(scores)
         if exact.all():

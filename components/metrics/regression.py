@@ -1,6 +1,4 @@
-"""Annotated keypoints predicted from landmarks by a linear map, the usual score of unsupervised
-landmarks.
-"""
+"""Linear regression from landmarks to annotated keypoints, the standard unsupervised protocol."""
 
 from __future__ import annotations
 
@@ -30,7 +28,7 @@ from components.ops.stats.ridge import (
 from registry.contract import Batch, Outputs, need
 from registry.roles import METRICS
 
-DRAWS = 5  # of frames for each number of labels
+NUM_LABEL_DRAWS = 5  # random subsets of frames for each entry of `labels`
 
 
 @METRICS.register_module("metrics/regression")
@@ -40,9 +38,9 @@ class Regression(KeypointScore):
     Each keypoint is fitted on the frames of ``data.fit`` where it is annotated. Also reported are
     the error with (or without) an intercept, the number of frames fitted on, and ``with ridge``:
     the error with an intercept and a penalty on the weights, chosen to best predict parts of
-    clips left out of the fit, or with weights that turn and move as the landmarks do, if these
-    predict better. This is not the papers' protocol, but says more about the landmarks
-    if few frames are annotated.
+    clips left out of the fit, or with weights that are equivariant to rotation and translation, if
+    these predict better. This is not the papers' protocol, but says more about the landmarks if few
+    frames are annotated.
 
     Args:
         normaliser: ``image``: percent of the image side; ``eyes``: percent of the distance between
@@ -51,16 +49,16 @@ class Regression(KeypointScore):
         origin: position of (0, 0) for landmarks and keypoints: the ``center`` of the image (BBC
             Pose, H3.6M) or its top left ``corner`` (MAFL); matters only without an intercept.
         intercept: also fit a constant; the papers do not.
-        eyes: keypoint numbers of the two eyes; or of the points of each eye, whose mean is meant.
-        flip_pairs: left/right keypoint numbers; also reports the score of AutoLink's official code:
+        eyes: keypoint indices of the two eyes; or of the points of each eye, which are averaged.
+        flip_pairs: left/right keypoint indices; also reports the score of AutoLink's official code:
             the labels of a frame are exchanged where that fits better, also those of test frames,
             and frames that fit badly are left out of the fit.
         radius_px: score the fraction of keypoints within this distance instead of the error; in
             original pixels, times ``accuracy_scale``.
         accuracy_scale: 1: the text's 6 pixels of the image; 0.5: the released BBC Pose code, which
             maps every coordinate to 0.5 (p - 1) + 1, so that its 6 pixels are 12 of the frame.
-        labels: also report the score with ridge from so many frames of ``data.fit``, each the mean
-            of five draws among those where every keypoint is annotated.
+        labels: also report the score with ridge from this many frames of ``data.fit``, each the
+            mean of five draws among those where every keypoint is annotated.
         activities: name prefixes that group clips; the value is then the mean of the groups' means;
             these and the mean over frames are also reported.
 
@@ -93,100 +91,107 @@ class Regression(KeypointScore):
         self.shift = 1.0 if origin == "corner" else 0.0
         self.intercept, self.flip_pairs, self.labels = intercept, flip_pairs, labels
         self.fit_found: list[Array] = []
-        self.fit_truth: list[Array] = []
+        self.fit_targets: list[Array] = []
         self.fit_names: list[str] = []
 
     def fit(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch of ``data.fit``."""
-        truth = need(batch, "keypoints", "an annotated data set (data.fit)")
-        flip_order(truth.shape[1], self.flip_pairs)  # refuses unknown ones at once
-        self.fit_truth.append(to_numpy(truth))
+        targets = need(batch, "keypoints", "an annotated dataset (data.fit)")
+        flip_order(targets.shape[1], self.flip_pairs)  # fail early on invalid pairs
+        self.fit_targets.append(to_numpy(targets))
         self.fit_found.append(to_numpy(get_landmarks(outputs).xy))
-        self.fit_names += item_names(batch, len(truth))
+        self.fit_names += item_names(batch, len(targets))
 
     def matched(self) -> tuple[Array, Array]:
-        """Return keypoints predicted with ridge and annotated ones (N, J, 2), for a picture."""
-        return self._predict(self._ridge()), np.concatenate(self.truth)
+        """Return keypoints predicted with ridge and annotated ones (N, J, 2), for plotting."""
+        return self._predict(self._ridge()), np.concatenate(self.targets)
 
     def compute(self) -> dict[str, Any]:
-        """Return metric, unit, value, interval, n, and further figures under ``extra``."""
+        """Return metric, unit, value, interval, n, and further statistics under ``extra``."""
         row = self.row(self._predict(self._least_squares(self.intercept)))
-        other = "without intercept" if self.intercept else "with intercept"
-        without = self._predict(self._least_squares(not self.intercept))
-        row["extra"][other] = self.row(without)["value"]
+        other_key = "without intercept" if self.intercept else "with intercept"
+        other_points = self._predict(self._least_squares(not self.intercept))
+        row["extra"][other_key] = self.row(other_points)["value"]
         if self.flip_pairs:
-            row["extra"]["oracle left/right"], _ = self._exchanged()
+            row["extra"]["oracle left/right"], _ = self._fit_with_oracle_flips()
         row["extra"]["with ridge"] = self.row(self._predict(self._ridge()))["value"]
-        known = np.isfinite(np.concatenate(self.fit_truth)).all(axis=-1).any(axis=-1)
-        row["extra"]["frames fitted on"] = float(known.sum())
-        unknown = self._features(self.fit_found, self.intercept).shape[1]
-        if known.sum() < unknown:
+        annotated = np.isfinite(np.concatenate(self.fit_targets)).all(axis=-1).any(axis=-1)
+        row["extra"]["frames fitted on"] = float(annotated.sum())
+        num_parameters = self._features(self.fit_found, self.intercept).shape[1]
+        if annotated.sum() < num_parameters:
             row.setdefault("warnings", []).append(
-                f"least squares fits {unknown} numbers per coordinate on {known.sum()} frames, so "
-                "its score says little: look at the one with ridge"
+                f"least squares fits {num_parameters} parameters per coordinate on "
+                f"{annotated.sum()} frames, so its score says little: look at the one with ridge"
             )
-        whole = np.flatnonzero(np.isfinite(np.concatenate(self.fit_truth)).all(axis=(1, 2)))
+        complete = np.flatnonzero(np.isfinite(np.concatenate(self.fit_targets)).all(axis=(1, 2)))
         for count in self.labels:
-            if count < len(whole):
-                row["extra"][f"labels {count}"] = self._with_fewer(whole, count)
+            if count < len(complete):
+                row["extra"][f"labels {count}"] = self._score_with_subset(complete, count)
         if self.radius_px is None:
             return {"metric": "regression_error", "unit": UNITS[self.normaliser], **row}
         scale = f" at scale {self.accuracy_scale:g}" if self.accuracy_scale != 1 else ""
         unit = f"% within {self.radius_px:g} px{scale}"
         return {"metric": "regression_accuracy", "unit": unit, **row}
 
-    def _with_fewer(self, whole: Array, count: int) -> float:
-        """Return the mean score with ridge from so many of the given frames, drawn five times."""
-        found, truth = np.concatenate(self.fit_found), np.concatenate(self.fit_truth)
+    def _score_with_subset(self, complete: Array, count: int) -> float:
+        """Return the mean score with ridge over random subsets of `count` complete frames."""
+        predictions, targets = (
+            np.concatenate(self.fit_found),
+            np.concatenate(self.fit_targets),
+        )
         values = []
-        for seed in range(DRAWS):
-            rows = np.sort(np.random.default_rng(seed).choice(whole, count, replace=False))
-            fewer = copy(self)
-            fewer.fit_found, fewer.fit_truth = [found[rows]], [truth[rows]]
-            fewer.fit_names = [self.fit_names[row] for row in rows]
-            values.append(self.row(fewer._predict(fewer._ridge()))["value"])
+        for seed in range(NUM_LABEL_DRAWS):
+            rows = np.sort(np.random.default_rng(seed).choice(complete, count, replace=False))
+            subset = copy(self)
+            subset.fit_found, subset.fit_targets = [predictions[rows]], [targets[rows]]
+            subset.fit_names = [self.fit_names[row] for row in rows]
+            values.append(self.row(subset._predict(subset._ridge()))["value"])
         return float(np.mean(values))
 
     def _predict(self, predict: Callable[[Array, Array], Array]) -> Array:
-        """Return the keypoints (N, J, 2) of the test frames; for `predict` see `fit_by_visibility`."""
-        truth = np.concatenate(self.fit_truth)
-        known = np.isfinite(truth).all(axis=-1).any(axis=0)
-        if not known.all():
+        """Return the test frames' keypoints (N, J, 2); for `predict` see `fit_by_visibility`."""
+        targets = np.concatenate(self.fit_targets)
+        annotated = np.isfinite(targets).all(axis=-1).any(axis=0)
+        if not annotated.all():
             raise ValueError(
-                f"keypoint {int(np.argmin(known))} is not annotated in any frame of data.fit, so "
-                "it cannot be fitted; give data.fit more frames."
+                f"keypoint {int(np.argmin(annotated))} is not annotated in any frame of data.fit, "
+                "so it cannot be fitted; give data.fit more frames."
             )
-        return fit_by_visibility(truth, sum(map(len, self.found)), predict)
+        return fit_by_visibility(targets, sum(map(len, self.found)), predict)
 
     def _least_squares(self, intercept: bool) -> Callable[[Array, Array], Array]:
-        x, tested = (self._features(part, intercept) for part in (self.fit_found, self.found))
+        x, x_test = (self._features(batches, intercept) for batches in (self.fit_found, self.found))
 
-        def predict(rows: Array, wanted: Array) -> Array:
+        def predict(rows: Array, y: Array) -> Array:
             # not a solve: unused landmarks may all collapse to one point
-            weights = np.linalg.lstsq(x[rows], wanted + self.shift, rcond=1e-6)[0]
-            found: Array = tested @ weights - self.shift
-            return found
+            weights = np.linalg.lstsq(x[rows], y + self.shift, rcond=1e-6)[0]
+            keypoints: Array = x_test @ weights - self.shift
+            return keypoints
 
         return predict
 
-    def _exchanged(self) -> tuple[float, float]:
+    def _fit_with_oracle_flips(self) -> tuple[float, float]:
         """Return the error with labels that an oracle exchanges, and for how many test frames."""
-        truth = np.concatenate(self.fit_truth)
-        order = flip_order(truth.shape[1], self.flip_pairs)
-        x, tested = (self._features(part, self.intercept) for part in (self.fit_found, self.found))
-        known = np.isfinite(truth).all(axis=(1, 2))
-        wanted, kept = fix_swapped_labels(x[known], truth[known] + self.shift, order)
-        weights = np.linalg.lstsq(x[known][kept], wanted[kept].reshape(kept.sum(), -1), rcond=1e-6)
-        points = (tested @ weights[0] - self.shift).reshape(len(tested), -1, 2)
-        return self.exchanged(points, points[:, order])
+        targets = np.concatenate(self.fit_targets)
+        order = flip_order(targets.shape[1], self.flip_pairs)
+        x, x_test = (
+            self._features(batches, self.intercept) for batches in (self.fit_found, self.found)
+        )
+        annotated = np.isfinite(targets).all(axis=(1, 2))
+        y, inliers = fix_swapped_labels(x[annotated], targets[annotated] + self.shift, order)
+        weights = np.linalg.lstsq(
+            x[annotated][inliers], y[inliers].reshape(inliers.sum(), -1), rcond=1e-6
+        )
+        points = (x_test @ weights[0] - self.shift).reshape(len(x_test), -1, 2)
+        return self.oracle_flip_score(points, points[:, order])
 
     def _ridge(self) -> Callable[[Array, Array], Array]:
-        x, tested = (np.concatenate(part) for part in (self.fit_found, self.found))
+        x, x_test = (np.concatenate(batches) for batches in (self.fit_found, self.found))
         groups = cross_validation_groups(self.fit_names)
-        return lambda rows, wanted: ridge_on_points(x[rows], wanted, tested, groups[rows])
+        return lambda rows, y: ridge_on_points(x[rows], y, x_test, groups[rows])
 
-    def _features(self, found: list[Array], intercept: bool) -> Array:
+    def _features(self, batches: list[Array], intercept: bool) -> Array:
         """Return x then y of each landmark (N, 2 K), and a column of ones for the intercept."""
-        xy = np.concatenate(found) + self.shift
+        xy = np.concatenate(batches) + self.shift
         ones = np.ones((len(xy), int(intercept)))
         return np.concatenate((xy[..., 0], xy[..., 1], ones), axis=1)

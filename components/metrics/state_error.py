@@ -21,7 +21,7 @@ from registry.roles import METRICS
 class StateError:
     """Mean Euclidean distance of forecast landmarks from those detected in the true frames.
 
-    A figure per time step is also reported; the baseline keeps the landmarks of the last seen
+    A value per time step is also reported; the baseline keeps the landmarks of the last context
     frame.
 
     Source: none
@@ -32,18 +32,21 @@ class StateError:
     def __init__(self) -> None:
         self.scores: list[Array] = []
         self.names: list[str] = []
-        self.seen: int | None = None
+        self.num_context: int | None = None
 
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch."""
-        origin = "a pipeline that forecasts (pipelines/forecast)"
-        found, truth = need(outputs, "states", origin), need(outputs, "true_states", origin)
-        distance = offset_lengths(to_numpy(found[..., :2]) - to_numpy(truth[..., :2]), 100)
+        provider = "a pipeline that forecasts (pipelines/forecast)"
+        predicted, target = (
+            need(outputs, "states", provider),
+            need(outputs, "true_states", provider),
+        )
+        distance = offset_lengths(to_numpy(predicted[..., :2]) - to_numpy(target[..., :2]), 100)
         self.scores.append(distance.mean(axis=-1))
-        self.seen = context_length(batch, found.shape[1])
-        self.names += item_names(batch, len(found))
+        self.num_context = context_length(batch, predicted.shape[1])
+        self.names += item_names(batch, len(predicted))
 
     def compute(self) -> dict[str, Any]:
-        """Return metric, unit, value, interval, n, and further figures under ``extra``."""
-        row = aggregate_steps(self.scores, self.names, self.seen)
+        """Return metric, unit, value, interval, n, and further statistics under ``extra``."""
+        row = aggregate_steps(self.scores, self.names, self.num_context)
         return {"metric": "state_error", "unit": UNITS["image"], **row}

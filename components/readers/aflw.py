@@ -1,4 +1,4 @@
-"""AFLW as IMM uses it: faces that were cut out, with five points."""
+"""AFLW as IMM uses it: cropped faces, with five points."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ from registry.roles import READERS
 
 @READERS.register_module("readers/aflw")
 class AFLW:
-    """Whole pictures of the release of Zhang et al. (TCDCN); splits "train" and "test".
+    """Whole images of the release of Zhang et al. (TCDCN); splits "train" and "test".
 
     Args:
         raw: folder with aflw_train_images.txt, aflw_train_keypoints.mat, the same for test, and the
-            pictures in output.
+            images in output.
 
     Raises:
         FileNotFoundError: a list or its keypoints are missing.
@@ -34,7 +34,7 @@ class AFLW:
         "github.com/tomasjakab/imm",
         licence="non-commercial research",
         layout="aflw_train_images.txt, aflw_train_keypoints.mat, aflw_test_images.txt, "
-        "aflw_test_keypoints.mat, and output with the pictures",
+        "aflw_test_keypoints.mat, and output with the images",
     )
     keypoint_names = ("left_eye", "right_eye", "nose", "left_mouth", "right_mouth")  # in the image
     edges = ((0, 2), (1, 2), (2, 3), (2, 4), (3, 4))

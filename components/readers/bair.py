@@ -16,7 +16,7 @@ from components.data.sources.train_test_videos import LAYOUT, SplitVideos, iter_
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
-FRAMES, SIDE = 30, 64
+FRAMES_PER_CLIP, IMAGE_SIZE = 30, 64
 
 
 @READERS.register_module("readers/bair")
@@ -24,13 +24,13 @@ class BAIR:
     """One clip of 30 frames per trajectory; 43 264 for training and 256 for testing.
 
     Args:
-        raw: folder with softmotion30_44k, or with its train and test; the pictures of SVG's
+        raw: folder with softmotion30_44k, or with its train and test; the images of SVG's
             convert_bair.py (train/<file>/<trajectory>/<t>.png) and the videos of FOMM's release
             are read too.
         camera: "image_aux1" is the one that papers use.
 
     Raises:
-        FileNotFoundError: there is nothing of this kind.
+        FileNotFoundError: none of these layouts is found.
 
     Source: factorized sec 4; fomm sec 4
     """
@@ -42,10 +42,10 @@ class BAIR:
         size="30 GB",
         layout="softmotion30_44k/train and test with traj_0_to_255.tfrecords ...; or, of other "
         f"releases, {LAYOUT}",
-        counts={"train": (43_264, 43_264 * FRAMES), "test": (256, 256 * FRAMES)},
+        counts={"train": (43_264, 43_264 * FRAMES_PER_CLIP), "test": (256, 256 * FRAMES_PER_CLIP)},
     )
     keypoint_names = edges = flip_pairs = ()
-    image_size = SIDE
+    image_size = IMAGE_SIZE
     lossless = True
 
     def __init__(
@@ -76,7 +76,7 @@ class BAIR:
                 for number, (start, length) in enumerate(iter_records(path), 1):
                     yield RawClip(
                         name=f"{split}/{path.stem}/{number}",
-                        images=partial(_trajectory, path, start, length, self.camera),
+                        images=partial(_iter_trajectory, path, start, length, self.camera),
                         split=split,
                         file=f"{split}/{path.name}",
                     )
@@ -90,12 +90,12 @@ class BAIR:
                     )
 
 
-def _trajectory(path: Path, start: int, length: int, camera: str) -> Iterator[Any]:
-    """Yield the frames of the record at a place of a file."""
+def _iter_trajectory(path: Path, start: int, length: int, camera: str) -> Iterator[Any]:
+    """Yield the frames of the record at byte offset `start` of a file."""
     try:
-        found = read_bytes_features(path, start, length)
-        for t in range(FRAMES):
-            raw = found[f"{t}/{camera}/encoded"]
-            yield np.frombuffer(raw, np.uint8).reshape(SIDE, SIDE, 3)
+        features = read_bytes_features(path, start, length)
+        for t in range(FRAMES_PER_CLIP):
+            raw = features[f"{t}/{camera}/encoded"]
+            yield np.frombuffer(raw, np.uint8).reshape(IMAGE_SIZE, IMAGE_SIZE, 3)
     except (OSError, ValueError, KeyError, struct.error) as error:
         yield OSError(f"'{path}' has a damaged record at byte {start} ({error})")

@@ -15,8 +15,8 @@ from components.data.media.video import natural_sort_key
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
-LISTS = {"train": "cat_train_images.txt", "test": "cat_test_images.txt"}
-KEPT = (0, 1, 2, 3, 5, 6, 8)  # of the nine: without the tips of the ears, as Zhang et al. do
+SPLIT_LISTS = {"train": "cat_train_images.txt", "test": "cat_test_images.txt"}
+USED_POINTS = (0, 1, 2, 3, 5, 6, 8)  # of the nine: without the tips of the ears, as Zhang et al. do
 
 
 @READERS.register_module("readers/cat_head")
@@ -29,13 +29,13 @@ class CatHead:
 
     Args:
         raw: folder with CAT_00 ... CAT_06, each image with its .cat file beside it, and the lists.
-        scale: side of the squares, in longer sides of the points' box.
+        scale: side of the squares, as a multiple of the longer side of the points' box.
 
     Raises:
         FileNotFoundError: there is no .cat file.
 
     Source: keypointgan sec 5.3
-    Differs: Zhang et al. turn and scale the heads until the eyes are in one place; here they are
+    Differs: Zhang et al. rotate and scale the heads to align the eyes; here they are
         only cropped
     """
 
@@ -56,31 +56,38 @@ class CatHead:
 
     def __init__(self, *, raw: str, scale: float = 1.5) -> None:
         self.scale = scale
-        found = {path.stem: path for path in sorted(Path(raw).rglob("*.cat"), key=natural_sort_key)}
-        if not found:
+        label_files = {
+            path.stem: path for path in sorted(Path(raw).rglob("*.cat"), key=natural_sort_key)
+        }
+        if not label_files:
             raise FileNotFoundError(
                 f"readers/cat_head: no .cat file in '{raw}' or below. Get the images from "
                 f"{self.about.origin}."
             )
         listed = {
             split: [Path(line).name for line in path.read_text(encoding="utf-8").split()]
-            for split, name in LISTS.items()
+            for split, name in SPLIT_LISTS.items()
             for path in Path(raw).rglob(name)
         }
-        names = listed.get("train", []) + listed.get("test", []) or list(found)
-        tested = set(listed.get("test", names[::10]))
-        left = [name for name in names if name not in tested]
-        parts = {"train": left[::2], "prior": left[1::2], "test": [n for n in names if n in tested]}
+        names = listed.get("train", []) + listed.get("test", []) or list(label_files)
+        test_names = set(listed.get("test", names[::10]))
+        remaining = [name for name in names if name not in test_names]
+        split_names = {
+            "train": remaining[::2],
+            "prior": remaining[1::2],
+            "test": [n for n in names if n in test_names],
+        }
         self.splits = {
-            split: [found[name] for name in own if name in found] for split, own in parts.items()
+            split: [label_files[name] for name in members if name in label_files]
+            for split, members in split_names.items()
         }
 
     def clips(self) -> Iterator[RawClip]:
         """Yield ``train``, ``prior`` and ``test``."""
         for split, labels in self.splits.items():
-            rows = [_points(label) for label in labels]
+            rows = [_read_points(label) for label in labels]
             xy = np.stack([row if row is not None else np.full((9, 2), np.nan) for row in rows])
-            xy = xy[:, KEPT]
+            xy = xy[:, USED_POINTS]
             yield RawClip(
                 name=split,
                 images=partial(iter_images, [label.with_suffix("") for label in labels]),
@@ -91,7 +98,7 @@ class CatHead:
             )
 
 
-def _points(label: Path) -> np.ndarray | None:
+def _read_points(label: Path) -> np.ndarray | None:
     """Return the nine points of a .cat file; None if it is one of the broken ones."""
     try:
         count, *numbers = map(float, read_text(label).split())

@@ -1,4 +1,4 @@
-"""A project of DeepLabCut: its videos to learn from, and its labelled frames to score with."""
+"""A project of DeepLabCut: its videos for training, and its labelled frames for evaluation."""
 
 from __future__ import annotations
 
@@ -24,17 +24,17 @@ from registry.roles import READERS
 
 @READERS.register_module("readers/deeplabcut")
 class DeepLabCut:
-    """Cropped to what moves, as by `prepare video`; splits "train" (videos) and "labelled".
+    """Cropped to the moving subject, as by `prepare video`; splits "train" (videos) and "labelled".
 
     Args:
         raw: folder of the project, or its config.yaml, which gives the videos, body parts, skeleton
             and scorer. Without that file, the tables and the folder ``videos`` are used.
-        autocrop: crop to what moves, with a square that follows it.
-        crop_scale: side of the square, in lengths of what moves.
+        autocrop: crop to the moving subject, with a square that follows it.
+        crop_scale: side of the square, as a multiple of the subject's length.
         videos: a folder to search for videos that are not where config.yaml says.
 
     Attributes:
-        notes: what was noticed about each recording, once `clips` has reached it.
+        notes: warnings about each recording, once `clips` has reached it.
 
     Raises:
         FileNotFoundError: there is no such table.
@@ -113,10 +113,10 @@ class DeepLabCut:
         if search is not None and not search.is_dir():
             raise FileNotFoundError(f"readers/deeplabcut: no folder '{search}'. Check videos=.")
         folder = search or project / "videos"
-        nearby = sorted(filter(is_video, folder.glob("*")), key=natural_sort_key)
-        stored = config.videos or tuple(path.absolute().as_posix() for path in nearby)
+        folder_videos = sorted(filter(is_video, folder.glob("*")), key=natural_sort_key)
+        stored = config.videos or tuple(path.absolute().as_posix() for path in folder_videos)
         try:
-            found = locate_files(stored, project, search, VIDEO_SUFFIXES)
+            located = locate_files(stored, project, search, VIDEO_SUFFIXES)
         except ValueError as error:
             raise ValueError(
                 f"readers/deeplabcut: {error}. Point to the right folder with --set videos=PATH."
@@ -124,16 +124,16 @@ class DeepLabCut:
         self._notes += [
             f"no video '{path}', so it is left out. Say where it is with --set videos=FOLDER."
             for index, path in enumerate(stored)
-            if index not in found
+            if index not in located
         ]
-        used = {path.resolve(): path for _, path in sorted(found.items())}
-        if unlisted := [p.name for p in nearby if p.is_file() and p.resolve() not in used]:
+        used = {path.resolve(): path for _, path in sorted(located.items())}
+        if unlisted := [p.name for p in folder_videos if p.is_file() and p.resolve() not in used]:
             self._notes.append(f"'{folder}': not in config.yaml, left out: {', '.join(unlisted)}.")
         return sorted(used.values(), key=natural_sort_key)
 
     @property
     def notes(self) -> list[str]:
-        """What was noticed about the project and each recording."""
+        """Warnings about the project and each recording."""
         recordings = (*self.labelled, *self.videos)
         return list(dict.fromkeys([*self._notes, *(n for v in recordings for n in v.notes)]))
 

@@ -21,23 +21,23 @@ from registry.roles import READERS
 Array = NDArray[Any]
 
 # "Sitting.54138969", "Sitting 1.54138969", "WalkDog 1.58860488"; "_ALL" is a summary
-NAME = re.compile(r"([A-Za-z]+)(?:[ _](\d))?\.(\d{8})")
-FORMER = {
+SEQUENCE_PATTERN = re.compile(r"([A-Za-z]+)(?:[ _](\d))?\.(\d{8})")
+ACTION_ALIASES = {
     "photo": "takingphoto",
     "walkdog": "walkingdog",
 }  # other spellings in parts of the release
-USUAL = (0, 1, 2, 3, 6, 7, 8, 12, 13, 14, 15, 17, 18, 19, 25, 26, 27)  # of the 32 joints
+STANDARD_JOINTS = (0, 1, 2, 3, 6, 7, 8, 12, 13, 14, 15, 17, 18, 19, 25, 26, 27)  # of the 32 joints
 NAMES = (
     *("pelvis", "right_hip", "right_knee", "right_ankle", "left_hip", "left_knee", "left_ankle"),
     *("spine", "neck", "nose", "head", "left_shoulder", "left_elbow", "left_wrist"),
     *("right_shoulder", "right_elbow", "right_wrist"),
 )
-MARGIN = 1.25  # of squares around the joints, where a box is missing
+FALLBACK_BOX_SCALE = 1.25  # of squares around the joints, where a box is missing
 
 
 @READERS.register_module("readers/h36m")
 class H36M:
-    """One clip per video and use; squares around the boxes of the release.
+    """One clip per video and split; squares around the boxes of the release.
 
     Frames of the first half of each training video are the split "train", the poses of its second
     half, without images, the split "prior"; of the test subjects, every 60th frame is "test". Where
@@ -91,9 +91,9 @@ class H36M:
             for path in sorted(
                 (*folder.glob("*.cdf"), *folder.glob("*.mat")), key=natural_sort_key
             ):
-                if found := NAME.fullmatch(path.stem):
-                    action, number, camera = found.groups()
-                    action = FORMER.get(action.lower(), action.lower())
+                if match := SEQUENCE_PATTERN.fullmatch(path.stem):
+                    action, number, camera = match.groups()
+                    action = ACTION_ALIASES.get(action.lower(), action.lower())
                     clip = f"S{subject}/{action}_{number or 0}.{camera}"
                     self.videos.append((f"S{subject}", clip, path, subject in test_subjects))
         if not self.videos:
@@ -108,16 +108,16 @@ class H36M:
         for subject, name, path, is_test in self.videos:
             xy = read_pose(path)
             boxes = self._boxes(path, xy)
-            half = len(xy) if is_test else (len(xy) + 1) // 2
-            parts = {name: np.arange(0, half, self.test_stride if is_test else self.stride)}
+            stop = len(xy) if is_test else (len(xy) + 1) // 2
+            clip_frames = {name: np.arange(0, stop, self.test_stride if is_test else self.stride)}
             if not is_test:
-                parts[f"{name}/prior"] = np.arange(half, len(xy), self.stride)
-            for clip, frames in parts.items():
-                prior = clip != name
+                clip_frames[f"{name}/prior"] = np.arange(stop, len(xy), self.stride)
+            for clip, frames in clip_frames.items():
+                is_prior = clip != name
                 yield RawClip(
                     name=clip,
-                    images=None if prior else _images(path, frames),
-                    split="test" if is_test else "prior" if prior else "train",
+                    images=None if is_prior else _frame_loader(path, frames),
+                    split="test" if is_test else "prior" if is_prior else "train",
                     identity=subject,
                     file=f"{subject}/Videos/{path.stem}.mp4",
                     frames=[f"{t:06d}" for t in frames],
@@ -127,26 +127,28 @@ class H36M:
 
     def _boxes(self, path: Path, xy: Array) -> Array:
         """Return squares (T, 4) around the subject."""
-        own = squares_around(xy, MARGIN)
+        boxes = squares_around(xy, FALLBACK_BOX_SCALE)
         file = path.parents[2] / "MySegmentsMat" / "ground_truth_bb" / f"{path.stem}.mat"
         if not file.is_file():
-            return own
+            return boxes
         with import_optional("h5py", "the boxes of Human3.6M").File(file) as masks:
-            found = np.array([_box(masks[one][()].T) for one in masks["Masks"][()].ravel()])
-        known = found[: len(own), 2] > 0
-        own[: len(found)][known] = to_squares(found[: len(own)][known])
-        return own
+            released = np.array(
+                [_mask_to_box(masks[reference][()].T) for reference in masks["Masks"][()].ravel()]
+            )
+        valid = released[: len(boxes), 2] > 0
+        boxes[: len(released)][valid] = to_squares(released[: len(boxes)][valid])
+        return boxes
 
 
 def read_pose(path: Path) -> Array:
-    """Return the usual 17 joints (T, 17, 2) of a pose file, in pixels."""
-    # some distribute them converted
+    """Return the standard 17 joints (T, 17, 2) of a pose file, in pixels."""
+    # some mirrors distribute the poses converted to .mat
     pose = read_cdf(path, "Pose") if path.suffix == ".cdf" else read_mat(path)["data"][0, 0]
-    return np.asarray(pose, np.float64).reshape(-1, 32, 2)[:, USUAL]
+    return np.asarray(pose, np.float64).reshape(-1, 32, 2)[:, STANDARD_JOINTS]
 
 
-def _images(path: Path, frames: Array) -> Any:
-    """Return what yields the frames of the video that belongs to a pose file."""
+def _frame_loader(path: Path, frames: Array) -> Any:
+    """Return a function that yields the frames of the video that belongs to a pose file."""
     video = path.parents[2] / "Videos" / f"{path.stem}.mp4"
     if not video.is_file() and (folder := video.with_suffix("")).is_dir():
         files = sorted(filter(is_image, folder.iterdir()), key=natural_sort_key)
@@ -154,7 +156,7 @@ def _images(path: Path, frames: Array) -> Any:
     return partial(iter_video_frames, video, frames.tolist())
 
 
-def _box(mask: Array) -> tuple[int, int, int, int]:
+def _mask_to_box(mask: Array) -> tuple[int, int, int, int]:
     """Return the rectangle of ones in a mask (H, W)."""
     columns, rows = np.flatnonzero(mask.any(axis=0)), np.flatnonzero(mask.any(axis=1))
     if not len(columns):

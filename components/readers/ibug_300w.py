@@ -39,7 +39,7 @@ class IBug300W:
 
     Args:
         raw: folder with afw, helen, lfpw, ibug and 300W, an image and its .pts side by side.
-        scale: side of the squares, in longer sides of the points' box.
+        scale: side of the squares, as a multiple of the longer side of the points' box.
 
     Raises:
         FileNotFoundError: none of these folders has a .pts file.
@@ -83,7 +83,7 @@ class IBug300W:
             points = np.stack([read_pts_file(label, 68) for label in labels])
             yield RawClip(
                 name=part,
-                images=partial(iter_images, [_image(label) for label in labels]),
+                images=partial(iter_images, [_find_image(label) for label in labels]),
                 split=PARTS[part][0],
                 file=part,
                 frames=[label.stem for label in labels],
@@ -92,7 +92,7 @@ class IBug300W:
             )
 
 
-def _image(label: Path) -> Path:
+def _find_image(label: Path) -> Path:
     """Return the image beside a .pts file, usually a .jpg or .png."""
-    near = (label.with_suffix(suffix) for suffix in IMAGE_SUFFIXES)
-    return next((path for path in near if path.is_file()), label.with_suffix(".jpg"))
+    candidates = (label.with_suffix(suffix) for suffix in IMAGE_SUFFIXES)
+    return next((path for path in candidates if path.is_file()), label.with_suffix(".jpg"))

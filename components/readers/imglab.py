@@ -1,4 +1,4 @@
-"""dlib's imglab: objects in photographs, each cut out."""
+"""dlib's imglab: objects in photographs, each cropped."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ from registry.roles import READERS
 class Imglab:
     """One frame per object, in squares around its keypoints; every tenth image is for testing.
 
-    Without the images, the set is one of poses, which can be the prior of another one.
+    Without the images, the set holds only poses and can serve as the prior of another set.
 
     Args:
         raw: the XML file of imglab.
         images: folder with the images; that of the file if None.
-        scale: side of the squares, in longer sides of the keypoints' box.
+        scale: side of the squares, as a multiple of the longer side of the keypoints' box.
 
     Raises:
         FileNotFoundError: the file does not exist.

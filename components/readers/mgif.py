@@ -1,4 +1,4 @@
-"""MGIF: animated pictures of running animals."""
+"""MGIF: animated GIFs of running animals."""
 
 from __future__ import annotations
 

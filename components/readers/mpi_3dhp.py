@@ -16,11 +16,11 @@ from components.data.media.video import natural_sort_key
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
-SIDE = ("clavicle", "shoulder", "elbow", "wrist", "hand")
-LEG = ("hip", "knee", "ankle", "foot", "toe")
+ARM_JOINTS = ("clavicle", "shoulder", "elbow", "wrist", "hand")
+LEG_JOINTS = ("hip", "knee", "ankle", "foot", "toe")
 # the 17 joints of the test annotations, among the 28
-TESTED = (7, 5, 14, 15, 16, 9, 10, 11, 23, 24, 25, 18, 19, 20, 4, 3, 6)
-MARGIN = 1.25  # side of the squares, in longer sides of the joints' box
+TEST_JOINTS = (7, 5, 14, 15, 16, 9, 10, 11, 23, 24, 25, 18, 19, 20, 4, 3, 6)
+BOX_SCALE = 1.25  # side of the squares, as a multiple of the longer side of the joints' box
 
 
 @READERS.register_module("readers/mpi_3dhp")
@@ -30,7 +30,7 @@ class MPI3DHP:
     Args:
         raw: folder with S1/Seq1/annot.mat ... and, for the test, TS1/annot_data.mat and
             TS1/imageSequence/img_000001.jpg ..., also in mpi_inf_3dhp_test_set.
-        cameras: of the 14; these are at the height of the chest and below.
+        cameras: indices among the 14 cameras; the defaults are at chest height and below.
         stride: use every stride-th pose of the training sequences.
 
     Raises:
@@ -48,13 +48,8 @@ class MPI3DHP:
     )
     keypoint_names = (
         *("spine3", "spine4", "spine2", "spine", "pelvis", "neck", "head", "head_top"),
-        *(
-            f"{side}_{part}"
-            for part_of in (SIDE,)
-            for side in ("left", "right")
-            for part in part_of
-        ),
-        *(f"{side}_{part}" for side in ("left", "right") for part in LEG),
+        *(f"{side}_{part}" for side in ("left", "right") for part in ARM_JOINTS),
+        *(f"{side}_{part}" for side in ("left", "right") for part in LEG_JOINTS),
     )
     edges = (
         *((4, 3), (3, 2), (2, 0), (0, 1), (1, 5), (5, 6), (6, 7)),
@@ -90,7 +85,7 @@ class MPI3DHP:
                     identity=subject,
                     file=f"{subject}/{sequence}/annot.mat",
                     frames=[f"{t * self.stride:06d}" for t in range(len(xy))],
-                    boxes=squares_around(xy, MARGIN),
+                    boxes=squares_around(xy, BOX_SCALE),
                     xy=xy,
                 )
         for path in self.testing:
@@ -99,7 +94,7 @@ class MPI3DHP:
             points = np.asarray(mat["annot2"], np.float64).reshape(2, 17, -1, order="F")
             valid = np.flatnonzero(np.asarray(mat["valid_frame"]).ravel())
             xy = np.full((points.shape[2], 28, 2), np.nan)
-            xy[:, TESTED] = points.transpose(2, 1, 0)
+            xy[:, TEST_JOINTS] = points.transpose(2, 1, 0)
             files = [path.parent / "imageSequence" / f"img_{t + 1:06d}.jpg" for t in valid]
             yield RawClip(
                 name=name,
@@ -108,6 +103,6 @@ class MPI3DHP:
                 identity=re.sub(r"\W", "", name),
                 file=f"{name}/imageSequence",
                 frames=[file.stem for file in files],
-                boxes=squares_around(xy, MARGIN)[valid],
+                boxes=squares_around(xy, BOX_SCALE)[valid],
                 xy=xy[valid],
             )

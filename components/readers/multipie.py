@@ -16,7 +16,9 @@ from components.data.media.video import natural_sort_key
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
-LABEL = re.compile(r"(\d+)_\d+_\d+_.*_lm\.mat")  # subject, session, recording, camera, flash
+LABEL_PATTERN = re.compile(
+    r"(\d+)_\d+_\d+_.*_lm\.mat"
+)  # subject, session, recording, camera, flash
 
 
 @READERS.register_module("readers/multipie")
@@ -27,7 +29,7 @@ class MultiPIE:
 
     Args:
         raw: folder with the landmark files 001_01_01_051_07_lm.mat ..., at any depth.
-        scale: side of the squares, in longer sides of the points' box.
+        scale: side of the squares, as a multiple of the longer side of the points' box.
 
     Raises:
         FileNotFoundError: there is no such file.
@@ -49,8 +51,8 @@ class MultiPIE:
         self.scale = scale
         self.files: defaultdict[str, list[Path]] = defaultdict(list)
         for path in sorted(Path(raw).rglob("*_lm.mat"), key=natural_sort_key):
-            if found := LABEL.fullmatch(path.name):
-                self.files[found[1]].append(path)
+            if match := LABEL_PATTERN.fullmatch(path.name):
+                self.files[match[1]].append(path)
         if not self.files:
             raise FileNotFoundError(
                 f"readers/multipie: no file such as 001_01_01_051_07_lm.mat in '{raw}' or below."

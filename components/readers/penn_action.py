@@ -69,20 +69,20 @@ class PennAction:
 
     def clips(self) -> Iterator[RawClip]:
         """Yield ``jumping_jacks/0623`` ..."""
-        seen: Counter[str] = Counter()
+        train_counts: Counter[str] = Counter()
         for label in self.labels:
             video = read_penn_action_clip(label)
             if self.actions and video.action not in self.actions:
                 continue
             if self.views and video.view not in self.views:
                 continue
-            seen[video.action] += video.train
-            prior = video.train and seen[video.action] % 2 == 0
+            train_counts[video.action] += video.train
+            is_prior = video.train and train_counts[video.action] % 2 == 0
             files = [self.frames / label.stem / f"{t + 1:06d}.jpg" for t in range(len(video.xy))]
             yield RawClip(
                 name=f"{video.action}/{label.stem}",
                 images=partial(iter_images, files) if self.frames.is_dir() else None,
-                split="prior" if prior else "train" if video.train else "test",
+                split="prior" if is_prior else "train" if video.train else "test",
                 identity=label.stem,
                 file=f"frames/{label.stem}",
                 frames=[file.stem for file in files],

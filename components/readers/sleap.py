@@ -1,4 +1,4 @@
-"""SLEAP: each animal of a project or analysis file, followed by its own points."""
+"""SLEAP: each animal of a project or analysis file, cropped around its own keypoints."""
 
 from __future__ import annotations
 
@@ -37,11 +37,11 @@ class SLEAP:
         raw: the project (.slp), package (.pkg.slp) or analysis file (.h5).
         videos: the video, or a folder to search for the videos. If None, they are where the file
             says, or near it.
-        scale: side of the squares, in longer sides of the points' box.
+        scale: side of the squares, as a multiple of the longer side of the points' box.
         predictions: also use predicted instances; if None, only when the file has no labels.
 
     Attributes:
-        notes: what was left out, and which videos were found in another place.
+        notes: what was left out, and which videos were found at a different path.
 
     Raises:
         FileNotFoundError: the file or a video does not exist.
@@ -78,32 +78,32 @@ class SLEAP:
     def _locate(self, raw: Path, search: Path | None) -> dict[int, Path]:
         """Return the file or image folder of each labelled source."""
         sources = self.labels.sources
-        first = {i.source: i.frame for i in reversed(self.labels.instances)}
+        first_frames = {i.source: i.frame for i in reversed(self.labels.instances)}
         stored = {
-            index: s.container or (f"{s.path}/{first[index]}" if s.is_folder else s.path)
+            index: s.container or (f"{s.path}/{first_frames[index]}" if s.is_folder else s.path)
             for index, s in enumerate(sources)
-            if index in first or not s.is_folder
+            if index in first_frames or not s.is_folder
         }
         distinct = list(dict.fromkeys(stored.values()))
         try:
-            found = locate_files(distinct, raw.parent, search, VIDEO_SUFFIXES)
+            located = locate_files(distinct, raw.parent, search, VIDEO_SUFFIXES)
         except ValueError as error:
             raise ValueError(
                 f"readers/sleap: {error}. Point to the right folder with --set videos=PATH."
             ) from error
         files = {}
-        for index in sorted(first):
+        for index in sorted(first_frames):
             source, name = sources[index], stored[index]
-            file = found.get(distinct.index(name))
-            if len(first) == 1 and not source.container and not source.is_folder:
+            file = located.get(distinct.index(name))
+            if len(first_frames) == 1 and not source.container and not source.is_folder:
                 if search is not None and search.is_file():
                     file = search.absolute()
-                elif not name and len(nearby := _videos_in(search or raw.parent)) == 1:
-                    file = nearby[0].absolute()
+                elif not name and len(candidates := _list_videos(search or raw.parent)) == 1:
+                    file = candidates[0].absolute()
             if file is None:
-                wanted = f"'{name}', which '{raw}' labels, is not" if name else "no video is named"
+                problem = f"'{name}', which '{raw}' labels, is not" if name else "no video is named"
                 raise FileNotFoundError(
-                    f"readers/sleap: {wanted} in '{search or raw.parent}'. Say where it is with "
+                    f"readers/sleap: {problem} in '{search or raw.parent}'. Say where it is with "
                     "--set videos=PATH (the video, or a folder)."
                 )
             if file not in ((raw.parent / name).absolute(), Path(name).absolute()):
@@ -145,13 +145,13 @@ class SLEAP:
             )
 
 
-def _videos_in(path: Path) -> list[Path]:
+def _list_videos(path: Path) -> list[Path]:
     return [path] if path.is_file() else sorted(filter(is_video, path.iterdir()))
 
 
 def _from_table(labels: Annotations, videos: Path) -> InstanceAnnotations:
     """Add sources to an exported table, whose rows begin with a video's name or with a track."""
-    by_stem = {video.stem: video.name for video in _videos_in(videos)}
+    by_stem = {video.stem: video.name for video in _list_videos(videos)}
     sources: dict[Source, int] = {}
     instances = []
     for file in labels.files:

@@ -11,8 +11,8 @@ from components.data.sources.train_test_videos import LAYOUT, SplitVideos, iter_
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
-FRAMES = "unzippedIntervalFaces/data"  # <Name>/1.6/<video>/<track>/*.jpg
-LISTS = {"train": "train_vox1.txt", "test": "test_vox1.txt"}
+FRAMES_DIR = "unzippedIntervalFaces/data"  # <Name>/1.6/<video>/<track>/*.jpg
+SPLIT_LISTS = {"train": "train_vox1.txt", "test": "test_vox1.txt"}
 
 
 @READERS.register_module("readers/vox")
@@ -35,19 +35,19 @@ class Vox:
         origin="www.robots.ox.ac.uk/~vgg/data/voxceleb; cut as in "
         "github.com/AliaksandrSiarohin/video-preprocessing",
         licence="CC BY 4.0 for the lists; videos of YouTube users",
-        size="about 300 GB as 256-pixel pictures",
-        layout=f"{LAYOUT}; or {FRAMES} and the lists train_vox1.txt and test_vox1.txt",
+        size="about 300 GB as 256-pixel images",
+        layout=f"{LAYOUT}; or {FRAMES_DIR} and the lists train_vox1.txt and test_vox1.txt",
     )
     keypoint_names = edges = flip_pairs = ()
     image_size = 256
 
     def __init__(self, *, raw: str) -> None:
-        self.frames = Path(raw, FRAMES)
-        self.tested: set[str] = set()
+        self.frames = Path(raw, FRAMES_DIR)
+        self.test_persons: set[str] = set()
         if self.frames.is_dir():
-            for path in Path(raw).rglob(LISTS["test"]):
+            for path in Path(raw).rglob(SPLIT_LISTS["test"]):
                 lines = path.read_text(encoding="utf-8").split()
-                self.tested |= {Path(line).parts[0] for line in lines}
+                self.test_persons |= {Path(line).parts[0] for line in lines}
         else:
             self.videos = SplitVideos(raw, "vox", self.about.origin)
 
@@ -61,7 +61,7 @@ class Vox:
                 yield RawClip(
                     name=f"{person.name}/{track.parent.name}/{track.name}",
                     images=partial(iter_clip_frames, track),
-                    split="test" if person.name in self.tested else "train",
+                    split="test" if person.name in self.test_persons else "train",
                     identity=person.name,
                     file=track.relative_to(self.frames).as_posix(),
                 )

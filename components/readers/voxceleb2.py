@@ -16,7 +16,7 @@ SPLITS = {"dev": "train", "test": "test"}
 
 @READERS.register_module("readers/voxceleb2")
 class VoxCeleb2:
-    """One clip per utterance, its faces already cut out; its identity is the person.
+    """One clip per utterance, its faces already cropped; its identity is the person.
 
     Args:
         raw: folder with dev/mp4/id00012/21Uxsk56VDQ/00001.mp4 ... and test/mp4/...
@@ -50,8 +50,8 @@ class VoxCeleb2:
         """Yield ``id00012/21Uxsk56VDQ/00001`` ...; folders are listed one at a time."""
         for part, split in SPLITS.items():
             root = self.raw / part / "mp4"
-            for person in _folders(root):
-                for video in _folders(root / person):
+            for person in _list_folders(root):
+                for video in _list_folders(root / person):
                     for file in sorted(os.listdir(root / person / video)):
                         if file.endswith(".mp4"):
                             path = root / person / video / file
@@ -64,7 +64,7 @@ class VoxCeleb2:
                             )
 
 
-def _folders(folder: Path) -> list[str]:
+def _list_folders(folder: Path) -> list[str]:
     if not folder.is_dir():
         return []
     with os.scandir(folder) as entries:

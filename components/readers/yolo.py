@@ -18,7 +18,7 @@ class YOLO:
 
     Args:
         raw: the data.yaml of a YOLO pose dataset, or its folder.
-        scale: side of the squares, in longer sides of the keypoints' box.
+        scale: side of the squares, as a multiple of the longer side of the keypoints' box.
 
     Attributes:
         notes: how many images have no labels; these are left out.

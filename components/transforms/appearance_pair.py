@@ -41,15 +41,15 @@ class AppearancePair:
         driving = need(batch, "driving", "the training dataset (data.train)")
         source = need(batch, "source", "the training dataset (data.train)")
         randoms = [ItemRandom(seeds, stream, driving.device) for stream in (5, 6, 7)]
-        pose, looks, view = (
+        pose_jitter, appearance_jitter, view_jitter = (
             [random.uniform(-r, r, 1, 1, 1) for r in self.ranges] for random in randoms
         )
         return replace(
             batch,
-            driving=jitter(driving, pose),
-            source=jitter(source, looks),
-            target=jitter(driving if batch.target is None else batch.target, looks),
-            warped=None if batch.warped is None else jitter(batch.warped, view),
+            driving=jitter(driving, pose_jitter),
+            source=jitter(source, appearance_jitter),
+            target=jitter(driving if batch.target is None else batch.target, appearance_jitter),
+            warped=None if batch.warped is None else jitter(batch.warped, view_jitter),
         )
 
 
@@ -60,8 +60,8 @@ def jitter(image: Tensor, draw: list[Tensor]) -> Tensor:
         (B, 3, H, W) in [0, 1], four (B, 1, 1, 1) -> (B, 3, H, W)
     """
     contrast, brightness, saturation, hue = draw
-    middle = image.mean(dim=(-2, -1), keepdim=True)
-    image = (middle + (image - middle) * (1 + contrast) + brightness).clamp(0, 1)
-    high = image.amax(dim=1, keepdim=True)  # HSV saturation: value and hue stay
-    image = (high - (high - image) * (1 + saturation)).clamp(0, 1)
+    mean = image.mean(dim=(-2, -1), keepdim=True)
+    image = (mean + (image - mean) * (1 + contrast) + brightness).clamp(0, 1)
+    value = image.amax(dim=1, keepdim=True)  # HSV saturation: value and hue stay
+    image = (value - (value - image) * (1 + saturation)).clamp(0, 1)
     return shift_hue(image, hue)

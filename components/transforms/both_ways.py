@@ -1,4 +1,4 @@
-"""Use each pair of images twice: each shows the other's pose."""
+"""Use each pair of images twice: once in each direction."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from registry.roles import TRANSFORMS
 class BothWays:
     """Append the batch with source and driving image exchanged.
 
-    With ``mutual`` the pipeline then encodes every image once and uses it twice. Only images and
-    scenes are kept.
+    With ``symmetric_pairs`` the pipeline then encodes every image once and uses it twice. Only
+    images and scenes are kept.
 
     Shapes:
         Batch of B, seeds (B,) -> Batch of 2 B
@@ -25,15 +25,15 @@ class BothWays:
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
         driving, source = need(batch, "driving"), need(batch, "source")
         both = torch.cat((driving, source))
-        scene = other = None
+        scene = source_scene = None
         if batch.scene is not None and batch.source_scene is not None:
             scene = torch.cat((batch.scene, batch.source_scene))
-            other = torch.cat((batch.source_scene, batch.scene))
+            source_scene = torch.cat((batch.source_scene, batch.scene))
         target = both if batch.target is driving else torch.cat((need(batch, "target"), source))
         return Batch(
             source=torch.cat((source, driving)),
             driving=both,
             target=target,
             scene=scene,
-            source_scene=other,
+            source_scene=source_scene,
         )

@@ -48,14 +48,14 @@ class ColorJitter:
         if not self.pair:
             return replace(batch, driving=driving, target=target)
         source = need(batch, "source", "the training dataset (data.train)")
-        scene, behind = batch.scene, batch.source_scene
+        scene, source_scene = batch.scene, batch.source_scene
         return replace(
             batch,
             driving=driving,
             target=driving if target is image else jitter(target, draw),
             source=driving if source is image else jitter(source, draw),
             scene=None if scene is None else jitter(scene, draw),
-            source_scene=None if behind is None else jitter(behind, draw),
+            source_scene=None if source_scene is None else jitter(source_scene, draw),
         )
 
 
@@ -66,12 +66,12 @@ def jitter(image: Tensor, draw: list[Tensor]) -> Tensor:
         (B, 3, H, W) in [0, 1], four (B, 1, 1, 1) -> (B, 3, H, W)
     """
     brightness, contrast, saturation, hue = draw
-    grey = F.rgb_to_grayscale
+    to_grey = F.rgb_to_grayscale
     image = (image * (1 + brightness)).clamp(0, 1)
-    middle = grey(image).mean(dim=(-2, -1), keepdim=True)
-    image = (middle + (image - middle) * (1 + contrast)).clamp(0, 1)
-    flat = grey(image)
-    image = (flat + (image - flat) * (1 + saturation)).clamp(0, 1)
+    mean = to_grey(image).mean(dim=(-2, -1), keepdim=True)
+    image = (mean + (image - mean) * (1 + contrast)).clamp(0, 1)
+    grey_image = to_grey(image)
+    image = (grey_image + (image - grey_image) * (1 + saturation)).clamp(0, 1)
     return shift_hue(image, hue)
 
 
@@ -82,12 +82,12 @@ def shift_hue(image: Tensor, turns: Tensor) -> Tensor:
         (B, 3, H, W) in [0, 1], turns (B, 1, 1, 1) -> (B, 3, H, W)
     """
     high, low = image.amax(dim=1, keepdim=True), image.amin(dim=1, keepdim=True)
-    span = (high - low).clamp_min(1e-8)
+    chroma = (high - low).clamp_min(1e-8)
     red, green, blue = image.split(1, dim=1)
     hue = torch.where(
         high == red,
-        (green - blue) / span,
-        torch.where(high == green, 2 + (blue - red) / span, 4 + (red - green) / span),
+        (green - blue) / chroma,
+        torch.where(high == green, 2 + (blue - red) / chroma, 4 + (red - green) / chroma),
     )
     hue = (hue / 6 + turns) % 1
     # position of each channel on the colour wheel: red 5/6, green 3/6, blue 1/6 ahead

@@ -1,4 +1,4 @@
-"""BKinD's target: where two frames differ, so that only what moves must be reconstructed."""
+"""BKinD's target: where two frames differ, so that only the moving region must be reconstructed."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def difference(first: Tensor, second: Tensor) -> Tensor:
     Differs: as in the official code, SSIM's luminance factor is left out, and the map is blurred.
         Half of the official values, which reach 2
     """
-    # grey 0 keeps the squares small, whose differences are the variances; structure ignores it
+    # centring reduces cancellation in the variances and does not change the structure term
     both = at_least_float32(torch.cat((first, second))) - 0.5
     with torch.autocast(both.device.type, enabled=False):
         _, structure = ssim_terms(*F.pad(both, (10, 10, 10, 10), mode="replicate").chunk(2))

@@ -30,14 +30,16 @@ class EdgeWeight:
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
         target = need(batch, "target", "the training dataset (data.train)")
-        across, down = (self._strip(size, target) for size in (target.shape[-1], target.shape[-2]))
-        weight = (down[:, None] * across).expand(len(target), 1, -1, -1)
+        weight_x, weight_y = (
+            self._ramp_1d(size, target) for size in (target.shape[-1], target.shape[-2])
+        )
+        weight = (weight_y[:, None] * weight_x).expand(len(target), 1, -1, -1)
         return replace(batch, weight=weight)
 
     @staticmethod
-    def _strip(size: int, like: Tensor) -> Tensor:
+    def _ramp_1d(size: int, like: Tensor) -> Tensor:
         margin, steps = round(10 / 128 * size), round(20 / 128 * size)
-        up = 0.5 + 0.5 * torch.tanh(axis(steps, "corners", like) / 0.4)
-        strip = like.new_ones(size, dtype=up.dtype)
-        strip[:margin], strip[margin : margin + steps] = 0, up
-        return strip * strip.flip(0)
+        ramp = 0.5 + 0.5 * torch.tanh(axis(steps, "corners", like) / 0.4)
+        weight = like.new_ones(size, dtype=ramp.dtype)
+        weight[:margin], weight[margin : margin + steps] = 0, ramp
+        return weight * weight.flip(0)

@@ -13,7 +13,7 @@ from components.ops.per_item_random import ItemRandom
 from registry.contract import Batch, need
 from registry.roles import TRANSFORMS
 
-OF_DRIVING = ("mask", "weight", "keypoints", "flow")
+DRIVING_ONLY_FIELDS = ("mask", "weight", "keypoints", "flow")
 
 
 @TRANSFORMS.register_module("transforms/flip_pair")
@@ -43,52 +43,57 @@ class FlipPair:
         self.time, self.flip_pairs = time, flip_pairs
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
-        data = "the training dataset (data.train)"
-        driving, source = need(batch, "driving", data), need(batch, "source", data)
+        provider = "the training dataset (data.train)"
+        driving, source = need(batch, "driving", provider), need(batch, "source", provider)
         target = driving if batch.target is None else batch.target
-        stuck = [name for name in OF_DRIVING if getattr(batch, name) is not None]
+        unswappable = [name for name in DRIVING_ONLY_FIELDS if getattr(batch, name) is not None]
         if target is not driving:
-            stuck.append("target")
+            unswappable.append("target")
         if batch.source_scene is None and batch.scene is not None:
-            stuck.append("scene")
-        if self.time and stuck:
+            unswappable.append("scene")
+        if self.time and unswappable:
             raise ValueError(
-                f"transforms/flip_pair: {' and '.join(stuck)} of the driving image would be wrong "
-                "after a flip in time. Set time=False, or put this transform before the one that "
-                "creates it."
+                f"transforms/flip_pair: {' and '.join(unswappable)} of the driving image would be "
+                "wrong after a flip in time. Set time=False, or put this transform before the one "
+                "that creates it."
             )
         draws = ItemRandom(seeds, 8, driving.device).uniform(0, 1, 2, 1, 1, 1) < 0.5
         swap = draws[:, 0] & self.time
         mirror = draws[:, 1] & ~swap & (self.flip_pairs is None or len(self.flip_pairs) > 0)
 
-        def mirrored(x: Tensor | None) -> Tensor | None:
+        def maybe_mirror(x: Tensor | None) -> Tensor | None:
             return None if x is None else torch.where(mirror, x.flip(-1), x)
 
-        first, second = torch.where(swap, driving, source), torch.where(swap, source, driving)
-        behind_first, behind = batch.source_scene, batch.scene
-        if behind_first is not None and behind is not None:
-            behind_first, behind = (
-                torch.where(swap, behind, behind_first),
-                torch.where(swap, behind_first, behind),
+        new_source, new_driving = (
+            torch.where(swap, driving, source),
+            torch.where(swap, source, driving),
+        )
+        source_scene, scene = batch.source_scene, batch.scene
+        if source_scene is not None and scene is not None:
+            source_scene, scene = (
+                torch.where(swap, scene, source_scene),
+                torch.where(swap, source_scene, scene),
             )
-        new = mirrored(second)
+        flipped_driving = maybe_mirror(new_driving)
         sign = 1 - 2 * mirror[:, 0].to(driving.dtype) * driving.new_tensor((1, 0))  # of x, y
-        flow, points, visible = mirrored(batch.flow), batch.keypoints, batch.visible
+        flow, points, visible = maybe_mirror(batch.flow), batch.keypoints, batch.visible
         if points is not None:
-            order, there = flip_order(points.shape[1], self.flip_pairs or ()), mirror[:, 0, 0]
-            points = torch.where(there[..., None], points[:, order], points) * sign
-            visible = None if visible is None else torch.where(there, visible[:, order], visible)
+            order, is_mirrored = flip_order(points.shape[1], self.flip_pairs or ()), mirror[:, 0, 0]
+            points = torch.where(is_mirrored[..., None], points[:, order], points) * sign
+            visible = (
+                None if visible is None else torch.where(is_mirrored, visible[:, order], visible)
+            )
         return replace(
             batch,
-            source=new if source is driving else mirrored(first),
-            driving=new,
-            target=new if target is driving else mirrored(target),
-            source_scene=mirrored(behind_first),
-            scene=mirrored(behind),
+            source=flipped_driving if source is driving else maybe_mirror(new_source),
+            driving=flipped_driving,
+            target=flipped_driving if target is driving else maybe_mirror(target),
+            source_scene=maybe_mirror(source_scene),
+            scene=maybe_mirror(scene),
             warped=None,
             warp=None,
-            mask=mirrored(batch.mask),
-            weight=mirrored(batch.weight),
+            mask=maybe_mirror(batch.mask),
+            weight=maybe_mirror(batch.weight),
             keypoints=points,
             visible=visible,
             flow=None if flow is None else flow * sign.transpose(1, 2)[..., None],

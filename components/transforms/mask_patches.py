@@ -1,4 +1,4 @@
-"""AutoLink's task: most of the source is hidden, so the drawn pose must say what is there."""
+"""AutoLink's task: most of the source is masked, so the structure must come from the pose."""
 
 from __future__ import annotations
 
@@ -16,16 +16,16 @@ from registry.roles import TRANSFORMS
 
 @TRANSFORMS.register_module("transforms/mask_patches")
 class MaskPatches:
-    """Paint most patches of the source grey, other ones in every step.
+    """Fill most patches of the source with grey, with a new mask in every step.
 
-    Put it behind all transforms that warp or mirror. Only training is masked: a finished model that
-    renders from a whole source mostly copies it.
+    Put it after all transforms that warp or mirror. Only training is masked: a trained model that
+    renders from an unmasked source mostly copies it.
 
     Args:
-        input_key: ``driving`` makes the source of the driving image, as in AutoLink, whatever the
-            pairs of the data set; ``source`` masks the source that is there.
+        input_key: ``driving`` derives the source from the driving image, as in AutoLink, whatever
+            the pairs of the dataset; ``source`` masks the existing source.
         cells: the image is cut into cells x cells patches.
-        mask_ratio: probability that a patch is painted.
+        mask_ratio: probability that a patch is masked.
 
     Shapes:
         Batch, seeds (B,) -> Batch
@@ -44,6 +44,6 @@ class MaskPatches:
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
         source = need(batch, self.input_key, "the training dataset (data.train)")
         draws = ItemRandom(seeds, 9, source.device).uniform(0, 1, 1, self.cells, self.cells)
-        kept = F.interpolate((draws > self.mask_ratio).to(source), size=source.shape[-2:])
+        keep_mask = F.interpolate((draws > self.mask_ratio).to(source), size=source.shape[-2:])
         # grey is 0 for a network that maps images to [-1, 1]
-        return replace(batch, source=torch.where(kept > 0, source, 0.5))
+        return replace(batch, source=torch.where(keep_mask > 0, source, 0.5))

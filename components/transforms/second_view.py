@@ -47,6 +47,6 @@ class SecondView:
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
         image = need(batch, "driving", "the training dataset (data.train)")
         spline = self.driving_warp(seeds, 4, image.device)
-        places = spline.grid(*image.shape[-2:], self.grid)
-        warped = warp(image, places, self.padding, self.align_corners)
+        sampling_grid = spline.grid(*image.shape[-2:], self.grid)
+        warped = warp(image, sampling_grid, self.padding, self.align_corners)
         return replace(batch, warped=warped, warp=spline)

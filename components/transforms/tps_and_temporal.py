@@ -17,7 +17,7 @@ from registry.roles import TRANSFORMS
 
 @TRANSFORMS.register_module("transforms/tps_and_temporal")
 class TpsAndTemporal:
-    """Double the batch: the first sources are the warped targets, the others the data set's.
+    """Double the batch: the first sources are the warped targets, the others the dataset's.
 
     It must be the last transform, because the seeds are those of the original items.
 
@@ -35,21 +35,21 @@ class TpsAndTemporal:
         self.source_warp = source_warp
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
-        data = "the training dataset (data.train)"
-        driving, source = need(batch, "driving", data), need(batch, "source", data)
+        provider = "the training dataset (data.train)"
+        driving, source = need(batch, "driving", provider), need(batch, "source", provider)
         # the target, because driving may be jittered
         image = driving if batch.target is None else batch.target
         grid = self.source_warp(seeds, 2, image.device).grid(*image.shape[-2:])
-        twice: Batch = _twice(batch)
+        doubled: Batch = _duplicate(batch)
         sources = torch.cat((warp(image, grid, padding="border"), source))
-        return replace(twice, source=sources, flow=None)
+        return replace(doubled, source=sources, flow=None)
 
 
-def _twice(value: Any) -> Any:
+def _duplicate(value: Any) -> Any:
     if is_dataclass(value) and not isinstance(value, type):  # the batch, and a spline in it
-        return replace(value, **{f.name: _twice(getattr(value, f.name)) for f in fields(value)})
+        return replace(value, **{f.name: _duplicate(getattr(value, f.name)) for f in fields(value)})
     if isinstance(value, Mapping):
-        return {name: _twice(part) for name, part in value.items()}
+        return {name: _duplicate(item) for name, item in value.items()}
     if isinstance(value, tuple):
         return 2 * value
     return torch.cat((value, value)) if isinstance(value, Tensor) else value

@@ -55,13 +55,13 @@ class TpsPair:
         if spline is None:
             return batch
         if source is image and self.source_warp is None:
-            moved = batch.driving
+            warped_source = batch.driving
         else:
-            moved = warp(source, spline.grid(*image.shape[-2:]), padding="border")
+            warped_source = warp(source, spline.grid(*image.shape[-2:]), padding="border")
         scene = batch.source_scene
         if scene is not None and not self.chained:
             scene = warp(scene, spline.grid(*image.shape[-2:]), padding="border")
-        return replace(batch, source=moved, source_scene=scene, flow=None)
+        return replace(batch, source=warped_source, source_scene=scene, flow=None)
 
 
 def warp_driving(batch: Batch, spline: Spline) -> Batch:
@@ -71,21 +71,21 @@ def warp_driving(batch: Batch, spline: Spline) -> Batch:
     """
     driving = need(batch, "driving", "the training dataset (data.train)")
     grid = spline.grid(*driving.shape[-2:])
-    same = batch.target is driving
-    changed: dict[str, Any] = {"driving": warp(driving, grid, padding="border")}
+    target_is_driving = batch.target is driving
+    updates: dict[str, Any] = {"driving": warp(driving, grid, padding="border")}
     if batch.target is not None:
-        changed["target"] = (
-            changed["driving"] if same else warp(batch.target, grid, padding="border")
+        updates["target"] = (
+            updates["driving"] if target_is_driving else warp(batch.target, grid, padding="border")
         )
     if batch.scene is not None:
-        changed["scene"] = warp(batch.scene, grid, padding="border")
+        updates["scene"] = warp(batch.scene, grid, padding="border")
     if batch.mask is not None:
-        changed["mask"] = warp(batch.mask, grid)
+        updates["mask"] = warp(batch.mask, grid)
     if batch.weight is not None:
-        changed["weight"] = warp(batch.weight, grid)  # 0 outside: invented pixels do not count
+        updates["weight"] = warp(batch.weight, grid)  # 0 outside: padded pixels do not count
     if batch.keypoints is not None:
-        moved = spline.invert(batch.keypoints)
-        inside = (moved.abs() <= 1).all(dim=-1).float()
-        changed["keypoints"] = moved
-        changed["visible"] = inside if batch.visible is None else batch.visible * inside
-    return replace(batch, **changed, flow=None, warped=None, warp=None)
+        keypoints = spline.invert(batch.keypoints)
+        inside = (keypoints.abs() <= 1).all(dim=-1).float()
+        updates["keypoints"] = keypoints
+        updates["visible"] = inside if batch.visible is None else batch.visible * inside
+    return replace(batch, **updates, flow=None, warped=None, warp=None)

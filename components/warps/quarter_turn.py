@@ -1,4 +1,4 @@
-"""Sampler of turns by 90, 180 or 270 degrees."""
+"""Sampler of rotations by 90, 180 or 270 degrees."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from registry.roles import WARPS
 
 @WARPS.register_module("warps/quarter_turn")
 class QuarterTurn:
-    """Turn by one, two or three quarters of a circle, each as likely; pixels of squares stay exact.
+    """Rotate by 90, 180 or 270 degrees with equal probability; lossless for square images.
 
     Shapes:
         seeds (B,) -> Spline of B
@@ -25,13 +25,13 @@ class QuarterTurn:
 
 
 def turn(quarters: Tensor) -> Spline:
-    """Return the warps that show images turned counter-clockwise by a number of quarters.
+    """Return the warps that show images rotated counter-clockwise by a number of quarters.
 
     Shapes:
         (B,) -> Spline of B
     """
-    same = quarters.new_ones(len(quarters), 2)
+    unit_scale = quarters.new_ones(len(quarters), 2)
     # rounded: the cosine of a right angle is 0
-    affine = affine_matrix(quarters * torch.pi / 2, same, 0 * same).round()
+    affine = affine_matrix(quarters * torch.pi / 2, unit_scale, 0 * unit_scale).round()
     control = control_grid(1).to(quarters).expand(len(quarters), -1, -1)
     return Spline(control, torch.zeros_like(control), affine)

@@ -1,4 +1,4 @@
-"""Sampler of turns, scales and shifts without bending."""
+"""Sampler of similarity transforms: rotation, scale and translation."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from registry.roles import WARPS
 
 @WARPS.register_module("warps/similarity")
 class Similarity:
-    """Turn, scale and shift, each by a number drawn evenly from its range.
+    """Rotate, scale and shift, each by a value drawn uniformly from its range.
 
     Args:
-        rotation: largest turn in degrees, to either side; 180: any direction.
+        rotation: largest rotation in degrees, to either side; 180: any direction.
         scale: largest change of the scale, which is drawn from [1 - x, 1 + x].
-        shift: largest shift along each axis, in contract coordinates.
+        shift: largest shift along each axis, in normalized coordinates.
 
     Shapes:
         seeds (B,) -> Spline of B

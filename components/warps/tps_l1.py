@@ -15,8 +15,8 @@ class TpsL1:
     """5 x 5 control points; all six affine entries and all coefficients are Gaussian.
 
     Args:
-        affine_sd: of the affine entries around the identity.
-        warp_sd: of the coefficients.
+        affine_sd: standard deviation of the affine entries around the identity.
+        warp_sd: standard deviation of the coefficients.
         kernel: ``r2_log_r2``, of the Euclidean distance, in TPSM.
 
     Shapes:

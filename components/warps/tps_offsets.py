@@ -17,9 +17,9 @@ class TpsOffsets:
     """7 x 7 control points with Gaussian offsets; rotation, scale and translation of the whole.
 
     Args:
-        offset_sd: of the control points.
-        rotation_sd: degrees.
-        scale_sd: of the logarithm of the scale.
+        offset_sd: standard deviation of the control points' offsets.
+        rotation_sd: standard deviation of the angle, in degrees.
+        scale_sd: standard deviation of the logarithm of the scale.
         translation: maximum per axis; the image is 2 wide.
 
     Shapes:

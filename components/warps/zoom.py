@@ -14,7 +14,7 @@ from registry.roles import WARPS
 class Zoom:
     """Resize by a random factor, then crop a window of the original size, anywhere in the image.
 
-    A reduced image stays in the middle. ``transforms/tps_pair`` with this as its only sampler,
+    A shrunken image stays centred. ``transforms/tps_pair`` with this as its only sampler,
     ``driving_warp``, crops the same window from both frames.
 
     Args:
