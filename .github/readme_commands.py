@@ -1,8 +1,9 @@
-"""Run the README's commands with the installed keypoint-zoo, briefly, on a generated clip.
+"""Run the commands of the README and the guides with the installed keypoint-zoo, briefly.
 
 Usage: python .github/readme_commands.py [FOLDER]
 
-The outputs are kept in FOLDER, which must not exist yet; by default they are deleted.
+The input is a generated clip. The outputs are kept in FOLDER, which must not exist yet; by default
+they are deleted.
 """
 
 from __future__ import annotations
@@ -38,11 +39,13 @@ COMMANDS = {  # arguments -> a file that the command must write
     "forecast forecast-puppets clip.mp4 --out next.mp4": "next.mp4",
     "pull factorized-puppets --dest models/puppets": "models/puppets/manifest.json",
 }
-PYTHON = """
+PYTHON = f"""
 import zoo
 model = zoo.load("work_dirs/factorized_video")
 xy = model.predict(["photo.jpg", "other.jpg"]).landmarks.xy
 assert xy.shape == (2, 16, 2) and xy.isfinite().all(), xy
+tracks = zoo.predict(model, "clip.mp4", crop=True)
+assert tracks.xy.shape == ({FRAMES}, 1, 16, 2), tracks.xy.shape
 """
 
 

@@ -1,8 +1,9 @@
-"""The documentation tells the truth: what it says to type is typed, what it names is there.
+"""The examples of the manual run, and the files, names and messages that it mentions exist.
 
-Blocks of a page run in order, in a folder with a clip, pictures and labels. Shell lines go through
-the command line's own ``main``; trainings are shortened, see ``shorten``. A block that cannot run
-here stands below a comment ``<!-- not run: reason -->``: its words are parsed and its config read.
+The blocks of a hand-written page run in order, in a folder with a clip, images and labels. Shell
+lines go through the command line's ``main``; training is shortened, see ``shorten``. A block below
+a comment ``<!-- not run: reason -->`` is only parsed, and its config loaded. A Python block that
+begins with ``# NAME.py`` is written to that file. Generated pages must be up to date.
 """
 
 from __future__ import annotations
@@ -23,25 +24,33 @@ import pytest
 
 import registry
 import registry.config.loader
-from components.data.media.video import write_video
+from components.data.media.video_writer import write_video
 from tests.support.hub_server import serve
 from tests.support.hub_state import ALICE
 from tests.support.paths import ROOT
 from tests.support.platforms import posix_only
 from zoo.cli import main
 from zoo.cli.app import _parsed
-from zoo.commands import where
 
 README = ROOT / "README.md"
-PAGES = [README, *sorted((ROOT / "docs").glob("*.md"))]
+DOCS = ROOT / "docs"
+GENERATED = [
+    DOCS / f"reference/{name}.md"
+    for name in ("api", "cli", "components", "config-options", "paper-index")
+]
+PAGES = [  # written by hand
+    *sorted(ROOT.glob("*.md")),
+    *sorted(set(DOCS.rglob("*.md")) - set(GENERATED)),
+]
+CURRENT_PAGES = [page for page in PAGES if page.name != "CHANGELOG.md"]  # it has former names
 BLOCK = re.compile(r"(?:<!-- not run: (.+?) -->\n)?```(\w*)\n(.*?)^```$", re.M | re.S)
 CONFIGS = {path.stem for path in (ROOT / "configs").glob("*.py")}
 WRITTEN = {  # files that a page says its commands write
-    "README.md": ["work_dirs/clip/curve.png", "results/clip_landmarks.mp4", "moved.mp4"],
-    "docs/start.md": [
+    "README.md": ["results/clip_landmarks.mp4", "results/clip_landmarks.csv"],
+    "docs/getting-started.md": [
         *(f"results/clip_landmarks.{suffix}" for suffix in ("mp4", "csv")),
         "results/photo_landmarks.png",
-        *(
+        *(  # also what reference/file-formats.md says of a run folder
             f"work_dirs/keypointgan_puppets/{name}"
             for name in ("config.json", "last.pth", "best.pth", "curve.png", "held_out.gif")
         ),
@@ -51,23 +60,26 @@ WRITTEN = {  # files that a page says its commands write
         ),
         "scores.json",
     ],
-    "docs/own_video.md": [
+    "docs/guides/own-video.md": [
         *(f"work_dirs/mine/{name}" for name in ("curve.png", "training_frames.gif")),
         *(f"results/clip_landmarks.{suffix}" for suffix in ("mp4", "csv")),
-        "work_dirs/labelled/metrics.json",
-        *(f"points/clip_landmarks.{suffix}" for suffix in ("mp4", "csv")),
-        "swapped.png",
+        *("scores.json", "moved.mp4", "swapped.png", "next.mp4", "work_dirs/named/training.png"),
     ],
-    "docs/zoo.md": ["work_dirs/mine/package/manifest.json", "downloaded/model.safetensors"],
+    "docs/guides/keypoints-from-labels.md": [
+        *("data/mouse/points.csv", "work_dirs/mouse/metrics.json"),
+        *(f"points/clip_landmarks.{suffix}" for suffix in ("mp4", "csv")),
+        "points/dlc/clipDLC_keypoint-zoo.csv",
+    ],
 }
-EXTRAS = {"onnx", "data", "formats", "test", "dev", "tensorboard"}
+EXTRAS = {"onnx", "data", "formats", "test", "docs", "dev", "tensorboard"}
+OTHER_PROGRAMS = {"cd", "if", "pytest", "ruff", "mypy", "codespell", "mkdocs", "pre-commit", "hf"}
 
 
-def text_of(page: Path) -> str:
+def read_page(page: Path) -> str:
     return page.read_text(encoding="utf-8")
 
 
-def ids(page: Path) -> str:
+def page_id(page: Path) -> str:
     return page.relative_to(ROOT).as_posix()
 
 
@@ -94,7 +106,7 @@ def shorten(node):
 
 
 def visit(server, *, browser):
-    """Open a page as a person would, and place the points that it asks for."""
+    """Open the page of annotate or edit, and place the points that it asks for."""
     assert browser
     address = f"http://127.0.0.1:{server.server_port}"
     with server:
@@ -103,14 +115,14 @@ def visit(server, *, browser):
         state = json.load(urlopen(f"{address}/state"))
         for clip, t in state.get("proposed", ()):
             points = json.dumps([[0.4, 0.6]] * len(state["names"])).encode()
-            kind = {"Content-Type": "application/json"}
-            assert urlopen(Request(f"{address}/points/{clip}/{t}", points, kind)).status == 200
+            headers = {"Content-Type": "application/json"}
+            assert urlopen(Request(f"{address}/points/{clip}/{t}", points, headers)).status == 200
         server.shutdown()
 
 
 @pytest.fixture
-def place(tmp_path, monkeypatch):
-    """A folder with the files that the pages speak of; trainings in it are short."""
+def workspace(tmp_path, monkeypatch):
+    """A folder with the files that the pages mention; runs in it are short."""
     monkeypatch.chdir(tmp_path)
     Path("configs").symlink_to(ROOT / "configs")  # of a checkout, as the first command has it
     puppets = registry.build(
@@ -142,9 +154,9 @@ def place(tmp_path, monkeypatch):
     monkeypatch.setattr("zoo.experiments.sweep.LONGEST", 0.0)
     monkeypatch.setattr("zoo.cli.web_server.run_server", visit)
     monkeypatch.setenv("NO_PROXY", "*")
-    resolved = registry.config.loader._resolved
+    resolved = registry.config.loader._resolve_config
     monkeypatch.setattr(
-        registry.config.loader, "_resolved", lambda *a, **k: shorten(resolved(*a, **k))
+        registry.config.loader, "_resolve_config", lambda *a, **k: shorten(resolved(*a, **k))
     )
     monkeypatch.syspath_prepend(str(tmp_path))
     return tmp_path
@@ -152,7 +164,7 @@ def place(tmp_path, monkeypatch):
 
 @pytest.fixture
 def hub(tmp_path_factory, monkeypatch):
-    """A Hub on the loopback, with alice logged in."""
+    """A Hub on the loopback, with alice logged in. Transfers use Xet, the client's default."""
     from huggingface_hub import constants, hf_api
 
     folder = tmp_path_factory.mktemp("server")
@@ -162,11 +174,13 @@ def hub(tmp_path_factory, monkeypatch):
             "HUGGINGFACE_CO_URL_TEMPLATE": running.url + "/{repo_id}/resolve/{revision}/{filename}",
             "HF_HUB_CACHE": str(folder / "cache"),
             "HF_HUB_OFFLINE": False,
-            "HF_HUB_DISABLE_XET": True,
+            "HF_HUB_DISABLE_TELEMETRY": True,
+            "HF_XET_CACHE": str(folder / "xet"),
         }.items():
             monkeypatch.setattr(constants, name, value)
         # made when it is imported, maybe by an earlier test
         monkeypatch.setattr(hf_api.api, "endpoint", running.url)
+        monkeypatch.setenv("HF_XET_CACHE", str(folder / "xet"))
         monkeypatch.setenv("HF_TOKEN", ALICE)
         monkeypatch.setenv("NO_PROXY", "*")
         yield running
@@ -178,17 +192,17 @@ def hub(tmp_path_factory, monkeypatch):
 def commands(block: str) -> list[list[str]]:
     """Return the words of each command of a shell block, comments left out."""
     lines = block.replace("\\\n", " ").splitlines()
-    found = []
+    result = []
     for line in lines:
         words = shlex.split(line, comments=True)
         while "&&" in words:
-            found.append(words[: words.index("&&")])
+            result.append(words[: words.index("&&")])
             words = words[words.index("&&") + 1 :]
-        found.append(words)
-    return [words for words in found if words]
+        result.append(words)
+    return [words for words in result if words]
 
 
-def ours(words: list[str]) -> list[str] | None:
+def zoo_arguments(words: list[str]) -> list[str] | None:
     """Return what follows ``keypoint-zoo``, or its other names; None for another command."""
     for i, word in enumerate(words):
         if Path(word).name == "keypoint-zoo" and words[0] != "pip":
@@ -202,14 +216,14 @@ def ours(words: list[str]) -> list[str] | None:
 
 def run_shell(block: str, page: Path) -> None:
     for words in commands(block):
-        where_ = f"{ids(page)}: {shlex.join(words)}"
+        location = f"{page_id(page)}: {shlex.join(words)}"
         if words[0] == "pip":
             check_install(words)
-        elif (own := ours(words)) is not None:
-            code = main(own)
-            assert code == 0, f"{where_} ended with {code}"
+        elif (arguments := zoo_arguments(words)) is not None:
+            code = main(arguments)
+            assert code == 0, f"{location} ended with {code}"
         elif words != ["pytest"]:
-            pytest.fail(f"{where_}: neither run nor marked <!-- not run: reason -->")
+            pytest.fail(f"{location}: neither run nor marked <!-- not run: reason -->")
 
 
 def parse_shell(block: str, page: Path) -> None:
@@ -217,13 +231,18 @@ def parse_shell(block: str, page: Path) -> None:
     for words in commands(block):
         if words[0] == "pip":
             check_install(words)
-        elif (own := ours(words)) is not None:
-            config = (options := _parsed(own)).get("config")
+        elif (arguments := zoo_arguments(words)) is not None:
+            config = (options := _parsed(arguments)).get("config")
             if config and Path(str(config)).stem == str(config):
                 pairs = registry.config.loader.parse_options(options.get("cfg_options", []))
                 registry.load_config(config.replace("-", "_"), pairs)
         else:
-            assert words[0] in ("cd", "pytest", "if"), f"{ids(page)}: {shlex.join(words)}"
+            assert is_tool(words), f"{page_id(page)}: {shlex.join(words)}"
+
+
+def is_tool(words: list[str]) -> bool:
+    """Return whether a command starts a known program or a script of the repository."""
+    return words[0] in OTHER_PROGRAMS or (words[0] == "python" and (ROOT / words[1]).is_file())
 
 
 def check_install(words: list[str]) -> None:
@@ -238,10 +257,10 @@ def check_install(words: list[str]) -> None:
 @posix_only
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")  # of the Hub's client, in its threads
 @pytest.mark.filterwarnings("ignore:.*unlike those that the model was trained on:UserWarning")
-@pytest.mark.parametrize("page", PAGES, ids=ids)
-def test_every_block_of_a_page_runs(page, place, hub):
-    names: dict = {"__name__": "page"}
-    for reason, language, block in BLOCK.findall(text_of(page)):
+@pytest.mark.parametrize("page", [page for page in PAGES if "```" in read_page(page)], ids=page_id)
+def test_every_block_of_a_page_runs(page, workspace, hub):
+    namespace: dict = {}
+    for reason, language, block in BLOCK.findall(read_page(page)):
         if language == "bash":
             (parse_shell if reason else run_shell)(block, page)
         elif language == "python":
@@ -249,13 +268,14 @@ def test_every_block_of_a_page_runs(page, place, hub):
             if file := re.match(r"# (\w+\.py)\n", block):  # a file to be written
                 Path(file[1]).write_text(block)
                 continue
-            exec(compile(block, f"{ids(page)}: {block[:60]}", "exec"), names)
+            namespace["__name__"] = "__main__" if "__main__" in block else "page"
+            exec(compile(block, f"{page_id(page)}: {block[:60]}", "exec"), namespace)
         elif language == "toml":  # of a plugin, as examples/plugin has it
             example = (ROOT / "examples/plugin/pyproject.toml").read_text()
             assert all(line in example for line in block.splitlines() if line.startswith("["))
         else:
-            assert language == "text", f"{ids(page)}: a block of {language or 'nothing'}"
-    missing = [name for name in WRITTEN.get(ids(page), ()) if not (place / name).is_file()]
+            assert language == "text", f"{page_id(page)}: a block of {language or 'nothing'}"
+    missing = [name for name in WRITTEN.get(page_id(page), ()) if not (workspace / name).is_file()]
     assert not missing
 
 
@@ -268,139 +288,118 @@ def without_blocks(text: str) -> str:
 
 def anchors(page: Path) -> set[str]:
     """Return the anchors that GitHub gives the headings of a page."""
-    headings = re.findall(r"^#+ (.+)$", without_blocks(text_of(page)), re.M)
-    kept = (re.sub(r"[^\w\- ]", "", heading.lower()) for heading in headings)
-    return {heading.replace(" ", "-") for heading in kept}
+    headings = re.findall(r"^#+ (.+)$", without_blocks(read_page(page)), re.M)
+    slugs = (re.sub(r"[^\w\- ]", "", heading.lower()) for heading in headings)
+    return {slug.replace(" ", "-") for slug in slugs}
 
 
-@pytest.mark.parametrize("page", [*PAGES, ROOT / "examples/plugin/README.md"], ids=ids)
+@pytest.mark.parametrize(
+    "page", [*PAGES, *GENERATED, ROOT / "examples/plugin/README.md"], ids=page_id
+)
 def test_links_lead_somewhere(page):
-    for target in re.findall(r"\]\(([^)\s]+)\)", without_blocks(text_of(page))):
+    for target in re.findall(r"\]\(([^)\s]+)\)", without_blocks(read_page(page))):
         if re.match(r"https?://", target):
             assert re.fullmatch(r"https?://[\w.-]+\.[a-z]{2,}(/[\w./%#?=&~+-]*)?", target), target
             continue
         path, _, anchor = target.partition("#")
-        found = (page.parent / path).resolve() if path else page
-        assert found.exists(), f"{ids(page)}: {target}"
-        assert found.is_relative_to(ROOT)
-        assert not anchor or anchor in anchors(found), f"{ids(page)}: {target}"
+        linked = (page.parent / path).resolve() if path else page
+        assert linked.exists(), f"{page_id(page)}: {target}"
+        assert linked.is_relative_to(DOCS if page.is_relative_to(DOCS) else ROOT), target
+        assert not anchor or anchor in anchors(linked), f"{page_id(page)}: {target}"
 
 
 def test_readme_is_short_and_its_first_screen_says_how_to_start():
-    lines = text_of(README).splitlines()
-    assert len(lines) <= 200
-    screen = "\n".join(lines[:45])
+    lines = read_page(README).splitlines()
+    assert len(lines) <= 100
+    screen = "\n".join(lines[:30])
     assert "pip install -e . && python tools/train.py configs/keypointgan_puppets.py" in screen
     assert "pip install -e '.[test]' && pytest" in screen
     assert "docs/figures/puppets.gif" in screen
     assert "keypoint-zoo train " in screen
 
 
-def test_readme_names_every_page_and_every_folder():
-    text = text_of(README)
-    for page in PAGES[1:]:
-        assert f"]({page.relative_to(ROOT).as_posix()})" in text, page
-    folders = [path for path in ROOT.glob("*/") if (path / "__init__.py").is_file()]
-    parts = [path for path in (ROOT / "components").iterdir() if path.is_dir()]
-    for folder in (*folders, *parts):
-        assert f"{folder.name}/" in text or folder.name[0] in "_.", folder
-    for name in ("configs", "tools", "docs", "examples", "tests"):
-        assert f"{name}/" in text
+def test_readme_links_to_every_page():
+    text = read_page(README)
+    others = [page for page in (*PAGES, *GENERATED) if page != README]
+    assert [page for page in others if f"]({page_id(page)})" not in text] == []
 
 
-@pytest.mark.parametrize("page", PAGES, ids=ids)
+def test_hand_written_pages_are_short():
+    assert sum(len(read_page(page).splitlines()) for page in PAGES) < 1500
+
+
+def test_generated_pages_are_up_to_date():
+    pages = runpy.run_path(str(ROOT / "tools/docs/generate_reference.py"))["pages"]()
+    assert set(pages) == set(GENERATED)
+    outdated = [page_id(path) for path, text in pages.items() if read_page(path) != text]
+    assert not outdated, "run python tools/docs/generate_reference.py"
+
+
+@pytest.mark.parametrize("page", CURRENT_PAGES, ids=page_id)
 def test_what_is_named_exists(page):
-    text = text_of(page)
+    text = read_page(page)
     folders = "tools|configs|registry|components|zoo|tests|examples|docs"
     for path in re.findall(rf"(?<![\w/])((?:{folders})/[\w/]+\.(?:py|json|md|gif))\b", text):
         examples = ("components/encoders/tiny.py", "configs/NAME.py")
         assert (ROOT / path).is_file() or path in examples, path
-    if page.name == "changes.md":  # names of the past
-        return
     families = (
         "keypointgan|factorized|forecast|imm|lorenz|fomm|monkeynet|mraa|tpsm|bkind|i2v|crossbreed"
         "|hourglass|x2face|fabnet|dve|sanchez|drnet|svg|savp"
     )
     for name in re.findall(rf"`((?:{families})_\w+)`", text):
-        assert name in CONFIGS, f"{ids(page)}: {name}"
+        assert name in CONFIGS, f"{page_id(page)}: {name}"
     roles = "|".join(registry.ROLES)
     for name in re.findall(rf"`((?:{roles})/\w+)`", text):
         file = ROOT / f"components/{name}.py"
-        assert file.is_file() or name == "encoders/tiny", f"{ids(page)}: {name}"
+        assert file.is_file() or name == "encoders/tiny", f"{page_id(page)}: {name}"
 
 
-def test_every_config_is_in_the_tables_of_papers():
-    table = "\n".join(re.findall(r"^\|.*\|$", text_of(ROOT / "docs/papers.md"), re.M))
-    text = text_of(ROOT / "docs/papers.md")
-    missing = {name for name in CONFIGS if f"`{name}`" not in table}
-    assert {name for name in missing if "_text" not in name or f"`{name}`" not in text} == set()
-
-
-def test_equation_index_is_what_the_command_prints():
-    text = text_of(ROOT / "docs/papers.md")
-    rows = re.findall(r"^\| ([a-z0-9]+ \w+) \| (\[`.*) \|$", text, re.M)
-    shown = {equation: set(links.split(", ")) for equation, links in rows}
-    wanted: dict[str, set[str]] = {}
-    for place in where.places(ROOT):
-        if place.kind == "eq":
-            path, _, name = place.code.partition(" ")
-            link = f"[`{name}`](../{path.partition(':')[0]})"
-            wanted.setdefault(f"{place.paper} {place.number}", set()).add(link)
-    assert shown == wanted
-
-
-def test_every_option_of_a_config_is_explained():
-    text = text_of(ROOT / "docs/configs.md")
-    for section in registry.config.loader.SECTIONS.values():
-        for name in section.__annotations__:
-            assert f"`{name}`" in text, name
-
-
-def test_metrics_and_competitors_are_all_explained():
+def test_every_baseline_is_explained():
     from components.baselines import NAMES
 
-    text = text_of(ROOT / "docs/evaluation.md")
-    metrics = (path.stem for path in (ROOT / "components/metrics").glob("[a-z]*.py"))
-    assert all(f"`metrics/{name}`" in text for name in metrics)
-    assert all(f"`{name}`" in text for name in NAMES)
+    text = read_page(DOCS / "guides/evaluation.md")
+    assert [name for name in NAMES if f"`{name}`" not in text] == []
 
 
-@pytest.mark.parametrize("page", PAGES, ids=ids)
+@pytest.mark.parametrize("page", CURRENT_PAGES, ids=page_id)
 def test_commands_in_a_sentence_are_understood(page):
-    spans = re.findall(r"`((?:keypoint-zoo|tools/\w+\.py) [^`]+)`", without_blocks(text_of(page)))
+    spans = re.findall(r"`((?:keypoint-zoo|tools/\w+\.py) [^`]+)`", without_blocks(read_page(page)))
     for span in spans:
         words = shlex.split(span.replace("...", ""))
         if "--help" not in words and len(words) > 2:
-            _parsed(ours(words))
+            _parsed(zoo_arguments(words))
 
 
 def test_messages_of_troubleshooting_are_those_of_the_code():
     """Every quoted message is made by the code; "..." stands for what is filled in."""
-    said = []
+    strings = []
     for folder in ("registry", "components", "zoo"):
         for path in (ROOT / folder).rglob("*.py"):
             for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
                 if isinstance(node, ast.Constant) and isinstance(node.value, str):
-                    said.append(node.value)
+                    strings.append(node.value)
                 elif isinstance(node, ast.JoinedStr):
                     parts = (getattr(part, "value", "...") for part in node.values)
-                    said.append("".join(p if isinstance(p, str) else "..." for p in parts))
-    for message in re.findall(r"^\| `(.+?)` \|", text_of(ROOT / "docs/troubleshooting.md"), re.M):
+                    strings.append("".join(p if isinstance(p, str) else "..." for p in parts))
+    messages = re.findall(r"^\| `(.+?)` \|", read_page(DOCS / "guides/troubleshooting.md"), re.M)
+    assert messages
+    for message in messages:
         pattern = ".*".join(map(re.escape, message.split("...")))
-        assert any(re.search(pattern, text, re.S) for text in said), message
+        assert any(re.search(pattern, text, re.S) for text in strings), message
 
 
 def test_figure_is_small_and_is_what_the_command_makes(tmp_path):
     from PIL import Image
 
-    figures = list((ROOT / "docs/figures").iterdir())
-    assert sum(figure.stat().st_size for figure in figures) < 1.5e6
-    made = runpy.run_path(str(ROOT / "docs/make_figures.py"))
-    made["main"](tmp_path)
-    with Image.open(figures[0]) as kept, Image.open(tmp_path / figures[0].name) as new:
-        assert kept.n_frames == new.n_frames > 10
+    assert sum(figure.stat().st_size for figure in (DOCS / "figures").iterdir()) < 1.5e6
+    runpy.run_path(str(ROOT / "tools/docs/make_figures.py"))["main"](tmp_path)
+    with (
+        Image.open(DOCS / "figures/puppets.gif") as old,
+        Image.open(tmp_path / "puppets.gif") as new,
+    ):
+        assert old.n_frames == new.n_frames > 10
         for number in (0, 7):
-            kept.seek(number)
+            old.seek(number)
             new.seek(number)
-            shown = (np.asarray(one.convert("RGB"), np.float32) for one in (kept, new))
-            assert abs(next(shown) - next(shown)).mean() < 2
+            first, second = (np.asarray(gif.convert("RGB"), np.float32) for gif in (old, new))
+            assert abs(first - second).mean() < 2

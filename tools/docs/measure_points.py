@@ -1,11 +1,11 @@
-"""Measure named keypoints from a few labels: the table "Your own points" of results.md.
+"""Measure the table "Keypoints from a few labels" of docs/results/accuracy.md.
 
-    python docs/measure_points.py RECORDINGS --sets mouse flies --labels 5 10 --draws 1 2 3 4 5
+    python tools/docs/measure_points.py RECORDINGS --sets mouse flies --labels 5 10 --draws 1 2 3
 
-Each set is divided into two halves of alternating stretches. A draw takes its labels, and frames
-without labels, from the first half and is scored on the second. Finished draws are kept in --out,
-so the table can be filled over several calls, or by one process per core. Prints a line of JSON
-for each draw, with errors in % of the crop.
+Each dataset is divided into two halves of alternating stretches. A draw takes its labels and its
+unlabelled frames from the first half, and is scored on the second. Finished draws are kept in
+--out, so the table can be filled over several calls, or by one process per core. Prints a line of
+JSON for each draw, with errors in % of the crop's side.
 """
 
 from __future__ import annotations
@@ -37,27 +37,29 @@ from registry.config.loader import load_config
 from registry.raw import RawClip
 from registry.training.runner import train_and_evaluate
 from zoo.benchmark.step_server import StepServer
-from zoo.fewshot import fit as fit_module
-from zoo.fewshot.annotate import format_label_table, locate_frames, write_label_table
+from zoo.fewshot.config_options import BASE_CONFIG, default_options
+from zoo.fewshot.fit import fit
+from zoo.fewshot.labels import format_label_table, locate_frames, write_label_table
+from zoo.fewshot.self_training import train_jobs
 
 HALVES = ("known", "scored")
-SIDE = 128  # of the prepared pictures
+IMAGE_SIZE = 128  # of the prepared images
 PERCENTILES = (3, 5, 10, 20, 80, 90, 95, 97)  # of grey, as thresholds; the best result counts
-STRETCH = 5  # labelled pictures of a mouse
-FLY = 192  # side of its crop, pixels
+MOUSE_STRETCH = 5  # labelled images of a mouse
+FLY_CROP_PX = 192  # side of its crop, pixels
 FLY_STRETCH = 50  # frames
-MOVES = 1.0  # pixels by which the points of a fly move per frame, on average
+MIN_FLY_SPEED = 1.0  # pixels by which the points of a fly move per frame, on average
 
-Halves = Iterator[tuple[int, RawClip]]  # each clip after the number of its half
+Halves = Iterator[tuple[int, RawClip]]  # pairs of a half's index and a clip
 
 
-def stretches(paths: list[Path], xy: Any, boxes: Any = None) -> Halves:
-    """Yield labelled pictures of one recording."""
+def split_stretches(paths: list[Path], xy: Any, boxes: Any = None) -> Halves:
+    """Yield the labelled images of one recording, as two halves of alternating stretches."""
     for half in range(2):
-        own = np.flatnonzero(np.arange(len(paths)) // STRETCH % 2 == half)
-        files = [paths[i] for i in own]
+        indices = np.flatnonzero(np.arange(len(paths)) // MOUSE_STRETCH % 2 == half)
+        files = [paths[i] for i in indices]
         clip = RawClip(HALVES[half], partial(iter_images, files), frames=[f.name for f in files])
-        yield half, replace(clip, xy=xy[own], boxes=None if boxes is None else boxes[own])
+        yield half, replace(clip, xy=xy[indices], boxes=None if boxes is None else boxes[indices])
 
 
 def mouse(recordings: Path) -> tuple[Any, Halves]:
@@ -66,15 +68,17 @@ def mouse(recordings: Path) -> tuple[Any, Halves]:
     folder = root / "labeled-data" / "m4s1"
     reader = Video(raw=str(folder), annotations=str(root / "CollectedData.csv"))
     (clip,) = reader.clips()
-    return reader.keypoint_names, stretches([folder / f for f in clip.frames], clip.xy, clip.boxes)
+    return reader.keypoint_names, split_stretches(
+        [folder / f for f in clip.frames], clip.xy, clip.boxes
+    )
 
 
 def treadmill(recordings: Path) -> tuple[Any, Halves]:
-    """Lightning Pose's mirror-mouse-example, whole pictures."""
+    """Lightning Pose's mirror-mouse-example, whole images."""
     root = recordings / "mouse_treadmill"
     labels = read_annotations(root / "CollectedData.csv")
     xy = np.where(labels.visible[..., None] > 0, labels.xy, np.nan)
-    return labels.names, stretches([root / file for file in labels.files], xy)
+    return labels.names, split_stretches([root / file for file in labels.files], xy)
 
 
 def flies(recordings: Path) -> tuple[Any, Halves]:
@@ -82,24 +86,26 @@ def flies(recordings: Path) -> tuple[Any, Halves]:
     root = recordings / "flies"
     stored = np.load(root / "tracks.npz")
     tracks = stored["tracks"]  # (T, 2, J, 2)
-    corners = np.nanmean(tracks, axis=2).round() - FLY // 2
-    boxes = np.concatenate((corners, np.full_like(corners, FLY)), axis=-1)
+    corners = np.nanmean(tracks, axis=2).round() - FLY_CROP_PX // 2
+    boxes = np.concatenate((corners, np.full_like(corners, FLY_CROP_PX)), axis=-1)
     speed = np.nanmean(np.linalg.norm(np.gradient(tracks, axis=0), axis=-1), axis=-1)
-    xy = np.where((speed > MOVES)[..., None, None], tracks, np.nan)
+    xy = np.where((speed > MIN_FLY_SPEED)[..., None, None], tracks, np.nan)
 
     def clips() -> Halves:
         for start, fly in product(range(0, len(xy), FLY_STRETCH), range(2)):
-            own = range(start, start + FLY_STRETCH)
-            if np.isfinite(xy[own, fly]).any():
-                images = partial(iter_video_frames, root / "clip.mp4", own)
-                clip = RawClip(f"{start:04d}_{fly}", images, boxes=boxes[own, fly], xy=xy[own, fly])
+            indices = range(start, start + FLY_STRETCH)
+            if np.isfinite(xy[indices, fly]).any():
+                images = partial(iter_video_frames, root / "clip.mp4", indices)
+                clip = RawClip(
+                    f"{start:04d}_{fly}", images, boxes=boxes[indices, fly], xy=xy[indices, fly]
+                )
                 yield start // FLY_STRETCH % 2, clip
 
     return tuple(map(str, stored["node_names"])), clips()
 
 
 def faces(recordings: Path) -> tuple[Any, Halves]:
-    """YouTube Faces with 68 points, from Udacity's P1_Facial_Keypoints: a picture per person."""
+    """YouTube Faces with 68 points, from Udacity's P1_Facial_Keypoints: one image per person."""
     root = recordings / "faces_ytf68"
     with (root / "landmarks.csv").open(encoding="utf-8") as file:
         persons = {row[1]: row for row in list(csv.reader(file))[1:]}
@@ -127,48 +133,51 @@ def prepare_halves(name: str, recordings: Path, out: Path) -> None:
             lossless=False,
             own_recordings=False,
             flip_pairs=FACE_FLIPS if name == "faces" else (),
-            clips=partial(iter, [clip for own, clip in clips if own == number]),
+            clips=partial(iter, [clip for index, clip in clips if index == number]),
         )
-        prepare(reader, out / half, origin={}, image_size=SIDE)
+        prepare(reader, out / half, origin={}, image_size=IMAGE_SIZE)
 
 
-def draw(folder: Path, count: int, seed: int, unet: bool, expected: bool) -> dict[str, Any]:
+def measure_draw(folder: Path, count: int, seed: int, unet: bool, expected: bool) -> dict[str, Any]:
     """Return the errors from one draw of labels."""
     known, out = folder / "known", folder / f"{count}_labels_{seed}"
     data, labels = FrameStore(known), out / "labels.csv"
     chosen = locate_frames(data, np.random.default_rng(seed).permutation(data.labelled)[:count])
-    points = {at: data.points(*at)[0] for at in chosen}
+    points = {frame: data.points(*frame)[0] for frame in chosen}
     write_label_table(labels, format_label_table(data, data.keypoint_names, points))
-    # as a user would say it: five labels cannot tell, nor ten that happen to be alike
-    told = [f"rotation={180 if folder.name in ('mouse', 'flies') else 15}", f"train.seed={seed}"]
-    options = fit_module.default_options(known, labels, told)
+    # Set as a user would: five labels, or ten similar ones, do not show if the subject is upright.
+    overrides = [
+        f"rotation={180 if folder.name in ('mouse', 'flies') else 15}",
+        f"train.seed={seed}",
+    ]
+    options = default_options(known, labels, overrides)
     options |= {"data.test.root": str(folder / "scored"), "data.test.annotations": None}
-    cfg = load_config(fit_module.CONFIG, options)
-    kept = out / "result.json"
-    found = json.loads(kept.read_text("utf-8")) if kept.is_file() else {}
-    if not found:
+    cfg = load_config(BASE_CONFIG, options)
+    result_file = out / "result.json"
+    result = json.loads(result_file.read_text("utf-8")) if result_file.is_file() else {}
+    if not result:
         start = time.process_time()
-        fit_module.train_jobs([(cfg, out / "named")])
+        train_jobs([(cfg, out / "named")])
         (row,) = json.loads((out / "named" / "metrics.json").read_text("utf-8"))
-        found = {"named": row["value"], "seconds": time.process_time() - start, **row["baselines"]}
-    if "threshold" not in found:
-        found["threshold"] = min(ridge_on_blobs(folder, chosen, each) for each in PERCENTILES)
-    if unet and "unet" not in found:
-        found["unet"] = plain_unet(options, found["seconds"], out / "unet")
-    if expected and "expected" not in found:
-        stated = fit_module.fit(known, out / "named", labels=labels, options=told)
-        found |= {"expected": stated.share, "interval": stated.interval}
-    write_label_table(kept, json.dumps(found))
-    return found
+        result = {"named": row["value"], "seconds": time.process_time() - start, **row["baselines"]}
+    if "threshold" not in result:
+        result["threshold"] = min(ridge_on_blobs(folder, chosen, p) for p in PERCENTILES)
+    if unet and "unet" not in result:
+        result["unet"] = plain_unet(options, result["seconds"], out / "unet")
+    if expected and "expected" not in result:
+        estimate = fit(known, out / "named", labels=labels, options=overrides)
+        result |= {"expected": estimate.expected_error, "interval": estimate.confidence_interval}
+    write_label_table(result_file, json.dumps(result))
+    return result
 
 
-def blob(image: Any, percentile: float) -> Any:
+def blob_features(image: Any, percentile: float) -> Any:
     """Return centre, second moments and axis (7,) of the largest dark, or bright, region."""
     grey = cv2.cvtColor(image, cv2.COLOR_RGB2GRAY)
     threshold = np.percentile(grey, percentile)
     mask = grey <= threshold if percentile < 50 else grey >= threshold
     regions = cv2.connectedComponents(mask.astype(np.uint8))[1]
-    pixels = np.argwhere(regions == 1 + np.bincount(regions.ravel())[1:].argmax()) / SIDE
+    pixels = np.argwhere(regions == 1 + np.bincount(regions.ravel())[1:].argmax()) / IMAGE_SIZE
     centre, moments = pixels.mean(axis=0), np.cov(pixels.T)
     axis = np.linalg.eigh(moments)[1][:, -1]
     axis *= np.sign((((pixels - centre) @ axis) ** 3).sum())  # towards the thin end
@@ -177,25 +186,28 @@ def blob(image: Any, percentile: float) -> Any:
 
 def ridge_on_blobs(folder: Path, chosen: Any, percentile: float) -> float:
     """Return the error of ridge on a thresholded blob; ``ridge_blob`` needs a still background."""
-    known, scored = (FrameStore(folder / half, SIDE) for half in HALVES)
-    both = (known, chosen), (scored, locate_frames(scored, scored.labelled))
-    x, other = (np.stack([blob(data.image(*at), percentile) for at in own]) for data, own in both)
-    labels, truth = (np.stack([data.points(*at)[0] for at in own]) for data, own in both)
-    scale, each = x.std(axis=0) + 1e-9, np.arange(len(x))
-    found = fit_by_visibility(
-        labels, len(other), lambda rows, y: ridge(x[rows] / scale, y, other / scale, each[rows])
+    known, scored = (FrameStore(folder / half, IMAGE_SIZE) for half in HALVES)
+    halves = (known, chosen), (scored, locate_frames(scored, scored.labelled))
+    x, x_test = (
+        np.stack([blob_features(data.image(*frame), percentile) for frame in ids])
+        for data, ids in halves
     )
-    return 50 * float(np.nanmean(np.linalg.norm(found - truth, axis=-1)))
+    labels, truth = (np.stack([data.points(*frame)[0] for frame in ids]) for data, ids in halves)
+    scale, groups = x.std(axis=0) + 1e-9, np.arange(len(x))
+    predicted = fit_by_visibility(
+        labels, len(x_test), lambda rows, y: ridge(x[rows] / scale, y, x_test / scale, groups[rows])
+    )
+    return 50 * float(np.nanmean(np.linalg.norm(predicted - truth, axis=-1)))
 
 
 def plain_unet(options: dict[str, Any], seconds: float, out: Path) -> float:
-    """Return the error of a U-Net at 64 pixels that Adam trains on turned pictures for so long."""
-    cfg = load_config(fit_module.CONFIG, {**options, "image_size": 64})
-    cfg["model"] |= {"turns": 1, "bottleneck": {"type": "bottlenecks/peak"}}
-    cfg["data"]["transforms"] = cfg["data"]["transforms"][2:]  # neither mirrored nor bent
+    """Return the error of a 64-pixel U-Net that Adam trains on rotated images for ``seconds``."""
+    cfg = load_config(BASE_CONFIG, {**options, "image_size": 64})
+    cfg["model"] |= {"tta_rotations": 1, "bottleneck": {"type": "bottlenecks/peak"}}
+    cfg["data"]["transforms"] = cfg["data"]["transforms"][2:]  # neither mirrored nor warped
     cfg["train"] |= {"muon": None, "lr": 3e-3, "batch_size": 16}
-    pace = np.median(StepServer(cfg).time("20")["processor_seconds"])
-    cfg = load_config(cfg, {"train.iterations": round(seconds / pace)})
+    step_seconds = np.median(StepServer(cfg).time("20")["processor_seconds"])
+    cfg = load_config(cfg, {"train.iterations": round(seconds / step_seconds)})
     return train_and_evaluate(cfg, out, resume="auto").rows[0]["value"]
 
 
@@ -207,13 +219,13 @@ def main() -> None:
     parser.add_argument("--labels", nargs="+", type=int, default=[10])
     parser.add_argument("--draws", nargs="+", type=int, default=[1, 2, 3, 4, 5])
     parser.add_argument("--unet", action="store_true", help="also train the plain U-Net")
-    parser.add_argument("--expected", action="store_true", help="also what `name` expects")
+    parser.add_argument("--expected", action="store_true", help="also what `fit` expects")
     parser.add_argument("--out", type=Path, default=Path("work_dirs/points"))
-    given = parser.parse_args()
-    for seed, count, name in product(given.draws, given.labels, given.sets):
-        prepare_halves(name, given.recordings, given.out / name)
-        found = draw(given.out / name, count, seed, given.unet, given.expected)
-        sys.stdout.write(json.dumps({"set": name, "labels": count, "draw": seed, **found}) + "\n")
+    args = parser.parse_args()
+    for seed, count, name in product(args.draws, args.labels, args.sets):
+        prepare_halves(name, args.recordings, args.out / name)
+        result = measure_draw(args.out / name, count, seed, args.unet, args.expected)
+        sys.stdout.write(json.dumps({"set": name, "labels": count, "draw": seed, **result}) + "\n")
         sys.stdout.flush()
 
 
