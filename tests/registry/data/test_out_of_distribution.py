@@ -1,4 +1,4 @@
-"""What images of training look like to a model, and which others are told to look unlike them."""
+"""What images of training look like to a model, and which others are messages to look unlike them."""
 
 import csv
 import json
@@ -30,7 +30,7 @@ from tests.support.runs import write_config
 from tests.support.zoo_packages import loadable_package, read_config
 from tests.support.zoo_packages import write_config as replace_config
 from zoo.errors import IntegrityError
-from zoo.inference.predict import predict
+from zoo.inference.predict import predict_to_files
 
 NAMES = ["keypointgan-puppets", "factorized-puppets", "fomm-puppets", "forecast-puppets"]
 XY = torch.tensor([[[-0.5, 0.0], [0.5, 0.0]]])  # both 0.5 from their mean
@@ -130,19 +130,19 @@ def run(tmp_path_factory):
 
 def test_a_run_keeps_what_its_images_look_like(run):
     cfg, work = run
-    told = json.loads((work / "usual.json").read_text())
-    assert told["images"] == 24
+    messages = json.loads((work / "usual.json").read_text())
+    assert messages["images"] == 24
     data = Puppets(image_size=32, clips=3, frames_per_clip=8)
     means = [data.image(i).mean() / 255 for i in range(24)]
     expected = np.quantile(means, [0, 0.01, 0.5, 0.99, 1])
-    assert told["quantiles"]["brightness"] == pytest.approx(expected, abs=1e-4)
+    assert messages["quantiles"]["brightness"] == pytest.approx(expected, abs=1e-4)
     names = {"brightness", "contrast", "detail", "landmark_spread", "score", "reconstruction_error"}
-    assert set(told["quantiles"]) == names
-    for five in told["quantiles"].values():
+    assert set(messages["quantiles"]) == names
+    for five in messages["quantiles"].values():
         assert five == sorted(five)
     model = zoo.load(work)
-    assert model.usual == load_ood_detector(work / "usual.json")
-    assert zoo.load(work / "last.pth").usual == model.usual
+    assert model.ood_detector == load_ood_detector(work / "usual.json")
+    assert zoo.load(work / "last.pth").ood_detector == model.ood_detector
     model.train()
     assert fit_ood_detector(model, cfg, images=4).images == 4
     assert model.training  # as it was
@@ -154,7 +154,7 @@ def test_a_package_keeps_it_and_older_ones_load(run, tmp_path):
     names = {"name": "tiny", "license": "apache-2.0"}
     saved = zoo.save(model, tmp_path / "tiny", cfg=cfg, **names)
     again = zoo.load(saved)
-    assert again.usual == model.usual
+    assert again.usual == model.ood_detector
     resaved = zoo.save(again, tmp_path / "again", **names)
     assert read_config(resaved)["usual"] == json.loads((work / "usual.json").read_text())
     assert "unlike the training images: 98 % of 24 of these have brightness" in (
@@ -162,8 +162,8 @@ def test_a_package_keeps_it_and_older_ones_load(run, tmp_path):
     )
     older = loadable_package(tmp_path / "older")
     assert "usual" not in read_config(older)
-    assert zoo.load(older).usual is None
-    assert zoo.build(saved).usual is None  # untrained
+    assert zoo.load(older).ood_detector is None
+    assert zoo.build(saved).ood_detector is None  # untrained
 
 
 @pytest.mark.parametrize(
@@ -187,7 +187,7 @@ def test_hostile_numbers_are_refused(usual, tmp_path):
     folder = loadable_package(tmp_path / "tiny")
     config = read_config(folder)
     replace_config(folder, {**config, "usual": FINE})
-    assert zoo.load(folder).usual == OodDetector(**FINE)
+    assert zoo.load(folder).ood_detector == OodDetector(**FINE)
     replace_config(folder, {**config, "usual": usual})
     with pytest.raises(IntegrityError, match=r"usual|is too large"):
         zoo.load(folder)
@@ -208,21 +208,21 @@ def natural(seed, height=96, width=128):
 @pytest.mark.parametrize("name", NAMES)
 def test_bundled_models_tell_photographs_from_puppets(name):
     model = zoo.load(name)
-    assert model.usual.images == 256
+    assert model.ood_detector.images == 256
     puppets = Puppets(split="test", seed=51, clips=64, frames_per_clip=8)
     known = model.preprocess([puppets.image(8 * i) for i in range(64)])
     with warnings.catch_warnings():
         warnings.simplefilter("error")
         found = model.predict(known)  # not a word
         model.predict(torch.rand(4, 3, 64, 64))  # tensors are not checked
-    assert sum(map(bool, model.usual.remarks(model, known.images))) <= 2
+    assert sum(map(bool, model.ood_detector.remarks(model, known.images))) <= 2
     photos = [natural(seed) for seed in range(16)]
     with pytest.warns(UserWarning, match="16 of 16 images look unlike") as caught:
         model.predict(photos)
     assert len(caught) == 1
     with pytest.warns(UserWarning, match="this image looks unlike.* Do not trust its landmarks"):
         model.predict(photos[0])
-    model.usual = None
+    model.ood_detector = None
     with warnings.catch_warnings():
         warnings.simplefilter("error")
         model.predict(photos)
@@ -236,11 +236,11 @@ def test_predict_warns_once_per_file_and_writes_scores(tmp_path):
     cv2.imwrite(str(tmp_path / "photo.png"), natural(1)[..., ::-1])
     inputs = [tmp_path / name for name in ("known.avi", "strange.avi", "photo.png")]
     with pytest.warns(UserWarning, match="look") as caught:
-        known, strange, photo = predict(
+        known, strange, photo = predict_to_files(
             "keypointgan-puppets", inputs, tmp_path / "out", formats=["coco"]
         )
-    told = [str(one.message) for one in caught]
-    assert [text.split(": ")[0] for text in told] == [str(path) for path in inputs[1:]]
+    messages = [str(one.message) for one in caught]
+    assert [text.split(": ")[0] for text in messages] == [str(path) for path in inputs[1:]]
     assert [(one.checked, one.unusual) for one in (strange, photo)] == [(16, 16), (1, 1)]
     assert (known.checked, known.frames) == (16, 40)
     assert known.unusual <= 2

@@ -159,7 +159,7 @@ def test_the_annotation_as_input(here, monkeypatch):
 
     def cheat(self, outputs, batch):
         self.fit_found.append(batch.keypoints.double().numpy())
-        self.fit_truth.append(batch.keypoints.double().numpy())
+        self.fit_targets.append(batch.keypoints.double().numpy())
         self.fit_names += batch.name
 
     def cheat_again(self, outputs, batch):
