@@ -1,4 +1,4 @@
-"""What images of training look like to a model, and which others are messages to look unlike them."""
+"""Statistics of the training images, and the warning for images that are unlike them."""
 
 import csv
 import json
