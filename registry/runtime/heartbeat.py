@@ -128,7 +128,7 @@ class Heartbeat(threading.Thread):
             stop_workers()
             os._exit(1)
 
-    def lost(self, error: BaseException) -> str:
+    def diagnose(self, error: BaseException) -> str:
         """Return which process failed if ``error`` is a connection error, else an empty string."""
         from_torch = isinstance(error, RuntimeError) and not isinstance(error, RunError)
         if not from_torch or not CONNECTION_ERROR.search(str(error)):

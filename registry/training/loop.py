@@ -93,7 +93,7 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
 
     def _explain_error(self, error: BaseException) -> BaseException:
         """Notify the other processes of an error, and return the exception to raise for it."""
-        failure = self.heartbeat.lost(error) if self.heartbeat is not None else ""
+        failure = self.heartbeat.diagnose(error) if self.heartbeat is not None else ""
         cause = RunError(f"{failure}.") if failure else as_run_error(error)
         if self.heartbeat is not None:
             self.heartbeat.end(None if isinstance(error, Interrupted) else error)

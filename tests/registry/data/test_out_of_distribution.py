@@ -130,15 +130,15 @@ def run(tmp_path_factory):
 
 def test_a_run_keeps_what_its_images_look_like(run):
     cfg, work = run
-    messages = json.loads((work / "usual.json").read_text())
-    assert messages["images"] == 24
+    stored = json.loads((work / "usual.json").read_text())
+    assert stored["images"] == 24
     data = Puppets(image_size=32, clips=3, frames_per_clip=8)
     means = [data.image(i).mean() / 255 for i in range(24)]
     expected = np.quantile(means, [0, 0.01, 0.5, 0.99, 1])
-    assert messages["quantiles"]["brightness"] == pytest.approx(expected, abs=1e-4)
+    assert stored["quantiles"]["brightness"] == pytest.approx(expected, abs=1e-4)
     names = {"brightness", "contrast", "detail", "landmark_spread", "score", "reconstruction_error"}
-    assert set(messages["quantiles"]) == names
-    for five in messages["quantiles"].values():
+    assert set(stored["quantiles"]) == names
+    for five in stored["quantiles"].values():
         assert five == sorted(five)
     model = zoo.load(work)
     assert model.ood_detector == load_ood_detector(work / "usual.json")
