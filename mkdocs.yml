@@ -31,6 +31,8 @@ plugins:
           options:
             show_root_heading: true
             show_source: false
+            show_overloads: false
+            extensions: [tools/docs/griffe_extension.py]
             separate_signature: true
             show_signature_annotations: true
             members_order: source
