@@ -36,6 +36,8 @@ API_MODULES = (
     "components.ops.soft_argmax",
 )
 API_OBJECTS = (
+    "zoo.inference.tracks.Tracks",
+    "zoo.fewshot.fit.FitResult",
     "zoo.models.preprocess.Preprocess",
     "zoo.models.preprocess.PreprocessedImages",
     "zoo.catalog.references.Access",
@@ -70,6 +72,13 @@ def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     return "\n".join(f"| {' | '.join(line)} |" for line in cells)
 
 
+def entries(section: str) -> Iterator[tuple[str, str]]:
+    """Yield the name and description of each entry of a docstring's section."""
+    for entry in re.split(r"\n(?= {4}\w)", section):
+        name, _, meaning = entry.strip().partition(": ")
+        yield name, meaning
+
+
 def summary(obj: object) -> str:
     """Return the first line of an object's docstring."""
     return markdown((inspect.getdoc(obj) or "").partition("\n")[0])
@@ -98,7 +107,11 @@ def api_page() -> Iterator[str]:
     for name, obj in vars(contract).items():
         if inspect.isclass(obj) and obj.__module__ == contract.__name__ and name[0] != "_":
             yield f"### {name}"
-            yield from paragraphs(inspect.getdoc(obj) or "")
+            text, _, attributes = (inspect.getdoc(obj) or "").partition("Attributes:\n")
+            yield from paragraphs(text)
+            if attributes:
+                rows = [(f"`{key}`", markdown(meaning)) for key, meaning in entries(attributes)]
+                yield table(("field", "shape and meaning"), rows)
 
 
 def command_page() -> Iterator[str]:
@@ -167,8 +180,7 @@ def option_page() -> Iterator[str]:
         defaults = {field.name: _default(field) for field in dataclasses.fields(section)}
         attributes = (inspect.getdoc(section) or "").partition("Attributes:\n")[2]
         rows = []
-        for entry in re.split(r"\n(?= {4}\w)", attributes):
-            keys, _, meaning = entry.strip().partition(": ")
+        for keys, meaning in entries(attributes):
             names = keys.split(", ")
             rows.append(
                 (

@@ -20,6 +20,7 @@ class MarkdownDocstrings(griffe.Extension):
         """Rewrite the docstring of one object."""
         if obj.docstring is not None:
             text = ROLE.sub("", obj.docstring.value).replace("::\n", ":\n")
+            text = text.replace("\nExample:\n", "\nExamples:\n")  # griffe's section of doctests
             text = SHAPES.sub(_preformatted, text)
             obj.docstring.value = CITATION.sub(r"\n**\1:** ", text)
 
