@@ -20,16 +20,16 @@ from registry.data.loader import evenly_spaced
 Array = NDArray[Any]
 Prediction = tuple[Array | None, str]
 
-NAMES = ("predict_mean", "nearest_frame", "ridge_pixels", "ridge_blob", "tracking")
+BASELINE_NAMES = ("predict_mean", "nearest_frame", "ridge_pixels", "ridge_blob", "tracking")
 THUMBNAIL_SIZE = 32  # pixels; side of the images compared pixel by pixel
-MOVED = 15  # difference from the background, in grey levels of 255, that counts as foreground
+FOREGROUND_THRESHOLD = 15  # difference from the background, in grey levels of 255, that counts as foreground
 STATIC_THRESHOLD = 8  # with a static camera, 80 % of the pixels differ less from the background
 MIN_BACKGROUND_FRAMES = 5
-NOT_STILL = f"no still camera (or fewer than {MIN_BACKGROUND_FRAMES} frames)"
+NO_STATIC_CAMERA = f"no still camera (or fewer than {MIN_BACKGROUND_FRAMES} frames)"
 MAX_BACKGROUND_FRAMES = 200  # the background of a clip is the median of these
 
 
-class Competitors:
+class KeypointBaselines:
     """Predict keypoints of other frames from the annotated frames of ``data.fit`` alone.
 
     - ``predict_mean``: the mean position of each keypoint.
@@ -73,7 +73,7 @@ class Competitors:
             else np.full((1, 1, 2), np.nan)
         )
         if not np.isfinite(keypoints).any():
-            return dict.fromkeys(NAMES, (None, "no annotated frames to learn from (data.fit)"))
+            return dict.fromkeys(BASELINE_NAMES, (None, "no annotated frames to learn from (data.fit)"))
         groups = cross_validation_groups(fit_frames.names)
         fit_pixels, test_pixels = fit_frames.pixels(), test_frames.pixels()
         distances = _squared_distances(test_pixels, fit_pixels)
@@ -128,10 +128,10 @@ class Competitors:
         reason = "nothing moves"
         if moving_camera_clips & test_clips:
             reason = (
-                f"{NOT_STILL} in {len(moving_camera_clips & test_clips)} of {len(test_clips)} clips"
+                f"{NO_STATIC_CAMERA} in {len(moving_camera_clips & test_clips)} of {len(test_clips)} clips"
             )
         elif not fit_valid.any():
-            reason = f"{NOT_STILL} in data.fit"
+            reason = f"{NO_STATIC_CAMERA} in data.fit"
         return _fill_with_mean(points, mean, reason)
 
 
@@ -216,7 +216,7 @@ def foreground_blobs(frames: Array) -> Array | None:
     features = np.full((len(frames), 9), np.nan)
     for row, difference in enumerate(differences):
         count, regions, stats, _ = cv2.connectedComponentsWithStats(
-            (difference > MOVED).astype(np.uint8)
+            (difference > FOREGROUND_THRESHOLD).astype(np.uint8)
         )
         if count == 1:
             continue

@@ -24,11 +24,11 @@ from registry._compat.import_paths import keep_old_names
 from registry._compat.signatures import accepts_old_names
 
 T = TypeVar("T")
-DATA = "the dataset (data.train, data.test)"
-WARPED = "transforms/second_view"
-PRIOR = "a pipeline given data.prior"
-FORECAST = "pipelines/forecast"
-LATENT = "a stochastic predictor, such as predictors/learned_prior"
+FROM_DATASET = "the dataset (data.train, data.test)"
+FROM_SECOND_VIEW = "transforms/second_view"
+FROM_PRIOR = "a pipeline given data.prior"
+FROM_FORECAST = "pipelines/forecast"
+FROM_STOCHASTIC_PREDICTOR = "a stochastic predictor, such as predictors/learned_prior"
 
 
 class MissingFieldError(AttributeError):
@@ -54,7 +54,7 @@ def extras(about: str) -> Any:
     return field(default_factory=dict, metadata={"about": about})
 
 
-def brief(obj: Any) -> str:
+def summarize_fields(obj: Any) -> str:
     """Return one line per field: shape, dtype, range and device of tensors, never their values.
 
     Fields that are None are left out.
@@ -107,7 +107,7 @@ def _format_array(value: Any) -> str:
 
 def _document_fields(cls: type[T]) -> type[T]:
     """Append the fields to the class's docstring, and give it a compact ``repr``."""
-    cls.__repr__ = brief  # type: ignore[method-assign]
+    cls.__repr__ = summarize_fields  # type: ignore[method-assign]
     lines = []
     for spec in fields(cls):  # type: ignore[arg-type]
         shape, description = spec.metadata.get("shape"), spec.metadata.get("about", "")
@@ -152,7 +152,7 @@ def need(obj: Any, name: str, produced_by: str = "") -> Any:
         value = (value or {}).get(key)
     if value is None:
         prefix = "" if obj is None else f"{type(obj).__name__}."
-        source = produced_by or producer(type(obj), field_name) or "a part of the pipeline"
+        source = produced_by or get_producer(type(obj), field_name) or "a part of the pipeline"
         raise MissingFieldError(
             f"{prefix}{name} is missing; it is produced by {source}. "
             "Add that component to the config, or remove what needs it."
@@ -160,7 +160,7 @@ def need(obj: Any, name: str, produced_by: str = "") -> Any:
     return value
 
 
-def producer(cls: Any, name: str) -> str:
+def get_producer(cls: Any, name: str) -> str:
     """Return which component produces a field of a contract class; '' if unknown."""
     producers = {spec.name: spec.metadata.get("by", "") for spec in fields(cls)}
     return str(producers.get(name, ""))
@@ -171,24 +171,24 @@ def producer(cls: Any, name: str) -> str:
 class Batch:
     """One batch of data."""
 
-    source: Tensor | None = tensor("B 3 H W", "image that provides the appearance.", DATA)
-    driving: Tensor | None = tensor("B 3 H W", "image that provides the pose.", DATA)
+    source: Tensor | None = tensor("B 3 H W", "image that provides the appearance.", FROM_DATASET)
+    driving: Tensor | None = tensor("B 3 H W", "image that provides the pose.", FROM_DATASET)
     target: Tensor | None = tensor(
-        "B 3 H W", "image to reconstruct; same as ``driving`` unless that was perturbed.", DATA
+        "B 3 H W", "image to reconstruct; same as ``driving`` unless that was perturbed.", FROM_DATASET
     )
     warped: Tensor | None = tensor(
-        "B 3 H W", "another view of ``driving``: the image under a known warp.", WARPED
+        "B 3 H W", "another view of ``driving``: the image under a known warp.", FROM_SECOND_VIEW
     )
     warp: Any = field(
         default=None,
         metadata={
             "about": "that warp: maps points (B, P, 2) of ``warped`` to their positions in "
             "``driving``; see ``components.ops.tps.Spline`` for its other methods.",
-            "by": WARPED,
+            "by": FROM_SECOND_VIEW,
         },
     )
     weight: Tensor | None = tensor(
-        "B 1 H W", "weight of each pixel of ``target`` in the reconstruction; None: all 1.", DATA
+        "B 1 H W", "weight of each pixel of ``target`` in the reconstruction; None: all 1.", FROM_DATASET
     )
     scene: Tensor | None = tensor(
         "B 3 H W",
@@ -205,7 +205,7 @@ class Batch:
         "B T K S",
         "landmarks of a clip, S values each: 5 for mean and Cholesky factor (l11, l21, l22) of "
         "the covariance; or 6 for mean and affine map (or covariance) row by row.",
-        FORECAST,
+        FROM_FORECAST,
     )
     poses: Tensor | None = tensor(
         "B K 2", "unpaired sample of the pose prior.", "the pose prior (data.prior)"
@@ -228,10 +228,10 @@ class Batch:
         "datasets/flow_pairs (data.train)",
     )
     size: Tensor | None = tensor(
-        "B 2", "width and height of the crop that ``driving`` shows, in original pixels.", DATA
+        "B 2", "width and height of the crop that ``driving`` shows, in original pixels.", FROM_DATASET
     )
     name: tuple[str, ...] | None = field(
-        default=None, metadata={"about": "B names ``<clip>/<frame>``.", "by": DATA}
+        default=None, metadata={"about": "B names ``<clip>/<frame>``.", "by": FROM_DATASET}
     )
     extra: Mapping[str, Tensor] = extras("anything else that a dataset or a transform passes on.")
 
@@ -396,7 +396,7 @@ class Judgement:
     scores: tuple[Tensor, ...]
     features: tuple[Tensor, ...] = ()
 
-    __repr__ = brief
+    __repr__ = summarize_fields
 
 
 def as_encoding(output: Encoding | Appearance | Tensor) -> Encoding:
@@ -431,7 +431,7 @@ class CriticScores:
     generator_features: tuple[Tensor, ...] = ()
     real_features: tuple[Tensor, ...] = ()
 
-    __repr__ = brief
+    __repr__ = summarize_fields
 
 
 @_document_fields
@@ -450,7 +450,7 @@ class Outputs:
         },
     )
     warped_landmarks: Landmarks | None = field(
-        default=None, metadata={"about": "of ``warped``.", "by": WARPED}
+        default=None, metadata={"about": "of ``warped``.", "by": FROM_SECOND_VIEW}
     )
     earlier_landmarks: tuple[Landmarks, ...] | None = field(
         default=None,
@@ -527,9 +527,9 @@ class Outputs:
     )
     prior_landmarks: Landmarks | None = field(
         default=None,
-        metadata={"about": "extracted by the bottleneck from ``prior_drawn``.", "by": PRIOR},
+        metadata={"about": "extracted by the bottleneck from ``prior_drawn``.", "by": FROM_PRIOR},
     )
-    prior_drawn: Tensor | None = tensor("B C h w", "the rasterized prior poses.", PRIOR)
+    prior_drawn: Tensor | None = tensor("B C h w", "the rasterized prior poses.", FROM_PRIOR)
     redrawn: Tensor | None = tensor(
         "B C h w",
         "rasterized from landmarks whose gradients reach only the bottleneck's weights.",
@@ -561,13 +561,13 @@ class Outputs:
             "by": "a reconstruction pipeline with a scene critic",
         },
     )
-    states: Tensor | None = tensor("B T K S", "predicted landmarks, as ``Batch.states``.", FORECAST)
+    states: Tensor | None = tensor("B T K S", "predicted landmarks, as ``Batch.states``.", FROM_FORECAST)
     true_states: Tensor | None = tensor(
-        "B T K S", "the same, detected in the true frames.", FORECAST
+        "B T K S", "the same, detected in the true frames.", FROM_FORECAST
     )
-    frames: Tensor | None = tensor("B T 3 H W", "predicted frames.", FORECAST)
+    frames: Tensor | None = tensor("B T 3 H W", "predicted frames.", FROM_FORECAST)
     divergence: Tensor | None = tensor(
-        "B T", "KL divergence between posterior and prior of a predictor's latent.", LATENT
+        "B T", "KL divergence between posterior and prior of a predictor's latent.", FROM_STOCHASTIC_PREDICTOR
     )
     extra: Mapping[str, Tensor] = extras("anything else that a pipeline passes to losses.")
 
@@ -575,16 +575,16 @@ class Outputs:
         _check_shapes(self)
 
 
-def each(one: Any, function: Callable[[Tensor], Tensor]) -> Any:
+def map_tensors(one: Any, function: Callable[[Tensor], Tensor]) -> Any:
     """Apply a function to each tensor of a container: list, tuple, mapping or dataclass."""
     if isinstance(one, Tensor):
         return function(one)
     if isinstance(one, (list, tuple)):
-        return type(one)(each(item, function) for item in one)
+        return type(one)(map_tensors(item, function) for item in one)
     if isinstance(one, Mapping):
-        return {name: each(item, function) for name, item in one.items()}
+        return {name: map_tensors(item, function) for name, item in one.items()}
     if is_dataclass(one) and not isinstance(one, type):
-        values = {f.name: each(getattr(one, f.name), function) for f in fields(one)}
+        values = {f.name: map_tensors(getattr(one, f.name), function) for f in fields(one)}
         return type(one)(**values)
     return one
 

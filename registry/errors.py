@@ -18,7 +18,7 @@ class RunError(RuntimeError):
     """A run with a valid config failed: memory ran out, or a process died or hangs."""
 
 
-OUT_OF_MEMORY = (
+OUT_OF_MEMORY_MESSAGES = (
     "out of memory",  # CUDA
     "can't allocate memory",  # torch on the CPU
     "not enough memory",  # the same on other systems
@@ -42,7 +42,7 @@ def as_run_error(error: BaseException) -> RunError | None:
             f"a loader process ended unexpectedly, as when memory runs out ({match[0].strip()}) "
             "Lower data.workers or batch_size, or set data.workers=0."
         )
-    if isinstance(error, MemoryError) or any(message in text for message in OUT_OF_MEMORY):
+    if isinstance(error, MemoryError) or any(message in text for message in OUT_OF_MEMORY_MESSAGES):
         last_line = next((line for line in reversed(text.strip().splitlines()) if line.strip()), "")
         if isinstance(error, (MemoryError, RuntimeError, OSError)) or "cv2" in repr(type(error)):
             reason = f" ({last_line.strip()[:200]})" if last_line else ""

@@ -25,7 +25,7 @@ from pathlib import Path
 from registry._compat.import_paths import keep_old_names
 from registry.errors import ConfigError, format_error
 
-GROUP = "keypoint_zoo.components"
+ENTRY_POINT_GROUP = "keypoint_zoo.components"
 
 
 @cache
@@ -33,7 +33,7 @@ def _components() -> dict[str, list[EntryPoint]]:
     """Return the entry points of all installed plugins by component name."""
     by_name: dict[str, list[EntryPoint]] = {}
     try:
-        entries = list(entry_points(group=GROUP))
+        entries = list(entry_points(group=ENTRY_POINT_GROUP))
     except Exception as error:  # broken metadata of a distribution; our own names still work
         warnings.warn(f"plugins cannot be listed: {format_error(error)}", stacklevel=2)
         return by_name

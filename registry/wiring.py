@@ -7,11 +7,11 @@ from dataclasses import fields
 from typing import Any
 
 from registry._compat.import_paths import keep_old_names
-from registry.contract import Batch, Landmarks, Layers, Motion, Outputs, producer
+from registry.contract import Batch, Landmarks, Layers, Motion, Outputs, get_producer
 from registry.errors import ConfigError
 
 # fields that a pipeline fills only if the batch has poses of the prior
-NEEDS_PRIOR = {"prior_drawn", "prior_landmarks", "redrawn", "prior_cycle", "pose_critic"}
+PRIOR_FIELDS = {"prior_drawn", "prior_landmarks", "redrawn", "prior_cycle", "pose_critic"}
 
 
 def check_losses(pipeline: Any, losses: Mapping[str, Any], batch: Set[str]) -> None:
@@ -25,7 +25,7 @@ def check_losses(pipeline: Any, losses: Mapping[str, Any], batch: Set[str]) -> N
     Raises:
         ConfigError: a field is not filled; the message names the loss, field and producer.
     """
-    filled = pipeline.fills if "poses" in batch else pipeline.fills - NEEDS_PRIOR
+    filled = pipeline.fills if "poses" in batch else pipeline.fills - PRIOR_FIELDS
     _check_reads("losses", losses, filled | _undeclared_fields(pipeline, filled), batch)
 
 
@@ -92,7 +92,7 @@ def _check_reads(
                     continue
                 label, source = (
                     f"Batch.{subfield}",
-                    producer(Batch, subfield) or "a dataset or a transform",
+                    get_producer(Batch, subfield) or "a dataset or a transform",
                 )
             else:
                 if not filled.isdisjoint(field.split("|")):
@@ -110,7 +110,7 @@ def _find_producer(owner: str, subfield: str) -> str:
     cls = {"landmarks": Landmarks, "layers": Layers, "motion": Motion}.get(owner)
     if subfield == "features":
         return "a critic that exposes its features, such as critics/feature_patch"
-    source = producer(cls, subfield) if cls is not None and subfield else producer(Outputs, owner)
+    source = get_producer(cls, subfield) if cls is not None and subfield else get_producer(Outputs, owner)
     return source or "another pipeline"
 
 

@@ -58,7 +58,7 @@ if TYPE_CHECKING:
     from zoo.models.load import load as load
     from zoo.models.model import Model as Model
     from zoo.models.pull import pull as pull
-    from zoo.models.save import save as save
+    from zoo.models.publishing.save import save as save
     from zoo.models.verify import verify as verify
 
 # public name -> the module that defines it, imported on first use
@@ -75,7 +75,7 @@ _LAZY_IMPORTS = {
     "predict": "zoo.inference.predict",
     "pull": "zoo.models.pull",
     "push": "zoo.hub.upload",
-    "save": "zoo.models.save",
+    "save": "zoo.models.publishing.save",
     "verify": "zoo.models.verify",
 }
 __all__ = ["Entry", "list", "names", "register_index", *_LAZY_IMPORTS]

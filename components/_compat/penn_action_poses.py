@@ -17,7 +17,7 @@ from components.data.formats.annotations import (
     make_annotations,
 )
 from components.data.formats.penn_300w import PENN_ACTION
-from components.data.media.video import natural_sort_key
+from components.data.media.files import natural_sort_key
 from registry.roles import DATASETS
 
 _Poses: Any = DATASETS.get("datasets/poses")

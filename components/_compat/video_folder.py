@@ -13,9 +13,10 @@ from typing import Any, Literal
 import numpy as np
 from numpy.typing import NDArray
 
+from components.data.media.files import is_image, is_video, natural_sort_key
+from components.data.media.images import image_size as size_of
 from components.data.media.resize import fit_image
-from components.data.media.video import VideoReader, is_image, is_video, natural_sort_key
-from components.data.media.video import image_size as size_of
+from components.data.media.video import VideoReader
 from components.data.sources.find_clips import Clip
 from registry.roles import DATASETS
 

@@ -7,7 +7,7 @@ import math
 import torch
 from torch import Tensor, nn
 
-from components.ops.confidence import LEAST
+from components.ops.confidence import MIN_SCORE
 from components.ops.gaussians import spatial_softmax
 from components.ops.grid import around
 from components.ops.pixel_coordinates import from_pixel
@@ -39,11 +39,11 @@ class Peak(nn.Module):
 
     def forward(self, maps: Tensor) -> Landmarks:
         prob = spatial_softmax(maps, 1.0)
-        xy, mass = mean_near(prob, prob.flatten(2).argmax(dim=-1), self.radius)
-        return Landmarks(xy=xy, score=mass.detach().clamp(LEAST, 1.0), prob=prob)
+        xy, mass = mean_around_peak(prob, prob.flatten(2).argmax(dim=-1), self.radius)
+        return Landmarks(xy=xy, score=mass.detach().clamp(MIN_SCORE, 1.0), prob=prob)
 
 
-def mean_near(prob: Tensor, peak: Tensor, radius: float) -> tuple[Tensor, Tensor]:
+def mean_around_peak(prob: Tensor, peak: Tensor, radius: float) -> tuple[Tensor, Tensor]:
     """Return the mean position and the probability mass within ``radius`` of each map's peak.
 
     Shapes:

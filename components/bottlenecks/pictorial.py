@@ -5,8 +5,8 @@ from __future__ import annotations
 import torch
 from torch import Tensor, nn
 
-from components.bottlenecks.peak import mean_near
-from components.ops.confidence import LEAST
+from components.bottlenecks.peak import mean_around_peak
+from components.ops.confidence import MIN_SCORE
 from components.ops.gaussians import spatial_softmax
 from components.ops.grid import axis
 from registry.contract import Landmarks
@@ -76,9 +76,9 @@ class Pictorial(nn.Module):
     def forward(self, maps: Tensor) -> Landmarks:
         maps = maps.contiguous()  # read twice
         prob = spatial_softmax(maps, 1.0)
-        xy, mass = mean_near(prob, prob.flatten(2).argmax(dim=-1), self.radius)
+        xy, mass = mean_around_peak(prob, prob.flatten(2).argmax(dim=-1), self.radius)
         if not self.max_penalty:
-            return Landmarks(xy=xy, score=mass.detach().clamp(LEAST, 1.0), prob=prob)
+            return Landmarks(xy=xy, score=mass.detach().clamp(MIN_SCORE, 1.0), prob=prob)
         more_confident = mass[:, None, :] > mass[..., None]  # (B, landmark, partner)
         penalties = []
         for i, size in enumerate((maps.shape[-1], maps.shape[-2])):
@@ -88,5 +88,5 @@ class Pictorial(nn.Module):
             penalty = (axis(size, like=prob) - expected).square() * precision[..., None] / 2
             penalties.append(penalty.clamp_max(self.max_penalty))
         adjusted = maps.detach() - (penalties[0][..., None, :] + penalties[1][..., None])
-        xy, mass = mean_near(prob, adjusted.flatten(2).argmax(dim=-1), self.radius)
-        return Landmarks(xy=xy, score=mass.detach().clamp(LEAST, 1.0), prob=prob)
+        xy, mass = mean_around_peak(prob, adjusted.flatten(2).argmax(dim=-1), self.radius)
+        return Landmarks(xy=xy, score=mass.detach().clamp(MIN_SCORE, 1.0), prob=prob)

@@ -9,7 +9,7 @@ from torch.nn import functional as F
 from torch.nn.utils import parametrize
 
 from components.layers.conv import Conv2d
-from components.layers.spectral_norm import Spectral
+from components.layers.spectral_norm import SpectralNorm
 from registry.contract import Judgement
 from registry.roles import CRITICS
 
@@ -60,7 +60,7 @@ class _Conv(nn.Module):
         super().__init__()
         conv = Conv2d(3 * inputs, outputs, 3 if stride == 1 else 4)  # only to initialise weights
         self.weight, self.bias, self.stride = conv.weight, conv.bias, (1, stride, stride)
-        parametrize.register_parametrization(self, "weight", Spectral(self.weight))
+        parametrize.register_parametrization(self, "weight", SpectralNorm(self.weight))
 
     def forward(self, x: Tensor) -> Tensor:
         kernels = self.weight.contiguous().unflatten(1, (-1, 3))  # (C, inputs, 3, k, k)

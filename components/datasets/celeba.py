@@ -8,9 +8,9 @@ from typing import Any, Literal
 import numpy as np
 from numpy.typing import NDArray
 
+from components.data.media.images import image_size as size_of
+from components.data.media.images import read_image
 from components.data.media.resize import fit_affine, fit_image, fit_size, to_normalized
-from components.data.media.video import image_size as size_of
-from components.data.media.video import read_image
 from registry.roles import DATASETS
 
 Array = NDArray[Any]

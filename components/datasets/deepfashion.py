@@ -10,8 +10,9 @@ from typing import Any, Literal
 import numpy as np
 from numpy.typing import NDArray
 
+from components.data.media.files import is_image
+from components.data.media.images import read_image
 from components.data.media.resize import fit_image, fit_size
-from components.data.media.video import is_image, read_image
 from registry.roles import DATASETS
 
 VIEW_PATTERN = re.compile(r"_\d_?([a-z]+)$")  # 01_4_full, or ...01_4full in flattened names

@@ -49,7 +49,7 @@ class Motion(NamedTuple):
     discs: list[np.ndarray]  # P outlines (n, 3): u along the bone, v across, radius, at scale 1
 
 
-class Looks(NamedTuple):
+class ClipAppearance(NamedTuple):
     """The appearance of a clip, constant over its frames."""
 
     canvas: np.ndarray  # the background with a margin, uint8
@@ -149,7 +149,7 @@ class Puppets:
             [[True, *(name in names for names in bone_joints)] for name in joint_index]
         )
         self._motions: OrderedDict[int, Motion] = OrderedDict()
-        self._appearances: OrderedDict[int, Looks] = OrderedDict()
+        self._appearances: OrderedDict[int, ClipAppearance] = OrderedDict()
         self._backgrounds: OrderedDict[int, tuple[Background, np.ndarray]] = OrderedDict()
 
     def __len__(self) -> int:
@@ -299,7 +299,7 @@ class Puppets:
     def _motion(self, clip: int) -> Motion:
         return lru_get(self._motions, clip, self._make_motion, CACHED_CLIPS)
 
-    def _look(self, clip: int) -> Looks:
+    def _look(self, clip: int) -> ClipAppearance:
         return lru_get(self._appearances, clip, self._make_appearance, CACHED_CLIPS)
 
     def _estimate_background(self, clip: int) -> tuple[Background, np.ndarray]:
@@ -366,7 +366,7 @@ class Puppets:
         drawn_joints = [joint_index[bone.joint] for bone in self._drawn]
         return Motion(points * shrink + shift, angles[:, drawn_joints], scale * shrink, discs)
 
-    def _make_appearance(self, clip: int) -> Looks:
+    def _make_appearance(self, clip: int) -> ClipAppearance:
         rng, motion, skeleton = self._rng(clip, 1), self._motion(clip), self._skeleton
         swing = np.full(2, 0.3)
         drift = _random_trajectories(rng, self.frames_per_clip, -swing / 2, swing / 2, swing)
@@ -408,7 +408,7 @@ class Puppets:
             is_far = {side: bool(rng.random() < 0.25) for side in is_far}
         depth = [bone.depth[is_far.get(bone.joint.split("_")[0], False)] for bone in self._drawn]
         order = np.argsort(depth, kind="stable").tolist()
-        return Looks(canvas, drift, [t.astype(np.uint8) for t in textures], np.array(frames), order)
+        return ClipAppearance(canvas, drift, [t.astype(np.uint8) for t in textures], np.array(frames), order)
 
 
 def _random_trajectories(

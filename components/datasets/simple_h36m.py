@@ -9,8 +9,8 @@ from typing import Any, Literal
 import numpy as np
 from numpy.typing import NDArray
 
+from components.data.media.images import read_image
 from components.data.media.resize import fit_image, fit_size
-from components.data.media.video import read_image
 from registry.roles import DATASETS
 
 Array = NDArray[Any]

@@ -49,7 +49,7 @@ class Anchored(nn.Module):
     ) -> None:
         super().__init__()
         self.encoder, self.strength = encoder, strength
-        self.register_buffer("anchors", anchors(num_landmarks, radius), persistent=False)
+        self.register_buffer("anchors", spiral_anchors(num_landmarks, radius), persistent=False)
         self.warmup = Warmup(steps)
         self.fills, self.in_channels = encoder.fills, encoder.in_channels
         self.out_channels = encoder.out_channels
@@ -66,7 +66,7 @@ class Anchored(nn.Module):
         return replace(encoding, maps=torch.cat((logits - strength * sq_distance, others), dim=1))
 
 
-def anchors(count: int, radius: float) -> Tensor:
+def spiral_anchors(count: int, radius: float) -> Tensor:
     """Return points (count, 2) spread evenly over a disc around the centre of the image."""
     index = torch.arange(count) + 0.5
     angle = index * math.pi * (3 - math.sqrt(5))

@@ -33,7 +33,7 @@ class AutoLink(nn.Module):
         super().__init__()
         self.out_channels = num_landmarks
         widths = (3, width, 2 * width, 4 * width, 8 * width)
-        self.downs = nn.Sequential(*(Halve(a, b) for a, b in pairwise(widths)))
+        self.downs = nn.Sequential(*(ResidualDownBlock(a, b) for a, b in pairwise(widths)))
         self.ups = nn.Sequential(
             _upsample_block(8 * width, 4 * width), _upsample_block(4 * width, 2 * width)
         )
@@ -43,7 +43,7 @@ class AutoLink(nn.Module):
         return Encoding(maps=self.head(self.ups(self.downs(2 * image - 1))))
 
 
-class Halve(nn.Module):
+class ResidualDownBlock(nn.Module):
     """A residual block whose two branches both halve the map.
 
     Shapes:

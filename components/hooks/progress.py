@@ -98,7 +98,7 @@ class Progress(Hook):  # type: ignore[misc]
             self.last_print_time = now
             means = {name: round(v.item() / self.count, 6) for name, v in self.sums.items()}
             seconds = (now - self.last_record_time) / self.count
-            main_error = leading(means)
+            main_error = format_main_error(means)
             remaining = (
                 (now - self.start_time)
                 / (iteration - self.start_iter)
@@ -106,7 +106,7 @@ class Progress(Hook):  # type: ignore[misc]
             )
             text = (
                 f"[{iteration}/{runner.max_iters}] {main_error}  {seconds:.3f} s/it  "
-                f"{timedelta(seconds=round(remaining))} left  {others(means)}"
+                f"{timedelta(seconds=round(remaining))} left  {format_losses(means)}"
             )
             if self.bar:
                 self.bar.note = main_error
@@ -146,8 +146,8 @@ class Progress(Hook):  # type: ignore[misc]
         for record in self.records:
             for name, value in record.items():
                 if name not in ("iteration", "seconds_per_iteration", "loss"):
-                    lines.setdefault(spoken(name), []).append((record["iteration"], value))
-        first = spoken("pixel_error")
+                    lines.setdefault(display_name(name), []).append((record["iteration"], value))
+        first = display_name("pixel_error")
         lines = {name: lines[name] for name in sorted(lines, key=lambda name: name != first)}
         title = f"{self.folder.name}: errors and losses in training, logarithmic scale"
         write_png(
@@ -179,11 +179,11 @@ class Progress(Hook):  # type: ignore[misc]
             file.write(f"{time.strftime('%H:%M:%S')} {text}\n")
 
 
-def spoken(name: str) -> str:
+def display_name(name: str) -> str:
     """Return the readable name of a number in ``scalars.jsonl``.
 
     Example:
-        >>> [spoken(name) for name in ("pixel_error", "undivided_perceptual", "val_direct")]
+        >>> [display_name(name) for name in ("pixel_error", "undivided_perceptual", "val_direct")]
         ['pixel error', 'perceptual, undivided', 'direct (validation)']
     """
     if name.startswith(UNDIVIDED_PREFIX):
@@ -193,13 +193,13 @@ def spoken(name: str) -> str:
     return name.removeprefix("loss_").replace("_", " ")
 
 
-def leading(means: dict[str, float]) -> str:
+def format_main_error(means: dict[str, float]) -> str:
     """Return the error that shows progress: the pixel error, else the sum of the losses."""
     name = "pixel_error" if "pixel_error" in means else "loss"
-    return f"{spoken(name)} {means[name]:.4g}"
+    return f"{display_name(name)} {means[name]:.4g}"
 
 
-def others(means: dict[str, float]) -> str:
+def format_losses(means: dict[str, float]) -> str:
     """Return the losses; those divided by their running mean come with the undivided error."""
     parts = []
     for name, value in means.items():

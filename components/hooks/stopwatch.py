@@ -12,7 +12,7 @@ from registry.roles import HOOKS
 WARMUP_ITERS = 3  # not measured: memory is allocated, kernels are chosen
 
 
-class Measured(Exception):
+class TimingFinished(Exception):
     """Raised to end the run once its speed has been measured.
 
     Attributes:
@@ -26,7 +26,7 @@ class Measured(Exception):
 
 @HOOKS.register_module("hooks/stopwatch")
 class Stopwatch(Hook):  # type: ignore[misc]
-    """Stop a run after some seconds by raising :class:`Measured`.
+    """Stop a run after some seconds by raising :class:`TimingFinished`.
 
     The first iterations are slower and do not count. Of the data loading times, the shortest
     counts, since the first visit to a clip takes longer than the others.
@@ -56,4 +56,4 @@ class Stopwatch(Hook):  # type: ignore[misc]
         self.step_times.append(self.step_end - self.step_start)
         data_times, step_times = self.data_times[WARMUP_ITERS:], self.step_times[WARMUP_ITERS:]
         if len(step_times) > 1 and sum(data_times) + sum(step_times) >= self.seconds:
-            raise Measured(min(data_times) + sum(step_times) / len(step_times))
+            raise TimingFinished(min(data_times) + sum(step_times) / len(step_times))

@@ -10,7 +10,7 @@ from typing import Any
 import torch
 from mmengine.hooks import Hook
 
-from components.data.media.video import write_gif
+from components.data.media.video_writer import write_gif
 from components.visualization.images import write_png
 from components.visualization.panels import draw_training_images
 from components.visualization.predictions import draw_dataset_frames, draw_test_errors
@@ -35,7 +35,7 @@ class Summary(Hook):  # type: ignore[misc]
     def before_train(self, runner: Any) -> None:
         """Print data, size of the model, machine, plan, files, and what is left out."""
         if runner.rank == 0:
-            for line in banner(runner.job, runner.iter):
+            for line in describe_setup(runner.job, runner.iter):
                 runner.job.progress.say(line)
             if (image := draw_training_images(runner.job)) is not None:
                 write_png(runner.job.work_dir / "training.png", image)
@@ -47,22 +47,22 @@ class Summary(Hook):  # type: ignore[misc]
             job: a finished job, with ``rows``.
         """
         images = self._write_images(job)
-        lines = [f"{job.work_dir}: {job.settings.iterations} iterations done, {memory()} at most"]
+        lines = [f"{job.work_dir}: {job.settings.iterations} iterations done, {describe_peak_memory()} at most"]
         if job.rows:
             lines += ["", format_results(job.rows), ""]
-        lines += left_out(job)
-        lines += list(reached(job.progress.records))
+        lines += describe_skipped_scores(job)
+        lines += list(describe_pixel_error(job.progress.records))
         files = {
             "training.png": "the first images that training saw, changed by the transforms",
             "curve.png": "the errors and losses above, over the iterations",
             **images,
-            **panel_of(job),
+            **find_last_panel(job),
             "metrics.json": "the scores",
         }
         for name, description in files.items():
             if (job.work_dir / name).is_file():
                 lines.append(f"  {job.work_dir / name}: {description}")
-        return "\n".join([*lines, *next_steps(job)])
+        return "\n".join([*lines, *suggest_commands(job)])
 
     def _write_images(self, job: Any) -> dict[str, str]:
         """Write frames with landmarks as a GIF: held-out ones, if there are any."""
@@ -83,7 +83,7 @@ class Summary(Hook):  # type: ignore[misc]
         return files
 
 
-def banner(job: Any, start: int) -> Iterator[str]:
+def describe_setup(job: Any, start: int) -> Iterator[str]:
     """Yield the lines printed at the start of a run."""
     pipeline, settings, work_dir = job.module.pipeline, job.settings, job.work_dir
     num_parameters = sum(p.numel() for p in pipeline.parameters() if p.requires_grad)
@@ -91,15 +91,15 @@ def banner(job: Any, start: int) -> Iterator[str]:
     device_name = torch.cuda.get_device_name(device) if device.type == "cuda" else str(device)
     yield (
         f"{work_dir}: {num_parameters / 1e6:.2f} M trained parameters on {device_name}, "
-        f"{torch.get_num_threads()} thread(s), torch {torch.__version__}, {memory()} so far"
+        f"{torch.get_num_threads()} thread(s), torch {torch.__version__}, {describe_peak_memory()} so far"
     )
     for name in ("train", "prior", "fit", "val", "test"):
         if (dataset := job.datasets(name)) is not None:
             node = getattr(job.data, name)
-            description = f"{len(dataset)} poses" if name == "prior" else contents(node, dataset)
+            description = f"{len(dataset)} poses" if name == "prior" else describe_dataset(node, dataset)
             yield f"data.{name}: {description}"
     yield f"iterations {start} to {settings.iterations}, {settings.batch_size} items each"
-    yield rates(settings)
+    yield describe_lr_schedule(settings)
     if job.lr_change_note:
         yield job.lr_change_note
     files = [f"log in {work_dir}/log.txt", f"curve in {work_dir}/curve.png"]
@@ -112,10 +112,10 @@ def banner(job: Any, start: int) -> Iterator[str]:
             f"{', '.join(divided)}: divided by its own running mean, so it need not fall; the "
             "pixel error (mean |render - target|, colours in [0, 1]) and the undivided error should"
         )
-    yield from left_out(job)
+    yield from describe_skipped_scores(job)
 
 
-def left_out(job: Any) -> list[str]:
+def describe_skipped_scores(job: Any) -> list[str]:
     """Return one line for each score that is skipped, with the reason."""
     notes = job.left_out or (
         [] if job.scored else ["no scores: the config has no evaluate section"]
@@ -123,7 +123,7 @@ def left_out(job: Any) -> list[str]:
     return [f"left out: {note}" for note in notes]
 
 
-def contents(node: Any, dataset: Any) -> str:
+def describe_dataset(node: Any, dataset: Any) -> str:
     """Return the size of a dataset, and how its images are fitted to those of the model."""
     while hasattr(dataset, "frame_dataset"):
         dataset, node = dataset.frame_dataset, node.get("frame_dataset", {})
@@ -143,7 +143,7 @@ def contents(node: Any, dataset: Any) -> str:
     return f"{text}, {width} x {height} to {side} x {side}, {resizing}"
 
 
-def rates(settings: Any) -> str:
+def describe_lr_schedule(settings: Any) -> str:
     """Return the schedule of the learning rate in words."""
     points = settings.lr_factors
     if not points:
@@ -156,7 +156,7 @@ def rates(settings: Any) -> str:
     return text
 
 
-def memory() -> str:
+def describe_peak_memory() -> str:
     """Describe the peak memory of the selected CUDA device, otherwise of this process."""
     device = select_device()
     if device.type == "cuda":
@@ -170,7 +170,7 @@ def memory() -> str:
     return f"{peak_bytes / 2**20:.0f} MB of memory"
 
 
-def reached(records: list[dict[str, Any]]) -> Iterator[str]:
+def describe_pixel_error(records: list[dict[str, Any]]) -> Iterator[str]:
     """Yield the pixel error of the first and the last record."""
     errors = [record["pixel_error"] for record in records if "pixel_error" in record]
     if errors:
@@ -180,13 +180,13 @@ def reached(records: list[dict[str, Any]]) -> Iterator[str]:
         )
 
 
-def panel_of(job: Any) -> dict[str, str]:
+def find_last_panel(job: Any) -> dict[str, str]:
     """Return the last panel and what it shows."""
     panels = sorted((job.work_dir / "panels").glob("*.png"))
     return {f"panels/{panels[-1].name}": "the model's intermediate results"} if panels else {}
 
 
-def next_steps(job: Any) -> list[str]:
+def suggest_commands(job: Any) -> list[str]:
     """Return likely next commands, ready to be pasted."""
     pipeline, work_dir = job.module.pipeline, shell.quote(str(job.work_dir))
     lines = ["next:"]

@@ -17,10 +17,10 @@ from torch.nn import functional as F
 from components.ops.backend.tracing import is_traced
 from components.ops.backend.winograd import winograd
 
-WORK = 2**23  # batch pixels x inputs x outputs; below, overhead dominates
+MIN_WORK = 2**23  # batch pixels x inputs x outputs; below, overhead dominates
 MAX_IM2COL_PIXELS = 64  # per batch; up to here, torch mostly spends its time repacking kernels
 MIN_WINOGRAD_PIXELS = 512  # per batch; from here on, transforming the kernels pays off
-WIDE = 40  # harmonic mean of inputs and outputs; from here on, Winograd pays off
+MIN_CHANNELS = 40  # harmonic mean of inputs and outputs; from here on, Winograd pays off
 MIN_TRAINED_CHANNELS = 32  # the same for trainable kernels, where torch is slowest
 
 _enabled = torch.backends.cpu.get_cpu_capability() == "AVX2"
@@ -63,7 +63,7 @@ def conv3x3(x: Tensor, weight: Tensor, bias: Tensor | None = None) -> Tensor:
     Shapes:
         x (B, C, H, W), weight (D, C, 3, 3), bias (D,) -> (B, D, H, W)
     """
-    if _can_use_shortcut(x, weight, WORK):
+    if _can_use_shortcut(x, weight, MIN_WORK):
         outputs, inputs = weight.shape[:2]
         pixels = x.numel() // inputs
         if pixels <= MAX_IM2COL_PIXELS:
@@ -71,7 +71,7 @@ def conv3x3(x: Tensor, weight: Tensor, bias: Tensor | None = None) -> Tensor:
             kernels = weight.movedim(1, -1).flatten(1)
             return F.linear(patches.flatten(3), kernels, bias).movedim(-1, 1)
         trainable = weight.requires_grad and torch.is_grad_enabled()
-        min_channels = min(WIDE, MIN_TRAINED_CHANNELS) if trainable else WIDE
+        min_channels = min(MIN_CHANNELS, MIN_TRAINED_CHANNELS) if trainable else MIN_CHANNELS
         wide_enough = 2 * inputs * outputs >= min_channels * (inputs + outputs)
         if pixels >= MIN_WINOGRAD_PIXELS and wide_enough:
             return winograd(x, weight, bias)
@@ -87,7 +87,7 @@ def upsampled_conv3x3(x: Tensor, weight: Tensor, bias: Tensor | None = None) -> 
     Shapes:
         x (B, C, H, W), weight (D, C, 3, 3), bias (D,) -> (B, D, 2 H, 2 W)
     """
-    if not _can_use_shortcut(x, weight, WORK // 8):
+    if not _can_use_shortcut(x, weight, MIN_WORK // 8):
         return conv3x3(F.interpolate(x, scale_factor=2, mode="nearest"), weight, bias)
     if x[:, 0].numel() >= MIN_WINOGRAD_PIXELS:
         transposed = F.conv_transpose2d(x, weight.flip(2, 3).transpose(0, 1), stride=2)

@@ -8,7 +8,7 @@ from torch.nn import functional as F
 from torch.nn.utils import parametrize
 
 
-class Spectral(nn.Module):
+class SpectralNorm(nn.Module):
     """A weight divided by its largest singular value, estimated by power iteration.
 
     In training, each call makes one step, updating v first; in evaluation the stored vectors are
@@ -43,5 +43,5 @@ class Spectral(nn.Module):
 
 def spectral_norm(layer: nn.Conv2d) -> nn.Conv2d:
     """Return ``layer`` with its weight normalised; ``init_xavier`` still reaches the raw weight."""
-    parametrize.register_parametrization(layer, "weight", Spectral(layer.weight))
+    parametrize.register_parametrization(layer, "weight", SpectralNorm(layer.weight))
     return layer

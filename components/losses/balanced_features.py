@@ -65,10 +65,10 @@ class BalancedFeatures(nn.Module):
         render = need(outputs, "render", "a pipeline with a decoder")
         target = need(batch, "target", "the training dataset (data.train)")
         errors = self.vgg.errors(render, target, batch.weight)
-        return balanced(errors, self.usual).sum()
+        return balance_error(errors, self.usual).sum()
 
 
-def balanced(error: Tensor, scale: Tensor | float) -> Tensor:
+def balance_error(error: Tensor, scale: Tensor | float) -> Tensor:
     """Return error / (0.99 scale + 0.01 error).
 
     Source: bkind sec 3

@@ -40,14 +40,14 @@ class Equivariance(nn.Module):
         provider = "a bottleneck that reads maps"
         mean, cov = moments(need(outputs.landmarks, "prob", provider))
         prob = need(view, "prob", provider)
-        mapped_mean, mapped_cov = carried_moments(prob, warp.grid(*prob.shape[-2:]))
+        mapped_mean, mapped_cov = mapped_moments(prob, warp.grid(*prob.shape[-2:]))
         # 1e-6 keeps the gradient of sqrt finite where both covariances are equal
         frobenius = ((cov - mapped_cov).square().sum(dim=(-2, -1)) + 1e-6).sqrt()
         mean_error = (mean - mapped_mean).square().mean()
         return self.weight * mean_error + self.covariance_weight * frobenius.mean()
 
 
-def carried_moments(prob: Tensor, grid: Tensor) -> tuple[Tensor, Tensor]:
+def mapped_moments(prob: Tensor, grid: Tensor) -> tuple[Tensor, Tensor]:
     """Return mean and covariance of a warped view's maps, in the image that ``grid`` points into.
 
     Shapes:
@@ -56,7 +56,7 @@ def carried_moments(prob: Tensor, grid: Tensor) -> tuple[Tensor, Tensor]:
     """
     prob = at_least_float32(prob)
     positions = at_least_float32(grid).movedim(-1, 1)
-    density = prob * areas(positions)
+    density = prob * pixel_areas(positions)
     density = density / density.sum(dim=(-2, -1), keepdim=True)
     x, y = positions.split(1, dim=1)  # (B, 1, h, w)
     mean_x, mean_y = ((density * p).sum(dim=(-2, -1), keepdim=True) for p in (x, y))
@@ -66,7 +66,7 @@ def carried_moments(prob: Tensor, grid: Tensor) -> tuple[Tensor, Tensor]:
     return torch.cat((mean_x, mean_y), dim=-1)[..., 0, :], cov
 
 
-def areas(positions: Tensor) -> Tensor:
+def pixel_areas(positions: Tensor) -> Tensor:
     """Return the area that each pixel covers in the image it comes from, up to a common factor.
 
     The Jacobian uses Sobel filters; border pixels take their neighbours' value.

@@ -5,7 +5,7 @@ from __future__ import annotations
 import torch
 from torch import Tensor, nn
 
-from components.ops.affine import ROUND, inverse, product, sqrt_spd
+from components.ops.affine import COVARIANCE_EPS, inverse, product, sqrt_spd
 from components.ops.grid import at_least_float32
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
@@ -40,6 +40,6 @@ class EquivarianceRegions(nn.Module):
         eye = torch.eye(2, dtype=cov.dtype, device=cov.device)
         jacobian = warp.slope(at_least_float32(view.xy))
         mapped_cov = product(product(jacobian, view_cov), jacobian.mT)
-        whitening = inverse(sqrt_spd(cov + ROUND * eye))
-        relative = product(product(whitening, mapped_cov + ROUND * eye), whitening)
+        whitening = inverse(sqrt_spd(cov + COVARIANCE_EPS * eye))
+        relative = product(product(whitening, mapped_cov + COVARIANCE_EPS * eye), whitening)
         return self.weight * (relative - eye).abs().mean()

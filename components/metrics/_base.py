@@ -10,7 +10,7 @@ import torch
 from numpy.typing import NDArray
 from torch import Tensor
 
-from components.baselines import Competitors
+from components.baselines import KeypointBaselines
 from components.ops.stats.aggregate import aggregate_frames, aggregate_steps
 from registry.contract import Batch, Landmarks, Outputs, need
 
@@ -158,7 +158,7 @@ class KeypointScore:
     """
 
     reads: tuple[str, ...] = ("landmarks",)
-    competitors = Competitors
+    competitors = KeypointBaselines
 
     def __init__(
         self,

@@ -8,7 +8,7 @@ from typing import Any
 import cv2
 import numpy as np
 
-from components.baselines import MOVED, background_difference, to_grayscale
+from components.baselines import FOREGROUND_THRESHOLD, background_difference, to_grayscale
 from components.metrics._base import Array, get_landmarks, item_names, to_numpy
 from components.ops.stats.aggregate import clip_name, summarize
 from registry.contract import Batch, Landmarks, Outputs, need
@@ -94,7 +94,7 @@ def _is_on_background(difference: Array, points: Array) -> Array:
 
     Shapes: difference (H, W) uint8, points (K, 2) -> (K,)
     """
-    moving = (difference > MOVED).astype(np.uint8)
+    moving = (difference > FOREGROUND_THRESHOLD).astype(np.uint8)
     if not 0 < moving.mean() < MAX_FOREGROUND_FRACTION:
         return np.zeros(len(points), bool)
     height, width = moving.shape

@@ -6,7 +6,7 @@ from typing import Any
 
 import numpy as np
 
-from components.baselines import MOVED
+from components.baselines import FOREGROUND_THRESHOLD
 from components.metrics._base import Array, item_names, to_numpy
 from components.ops.backend.precision import to_float64
 from components.ops.stats.aggregate import summarize
@@ -40,7 +40,7 @@ class MovingRegion:
         """Add a batch: render; source, target, name."""
         render = to_float64(need(outputs, "render", "a pipeline with a decoder")).clamp(0, 1)
         source, target = (to_float64(need(batch, k, "a dataset of pairs")) for k in PAIR_FIELDS)
-        moving = (source - target).abs().amax(dim=1) > MOVED / 255
+        moving = (source - target).abs().amax(dim=1) > FOREGROUND_THRESHOLD / 255
         errors = [
             ((image - target).abs().mean(dim=1) * moving).sum(dim=(1, 2))
             for image in (render, source)

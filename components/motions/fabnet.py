@@ -6,7 +6,7 @@ import torch
 from torch import Tensor, nn
 
 from components.layers.networks.vector_autoencoder import FromVector
-from components.motions.x2face import moved
+from components.motions.x2face import shifts_to_grid
 from registry.contract import Landmarks, Motion
 from registry.roles import MOTIONS
 
@@ -32,4 +32,4 @@ class FabNet(nn.Module):
 
     def forward(self, source: Tensor, landmarks: Landmarks, source_landmarks: Landmarks) -> Motion:
         embedding = torch.cat((source_landmarks.xy, landmarks.xy), dim=1).flatten(1)
-        return Motion(grid=moved(self.net(embedding.to(source)[..., None, None])))
+        return Motion(grid=shifts_to_grid(self.net(embedding.to(source)[..., None, None])))

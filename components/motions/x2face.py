@@ -45,9 +45,9 @@ class X2Face(nn.Module):
         self.drive = FromVector(size=2 * num_landmarks, outputs=2, **size_args)
 
     def forward(self, source: Tensor, landmarks: Landmarks, source_landmarks: Landmarks) -> Motion:
-        canonical_grid = moved(self.embed(*self.read(2 * source - 1)))
+        canonical_grid = shifts_to_grid(self.embed(*self.read(2 * source - 1)))
         embedding = landmarks.xy.to(source).flatten(1)[..., None, None]
-        driving_grid = moved(self.drive(embedding))
+        driving_grid = shifts_to_grid(self.drive(embedding))
         grid = warp(canonical_grid.movedim(-1, 1), driving_grid, padding="border")
         return Motion(grid=grid.movedim(1, -1))
 
@@ -55,7 +55,7 @@ class X2Face(nn.Module):
         return make.image(), Landmarks(xy=make.points().xy), Landmarks(xy=make.points().xy.detach())
 
 
-def moved(shifts: Tensor) -> Tensor:
+def shifts_to_grid(shifts: Tensor) -> Tensor:
     """Return a sampling grid whose displacements are at most half an image.
 
     Shapes:

@@ -8,7 +8,7 @@ from torch import Tensor
 from components.ops.grid import at_least_float32
 from registry._compat.import_paths import keep_old_names
 
-ROUND = 1e-3  # added in every direction: one pixel squared, in a 64-pixel image
+COVARIANCE_EPS = 1e-3  # added in every direction: one pixel squared, in a 64-pixel image
 ISOTROPY_EPS = 0.01  # Gaussians that are less elongated than this yield almost no rotation
 
 
@@ -80,7 +80,7 @@ def region_transform(cov: Tensor, other: Tensor) -> Tensor:
         multiplies one by the other's inverse. Such a frame has a 180-degree discontinuity, and its
         gradient is infinite for a circular region; here only the relative rotation is computed
     """
-    eye = ROUND * torch.eye(2, dtype=torch.float32, device=cov.device)
+    eye = COVARIANCE_EPS * torch.eye(2, dtype=torch.float32, device=cov.device)
     cov, other = at_least_float32(cov) + eye, at_least_float32(other) + eye
     # elongation as a vector whose angle is twice that of the major axis
     (x, y), (u, v) = _elongation(cov), _elongation(other)

@@ -11,9 +11,9 @@ from torch import Tensor
 
 from components.ops.grid import at_least_float32, axis
 
-LEAST = 1e-4
+MIN_SCORE = 1e-4
 UNIFORM_VARIANCE = 2 / 3  # variance, both axes together, of a uniform map
-WINDOW = 0.07  # standard deviation of the window around a landmark; the image is 2 wide
+WINDOW_STD = 0.07  # standard deviation of the window around a landmark; the image is 2 wide
 
 
 def concentration(variance: Tensor) -> Tensor:
@@ -28,7 +28,7 @@ def concentration(variance: Tensor) -> Tensor:
         1 for a single pixel, 0.0001 for a uniform map and for one in two far corners; no gradient
     """
     spread = (at_least_float32(variance.detach()).clamp_min(0) / UNIFORM_VARIANCE).sqrt()
-    return (1 - spread).clamp_min(LEAST)
+    return (1 - spread).clamp_min(MIN_SCORE)
 
 
 def agreement(xy: Tensor, pose_image: Tensor, drawn: Tensor) -> Tensor:
@@ -46,7 +46,7 @@ def agreement(xy: Tensor, pose_image: Tensor, drawn: Tensor) -> Tensor:
     difference = (pose_image.detach() - drawn.detach()).abs().clamp_max(1).to(xy)[:, 0, None]
     height, width = difference.shape[-2:]
     x, y = axis(width, "half_pixel", xy), axis(height, "half_pixel", xy)
-    weights_x = torch.softmax(-((x - xy[..., :1]) ** 2) / (2 * WINDOW**2), dim=-1)  # (B, K, W)
-    weights_y = torch.softmax(-((y - xy[..., 1:]) ** 2) / (2 * WINDOW**2), dim=-1)
+    weights_x = torch.softmax(-((x - xy[..., :1]) ** 2) / (2 * WINDOW_STD**2), dim=-1)  # (B, K, W)
+    weights_y = torch.softmax(-((y - xy[..., 1:]) ** 2) / (2 * WINDOW_STD**2), dim=-1)
     rows = (difference * weights_x[:, :, None]).sum(dim=-1)  # (B, K, H)
-    return (1 - (rows * weights_y).sum(dim=-1)).clamp_min(LEAST)
+    return (1 - (rows * weights_y).sum(dim=-1)).clamp_min(MIN_SCORE)

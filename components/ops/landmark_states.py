@@ -16,13 +16,13 @@ from torch import Tensor
 from components.ops.gaussians import positive_definite
 from components.ops.grid import at_least_float32
 
-Kind = Literal["cholesky", "covariance", "affine", "points"]
-NUMBERS: dict[Kind, int] = {"cholesky": 5, "covariance": 6, "affine": 6, "points": 2}
+StateType = Literal["cholesky", "covariance", "affine", "points"]
+STATE_DIMS: dict[StateType, int] = {"cholesky": 5, "covariance": 6, "affine": 6, "points": 2}
 MIN_EIGENVALUE = 1e-6  # of a covariance, as in ops/gaussians.positive_definite
 MIN_DETERMINANT = 1e-2  # of a predicted affine map
 
 
-def to_states(xy: Tensor, matrix: Tensor | None, kind: Kind = "cholesky") -> Tensor:
+def to_states(xy: Tensor, matrix: Tensor | None, kind: StateType = "cholesky") -> Tensor:
     """Return points and their covariances (or affine maps) as states.
 
     Shapes:
@@ -41,7 +41,7 @@ def to_states(xy: Tensor, matrix: Tensor | None, kind: Kind = "cholesky") -> Ten
     return torch.cat((xy, torch.stack((l11, l21, l22), dim=-1)), dim=-1)
 
 
-def from_states(states: Tensor, kind: Kind = "cholesky") -> tuple[Tensor, Tensor | None]:
+def from_states(states: Tensor, kind: StateType = "cholesky") -> tuple[Tensor, Tensor | None]:
     """Return points and matrices; covariances are positive definite, whatever was predicted.
 
     For a Cholesky factor L the covariance is L L^T + MIN_EIGENVALUE I. An affine map that is nearly

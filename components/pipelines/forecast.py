@@ -17,7 +17,7 @@ from registry.protocols import Pipeline, Predictor
 from registry.roles import PIPELINES
 
 if TYPE_CHECKING:
-    from registry.protocols import Player
+    from registry.protocols import BatchPredictor
 
 # state type -> (required field of Landmarks, its name in errors, bottlenecks that provide it)
 STATE_MATRICES = {
@@ -165,7 +165,7 @@ class Forecast(nn.Module):
         """
         return self._rollout(batch, self.predictor)
 
-    def baselines(self, untrained: Forecast) -> dict[str, Player]:
+    def baselines(self, untrained: Forecast) -> dict[str, BatchPredictor]:
         """Return the baselines that a forecast is compared with.
 
         Args:

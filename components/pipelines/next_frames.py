@@ -14,7 +14,7 @@ from registry.protocols import Critic, FramePredictor
 from registry.roles import PIPELINES
 
 if TYPE_CHECKING:
-    from registry.protocols import Player
+    from registry.protocols import BatchPredictor
 
 
 @PIPELINES.register_module("pipelines/next_frames")
@@ -114,7 +114,7 @@ class NextFrames(nn.Module):
             extra["samples"] = torch.stack(futures, dim=1).clamp(0, 1)
         return Outputs(frames=self.forecast(context_frames, steps), extra=extra)
 
-    def baselines(self, untrained: NextFrames) -> dict[str, Player]:
+    def baselines(self, untrained: NextFrames) -> dict[str, BatchPredictor]:
         """Return the baselines that a forecast is compared with."""
         return {"copy_last": self.copy_last, "untrained": untrained.infer}
 

@@ -6,7 +6,7 @@ import torch
 from torch import Tensor, nn
 
 from components.ops.grid import at_least_float32
-from components.ops.landmark_states import NUMBERS, Kind
+from components.ops.landmark_states import STATE_DIMS, StateType
 from registry.roles import PREDICTORS
 
 
@@ -33,11 +33,11 @@ class Gru(nn.Module):
     """
 
     def __init__(
-        self, *, num_landmarks: int, width: int = 1024, state: Kind = "cholesky", delay: int = 0
+        self, *, num_landmarks: int, width: int = 1024, state: StateType = "cholesky", delay: int = 0
     ) -> None:
         super().__init__()
         self.state, self.delay = state, delay
-        state_dim = NUMBERS[state]
+        state_dim = STATE_DIMS[state]
         self.gru = nn.GRU(state_dim * num_landmarks, width, batch_first=True)
         self.linear = nn.Linear(width, state_dim * num_landmarks)
 

@@ -8,7 +8,7 @@ import torch
 from torch import Tensor, nn
 
 from components.ops.grid import at_least_float32
-from components.ops.landmark_states import NUMBERS, Kind
+from components.ops.landmark_states import STATE_DIMS, StateType
 from components.ops.latent_noise import kl_divergence
 from registry.roles import PREDICTORS
 
@@ -46,11 +46,11 @@ class LearnedPrior(nn.Module):
         latent: int = 10,
         width: int = 256,
         depth: int = 2,
-        state: Kind = "cholesky",
+        state: StateType = "cholesky",
     ) -> None:
         super().__init__()
         self.state, self.latent = state, latent
-        state_dim = NUMBERS[state] * num_landmarks
+        state_dim = STATE_DIMS[state] * num_landmarks
         self.lstm = nn.LSTM(2 * state_dim + latent, width, depth, batch_first=True)
         self.linear = nn.Linear(width, state_dim)
         self.prior, self.posterior = (nn.LSTM(state_dim, width, batch_first=True) for _ in range(2))

@@ -6,7 +6,7 @@ import torch
 from torch import Tensor, nn
 
 from components.ops.grid import at_least_float32
-from components.ops.landmark_states import NUMBERS, Kind
+from components.ops.landmark_states import STATE_DIMS, StateType
 from registry.roles import PREDICTORS
 
 
@@ -28,10 +28,10 @@ class Lstm(nn.Module):
     """
 
     def __init__(
-        self, *, num_landmarks: int, width: int = 256, depth: int = 3, state: Kind = "cholesky"
+        self, *, num_landmarks: int, width: int = 256, depth: int = 3, state: StateType = "cholesky"
     ) -> None:
         super().__init__()
-        self.state, state_dim = state, NUMBERS[state] * num_landmarks
+        self.state, state_dim = state, STATE_DIMS[state] * num_landmarks
         self.lstm = nn.LSTM(2 * state_dim, width, depth, batch_first=True)
         self.linear = nn.Linear(width, state_dim)
 

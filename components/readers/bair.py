@@ -11,7 +11,7 @@ from typing import Any, Literal
 import numpy as np
 
 from components.data.binary.tfrecord import iter_records, read_bytes_features
-from components.data.media.video import natural_sort_key
+from components.data.media.files import natural_sort_key
 from components.data.sources.train_test_videos import LAYOUT, SplitVideos, iter_clip_frames
 from registry.raw import About, RawClip
 from registry.roles import READERS

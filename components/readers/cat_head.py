@@ -10,8 +10,8 @@ import numpy as np
 
 from components.data.formats.text import read_text
 from components.data.media.boxes import squares_around
+from components.data.media.files import natural_sort_key
 from components.data.media.frame_iterators import iter_images
-from components.data.media.video import natural_sort_key
 from registry.raw import About, RawClip
 from registry.roles import READERS
 

@@ -14,8 +14,8 @@ from components.data.formats.deeplabcut import (
     read_deeplabcut,
 )
 from components.data.formats.instances import locate_files, select_keypoints
-from components.data.media.resize import ROOM
-from components.data.media.video import VIDEO_SUFFIXES, is_video, natural_sort_key
+from components.data.media.files import VIDEO_SUFFIXES, is_video, natural_sort_key
+from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.readers.video import Video
 from registry.errors import ConfigError
 from registry.raw import About, RawClip
@@ -57,7 +57,7 @@ class DeepLabCut:
         *,
         raw: str,
         autocrop: bool = True,
-        crop_scale: float = ROOM,
+        crop_scale: float = DEFAULT_CROP_SCALE,
         videos: str | None = None,
     ) -> None:
         project, config_file = Path(raw), Path(raw, "config.yaml")

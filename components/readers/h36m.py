@@ -13,8 +13,8 @@ from numpy.typing import NDArray
 
 from components.data.binary.mat_cdf import import_optional, read_cdf, read_mat
 from components.data.media.boxes import squares_around, to_squares
+from components.data.media.files import is_image, natural_sort_key
 from components.data.media.frame_iterators import iter_images, iter_video_frames
-from components.data.media.video import is_image, natural_sort_key
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -27,7 +27,7 @@ ACTION_ALIASES = {
     "walkdog": "walkingdog",
 }  # other spellings in parts of the release
 STANDARD_JOINTS = (0, 1, 2, 3, 6, 7, 8, 12, 13, 14, 15, 17, 18, 19, 25, 26, 27)  # of the 32 joints
-NAMES = (
+JOINT_NAMES = (
     *("pelvis", "right_hip", "right_knee", "right_ankle", "left_hip", "left_knee", "left_ankle"),
     *("spine", "neck", "nose", "head", "left_shoulder", "left_elbow", "left_wrist"),
     *("right_shoulder", "right_elbow", "right_wrist"),
@@ -67,7 +67,7 @@ class H36M:
         "'MyPoseFeatures/D2_Positions/Directions 1.54138969.cdf' and "
         "'MySegmentsMat/ground_truth_bb/Directions 1.54138969.mat'",
     )
-    keypoint_names = NAMES
+    keypoint_names = JOINT_NAMES
     edges = (
         *((0, 1), (1, 2), (2, 3), (0, 4), (4, 5), (5, 6), (0, 7), (7, 8), (8, 9), (9, 10)),
         *((8, 11), (11, 12), (12, 13), (8, 14), (14, 15), (15, 16)),

@@ -10,8 +10,8 @@ import numpy as np
 
 from components.data.formats.penn_300w import FACE_EDGES, FACE_FLIPS, FACE_NAMES, read_pts_file
 from components.data.media.boxes import squares_around
+from components.data.media.files import IMAGE_SUFFIXES, natural_sort_key
 from components.data.media.frame_iterators import iter_images
-from components.data.media.video import IMAGE_SUFFIXES, natural_sort_key
 from registry.raw import About, RawClip
 from registry.roles import READERS
 

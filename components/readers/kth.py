@@ -8,8 +8,8 @@ from functools import partial
 from pathlib import Path
 from typing import Literal
 
+from components.data.media.files import natural_sort_key
 from components.data.media.frame_iterators import iter_video_frames
-from components.data.media.video import natural_sort_key
 from registry.raw import About, RawClip
 from registry.roles import READERS
 

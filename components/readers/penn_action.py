@@ -11,8 +11,8 @@ import numpy as np
 
 from components.data.formats.penn_300w import PENN_ACTION, read_penn_action_clip
 from components.data.media.boxes import to_squares
+from components.data.media.files import natural_sort_key
 from components.data.media.frame_iterators import iter_images
-from components.data.media.video import natural_sort_key
 from registry.raw import About, RawClip
 from registry.roles import READERS
 

@@ -20,8 +20,8 @@ from components.data.formats.instances import (
 )
 from components.data.formats.pose_files import read_annotations
 from components.data.formats.sleap import read_frames
+from components.data.media.files import VIDEO_SUFFIXES, is_video, natural_sort_key
 from components.data.media.frame_iterators import iter_images, iter_video_frames
-from components.data.media.video import VIDEO_SUFFIXES, is_video, natural_sort_key
 from components.data.sources.instance_crops import instance_boxes
 from registry.raw import About, RawClip
 from registry.roles import READERS

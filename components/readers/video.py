@@ -15,7 +15,7 @@ from components.data.formats.annotations import MISSING, Annotations
 from components.data.formats.instances import InstanceAnnotations
 from components.data.formats.pose_files import read_annotations
 from components.data.media.frame_iterators import iter_images, iter_video_frames
-from components.data.media.resize import ROOM
+from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.media.video import DEFAULT_FPS
 from components.data.motion.autocrop import Crop, autocrop
 from components.data.motion.foreground import isolate_subject
@@ -71,7 +71,7 @@ class Video:
         *,
         raw: str | tuple[str, ...],
         autocrop: bool = True,
-        crop_scale: float = ROOM,
+        crop_scale: float = DEFAULT_CROP_SCALE,
         annotations: str | None = None,
         predictions: bool | None = None,
         split: str = "train",

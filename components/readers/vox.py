@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
-from components.data.media.video import natural_sort_key
+from components.data.media.files import natural_sort_key
 from components.data.sources.train_test_videos import LAYOUT, SplitVideos, iter_clip_frames
 from registry.raw import About, RawClip
 from registry.roles import READERS

@@ -13,7 +13,7 @@ from torch.nn import functional as F
 from components.ops.affine import inverse, product
 from components.ops.grid import at_least_float32
 from components.ops.landmark_states import to_states
-from registry.contract import Landmarks, Motion, each, need
+from registry.contract import Landmarks, Motion, map_tensors, need
 from registry.protocols import MotionDecoder
 
 MIN_HULL_AREA = 1e-3  # the image has area 4; a thinner hull gives no reliable scale
@@ -142,7 +142,7 @@ def expand_batch(item: Any, batch_size: int) -> Any:
     Shapes:
         (1, ...) -> (batch_size, ...)
     """
-    return each(item, lambda tensor: tensor.expand(batch_size, *tensor.shape[1:]))
+    return map_tensors(item, lambda tensor: tensor.expand(batch_size, *tensor.shape[1:]))
 
 
 def swap_halves(batch: Any) -> Any:
@@ -151,4 +151,4 @@ def swap_halves(batch: Any) -> Any:
     Shapes:
         (2 B, ...) -> (2 B, ...)
     """
-    return each(batch, lambda tensor: tensor.roll(len(tensor) // 2, 0))
+    return map_tensors(batch, lambda tensor: tensor.roll(len(tensor) // 2, 0))

@@ -13,7 +13,7 @@ from components.visualization.images import enlarge
 from components.visualization.text import draw_text, text_width
 
 
-def colours(count: int) -> np.ndarray:
+def make_palette(count: int) -> np.ndarray:
     """Return ``count`` distinct RGB colours.
 
     Shapes:
@@ -45,7 +45,7 @@ def draw_landmarks(
     """
     image, side = image.copy(), max(image.shape[:2])
     size = min(size or side, side)
-    palette = colours(len(pixels))
+    palette = make_palette(len(pixels))
     visible = np.isfinite(pixels).all(axis=-1)
     # 4 fractional bits: points stay sub-pixel
     points = np.round(np.where(visible[:, None], pixels, 0) * 16).astype(int)

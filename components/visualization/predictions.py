@@ -12,8 +12,8 @@ from torch import Tensor
 
 from components.ops.pixel_coordinates import to_pixel
 from components.visualization.images import add_border, enlarge
-from components.visualization.landmarks import colours, overlay
-from registry.config.loader import parse_section
+from components.visualization.landmarks import make_palette, overlay
+from registry.config.sections import parse_section
 from registry.data.loader import evenly_spaced, iter_batches, to_batch
 
 if TYPE_CHECKING:
@@ -66,7 +66,7 @@ def draw_test_errors(job: Job) -> np.ndarray | None:
     side = np.array(cells[0].shape[1::-1])
     for cell, frame in zip(cells, np.concatenate(groups)):
         pairs = to_pixel(np.stack((points[frame], truth[frame]), axis=1), side)
-        for pair, colour in zip(pairs, colours(len(pairs)).tolist()):
+        for pair, colour in zip(pairs, make_palette(len(pairs)).tolist()):
             if np.isfinite(pair).all():
                 predicted, target = np.round(pair).astype(int).tolist()
                 cv2.line(cell, predicted, target, colour, 1, cv2.LINE_AA)

@@ -21,10 +21,10 @@ class QuarterTurn:
 
     def __call__(self, seeds: Tensor, stream: int, device: torch.device) -> Spline:
         quarters = ItemRandom(seeds, stream, device).uniform(1, 4).floor().clamp(max=3)
-        return turn(quarters)
+        return quarter_turn_spline(quarters)
 
 
-def turn(quarters: Tensor) -> Spline:
+def quarter_turn_spline(quarters: Tensor) -> Spline:
     """Return the warps that show images rotated counter-clockwise by a number of quarters.
 
     Shapes:

@@ -44,10 +44,10 @@ class TpsOffsets:
         angle = random.normal() * math.radians(self.rotation_sd)
         scale = (random.normal(1) * self.scale_sd).exp().expand(-1, 2)
         shift = random.uniform(-self.translation, self.translation, 2)
-        return bend(random.normal(49, 2) * self.offset_sd, affine_matrix(angle, scale, shift))
+        return spline_from_offsets(random.normal(49, 2) * self.offset_sd, affine_matrix(angle, scale, shift))
 
 
-def bend(offsets: Tensor, matrix: Tensor) -> Spline:
+def spline_from_offsets(offsets: Tensor, matrix: Tensor) -> Spline:
     """Return the splines that add to an affine map the offsets of a 7 x 7 grid.
 
     As in the official code, which solves for r^2 log r^2 and applies r^2 log r, the radial part is

@@ -32,7 +32,7 @@ from typing import Any
 
 from registry.errors import ConfigError, did_you_mean
 
-LEARNED_FROM = ("train", "prior")
+TRAINING_DATASETS = ("train", "prior")
 
 
 def check_data_file(
@@ -66,7 +66,7 @@ def check_data_file(
             raise ConfigError(f"--data: {path}: '{key}' is assigned but never used. Remove it.")
 
 
-def with_data(
+def replace_data(
     cfg: Mapping[str, Any], data_cfg: Mapping[str, Any], *, is_init_config: bool
 ) -> dict[str, Any]:
     """Return a config with the data of a file that passed `check_data_file`.
@@ -80,7 +80,7 @@ def with_data(
     new_data = {
         key: _nest_dataset(method_data.get(key), value, key)
         for key, value in data_cfg["data"].items()
-        if key not in LEARNED_FROM or method_data.get(key)
+        if key not in TRAINING_DATASETS or method_data.get(key)
     }
     for key in ("prior", "prior_size"):
         if key in method_data and "prior" not in new_data:

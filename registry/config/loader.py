@@ -227,24 +227,11 @@ def _read_with_data(
             if key in data_cfg and key not in method_cfg
         }
         data_cfg = read_config(data, data_only | shared)
-    merged = data_override.with_data(cfg, data_cfg, is_init_config=is_init_config)
+    merged = data_override.replace_data(cfg, data_cfg, is_init_config=is_init_config)
     sections: dict[str, Any] = {
         key: variables[key] for key in ("data", "evaluate") if key in variables
     }
     return merged | compat.translate_config(sections)
 
 
-from registry.config.sections import Data as Data  # noqa  # isort: skip  # TEMP
-from registry.config.sections import Group as Group  # noqa  # isort: skip  # TEMP
-from registry.config.sections import Train as Train  # noqa  # isort: skip  # TEMP
-from registry.config.sections import Evaluate as Evaluate  # noqa  # isort: skip  # TEMP
-from registry.config.sections import Sections as Sections  # noqa  # isort: skip  # TEMP
-from registry.config.sections import SECTIONS as SECTIONS  # noqa  # isort: skip  # TEMP
-from registry.config.sections import parse_section as parse_section  # noqa  # isort: skip  # TEMP
-from registry.config.options import parse_options as parse_options  # noqa  # isort: skip  # TEMP
-from registry.config.files import config_name as config_name  # noqa  # isort: skip  # TEMP
-from registry.config.files import find_config as find_config  # noqa  # isort: skip  # TEMP
-from registry.config.files import ROOT as ROOT  # noqa  # isort: skip  # TEMP
-from registry.config.files import MAX_CONFIG_BYTES as MAX_CONFIG_BYTES  # noqa  # isort: skip  # TEMP
 
-KEYS, SHIPPED, LARGEST_FILE = SECTION_NAMES, SHIPPED_CONFIG_DIR, MAX_CONFIG_BYTES  # TEMP

@@ -23,7 +23,7 @@ from torch import Tensor
 from torch.utils.data import DataLoader, Dataset, Sampler, default_collate
 
 from registry.build import build
-from registry.config.loader import Data
+from registry.config.sections import Data
 from registry.contract import Batch
 from registry.errors import ConfigError
 from registry.runtime.device import select_device

@@ -23,21 +23,20 @@ from numpy.typing import NDArray
 from torch import nn
 
 from registry.build import build, build_model
-from registry.config.loader import parse_section
-from registry.contract import Batch, each
+from registry.config.sections import parse_section
+from registry.contract import Batch, map_tensors
 from registry.data.loader import LazyDatasets, evenly_spaced, iter_batches, to_batch
 from registry.errors import ConfigError
 from registry.evaluation.leakage import LeakageDetector
 from registry.evaluation.prediction_cache import PredictionCache
-from registry.evaluation.results_table import RIDGE
-from registry.evaluation.results_table import format_results as format_results  # TEMP
+from registry.evaluation.results_table import RIDGE_KEY
 from registry.io.atomic import atomic_write
 from registry.runtime.progress import progress_bar
 from registry.runtime.work_sharing import Mapper, map_distributed, map_local
 from registry.wiring import find_missing_field
 
 if TYPE_CHECKING:
-    from registry.protocols import Metric, Player
+    from registry.protocols import BatchPredictor, Metric
 
     Metrics = dict[str, Metric]
 
@@ -55,7 +54,7 @@ def build_metrics(cfg: Mapping[str, Any]) -> Metrics:
 
 
 def score_predictors(
-    predictors: Mapping[str, Player],
+    predictors: Mapping[str, BatchPredictor],
     metrics: Metrics,
     datasets: LazyDatasets,
     split: str,
@@ -172,7 +171,7 @@ def applicable_metrics(
     return {name: metric for name, metric in metrics.items() if name not in skipped}, notes
 
 
-def make_predictor(pipeline: Any, metrics: Metrics) -> Player:
+def make_predictor(pipeline: Any, metrics: Metrics) -> BatchPredictor:
     """Return the prediction function of a pipeline; it renders only if a metric needs images.
 
     The pipeline is set to evaluation mode.
@@ -278,8 +277,8 @@ def evaluate(
         if pipeline_baselines:
             row["baseline_extra"] = {key: r.get("extra", {}) for key, r in results.items()}
         for key, result in results.items():  # compare like with like
-            if RIDGE in result.get("extra", {}):
-                row["extra"][f"{key} {RIDGE}"] = result["extra"][RIDGE]
+            if RIDGE_KEY in result.get("extra", {}):
+                row["extra"][f"{key} {RIDGE_KEY}"] = result["extra"][RIDGE_KEY]
         if left_out:
             row["left_out"] = left_out
         if warnings := [*leakage_warnings, *row.get("warnings", ()), *_warn_if_too_exact(row)]:
@@ -319,8 +318,8 @@ def _map_across_processes(
     device: torch.device, predict: Callable[[Batch], Any], batches: Iterable[Batch]
 ) -> Iterator[tuple[Batch, Any]]:
     """Distribute batches over processes; tensors go via the CPU, as each has its own GPU."""
-    to_device = partial(each, function=lambda tensor: tensor.to(device))
-    to_cpu = partial(each, function=torch.Tensor.cpu)
+    to_device = partial(map_tensors, function=lambda tensor: tensor.to(device))
+    to_cpu = partial(map_tensors, function=torch.Tensor.cpu)
 
     def predict_remotely(batch: Batch) -> Any:
         return to_cpu(predict(to_device(batch)))

@@ -12,7 +12,7 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
-from registry.config.loader import parse_section
+from registry.config.sections import parse_section
 from registry.contract import Batch
 from registry.data.loader import LazyDatasets, evenly_spaced
 

@@ -19,7 +19,7 @@ from registry.errors import ConfigError
 from registry.io.atomic import atomic_write
 
 if TYPE_CHECKING:
-    from registry.protocols import Player
+    from registry.protocols import BatchPredictor
 
 CACHED_FIELDS = ("xy", "cov", "affine", "score")  # of Landmarks; their maps would fill the disk
 TOLERANCE = 1e-3  # between cached and recomputed landmarks; CPUs round differently
@@ -40,7 +40,7 @@ class PredictionCache:
     """
 
     def __init__(
-        self, predictor: Player, pipeline: nn.Module, architecture: Any, folder: Path
+        self, predictor: BatchPredictor, pipeline: nn.Module, architecture: Any, folder: Path
     ) -> None:
         text = json.dumps(with_first_names(architecture), sort_keys=True)
         digest = hashlib.sha256(text.encode())

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
-RIDGE = "with ridge"  # key of a metric's extra value, compared with ridge regression baselines
+RIDGE_KEY = "with ridge"  # key of a metric's extra value, compared with ridge regression baselines
 
 
 def format_results(rows: list[dict[str, Any]]) -> str:
@@ -17,7 +17,7 @@ def format_results(rows: list[dict[str, Any]]) -> str:
     """
     values = [(name, value) for row in rows for name, value in row["baselines"].items()]
     names = dict.fromkeys(name for name, value in values if value is not None)
-    ridge_keys = dict.fromkeys(k for row in rows for k in row["extra"] if k.endswith(RIDGE))
+    ridge_keys = dict.fromkeys(k for row in rows for k in row["extra"] if k.endswith(RIDGE_KEY))
     columns: dict[str, Callable[[dict[str, Any]], str]] = {
         "protocol": lambda row: row["protocol"],
         "metric": lambda row: row["metric"],
@@ -75,15 +75,15 @@ def _describe_better_baselines(row: Mapping[str, Any]) -> list[str]:
     A baseline with a ridge is compared with the model's landmarks with a ridge.
     """
     sign = 1 if row.get("higher_is_better") else -1
-    ridge_value = row["extra"].get(RIDGE)
+    ridge_value = row["extra"].get(RIDGE_KEY)
     model = "the trained model"
     baselines = [(name, value) for name, value in row["baselines"].items() if value is not None]
-    baselines += [(key, value) for key, value in row["extra"].items() if key.endswith(f" {RIDGE}")]
+    baselines += [(key, value) for key, value in row["extra"].items() if key.endswith(f" {RIDGE_KEY}")]
     lines = []
     for name, value in baselines:
         both_ridge = ridge_value is not None and "ridge" in name
         model_value, model_name = (
-            (ridge_value, f"{model} {RIDGE}") if both_ridge else (row["value"], model)
+            (ridge_value, f"{model} {RIDGE_KEY}") if both_ridge else (row["value"], model)
         )
         if sign * (value - model_value) > 0:
             lines.append(

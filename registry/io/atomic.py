@@ -17,10 +17,10 @@ from types import FrameType
 from registry.io import locks
 
 # sent by kill, and by a terminal that is closed; Windows has no SIGHUP
-ENDS = [getattr(signal, name) for name in ("SIGTERM", "SIGHUP") if hasattr(signal, name)]
-PART = re.compile(r"\.(.*)\.[0-9a-f]{8}\.part(\.[^.]*)?")
-PROBE = bytes(1 << 16)
-ADVICE = {
+TERMINATION_SIGNALS = [getattr(signal, name) for name in ("SIGTERM", "SIGHUP") if hasattr(signal, name)]
+TEMPORARY_NAME_PATTERN = re.compile(r"\.(.*)\.[0-9a-f]{8}\.part(\.[^.]*)?")
+PROBE_BYTES = bytes(1 << 16)
+ADVICE_BY_ERRNO = {
     errno.ENOSPC: "Free some space there, or write elsewhere.",
     getattr(errno, "EDQUOT", errno.ENOSPC): "Free some space there, or write elsewhere.",
     errno.EFBIG: "The file system or `ulimit -f` allows no larger file; write elsewhere.",
@@ -67,7 +67,7 @@ def atomic_write(path: str | os.PathLike[str], *, sync: bool = False) -> Iterato
             if sync:
                 with temporary.open("r+b") as file:
                     os.fsync(file.fileno())
-            move(os.replace, temporary, path)
+            rename_with_retry(os.replace, temporary, path)
             if path in _temporary_locks:  # the temporary file of an enclosing block
                 locks.release(_temporary_locks[path])
                 _temporary_locks[path] = _temporary_locks.pop(temporary)
@@ -82,7 +82,7 @@ def atomic_write(path: str | os.PathLike[str], *, sync: bool = False) -> Iterato
             locks.release(_temporary_locks.pop(temporary, -1))
 
 
-def move(rename: Callable[[Path, Path], None], source: Path, target: Path) -> None:
+def rename_with_retry(rename: Callable[[Path, Path], None], source: Path, target: Path) -> None:
     """Call ``os.replace`` or ``os.rename``; on Windows, wait up to two seconds for files in use.
 
     Virus scanners and readers hold files open for a moment, and Windows then refuses to move them.
@@ -114,10 +114,10 @@ def _create_locked(temporary: Path) -> None:
     Its mtime is set to 0, so that :func:`atomic_write` can tell whether anything was written.
     """
     while True:
-        descriptor = _temporary_locks[temporary] = locks.opened(temporary, os.O_RDWR | os.O_CREAT)
+        descriptor = _temporary_locks[temporary] = locks.open_lock_file(temporary, os.O_RDWR | os.O_CREAT)
         locks.lock(descriptor, wait=True)
         os.utime(descriptor, (0, 0))
-        if locks.is_at(descriptor, temporary):
+        if locks.is_same_file(descriptor, temporary):
             return
         locks.release(descriptor)  # deleted as stale before it was locked
 
@@ -135,20 +135,20 @@ def _translate_error(error: Exception, path: Path, temporary: Path | None = None
     """Return a WriteError if the disk caused ``error``; otherwise ``error`` itself."""
     if isinstance(error, WriteError):
         return error
-    if nested := PART.fullmatch(path.name):  # a nested atomic_write: name the final file
+    if nested := TEMPORARY_NAME_PATTERN.fullmatch(path.name):  # a nested atomic_write: name the final file
         path = path.with_name(nested[1] + (nested[2] or ""))
     code = None
     if isinstance(error, OSError) and error.filename in (None, str(path), str(temporary)):
         code = error.errno
     elif match := re.search(r"\(os error (\d+)\)", str(error)):  # from a Rust library
         code = int(match[1])
-    if code not in ADVICE:
+    if code not in ADVICE_BY_ERRNO:
         code = _probe_disk(temporary) if temporary else None  # most libraries hide errno
     if code is None:
         if isinstance(error, OSError) and error.filename == str(temporary):
             error.filename = str(path)
         return error
-    write_error = WriteError(f"cannot write '{path}': {os.strerror(code)}. {ADVICE[code]}")
+    write_error = WriteError(f"cannot write '{path}': {os.strerror(code)}. {ADVICE_BY_ERRNO[code]}")
     write_error.errno = code
     return write_error
 
@@ -157,11 +157,11 @@ def _probe_disk(file: Path) -> int | None:
     """Try to append to a file; return the errno if the disk is full or failing."""
     try:
         with file.open("ab") as out:
-            out.write(PROBE)
+            out.write(PROBE_BYTES)
             out.flush()
             os.fsync(out.fileno())
     except OSError as error:
-        return error.errno if error.errno in ADVICE else None
+        return error.errno if error.errno in ADVICE_BY_ERRNO else None
     return None
 
 
@@ -176,7 +176,7 @@ def find_stale_files(folder: str | os.PathLike[str], *, remove: bool = False) ->
     for parent, _, names in os.walk(folder):
         files = (Path(parent, name) for name in sorted(names))
         candidates = (
-            file for file in files if PART.fullmatch(file.name) or locks.is_lock_file(file)
+            file for file in files if TEMPORARY_NAME_PATTERN.fullmatch(file.name) or locks.is_lock_file(file)
         )
         for file in candidates:
             lock_file = _lock_file_for(file)
@@ -191,7 +191,7 @@ def _exit_on_signals() -> Iterator[None]:
     """Turn signals that would kill the process into ``SystemExit``, so that it cleans up."""
     is_main_thread = threading.current_thread() is threading.main_thread()
     unhandled = [
-        signum for signum in ENDS if is_main_thread and signal.getsignal(signum) is signal.SIG_DFL
+        signum for signum in TERMINATION_SIGNALS if is_main_thread and signal.getsignal(signum) is signal.SIG_DFL
     ]
     for signum in unhandled:
         signal.signal(signum, _exit_with_signal)

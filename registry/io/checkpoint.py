@@ -25,12 +25,12 @@ from registry.errors import ConfigError
 from registry.io.atomic import atomic_write
 from registry.runtime.device import select_device
 
-MARK = b"keypoint-zoo sha256 "  # followed by 64 hexadecimal digits
-LENGTH = len(MARK) + 64
-END = b"PK\x05\x06"  # begins the zip's end record: 22 bytes, then the comment
-RESUMED = ("iteration", "config", "ranks", "ema_count")  # required along with "optimizer"
-COPY = "Use a copy, or another checkpoint"
-MOMENTS = ("exp_avg", "exp_avg_sq")  # of Adam, besides its "step"
+DIGEST_PREFIX = b"keypoint-zoo sha256 "  # followed by 64 hexadecimal digits
+COMMENT_BYTES = len(DIGEST_PREFIX) + 64
+ZIP_END_SIGNATURE = b"PK\x05\x06"  # begins the zip's end record: 22 bytes, then the comment
+RESUME_KEYS = ("iteration", "config", "ranks", "ema_count")  # required along with "optimizer"
+DAMAGE_ADVICE = "Use a copy, or another checkpoint"
+ADAM_MOMENTS = ("exp_avg", "exp_avg_sq")  # of Adam, besides its "step"
 
 
 def save(state: Mapping[str, Any], path: Path) -> None:
@@ -38,9 +38,9 @@ def save(state: Mapping[str, Any], path: Path) -> None:
     with atomic_write(path, sync=True) as temporary, temporary.open("w+b") as file:
         torch.save({**state, "sealed": True}, file)
         file.seek(-2, 2)  # the length of the comment, so far 0
-        file.write(LENGTH.to_bytes(2, "little"))
+        file.write(COMMENT_BYTES.to_bytes(2, "little"))
         digest = _hash_prefix(file, file.tell())
-        file.write(MARK + digest)
+        file.write(DIGEST_PREFIX + digest)
 
 
 def load(path: str | Path) -> dict[str, Any]:
@@ -60,7 +60,7 @@ def load(path: str | Path) -> dict[str, Any]:
             f"{path.parent}"
         )
     with path.open("rb") as file:
-        has_digest = _read_trailer(file)[22:].startswith(MARK)
+        has_digest = _read_trailer(file)[22:].startswith(DIGEST_PREFIX)
         reason = _find_corruption(file, has_digest)
         file.seek(0)
         try:
@@ -75,7 +75,7 @@ def load(path: str | Path) -> dict[str, Any]:
     if not isinstance(state, dict) or "model" not in state:
         raise ConfigError(f"{path} is not a checkpoint of keypoint-zoo: it has no 'model'.")
     if state.pop("sealed", False) and not has_digest:
-        raise ConfigError(f"{path} was changed by another program: its digest is missing. {COPY}.")
+        raise ConfigError(f"{path} was changed by another program: its digest is missing. {DAMAGE_ADVICE}.")
     for problem in _iter_problems(state):
         raise ConfigError(
             f"{path} is not a checkpoint of keypoint-zoo: {problem}. Use another checkpoint."
@@ -98,7 +98,7 @@ def _hash_prefix(file: BinaryIO, size: int) -> bytes:
 
 def _read_trailer(file: BinaryIO) -> bytes:
     """Return the last bytes of a file: the zip's end record and the digest comment."""
-    file.seek(max(file.seek(0, 2) - LENGTH - 22, 0))
+    file.seek(max(file.seek(0, 2) - COMMENT_BYTES - 22, 0))
     return file.read()
 
 
@@ -108,10 +108,10 @@ def _find_corruption(file: BinaryIO, has_digest: bool) -> str:
     file.seek(0)
     if file.read(4) != b"PK\x03\x04":
         return "it is not a checkpoint"
-    if has_digest and _hash_prefix(file, size - LENGTH) != trailer[22 + len(MARK) :]:
-        return f"it is damaged: its bytes do not match its digest. {COPY}"
-    if not has_digest and trailer[-22:-18] + trailer[-2:] != END + b"\0\0":
-        return f"it is damaged or incomplete. {COPY}"
+    if has_digest and _hash_prefix(file, size - COMMENT_BYTES) != trailer[22 + len(DIGEST_PREFIX) :]:
+        return f"it is damaged: its bytes do not match its digest. {DAMAGE_ADVICE}"
+    if not has_digest and trailer[-22:-18] + trailer[-2:] != ZIP_END_SIGNATURE + b"\0\0":
+        return f"it is damaged or incomplete. {DAMAGE_ADVICE}"
     try:
         archive = zipfile.ZipFile(file)
         records = archive.infolist()
@@ -120,9 +120,9 @@ def _find_corruption(file: BinaryIO, has_digest: bool) -> str:
         if sum(record.file_size for record in records) > size:
             return "its records are stated to be larger than the file"
         if not has_digest and (bad_record := archive.testzip()) is not None:
-            return f"it is damaged: {bad_record} does not match its sum. {COPY}"
+            return f"it is damaged: {bad_record} does not match its sum. {DAMAGE_ADVICE}"
     except (zipfile.BadZipFile, ValueError, NotImplementedError, EOFError, RuntimeError) as error:
-        return f"it is damaged ({error}). {COPY}"
+        return f"it is damaged ({error}). {DAMAGE_ADVICE}"
     return ""
 
 
@@ -152,7 +152,7 @@ def _iter_problems(state: Mapping[Any, Any]) -> Iterator[str]:
             yield "'config' must be the JSON text of a config"
     if "optimizer" not in state:
         return
-    if missing := [key for key in RESUMED if key not in state]:
+    if missing := [key for key in RESUME_KEYS if key not in state]:
         yield f"it has no '{missing[0]}'"
     yield from _iter_optimizer_problems(state["optimizer"])
     if not isinstance(state["ranks"], list) or not state["ranks"]:
@@ -207,11 +207,11 @@ def _iter_optimizer_problems(optimizer: Any) -> Iterator[str]:
     if not isinstance(state, dict) or not all(
         _is_count(key)
         and isinstance(parameter_state, dict)
-        and parameter_state.keys() in ({"step", *MOMENTS}, {"step", "momentum"})  # Adam's, Muon's
+        and parameter_state.keys() in ({"step", *ADAM_MOMENTS}, {"step", "momentum"})  # Adam's, Muon's
         and all(map(_is_dense_tensor, parameter_state.values()))
         for key, parameter_state in state.items()
     ):
-        yield f"the optimizer's 'state' must hold step, {', '.join(MOMENTS)} of each parameter"
+        yield f"the optimizer's 'state' must hold step, {', '.join(ADAM_MOMENTS)} of each parameter"
 
 
 def model_weights(state: Mapping[str, Any]) -> dict[str, Any]:

@@ -10,14 +10,14 @@ from typing import Any, BinaryIO
 import torch
 from torch import Tensor
 
-MAGIC = b"\x80\x02\x8a\x0al\xfc\x9cF\xf9 j\xa8P\x19."  # the first bytes of a legacy file
+LEGACY_MAGIC = b"\x80\x02\x8a\x0al\xfc\x9cF\xf9 j\xa8P\x19."  # the first bytes of a legacy file
 
 
 def _rebuild_tensor_view(storage: Tensor, offset: int, size: Any, stride: Any, *_: Any) -> Tensor:
     return storage.as_strided(size, stride, offset)
 
 
-KNOWN: dict[str, Any] = {  # the globals that a legacy file may use
+ALLOWED_GLOBALS: dict[str, Any] = {  # the globals that a legacy file may use
     "collections.OrderedDict": OrderedDict,
     "torch.Size": torch.Size,
     "torch._utils._rebuild_tensor": _rebuild_tensor_view,
@@ -52,7 +52,7 @@ def read_weights(path: str | Path) -> Any:
 
         return load_file(path)
     with Path(path).open("rb") as file:
-        if file.read(len(MAGIC)) == MAGIC:
+        if file.read(len(LEGACY_MAGIC)) == LEGACY_MAGIC:
             return _read_legacy(file, Path(path).stat().st_size)
     return torch.load(path, map_location="cpu", weights_only=True)
 
@@ -85,9 +85,9 @@ class _RestrictedUnpickler(pickle.Unpickler):
         self.storages: dict[str, Tensor] = {}  # filled later: the data follows the pickles
 
     def find_class(self, module: str, name: str) -> Any:
-        if f"{module}.{name}" not in KNOWN:
+        if f"{module}.{name}" not in ALLOWED_GLOBALS:
             raise pickle.UnpicklingError(f"Weights only: GLOBAL {module}.{name} is not allowed")
-        return KNOWN[f"{module}.{name}"]
+        return ALLOWED_GLOBALS[f"{module}.{name}"]
 
     def persistent_load(self, record: Any) -> Tensor:
         _, dtype, key, _, length, view = record

@@ -22,9 +22,9 @@ from filelock import lock_descriptor
 
 from registry.errors import ConfigError
 
-LOCKS = True  # every supported system has locks, though a file system may not
+LOCKS_SUPPORTED = True  # every supported system has locks, though a file system may not
 WINDOWS = sys.platform == "win32"  # where an open file can be neither renamed nor deleted
-HOUR = 3600.0  # without locks, a file of this age in seconds counts as stale
+STALE_AGE_S = 3600.0  # without locks, a file of this age in seconds counts as stale
 _held: set[int] = set()  # descriptors of this process
 _warned = False
 
@@ -74,7 +74,7 @@ def _acquire(file: Path, busy: str) -> int | None:
     while True:
         try:
             file.parent.mkdir(parents=True, exist_ok=True)
-            descriptor = opened(file, os.O_RDWR | os.O_CREAT)
+            descriptor = open_lock_file(file, os.O_RDWR | os.O_CREAT)
         except (FileNotFoundError, FileExistsError, PermissionError) as error:
             # Its holder has just removed the folder, or Windows is still deleting the file.
             failures += 1
@@ -86,7 +86,7 @@ def _acquire(file: Path, busy: str) -> int | None:
             acquired = lock(descriptor, wait=not busy)
             if acquired is False:
                 raise ConfigError(busy.replace("{}", _read_holder(descriptor)))
-            if acquired and is_at(descriptor, file):
+            if acquired and is_same_file(descriptor, file):
                 now = time.strftime("%Y-%m-%d %H:%M")
                 with contextlib.suppress(OSError):  # on a full disk, the holder is not recorded
                     os.ftruncate(descriptor, 0)
@@ -112,7 +112,7 @@ def _remove(descriptor: int, file: Path) -> bool:
     """
     with contextlib.ExitStack() as stack, contextlib.suppress(OSError):
         stack.callback(release, descriptor)
-        if is_at(descriptor, file):
+        if is_same_file(descriptor, file):
             if WINDOWS:
                 stack.close()
             os.unlink(file)
@@ -147,7 +147,7 @@ def _warn_no_locks(folder: Path) -> None:
         )
 
 
-def opened(file: Path, flags: int) -> int:
+def open_lock_file(file: Path, flags: int) -> int:
     """Open a file for locking and return its descriptor, which forked children close."""
     descriptor = os.open(file, flags | getattr(os, "O_NOFOLLOW", 0), 0o666)
     _held.add(descriptor)
@@ -155,7 +155,7 @@ def opened(file: Path, flags: int) -> int:
 
 
 def release(descriptor: int) -> None:
-    """Close what :func:`opened` returned, and so unlock it."""
+    """Close what :func:`open_lock_file` returned, and so unlock it."""
     if descriptor in _held:  # a forked process has closed it already
         _held.discard(descriptor)
         os.close(descriptor)
@@ -169,7 +169,7 @@ def lock(descriptor: int, *, wait: bool = False) -> bool | None:
         return None
 
 
-def is_at(descriptor: int, file: Path) -> bool:
+def is_same_file(descriptor: int, file: Path) -> bool:
     """Return whether a path still refers to the file of an open descriptor."""
     with contextlib.suppress(FileNotFoundError):
         return os.path.samestat(os.fstat(descriptor), os.lstat(file))
@@ -186,13 +186,13 @@ def is_stale(file: Path, *, remove: bool = False) -> bool:
         if not stat.S_ISREG(status.st_mode):
             return False
         # ctime too, because a writer may have reset mtime
-        expired = time.time() - max(status.st_mtime, status.st_ctime) > HOUR
-        descriptor = opened(file, os.O_RDWR)  # network file systems lock only what can be written
+        expired = time.time() - max(status.st_mtime, status.st_ctime) > STALE_AGE_S
+        descriptor = open_lock_file(file, os.O_RDWR)  # network file systems lock only what can be written
     except OSError:
         return False
     try:
         locked = lock(descriptor)
-        stale = expired if locked is None else locked and is_at(descriptor, file)
+        stale = expired if locked is None else locked and is_same_file(descriptor, file)
         if stale and remove:
             locked_file, descriptor = descriptor, -1  # released by _remove, and only once
             return _remove(locked_file, file)

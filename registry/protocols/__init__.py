@@ -74,5 +74,4 @@ __all__ = [
     "role_defaults",
 ]
 
-Player = BatchPredictor  # TEMP
 keep_old_names(__name__)

@@ -12,9 +12,7 @@ if TYPE_CHECKING:  # registering a dataset must not import torch
     from numpy.typing import NDArray
     from torch import Tensor
 
-    from registry.contract import (
-        Batch,
-    )
+    from registry.contract import Batch
     from registry.raw import About, RawClip
 
 

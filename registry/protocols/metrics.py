@@ -9,10 +9,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 if TYPE_CHECKING:  # registering a dataset must not import torch
     from numpy.typing import NDArray
 
-    from registry.contract import (
-        Batch,
-        Outputs,
-    )
+    from registry.contract import Batch, Outputs
 
 
 class Competitors(Protocol):

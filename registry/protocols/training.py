@@ -11,10 +11,7 @@ from registry.protocols.networks import Network
 if TYPE_CHECKING:  # registering a dataset must not import torch
     from torch import Tensor, nn
 
-    from registry.contract import (
-        Batch,
-        Outputs,
-    )
+    from registry.contract import Batch, Outputs
 
 BatchPredictor = Callable[["Batch"], "Outputs"]  # a model or a baseline, in evaluation
 

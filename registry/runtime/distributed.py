@@ -15,7 +15,6 @@ from torch.distributed.rendezvous import rendezvous
 from registry.errors import ConfigError, RunError
 from registry.runtime.device import select_device
 from registry.runtime.heartbeat import Heartbeat, shorten_error
-from registry.runtime.heartbeat import stop_workers as stop_workers  # TEMP
 
 RENDEZVOUS_TIMEOUT = timedelta(minutes=10)  # until all processes have started
 # Never reached: a process that waits for the first one to evaluate must not time out. Dead and

@@ -10,9 +10,7 @@ from typing import Any
 import torch
 from torch import Tensor
 
-from registry.contract import (
-    each,
-)
+from registry.contract import map_tensors
 
 # the steps that a check has passed so far
 passed_steps: ContextVar[list[str]] = ContextVar("passed")
@@ -39,7 +37,7 @@ def check_step(name: str, step: str) -> Iterator[None]:
 
 def map_floats(obj: Any, function: Callable[[Tensor], Any]) -> Any:
     """Apply ``function`` to every floating-point tensor in contract objects, tuples and dicts."""
-    return each(obj, lambda tensor: function(tensor) if tensor.is_floating_point() else tensor)
+    return map_tensors(obj, lambda tensor: function(tensor) if tensor.is_floating_point() else tensor)
 
 
 def float_tensors(obj: Any) -> list[Tensor]:

@@ -11,9 +11,7 @@ import torch
 from torch import Tensor
 
 from registry.build import protocol_mismatch
-from registry.contract import (
-    Batch,
-)
+from registry.contract import Batch
 from registry.protocols import ImageDataset
 from registry.testing.assertions import (
     float_tensors,
@@ -21,7 +19,7 @@ from registry.testing.assertions import (
     require,
     tensors_equal,
 )
-from registry.testing.example_inputs import BATCH, Example
+from registry.testing.example_inputs import BATCH_SIZE, Example
 
 
 def check_dataset(dataset: Any, name: str) -> None:
@@ -125,7 +123,7 @@ def check_reader(reader: Any, name: str) -> None:
 
 def check_transform(transform: Any, name: str) -> None:
     """Check that a batch transform keeps shapes and ranges, and depends only on its seeds."""
-    seeds, batch, copies = torch.arange(BATCH) + 7, Example({}, transform).batch(), transform.copies
+    seeds, batch, copies = torch.arange(BATCH_SIZE) + 7, Example({}, transform).batch(), transform.copies
     original = map_floats(batch, Tensor.clone)
     sub_batch = map_floats(batch, lambda tensor: tensor[1:])
     results = [transform(batch, seeds), transform(batch, seeds), transform(sub_batch, seeds[1:])]
@@ -136,7 +134,7 @@ def check_transform(transform: Any, name: str) -> None:
     for field in ("source", "driving", "target"):
         image = getattr(results[0], field)
         in_range = -1e-4 <= float(image.min()) <= float(image.max()) <= 1 + 1e-4
-        same_shape = image.shape == (copies * BATCH, *getattr(batch, field).shape[1:])
+        same_shape = image.shape == (copies * BATCH_SIZE, *getattr(batch, field).shape[1:])
         require(in_range and same_shape, f"{name}: '{field}' must keep its shape and range [0, 1]")
     cleared: dict[str, Any] = dict.fromkeys(transform.fills)
     refilled = transform(replace(batch, **cleared), seeds)
@@ -147,10 +145,10 @@ def check_transform(transform: Any, name: str) -> None:
 
 def check_warp(warp: Any, name: str) -> None:
     """Check the grids of a spline sampler, and that they depend only on its seeds."""
-    seeds, cpu = torch.arange(BATCH) + 7, torch.device("cpu")
+    seeds, cpu = torch.arange(BATCH_SIZE) + 7, torch.device("cpu")
     results = [warp(s, 1, cpu).grid(6, 8) for s in (seeds, seeds, seeds[1:])]
     shape = tuple(results[0].shape)
-    require(shape == (BATCH, 6, 8, 2), f"{name}: the grid is {shape}, not (B, H, W, 2)")
+    require(shape == (BATCH_SIZE, 6, 8, 2), f"{name}: the grid is {shape}, not (B, H, W, 2)")
     require(bool(results[0].isfinite().all()), f"{name}: the grid is not finite")
     _check_seeded(results, 1, name)
 
@@ -160,7 +158,7 @@ def _check_seeded(results: list[Any], copies: int, name: str) -> None:
     require(tensors_equal(results[0], results[1]), f"{name}: equal seeds lead to different results")
 
     def without_first(tensor: Tensor) -> Tensor:
-        return tensor.reshape(copies, BATCH, *tensor.shape[1:])[:, 1:].flatten(0, 1)
+        return tensor.reshape(copies, BATCH_SIZE, *tensor.shape[1:])[:, 1:].flatten(0, 1)
 
     pairs = zip(float_tensors(map_floats(results[0], without_first)), float_tensors(results[2]))
     close = all(torch.allclose(a, b, atol=1e-5) for a, b in pairs)

@@ -10,19 +10,9 @@ import torch
 from torch import Tensor
 
 from registry._compat.signatures import current_signature
-from registry.contract import (
-    Appearance,
-    Batch,
-    CriticScores,
-    Encoding,
-    Landmarks,
-    Layers,
-    Motion,
-    Outputs,
-    Pose,
-)
+from registry.contract import Appearance, Batch, CriticScores, Encoding, Landmarks, Layers, Motion, Outputs, Pose
 
-BATCH = 3
+BATCH_SIZE = 3
 STATE_SIZES = {"covariance": 6, "affine": 6, "points": 2}  # values per landmark; 5 otherwise
 
 
@@ -77,7 +67,7 @@ class Example:
 
     def uniform(self, *shape: int, low: float = 0.0) -> Tensor:
         """Uniform noise (B, *shape) in [low, 1)."""
-        return low + (1 - low) * torch.rand(BATCH, *shape, generator=self.random)
+        return low + (1 - low) * torch.rand(BATCH_SIZE, *shape, generator=self.random)
 
     def image(self) -> Tensor:
         """Images (B, 3, H, W) in [0, 1]."""
@@ -151,12 +141,12 @@ class Example:
             weight=self.uniform(1, self.height, self.width),
             poses=self.points().xy,
             keypoints=self.points().xy,
-            visible=torch.ones(BATCH, self.landmarks),
+            visible=torch.ones(BATCH_SIZE, self.landmarks),
             mask=self.uniform(1, self.height, self.width).round(),
             frames=self.clip(),
             states=self.states(),
-            size=torch.tensor([[320.0, 240.0]]).expand(BATCH, 2),
-            name=tuple(f"clip/{i:06d}" for i in range(BATCH)),
+            size=torch.tensor([[320.0, 240.0]]).expand(BATCH_SIZE, 2),
+            name=tuple(f"clip/{i:06d}" for i in range(BATCH_SIZE)),
         )
 
     def outputs(self) -> Outputs:

@@ -13,7 +13,7 @@ from registry.testing.assertions import (
     require,
     tensors_equal,
 )
-from registry.testing.example_inputs import BATCH, Example
+from registry.testing.example_inputs import BATCH_SIZE, Example
 
 
 def check_metric(metric: Any, name: str) -> None:
@@ -32,6 +32,6 @@ def check_metric(metric: Any, name: str) -> None:
     json.dumps(row)
     low, high = row["interval"]
     require(
-        math.isfinite(row["value"]) and low <= high and 0 < row["n"] <= 2 * BATCH,
+        math.isfinite(row["value"]) and low <= high and 0 < row["n"] <= 2 * BATCH_SIZE,
         f"{name}: compute must return a finite value, an interval and a count, not {row}",
     )

@@ -11,19 +11,7 @@ import torch
 from torch import Tensor, nn
 
 from registry.build import build, protocol_mismatch
-from registry.contract import (
-    Batch,
-    CriticScores,
-    Encoding,
-    Judgement,
-    Landmarks,
-    Layers,
-    MissingFieldError,
-    Motion,
-    Outputs,
-    as_encoding,
-    as_judgement,
-)
+from registry.contract import Batch, CriticScores, Encoding, Judgement, Landmarks, Layers, MissingFieldError, Motion, Outputs, as_encoding, as_judgement
 from registry.protocols import BackgroundMotion, MotionDecoder
 from registry.runtime.device import fast_bfloat16
 from registry.testing.assertions import (
@@ -33,7 +21,7 @@ from registry.testing.assertions import (
     require,
     tensors_equal,
 )
-from registry.testing.example_inputs import BATCH, Example
+from registry.testing.example_inputs import BATCH_SIZE, Example
 
 
 class _OutputSpec(NamedTuple):
@@ -118,10 +106,10 @@ def check_network(node: Mapping[str, Any], role: str) -> None:
             output = as_judgement(output)
         batched = replace(output, edges=None) if isinstance(output, Outputs) else output
         shapes = [tuple(tensor.shape) for tensor in float_tensors(batched)]
-        is_batched = role == "losses" or all(size and size[0] == BATCH for size in shapes)
+        is_batched = role == "losses" or all(size and size[0] == BATCH_SIZE for size in shapes)
         require(
             matches(output, example, network) and is_batched and bool(shapes),
-            f"{name}: it must return {description} of {BATCH}, "
+            f"{name}: it must return {description} of {BATCH_SIZE}, "
             f"not {type(output).__name__} of {shapes}",
         )
         finite = all(bool(tensor.isfinite().all()) for tensor in float_tensors(output))

@@ -16,7 +16,7 @@ from torch import Tensor
 
 from registry.build import build, build_model, without_pretrained
 from registry.config.input_size import get_image_size
-from registry.config.loader import Data, Train, parse_section
+from registry.config.sections import Data, Train, parse_section
 from registry.contract import MissingFieldError
 from registry.data.loader import LazyDatasets, SeededDataset, collate, iter_batches, to_batch
 from registry.errors import ConfigError, did_you_mean, format_error

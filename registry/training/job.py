@@ -17,7 +17,7 @@ from torch.optim.swa_utils import AveragedModel
 
 from registry.build import build, build_model
 from registry.config.input_size import get_image_size
-from registry.config.loader import Data, Train, parse_section
+from registry.config.sections import Data, Train, parse_section
 from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
 from registry.evaluation.evaluator import applicable_metrics, build_metrics, evaluate, write_metrics
@@ -26,9 +26,7 @@ from registry.runtime import progress
 from registry.training.dry_run import dry_run, get_submodule
 from registry.training.lr_schedule import lr_factor
 from registry.training.resume import check_optimizer_state, check_resumable
-from registry.training.resume import config_difference as config_difference  # TEMP
 from registry.training.step import TrainModule
-from registry.training.work_dir import load_pipeline as load_pipeline  # TEMP
 from registry.wiring import check_losses, check_metrics, training_fields
 
 

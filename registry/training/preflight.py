@@ -12,7 +12,7 @@ from typing import Any
 
 from registry.build import build, resolve
 from registry.config import init_from
-from registry.config.loader import parse_section
+from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
 from registry.io import checkpoint

@@ -12,7 +12,7 @@ import torch
 
 from registry._compat.configs import matches_groups, translate_config
 from registry.config import init_from
-from registry.config.loader import Train, parse_section
+from registry.config.sections import Train, parse_section
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.training.lr_schedule import lr_factor
@@ -159,6 +159,6 @@ def check_optimizer_state(
     parameters = dict(enumerate(p for params in groups.values() for p in params))
     for index, moments in state["state"].items():
         parameter = parameters.get(index, torch.tensor([]))
-        names = ("momentum",) if settings.muon and parameter.ndim == 4 else checkpoint.MOMENTS
+        names = ("momentum",) if settings.muon and parameter.ndim == 4 else checkpoint.ADAM_MOMENTS
         expected = {**dict.fromkeys(names, parameter), "step": torch.tensor(0.0)}
         checkpoint.check_state_dict(moments, expected, f"{file}, optimizer, parameter {index}")

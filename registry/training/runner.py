@@ -30,7 +30,8 @@ from torch.optim.swa_utils import AveragedModel, get_ema_multi_avg_fn
 from registry._compat.configs import with_first_names
 from registry.build import build
 from registry.config import init_from
-from registry.config.loader import load_config, parse_section
+from registry.config.loader import load_config
+from registry.config.sections import parse_section
 from registry.data import out_of_distribution
 from registry.data.loader import RunCache, train_loader
 from registry.errors import ConfigError

@@ -13,7 +13,7 @@ from mmengine.model import BaseModel
 from mmengine.optim import OptimWrapper
 from torch import Tensor, nn
 
-from registry.config.loader import Train
+from registry.config.sections import Train
 from registry.contract import Batch
 from registry.data.loader import to_batch
 from registry.errors import ConfigError

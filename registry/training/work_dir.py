@@ -13,7 +13,7 @@ from mmengine.dist import get_dist_info
 from torch import distributed as dist
 
 from registry.build import build_model
-from registry.config.loader import config_name
+from registry.config.files import config_name
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.io.atomic import atomic_write

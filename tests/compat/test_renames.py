@@ -19,7 +19,7 @@ from registry._compat import tables
 from registry._compat.configs import translate_tree, with_first_names
 from registry._compat.signatures import accepts_old_names, current_signature
 from registry.contract import Batch, Encoding, Layers, Outputs
-from registry.training.job import config_difference
+from registry.training.resume import config_difference
 from registry.wiring import check_losses
 from tests.support.readers import penn_action
 from zoo._compat import tables as zoo_tables
@@ -49,7 +49,7 @@ def test_the_tables_lead_to_current_names():
     assert current.isdisjoint({*tables.COMPONENTS, *tables.RETIRED_COMPONENTS})
     for owner, renamed in tables.ARGUMENTS.items():
         role = registry.ROLES.get(owner.partition("/")[0])
-        cls = role.get(owner) if role is not None else registry.config.loader.SECTIONS[owner]
+        cls = role.get(owner) if role is not None else registry.config.sections.SECTIONS[owner]
         parameters = set(current_signature(cls).parameters)
         assert set(renamed.values()) <= parameters, owner
         assert parameters.isdisjoint(renamed), owner
@@ -103,7 +103,7 @@ def test_an_old_variable_works_in_options_files_and_results(monkeypatch, tmp_pat
     monkeypatch.setitem(tables.VARIABLES, "points", "num_landmarks")
     expected = load_config("imm_puppets", {"num_landmarks": 5})
     old_file = tmp_path / "mine.py"
-    text = registry.config.loader.find_config("imm_puppets").read_text()
+    text = registry.config.files.find_config("imm_puppets").read_text()
     old_file.write_text(
         text.replace("\nnum_landmarks =", "\npoints =").replace("=num_landmarks", "=points")
     )
@@ -117,7 +117,7 @@ def test_an_old_variable_works_in_options_files_and_results(monkeypatch, tmp_pat
 def test_an_old_config_name_stands_for_a_config_with_options():
     expected = load_config("factorized_bbc", {"num_landmarks": 20, "data.test.split": "val"})
     assert load_config("factorized_bbc_20") == expected
-    assert load_config(registry.config.loader.SHIPPED / "factorized_bbc_20.py") == expected
+    assert load_config(registry.config.files.SHIPPED_CONFIG_DIR / "factorized_bbc_20.py") == expected
     assert load_config("factorized_bbc_20", {"num_landmarks": 7})["num_landmarks"] == 7
     with pytest.raises(ConfigError, match="there is no config"):
         load_config("elsewhere/factorized_bbc_20.py")
@@ -271,4 +271,4 @@ def test_the_entropy_of_an_undecided_mask_is_one_bit():
 
 def test_open_model_asks_for_the_weights_of_a_config():
     with pytest.raises(ConfigError, match="is a config"):
-        open_model(registry.config.loader.find_config("imm_puppets"))
+        open_model(registry.config.files.find_config("imm_puppets"))

@@ -9,7 +9,7 @@ import numpy as np
 import pytest
 import torch
 
-from components.baselines import NOT_STILL, Competitors, foreground_blobs
+from components.baselines import NO_STATIC_CAMERA, KeypointBaselines, foreground_blobs
 from components.data.motion.point_tracking import track_or_hold
 from components.ops.stats.ridge import PENALTIES, fit_by_visibility, ridge
 from registry.contract import Batch
@@ -34,7 +34,7 @@ def batch(grey, names, points=None) -> Batch:
 
 def compete(fit, test) -> dict:
     """Predictions for (images, names) from (images, names, keypoints), in batches of four."""
-    rivals = Competitors()
+    rivals = KeypointBaselines()
     for i in range(0, len(fit[1]), 4):
         rivals.fit(batch(*(part[i : i + 4] for part in fit)))
     for i in range(0, len(test[1]), 4):
@@ -224,11 +224,11 @@ def test_a_blob_needs_still_cameras():
     def remark(fit, test):
         return compete((fit, names[0], points), test)["ridge_blob"]
 
-    assert remark(fit, (moving, names[1])) == (None, f"{NOT_STILL} in 1 of 1 clips")
-    assert remark(moving, (list(fit), names[1])) == (None, f"{NOT_STILL} in data.fit")
+    assert remark(fit, (moving, names[1])) == (None, f"{NO_STATIC_CAMERA} in 1 of 1 clips")
+    assert remark(moving, (list(fit), names[1])) == (None, f"{NO_STATIC_CAMERA} in data.fit")
     mixed = [*fit, *fit, *moving], [*names[1], *names[2], *names[3]]
     found, text = remark(fit, mixed)
-    assert text == f"the mean in 12 of 36 frames: {NOT_STILL} in 1 of 3 clips"
+    assert text == f"the mean in 12 of 36 frames: {NO_STATIC_CAMERA} in 1 of 3 clips"
     np.testing.assert_allclose(
         found[24:], np.broadcast_to(points.mean(axis=0), (12, 2, 2)), rtol=1e-6
     )

@@ -10,7 +10,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.losses.balanced_features import balanced
+from components.losses.balanced_features import balance_error
 from components.losses.perceptual import mean_error
 from components.ops import gaussians
 from components.ops.gaussians import (
@@ -23,7 +23,7 @@ from components.ops.gaussians import (
 from components.ops.image.quality import gaussian_blur, ssim_terms
 from components.ops.tps import affine_matrix
 from components.ops.warp import warp
-from components.warps.quarter_turn import turn
+from components.warps.quarter_turn import quarter_turn_spline
 from registry import build
 from registry.contract import Batch, Landmarks, Outputs
 from tests.support import narrow_resnet
@@ -104,7 +104,7 @@ def terms(losses: dict, out: Outputs, batch: Batch, turned: list[Landmarks]) -> 
     if turned:
         rotation, apart = [], []
         for view, quarters in zip(turned, TURNS.values()):
-            spline = turn(batch.driving.new_full((len(batch.driving),), quarters))
+            spline = quarter_turn_spline(batch.driving.new_full((len(batch.driving),), quarters))
             seen = replace(out, warped_landmarks=view)
             rotation.append(losses["turned"](seen, replace(batch, warp=spline)))
             apart.append(losses["apart"](replace(out, landmarks=view), batch))
@@ -143,15 +143,15 @@ def check_losses(golden: Golden, pipeline: nn.Module, batch: Batch, out: Outputs
     losses = losses_of(golden, out.landmarks.xy.shape[1])
     errors = losses["features"].vgg.errors(out.render, batch.target)
     golden.check("losses/terms_masked_mse", errors)
-    golden.check("losses/terms_normalised", balanced(errors, losses["features"].usual))
-    golden.check("losses/terms_normaliser", errors / balanced(errors, losses["features"].usual))
+    golden.check("losses/terms_normalised", balance_error(errors, losses["features"].usual))
+    golden.check("losses/terms_normaliser", errors / balance_error(errors, losses["features"].usual))
     found = terms(losses, out, batch, views(pipeline, batch))
     golden.check("losses/rotation_terms", found["rotation"])
     golden.check("losses/separation_terms", found["separation"])
     golden.check("losses/loss", total(found))
     own = pipeline.rasterizer(out.landmarks)[:1].unflatten(1, (5, -1))[:, -1]
     height = (2 * torch.pi * 0.001) ** -0.5
-    label = height * warp(own, turn(torch.ones(1)).grid(32, 32))
+    label = height * warp(own, quarter_turn_spline(torch.ones(1)).grid(32, 32))
     golden.check("losses/rotation_label_90_first_sample", label)
 
 
@@ -331,7 +331,7 @@ def test_separation(operators):
 @pytest.mark.parametrize("degrees", [90, 180, -90, 30])
 def test_turned_maps(operators, degrees):
     angle, same = torch.full((2,), degrees * torch.pi / 180), torch.ones(2, 2)
-    spline = replace(turn(torch.ones(2)), affine=affine_matrix(angle, same, 0 * same))
+    spline = replace(quarter_turn_spline(torch.ones(2)), affine=affine_matrix(angle, same, 0 * same))
     label = warp(operators["input/maps_a"], spline.grid(16, 16))
     operators.check(f"rotation/{degrees}/label", label)
     second = operators["input/maps_b"].clone().requires_grad_()
@@ -344,7 +344,7 @@ def test_turned_maps(operators, degrees):
 def test_balanced_error(operators):
     second = operators["input/maps_b"].clone().requires_grad_()
     error = mean_error(operators["input/maps_a"], second, operators["input/map_mask"], "l2")
-    found = balanced(error, 1.6)
+    found = balance_error(error, 1.6)
     operators.check("normalised_term/value", found)
     found.backward()
     operators.check("normalised_term/grad", second.grad)

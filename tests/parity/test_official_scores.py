@@ -24,7 +24,8 @@ from components.metrics.embedding_distance import EmbeddingDistance
 from components.metrics.keypoint_distance import KeypointDistance
 from components.ops.image.quality import psnr, ssim
 from registry import build
-from registry.config.loader import load_config, parse_section
+from registry.config.loader import load_config
+from registry.config.sections import parse_section
 from registry.contract import Batch, Encoding, Landmarks, Outputs
 
 LANDMARKS = 10

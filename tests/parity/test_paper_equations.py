@@ -15,7 +15,7 @@ from torch import nn
 from torch.nn.utils import parametrize
 
 from registry import build, check, load_config
-from zoo.commands.where import ROOT, places
+from zoo.commands.where import ROOT, find_citations
 
 CONFIGS = {path.stem: path for path in (Path(ROOT) / "configs").glob("*.py")}
 OURS = {"puppets", "video", "faces", "people", "frames"}  # data that no paper has
@@ -113,7 +113,7 @@ def parameters(config: str, *parts: str) -> int:
 
 @pytest.mark.parametrize("paper", EQUATIONS)
 def test_every_numbered_equation_leads_to_its_code(paper):
-    found = {(p.number, p.code.split()[-1]) for p in places(ROOT) if p[:2] == (paper, "eq")}
+    found = {(p.number, p.code.split()[-1]) for p in find_citations(ROOT) if p[:2] == (paper, "eq")}
     assert {number for number, _ in found} == set(EQUATIONS[paper])
     assert set(EQUATIONS[paper].items()) <= found
 

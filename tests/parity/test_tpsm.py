@@ -21,7 +21,7 @@ from components.ops.tps import Spline, control_grid, fit
 from components.ops.warp import warp
 from components.steps.relative_motion import relative_motion, resize_visibility
 from registry import build
-from registry.config.loader import Train
+from registry.config.sections import Train
 from registry.contract import Batch, Landmarks, Motion, Outputs
 from registry.training.step import ClippingOptimWrapper, build_optimizer
 from tests.parity.test_factorized import outputs_of

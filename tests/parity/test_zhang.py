@@ -17,7 +17,7 @@ from components.ops.grid import plane
 from components.ops.part_pooling import pool_parts, regions
 from components.ops.tps import Spline, affine_matrix, control_grid, fit
 from components.rasterizers.shares import shares
-from components.warps.tps_offsets import bend
+from components.warps.tps_offsets import spline_from_offsets
 from registry import build
 from registry.contract import Batch, Landmarks, Outputs
 from tests.support.golden_file import Golden, require_all_read
@@ -103,7 +103,7 @@ def warps_of(golden: Golden) -> tuple[Spline, Spline]:
     golden.check("similarity_matrix", matrix)
     offsets = golden["input/control_offsets"].double()
     nowhere = torch.zeros(2, 1, 2, dtype=torch.float64)
-    return Spline(nowhere, nowhere, matrix), bend(offsets, torch.eye(2, 3, dtype=torch.float64))
+    return Spline(nowhere, nowhere, matrix), spline_from_offsets(offsets, torch.eye(2, 3, dtype=torch.float64))
 
 
 def test_splines(golden):

@@ -199,7 +199,7 @@ def test_one_file_knows_the_runner_of_mmengine():
     def knows(tree):
         return any(module.startswith("mmengine.runner") for module in imports(tree))
 
-    assert files_that(knows, FILES) == {"registry/training/engine.py"}
+    assert files_that(knows, FILES) == {"registry/training/runner.py"}
 
 
 def test_data_sets_do_not_import_torch():

@@ -16,10 +16,10 @@ import pytest
 import torch
 from PIL import Image
 
-from components.data.media.video import write_video
+from components.data.media.video_writer import write_video
 from registry import load_config
 from registry.io import checkpoint
-from registry.training.job import load_pipeline
+from registry.training.work_dir import load_pipeline
 from tests.support.platforms import posix_only
 from tests.support.runs import CONFIG, ROOT, environment, on_terminal, train_command, write_config
 

@@ -105,7 +105,7 @@ def test_folders_named_like_the_packages_do_not_hide_an_editable_install(editabl
         "assert 'encoders/stem' in registry.ENCODERS.names()\n"
         "assert 'factorized-bbc' in zoo.names()\n"
         "print(zoo.__file__, registry.__file__, components.__file__, sep='\\n')\n"
-        "print(registry.config.loader.find_config('factorized_bbc'))"
+        "print(registry.config.files.find_config('factorized_bbc'))"
     )
     files = run(editable, "-E", "-c", code, cwd=tmp_path).splitlines()
     source = wheel.parent / "source"
@@ -128,7 +128,7 @@ def test_the_wheel_holds_the_packages_and_nothing_else(wheel):
     assert len(configs) > 75
     assert {"registry/py.typed", "components/py.typed", "zoo/py.typed"} < expected
     about = {name for name in names if name.startswith("keypoint_zoo-0.3.0.dist-info/")}
-    template = {f"zoo/template/{path}" for path in new_plugin.FILES}
+    template = {f"zoo/template/{path}" for path in new_plugin.TEMPLATE_FILES}
     assert names - about == expected | configs | template
     assert "keypoint_zoo-0.3.0.dist-info/licenses/LICENSE" in about
     assert entry_points == "[console_scripts]\nkeypoint-zoo = zoo.cli.app:main\n"
@@ -166,7 +166,7 @@ def test_the_installed_package_works_without_the_checkout(python, tmp_path, monk
 
     code = "from zoo.commands.new_plugin import run; print(*run('acme').document['files'])"
     made = run(python, "-c", code, cwd=tmp_path).split()
-    assert len(made) == len(new_plugin.FILES)
+    assert len(made) == len(new_plugin.TEMPLATE_FILES)
     assert all((tmp_path / "keypoint-zoo-acme" / file).is_file() for file in made)
 
     words = ("predict", "dir:mine", "picture.png", "--out", "found", "--json")
@@ -187,8 +187,8 @@ SMALL = (
 )
 SCRIPT = """
 import registry, zoo
-from components.data.media.video import write_video
-from components.visualization.draw import write_png
+from components.data.media.video_writer import write_video
+from components.visualization.images import write_png
 
 cfg = registry.load_config("factorized_puppets", SMALL)
 job = registry.train(cfg, "runs/script")

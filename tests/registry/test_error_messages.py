@@ -10,14 +10,15 @@ import pytest
 import torch
 from torch import nn
 
-from components.data.media.video import write_video
+from components.data.media.video_writer import write_video
 from registry import ConfigError, build
 from registry.contract import Batch, CriticScores, Landmarks, MissingFieldError, Outputs, need
 from registry.data.loader import SeededDataset
 from registry.io import checkpoint
 from registry.runtime.distributed import init_distributed
-from registry.training.job import Job, load_pipeline
+from registry.training.job import Job
 from registry.training.step import TrainModule
+from registry.training.work_dir import load_pipeline
 
 MODEL = {
     "type": "pipelines/pose_autoencoder",

@@ -166,10 +166,10 @@ def test_a_record_that_inflates_is_refused_before_it_does(small, tmp_path):
                 for _ in range(64):
                     out.write(bytes(1 << 20))
             if sealed:
-                bomb.comment = b"x" * checkpoint.LENGTH
+                bomb.comment = b"x" * checkpoint.COMMENT_BYTES
         if sealed:
-            data = path.read_bytes()[: -checkpoint.LENGTH]
-            seal = checkpoint.MARK + hashlib.sha256(data).hexdigest().encode()
+            data = path.read_bytes()[: -checkpoint.COMMENT_BYTES]
+            seal = checkpoint.DIGEST_PREFIX + hashlib.sha256(data).hexdigest().encode()
             path.write_bytes(data + seal)
         assert path.stat().st_size < 1_000_000
         assert "compressed" in refused(path)

@@ -22,7 +22,7 @@ from PIL import Image
 from components.data.formats.annotations import make_annotations
 from components.data.formats.coco import read_coco, write_coco
 from components.data.formats.csv_tables import read_csv, write_csv
-from components.data.media import video, video_container
+from components.data.media import images, video, video_container, video_writer
 from components.datasets.frames import Frames
 from registry import load_config
 from tests.support.paths import ROOT
@@ -239,10 +239,10 @@ def png(width: int, height: int) -> bytes:
 @pytest.mark.parametrize("size", [(50000, 50000), (20000, 20000), (0, 5), (5, 0), (2**31 - 1, 1)])
 def test_a_header_of_any_size_is_one_line(tmp_path, size):
     (path := tmp_path / "huge.png").write_bytes(png(*size))
-    for look in (video.read_image, video.image_size):
+    for look in (images.read_image, images.image_size):
         with (
             contextlib.suppress(OSError)
-            if look is video.image_size
+            if look is images.image_size
             else pytest.raises(
                 OSError,
                 match=r"huge\.png' (cannot be decoded as an image|is damaged or cut short)\. Copy",
@@ -251,7 +251,7 @@ def test_a_header_of_any_size_is_one_line(tmp_path, size):
             look(path)
     if size == (50000, 50000):  # beyond the limits of Pillow, too
         with pytest.raises(OSError, match=r"huge\.png' cannot be decoded"):
-            video.image_size(path)
+            images.image_size(path)
 
 
 def half_grey(data, flags):
@@ -280,13 +280,13 @@ def test_a_picture_that_is_cut_short_is_an_error(tmp_path, monkeypatch, name, op
     for decode in (cv2.imdecode, half_grey):
         monkeypatch.setattr(cv2, "imdecode", decode)
         (tmp_path / name).write_bytes(content)
-        assert video.read_image(tmp_path / name).shape == (48, 64, 3)
+        assert images.read_image(tmp_path / name).shape == (48, 64, 3)
         for share in (0.9, 0.6):
             (tmp_path / name).write_bytes(content[: int(share * len(content))])
             with pytest.raises(
                 OSError, match=rf"{name}' (is damaged or cut short|cannot be decoded)"
             ):
-                video.read_image(tmp_path / name)
+                images.read_image(tmp_path / name)
 
 
 @pytest.mark.skipif(not hasattr(os, "mkfifo"), reason="pipes")
@@ -297,7 +297,7 @@ def test_pipes_devices_and_loops_are_one_line(tmp_path):
     (tmp_path / "folder.png").mkdir()
     lines = {"pipe": "a pipe or a device", "endless": "a pipe or", "loop": "no file", "folder": "a"}
     for name, line in lines.items():
-        for look in (video.read_image, video.image_size, video.VideoReader):
+        for look in (images.read_image, images.image_size, video.VideoReader):
             with pytest.raises(OSError, match=f"{line}.*") as caught:
                 look(tmp_path / f"{name}.png")
             assert f"{name}.png'" in str(caught.value)
@@ -309,8 +309,8 @@ FULL = """
 import resource, signal
 from pathlib import Path
 import numpy as np
-from components.data.media.video import write_gif, write_video
-from components.visualization.draw import write_png
+from components.data.media.video_writer import write_gif, write_video
+from components.visualization.images import write_png
 resource.setrlimit(resource.RLIMIT_FSIZE, (20_000, 20_000))
 signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
 values = np.random.default_rng(0).integers(0, 256, (40, 64, 64, 3), np.uint8)
@@ -350,13 +350,13 @@ def test_a_file_that_cannot_be_written_in_full_is_not_kept(tmp_path):
     [("echo first >&2; echo no such codec >&2; exit 1", "no such codec"), ("kill $$", "stopped")],
 )
 def test_a_video_that_cannot_be_written_is_not_begun(tmp_path, monkeypatch, body, said):
-    video.write_video(tmp_path / "a.mp4", frames(3), 25)
+    video_writer.write_video(tmp_path / "a.mp4", frames(3), 25)
     before = (tmp_path / "a.mp4").read_bytes()
     (program := tmp_path / "ffmpeg").write_text(f"#!/bin/sh\n{body}\n")
     program.chmod(0o700)
     monkeypatch.setenv("IMAGEIO_FFMPEG_EXE", str(program))
     with pytest.raises(OSError, match=rf"cannot write '.*a\.mp4': .*{said}$"):
-        video.write_video(tmp_path / "a.mp4", frames(12), 25)
+        video_writer.write_video(tmp_path / "a.mp4", frames(12), 25)
     assert (tmp_path / "a.mp4").read_bytes() == before
     assert sorted(path.name for path in tmp_path.iterdir()) == ["a.mp4", "ffmpeg"]
 
@@ -445,7 +445,7 @@ import json, os, sys
 from pathlib import Path
 from zoo import cli
 from components.datasets.frames import Frames
-from components.visualization.draw import plot_curves as curve
+from components.visualization.curves import plot_curves as curve
 from components.hooks.progress import Progress
 name = sys.argv[1]
 for words in (
@@ -478,9 +478,9 @@ def test_names_that_are_not_in_the_encoding_of_the_system(run, name, locale):
     for i in range(3):
         Path(at + "in", f"{at}{i}.png").write_bytes(Path("face.png").read_bytes())
     Path("face.png").rename(at + ".png")
-    video.write_video("a.mp4", frames(6), 25)
+    video_writer.write_video("a.mp4", frames(6), 25)
     Path("a.mp4").rename(at + "v.mp4")
-    video.write_gif(at + "g.gif", frames(6), 25)
+    video_writer.write_gif(at + "g.gif", frames(6), 25)
     env = {**os.environ, "LC_ALL": locale, "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
     env |= {"PYTHONPATH": str(ROOT), "OMP_NUM_THREADS": "1"}
     words = [sys.executable, "-c", NAMES, at]

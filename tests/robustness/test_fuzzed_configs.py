@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 
 from registry import ConfigError, build, load_config
 from registry.build import build_model
-from registry.config.loader import parse_section
+from registry.config.sections import parse_section
 from registry.contract import MissingFieldError
 from registry.data.loader import LazyDatasets
 from registry.training.dry_run import dry_run

@@ -36,9 +36,9 @@ def client(hub, tmp_path):
     """A process that has made every kind of call: its forks need not import, nor be slow."""
     with Worker(hub.url, tmp_path / "home", xet=False) as client:
         client(
-            "zoo.hub.repository.push", make_package(tmp_path / "warm"), "alice/warm", token=ALICE
+            "zoo.hub.upload.push", make_package(tmp_path / "warm"), "alice/warm", token=ALICE
         )
-        client("zoo.models.locate.pull", "hf:alice/warm", token=ALICE)
+        client("zoo.models.pull.pull", "hf:alice/warm", token=ALICE)
         yield client
 
 
@@ -51,7 +51,7 @@ def duration(work) -> float:
 def push(folder: Path, tag: str) -> dict:
     kwargs = {"token": ALICE, "tag": tag}
     return {
-        "name": "zoo.hub.repository.push",
+        "name": "zoo.hub.upload.push",
         "args": [str(folder), "alice/kept"],
         "kwargs": kwargs,
     }
@@ -59,7 +59,7 @@ def push(folder: Path, tag: str) -> dict:
 
 def pull(cache: Path) -> dict:
     kwargs = {"cache_dir": str(cache)}
-    return {"name": "zoo.models.locate.pull", "args": ["hf:alice/kept"], "kwargs": kwargs}
+    return {"name": "zoo.models.pull.pull", "args": ["hf:alice/kept"], "kwargs": kwargs}
 
 
 def packages(folder: Path) -> Iterator[tuple[int, Path]]:
@@ -113,7 +113,7 @@ def test_a_pull_killed_at_every_request(hub, client, tmp_path, worked):
     for request, (v, folder) in zip(range(asked), made, strict=False):
         hub.commit("alice/kept", folder_content(folder))
         killed_at(hub, client, pull(cache), request, worked)
-        offline = client("zoo.models.locate.pull", "hf:alice/kept", cache_dir=cache, offline=True)
+        offline = client("zoo.models.pull.pull", "hf:alice/kept", cache_dir=cache, offline=True)
         assert weight(offline["path"]) == v - 1
         (online,) = client.together(pull(cache))
         assert folder_content(Path(online["path"])) == hub.content("alice/kept")
@@ -150,7 +150,7 @@ def test_a_pull_killed_at_random(hub, client, tmp_path):
         v, folder = next(made)
         hub.commit("alice/kept", folder_content(folder))
         killed += client.killed(order.uniform(0, 1.1 * statistics.median(times)), pull(cache))
-        offline = client("zoo.models.locate.pull", "hf:alice/kept", cache_dir=cache, offline=True)
+        offline = client("zoo.models.pull.pull", "hf:alice/kept", cache_dir=cache, offline=True)
         assert weight(offline["path"]) in (v - 1, v)
         (online,) = client.together(pull(cache))
         assert folder_content(Path(online["path"])) == hub.content("alice/kept")

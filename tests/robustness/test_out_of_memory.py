@@ -11,7 +11,7 @@ import pytest
 import torch
 
 from registry import load_config
-from registry.config.loader import parse_section
+from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets, Loader, train_loader
 from registry.errors import RunError, as_run_error
 from registry.io import checkpoint

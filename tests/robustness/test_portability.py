@@ -11,9 +11,10 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from components.data.media.video import iter_frames, write_video
+from components.data.media.video import iter_frames
+from components.data.media.video_writer import write_video
 from components.data.sources import native_datasets
-from components.visualization.draw import write_png
+from components.visualization.images import write_png
 from registry import ConfigError
 from registry.io import atomic, locks
 from registry.runtime import progress, shell
@@ -114,7 +115,7 @@ def windows(monkeypatch):
 
     def refusing(function):
         def call(*paths, **kwargs):
-            if any(locks.is_at(held, path) for held in locks._held for path in paths):
+            if any(locks.is_same_file(held, path) for held in locks._held for path in paths):
                 raise PermissionError(errno.EACCES, "used by another process")
             return function(*paths, **kwargs)
 
@@ -167,7 +168,7 @@ def test_files_of_a_writer_become_leftovers_when_it_is_killed(tmp_path, windows)
 def test_a_file_in_use_is_waited_for_and_then_named(tmp_path, windows, monkeypatch):
     file = tmp_path / "scores.csv"
     file.write_text("old")
-    reader = locks.opened(file, os.O_RDONLY)
+    reader = locks.open_lock_file(file, os.O_RDONLY)
     monkeypatch.setattr(atomic.time, "sleep", lambda _: None)
     refused = pytest.raises(PermissionError, match=r"scores\.csv': it is open in another program")
     with refused, atomic.atomic_write(file) as temporary:

@@ -18,7 +18,7 @@ from registry import ROLES
 from registry.docstrings import get_docstring as docstring
 from registry.protocols import PROTOCOLS
 from zoo import cli
-from zoo.models.package_run import _definition
+from zoo.models.publishing.package_run import _definition
 found = {"optimize": sys.flags.optimize}
 for name in ROLES["metrics"].names():
     node = {"type": name, "normaliser": "image"}

@@ -70,7 +70,7 @@ PLACES = {
     "evaluate": "zoo.experiments.evaluate.evaluate",
     "benchmark": "zoo.benchmark.timing.time_variants",
     "pull": "zoo.hub.repository.resolve_commit",
-    "push": "zoo.hub.repository.push",
+    "push": "zoo.hub.upload.push",
     "publish": "zoo.package.writer.check_destination",
     "prepare": "registry.config.loader.load_config",
 }

@@ -31,7 +31,7 @@ class Failed(Exception):
 
 
 class Worker:
-    """Calls functions by name (``zoo.hub.repository.push``) in another process.
+    """Calls functions by name (``zoo.hub.upload.push``) in another process.
 
     Args:
         endpoint: URL of the Hub.
@@ -150,10 +150,10 @@ def as_plain(value):
 
 def announced_push(*args, **kwargs) -> dict:
     """Push, and return what was announced, too."""
-    from zoo.hub import repository
+    from zoo.hub import upload
 
     lines: list[str] = []
-    pushed = repository.push(*args, announce=lines.append, **kwargs)
+    pushed = upload.push(*args, announce=lines.append, **kwargs)
     return {**dataclasses.asdict(pushed), "announced": lines}
 
 
@@ -166,9 +166,9 @@ def state() -> dict:
 
 def fetch(repo_id: str, *, weights: bool = True, **access) -> tuple[Path, str]:
     from zoo.catalog import references
-    from zoo.hub import repository
+    from zoo.hub import download
 
-    return repository.download_snapshot(repo_id, references.Access(**access), weights=weights)
+    return download.download_snapshot(repo_id, references.Access(**access), weights=weights)
 
 
 def locate(ref: str, *, weights: bool = True, **access):
@@ -179,16 +179,16 @@ def locate(ref: str, *, weights: bool = True, **access):
 
 
 def verify_remote(repo_id: str, commit: str, folder: str, token: str) -> list[str]:
-    from zoo.hub import repository
+    from zoo.hub import upload
     from zoo.package import reader as package_reader
 
-    return repository.verify_remote(repo_id, commit, package_reader.open_package(folder), token)
+    return upload.verify_remote(repo_id, commit, package_reader.open_package(folder), token)
 
 
 def set_timeout(seconds: float) -> None:
     from zoo.hub import repository
 
-    repository.TIMEOUT = seconds
+    repository.TIMEOUT_S = seconds
 
 
 def short_sleep(seconds: float) -> None:

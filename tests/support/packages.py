@@ -8,7 +8,7 @@ import struct
 from pathlib import Path
 
 from tests.support.zoo_packages import config, evaluation
-from zoo.package.schema import pretty_json
+from zoo.package.strict_json import pretty_json
 from zoo.package.writer import write_package
 
 CARD = """---

@@ -7,7 +7,7 @@ from typing import Any
 from torch import Tensor
 
 from registry.data.loader import evenly_spaced
-from registry.data.out_of_distribution import CHECKED, warn_out_of_distribution
+from registry.data.out_of_distribution import NUM_CHECKED_IMAGES, warn_out_of_distribution
 from zoo.models.preprocess import to_model_input
 
 
@@ -26,6 +26,6 @@ class Predict:
         model = self.model
         batch = to_model_input(model, images)
         if model.usual is not None and not isinstance(images, Tensor):
-            sample = batch[evenly_spaced(len(batch), CHECKED)]
+            sample = batch[evenly_spaced(len(batch), NUM_CHECKED_IMAGES)]
             warn_out_of_distribution(model.usual.remarks(model, sample))
         return type(model).predict(model, batch)

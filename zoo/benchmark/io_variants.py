@@ -15,15 +15,16 @@ import safetensors.torch
 import torch
 from PIL import Image
 
-from components.data.media.video import write_video
+from components.data.media.video_writer import write_video
 from components.data.store.writer import prepare
 from components.datasets.frames import Frames
 from components.datasets.puppets import Puppets
 from components.readers.images import Images
 from registry import build, load_config
 from zoo.benchmark.timing import Variants
-from zoo.models.load import build_architecture, load
-from zoo.models.save import save
+from zoo.models.architecture import build_architecture
+from zoo.models.load import load
+from zoo.models.publishing.save import save
 from zoo.models.verify import verify
 from zoo.package.reader import open_package
 

@@ -11,7 +11,7 @@ import torch
 from torch.utils.flop_counter import FlopCounterMode
 
 from registry.build import build, build_model
-from registry.config.loader import parse_section
+from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets, train_loader
 from registry.runtime.allocator import keep_freed_memory
 from registry.runtime.device import fast_bfloat16, select_device, synchronize

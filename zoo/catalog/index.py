@@ -29,7 +29,7 @@ from zoo.catalog.entry import BUILTIN_PROVIDER
 from zoo.catalog.entry import Entry as Entry
 from zoo.catalog.index_file import ZOO_DIR, Index, describe_error, read_index, warn_at_caller
 from zoo.errors import PluginError, UnknownEntryError, ZooError
-from zoo.package import schema
+from zoo.package import strict_json
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint
@@ -172,7 +172,7 @@ def _entry_points() -> Iterable[EntryPoint]:
     for folder in sys.path:
         for file in Path(folder).glob("*-info/entry_points.txt"):
             with suppress(OSError, ZooError):
-                if ENTRY_POINT_GROUP.encode() in schema.read_small_file(file, ""):
+                if ENTRY_POINT_GROUP.encode() in strict_json.read_small_file(file, ""):
                     from importlib.metadata import entry_points
 
                     return entry_points(group=ENTRY_POINT_GROUP)
@@ -199,5 +199,3 @@ def _index_file(value: str) -> Path:
     return Path(folders[0], f"{match[2]}.json")
 
 
-from zoo.catalog.advice import convert_command as convert_command  # noqa  # TEMP
-from zoo.catalog.advice import no_weights_message as no_weights_message  # noqa  # TEMP

@@ -28,8 +28,8 @@ from typing import Any, NamedTuple
 
 from zoo.catalog.entry import Entry
 from zoo.errors import IntegrityError, ZooError, escape_control_characters
-from zoo.package import schema
-from zoo.package.schema import NOTHING, NUMBER, TEXT
+from zoo.package import schema, strict_json
+from zoo.package.strict_json import NULL, NUMBER, TEXT
 
 ZOO_DIR = Path(__file__).resolve().parents[1]
 
@@ -43,7 +43,7 @@ ROW_SCHEMA = {
     **{
         "options?": {"*": object},
         "paper_results?": [PAPER_RESULT_SCHEMA],
-        "converter?": (str, NOTHING),
+        "converter?": (str, NULL),
     },
     **dict.fromkeys(("package?", "repo_id?", "commit?", "digest?", "license?"), TEXT),
     "download?": [TEXT],
@@ -71,9 +71,9 @@ def read_index(file: Path, provider: str) -> Index:
         OSError: the file cannot be read.
         IntegrityError, FormatTooNewError: it is not a valid index.
     """
-    content = schema.read_json(file, str(file.parent))
+    content = strict_json.read_json(file, str(file.parent))
     schema.check_version(content, str(file))
-    schema.validate_schema(content, INDEX_SCHEMA, file.name)
+    strict_json.validate_schema(content, INDEX_SCHEMA, file.name)
     _check_printable(content, file.name)
     entries = {
         name: _parse_entry(name, row, file, provider) for name, row in content["entries"].items()
@@ -137,7 +137,7 @@ def _find_config(name: str, folder: Path) -> tuple[Path | None, str]:
         folder = ZOO_DIR.parent
     file = folder / "configs" / f"{name.replace('-', '_')}.py"
     with suppress(OSError):
-        line = schema.read_small_file(file, name).decode("utf-8", "replace").partition("\n")[0]
+        line = strict_json.read_small_file(file, name).decode("utf-8", "replace").partition("\n")[0]
         return file, line.strip().strip('"') if line.startswith('"""') else ""
     return None, ""
 
@@ -145,7 +145,7 @@ def _find_config(name: str, folder: Path) -> tuple[Path | None, str]:
 def _read_results(folder: Path, provider: str) -> tuple[dict[str, Any], ...]:
     """Return the results measured with a package; none, with a warning, if they are invalid."""
     try:
-        evaluation = schema.read_json(folder / "evaluation.json", folder.name, inside=folder)
+        evaluation = strict_json.read_json(folder / "evaluation.json", folder.name, inside=folder)
         schema.check_evaluation(evaluation, folder.name)
     except (OSError, RuntimeError, ZooError) as error:  # RuntimeError: a symlink loop
         if not isinstance(error, FileNotFoundError):  # else there is no package: loading says so

@@ -45,10 +45,10 @@ exit status:
   3  entry not found"""
 
 
-NAMES = tuple(name for names in COMMANDS.values() for name in names)
+COMMAND_NAMES = tuple(name for names in COMMANDS.values() for name in names)
 # Environment of OpenCV and FFmpeg, which read it on import. Their logs are silenced because our
 # errors name the problem, and a small file must not decode to a huge image.
-DECODERS = {
+DECODER_ENV = {
     "OPENCV_FFMPEG_LOGLEVEL": "-8",
     "OPENCV_LOG_LEVEL": "SILENT",
     "OPENCV_IO_MAX_IMAGE_PIXELS": str(1 << 28),
@@ -68,7 +68,7 @@ def main(argv: Sequence[str] | None = None) -> int:
         argv: the command and its arguments; None for ``sys.argv[1:]``.
     """
     args = translate_words(sys.argv[1:] if argv is None else argv)
-    for name, value in DECODERS.items():
+    for name, value in DECODER_ENV.items():
         os.environ.setdefault(name, value)
     with _handle_signals() as received:
         try:
@@ -229,7 +229,7 @@ def _exit_if_distributed(code: int) -> int:
     distributed = sys.modules.get("torch.distributed")
     if distributed is None or not distributed.is_available() or not distributed.is_initialized():
         return code
-    from registry.runtime.distributed import stop_workers
+    from registry.runtime.heartbeat import stop_workers
 
     stop_workers()
     for stream in (sys.stdout, sys.stderr):
@@ -244,7 +244,7 @@ def _parsed(args: Sequence[str]) -> dict[str, Any]:
     Raises:
         UsageError: the command does not exist, or does not take these arguments.
     """
-    if args and args[0] in NAMES:
+    if args and args[0] in COMMAND_NAMES:
         module = _module(args[0])
         parser = Parser(prog=f"keypoint-zoo {args[0]}", description=_help(module), **PARSER_OPTIONS)
         parser.add_argument(
@@ -255,7 +255,7 @@ def _parsed(args: Sequence[str]) -> dict[str, Any]:
         has_subcommands = parser._subparsers is not None  # argparse cannot mix options with these
         parse = parser.parse_args if has_subcommands else parser.parse_intermixed_args
         return {**vars(parse(args[1:])), "run": run}
-    from zoo.package.schema import LIBRARY
+    from zoo.package.schema import LIBRARY_VERSION
 
     lines = ["Unsupervised keypoints: train, use and share models."]
     for title, names in COMMANDS.items():
@@ -264,8 +264,8 @@ def _parsed(args: Sequence[str]) -> dict[str, Any]:
             lines.append(f"  {name:12}{_help(_module(name)).splitlines()[0]}")
     lines += ["", "For more see `keypoint-zoo COMMAND --help`."]
     parser = Parser(prog="keypoint-zoo", description="\n".join(lines), **PARSER_OPTIONS)
-    parser.add_argument("--version", action="version", version=LIBRARY)
-    parser.add_argument("command", metavar="COMMAND", choices=NAMES)
+    parser.add_argument("--version", action="version", version=LIBRARY_VERSION)
+    parser.add_argument("command", metavar="COMMAND", choices=COMMAND_NAMES)
     parser.parse_args([arg for arg in args[:1] if arg != "--json"])
     raise UsageError("no command. See `keypoint-zoo --help`.")
 

@@ -12,12 +12,12 @@ from zoo.errors import OK, escape_control_characters
 from zoo.formatting import format_number
 
 INTERRUPTED, BROKEN_PIPE = 130, 141  # the statuses that shells report for SIGINT and SIGPIPE
-LAUNCHER: dict[str, Any] = {
+LAUNCHER_OPTION: dict[str, Any] = {
     "choices": ("none", "pytorch", "slurm", "mpi"),
     "default": "none",
     "help": "how the processes of a distributed job were started; torchrun is detected",
 }
-DEVICE: dict[str, Any] = {
+DEVICE_OPTION: dict[str, Any] = {
     "metavar": "DEVICE",
     "help": "cpu, cuda, cuda:N or mps; default: cuda if available, else cpu",
 }
@@ -32,7 +32,7 @@ NAMESPACE_OPTION: dict[str, Any] = {
     "metavar": "OWNER",
     "help": "Hub user or organisation with weights for entries; default: KEYPOINT_ZOO_NAMESPACE",
 }
-REF = (
+REF_HELP = (
     "the name of a zoo entry, hf:owner/name[@revision], the folder of a run or package, or a "
     "checkpoint (.pth)"
 )

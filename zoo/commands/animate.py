@@ -14,13 +14,13 @@ import argparse
 from pathlib import Path
 from typing import Any
 
-from zoo.cli.output import DEVICE, REF, CommandResult, notice
+from zoo.cli.output import DEVICE_OPTION, REF_HELP, CommandResult, notice
 from zoo.errors import OK, PARTIAL
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("ref", metavar="REF", help=REF)
+    parser.add_argument("ref", metavar="REF", help=REF_HELP)
     parser.add_argument("source", metavar="SOURCE_IMAGE", type=Path)
     parser.add_argument(
         "driving", metavar="DRIVING_VIDEO", type=Path, help="video, GIF or folder of images"
@@ -43,7 +43,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         help="scale the motion if the image's landmarks spread wider than the video's",
     )
     parser.add_argument("--batch-size", type=int, default=8, metavar="N")
-    parser.add_argument("--device", **DEVICE)
+    parser.add_argument("--device", **DEVICE_OPTION)
 
 
 def run(relative: bool, device: str | None = None, **options: Any) -> CommandResult:

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import argparse
 
-from zoo.cli.output import DEVICE, CommandResult
+from zoo.cli.output import DEVICE_OPTION, CommandResult
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -44,7 +44,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--no-browser", action="store_true", help="only print the address of the page"
     )
-    parser.add_argument("--device", **DEVICE)
+    parser.add_argument("--device", **DEVICE_OPTION)
 
 
 def run(

@@ -21,7 +21,7 @@ from collections.abc import Sequence
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
-from zoo.cli.output import CFG_OPTIONS, DEVICE, CommandResult, UsageError, format_table, notice
+from zoo.cli.output import CFG_OPTIONS, DEVICE_OPTION, CommandResult, UsageError, format_table, notice
 
 if TYPE_CHECKING:
     from zoo.benchmark.timing import Setup
@@ -37,7 +37,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--rounds", type=int, default=7, metavar="N", help="repetitions (default: 7)"
     )
-    parser.add_argument("--device", **DEVICE)
+    parser.add_argument("--device", **DEVICE_OPTION)
     parser.add_argument(
         "--threads", type=int, metavar="N", help="CPU threads; default: torch's choice"
     )
@@ -79,7 +79,8 @@ def run(
 
     torch.set_num_threads(threads or torch.get_num_threads())
     if config is not None:
-        from registry.config.loader import load_config, parse_options
+        from registry.config.loader import load_config
+        from registry.config.options import parse_options
         from zoo.benchmark.step_server import StepServer, handle_requests
 
         flags = {"train.batch_size": batch, "train.amp": dtype and dtype == "bfloat16"}

@@ -18,7 +18,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(folder: str, write: bool) -> CommandResult:
     """Run the command."""
-    from zoo.models import model_card
+    from zoo.models.publishing import model_card
     from zoo.package import reader as package_reader
     from zoo.package import schema
     from zoo.package.writer import write_package

@@ -13,7 +13,7 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 
-from zoo.cli.output import DEVICE, LAUNCHER, CommandResult, format_table, notice
+from zoo.cli.output import DEVICE_OPTION, LAUNCHER_OPTION, CommandResult, format_table, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -40,8 +40,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         default="work_dirs/compare",
         help="output folder (default: %(default)s)",
     )
-    parser.add_argument("--launcher", **LAUNCHER)
-    parser.add_argument("--device", **DEVICE)
+    parser.add_argument("--launcher", **LAUNCHER_OPTION)
+    parser.add_argument("--device", **DEVICE_OPTION)
 
 
 def run(

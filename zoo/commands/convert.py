@@ -55,7 +55,7 @@ def run(
         if options["config"] is None:
             raise UsageError("--install needs the name of an entry. See `keypoint-zoo list`.")
         install = Path(options["config"]).stem.replace("_", "-")
-    name = installed.installable(install).name
+    name = installed.find_installable_entry(install).name
     options["config"] = options["config"] or name
     with tempfile.TemporaryDirectory() as temporary:
         package_dir = convert(
@@ -64,5 +64,5 @@ def run(
         root = installed.install(
             open_package(package_dir), name, f"checkpoint {Path(file).absolute()}"
         )
-    lines = [*([str(package_dir)] if out else []), installed.confirmation(name)]
+    lines = [*([str(package_dir)] if out else []), installed.installed_message(name)]
     return CommandResult({"path": package_dir if out else root, "installed": name}, lines)

@@ -12,12 +12,12 @@ import argparse
 import re
 from collections.abc import Sequence
 
-from zoo.cli.output import DEVICE, REF, CommandResult, UsageError, notice
+from zoo.cli.output import DEVICE_OPTION, REF_HELP, CommandResult, UsageError, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("ref", metavar="REF", help=REF)
+    parser.add_argument("ref", metavar="REF", help=REF_HELP)
     parser.add_argument("inputs", nargs="+", metavar="INPUT", help="image, folder or video")
     parser.add_argument(
         "--move",
@@ -30,7 +30,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--out", metavar="FILE", help="the reconstructed image, .png")
     parser.add_argument("--port", type=int, default=0, help="of the page; default: any free one")
     parser.add_argument("--no-browser", action="store_true", help="only print its address")
-    parser.add_argument("--device", **DEVICE)
+    parser.add_argument("--device", **DEVICE_OPTION)
 
 
 def run(

@@ -19,16 +19,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from zoo.cli.output import (
-    CFG_OPTIONS,
-    DEVICE,
-    LAUNCHER,
-    REF,
-    CommandResult,
-    UsageError,
-    format_table,
-    notice,
-)
+from zoo.cli.output import CFG_OPTIONS, DEVICE_OPTION, LAUNCHER_OPTION, REF_HELP, CommandResult, UsageError, format_table, notice
 from zoo.experiments.paper_tables import paper_tables
 from zoo.relocation import relocated_paths
 
@@ -36,7 +27,7 @@ from zoo.relocation import relocated_paths
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
     parser.add_argument(
-        "ref", nargs="?", metavar="REF", help=f"{REF}; or a config, with --checkpoint"
+        "ref", nargs="?", metavar="REF", help=f"{REF_HELP}; or a config, with --checkpoint"
     )
     parser.add_argument("--checkpoint", metavar="REF", help="the model, if REF is a config")
     parser.add_argument(
@@ -70,8 +61,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         metavar="FILE",
         help="print one JSON document, or write it to FILE (for publish --metrics)",
     )
-    parser.add_argument("--launcher", **LAUNCHER)
-    parser.add_argument("--device", **DEVICE)
+    parser.add_argument("--launcher", **LAUNCHER_OPTION)
+    parser.add_argument("--device", **DEVICE_OPTION)
 
 
 def run(
@@ -88,14 +79,14 @@ def run(
     device: str | None = None,
 ) -> CommandResult:
     """Run the command."""
-    from registry.config.loader import parse_options
+    from registry.config.options import parse_options
 
     if ref is None:
         if table is None:
             raise UsageError("Give a model, or a table of a paper: --table keypointgan:1.")
         return CommandResult(paper_tables(table, {}), _format_paper_table(table, {}))
     notice("importing torch ...", passing=True)
-    from registry.evaluation.evaluator import format_results
+    from registry.evaluation.results_table import format_results
     from registry.runtime.device import use_device
     from zoo.experiments.evaluate import score
 

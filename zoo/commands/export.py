@@ -6,12 +6,12 @@ import argparse
 from collections.abc import Sequence
 from typing import Any
 
-from zoo.cli.output import REF, CommandResult
+from zoo.cli.output import REF_HELP, CommandResult
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("ref", metavar="REF", help=REF)
+    parser.add_argument("ref", metavar="REF", help=REF_HELP)
     parser.add_argument(
         "--format",
         required=True,

@@ -18,7 +18,7 @@ import argparse
 import os
 from collections.abc import Sequence
 
-from zoo.cli.output import CFG_OPTIONS, DEVICE, CommandResult, format_table, notice
+from zoo.cli.output import CFG_OPTIONS, DEVICE_OPTION, CommandResult, format_table, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -42,7 +42,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         help="output folder (default: %(default)s)",
     )
     parser.add_argument("--cfg-options", **CFG_OPTIONS)
-    parser.add_argument("--device", **DEVICE)
+    parser.add_argument("--device", **DEVICE_OPTION)
 
 
 def run(

@@ -9,16 +9,16 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from zoo.cli.output import DEVICE, REF, CommandResult, notice
+from zoo.cli.output import DEVICE_OPTION, REF_HELP, CommandResult, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("ref", metavar="REF", help=REF)
+    parser.add_argument("ref", metavar="REF", help=REF_HELP)
     parser.add_argument("clip", metavar="CLIP", help="video, GIF or folder of images")
     parser.add_argument("--out", required=True, metavar="FILE", help=".mp4 or .gif")
     parser.add_argument("--frames", type=int, default=10, metavar="N", help="to predict (10)")
-    parser.add_argument("--device", **DEVICE)
+    parser.add_argument("--device", **DEVICE_OPTION)
 
 
 def run(device: str | None = None, **options: Any) -> CommandResult:

@@ -6,17 +6,10 @@ import argparse
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from zoo.catalog.index import convert_command
-from zoo.cli.output import (
-    NAMESPACE_OPTION,
-    REF,
-    CommandResult,
-    format_score,
-    format_size,
-    format_table,
-)
+from zoo.catalog.advice import convert_command
+from zoo.cli.output import NAMESPACE_OPTION, REF_HELP, CommandResult, format_score, format_size, format_table
 from zoo.formatting import format_number, to_json
-from zoo.models.model_card import ORIGINS
+from zoo.models.model_card import RESULT_ORIGINS
 
 if TYPE_CHECKING:
     from zoo.models.info import ModelInfo
@@ -24,14 +17,14 @@ if TYPE_CHECKING:
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("ref", metavar="REF", help=REF)
+    parser.add_argument("ref", metavar="REF", help=REF_HELP)
     parser.add_argument("--namespace", **NAMESPACE_OPTION)
 
 
 def run(ref: str, namespace: str | None = None) -> CommandResult:
     """Run the command."""
     from zoo.models.info import info
-    from zoo.package.schema import read_json
+    from zoo.package.strict_json import read_json
 
     details = info(ref, namespace=namespace)
     results = list(details.entry.results)
@@ -39,7 +32,7 @@ def run(ref: str, namespace: str | None = None) -> CommandResult:
         results = read_json(details.path / "evaluation.json", ref)["results"]
     lines = [f"{details.entry.name}: {details.entry.summary}".removesuffix(": "), ""]
     lines += format_table([(key, value) for key, value in _iter_facts(details) if value], cut=False)
-    for origin, title in ORIGINS.items():
+    for origin, title in RESULT_ORIGINS.items():
         rows = format_table(
             _score_rows([row for row in results if row["origin"] == origin]), indent=2
         )

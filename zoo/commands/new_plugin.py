@@ -17,7 +17,7 @@ from zoo.cli.output import CommandResult, UsageError
 from zoo.package.writer import staging_folder
 
 # the files of the template (examples/plugin of a checkout), without its trained model
-FILES = (
+TEMPLATE_FILES = (
     "README.md",
     "pyproject.toml",
     "keypoint_zoo_example/__init__.py",
@@ -88,7 +88,7 @@ def write_plugin(folder: Path, dashed: str) -> list[str]:
     """Write the template under another name; return the paths of its files."""
     root = find_template()
     written = []
-    for path in FILES:
+    for path in TEMPLATE_FILES:
         text = (root / path).read_text(encoding="utf-8")
         if path.endswith("index.json"):
             index = json.loads(text)

@@ -18,13 +18,13 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from zoo.cli.output import DEVICE, LAUNCHER, REF, CommandResult, notice
+from zoo.cli.output import DEVICE_OPTION, LAUNCHER_OPTION, REF_HELP, CommandResult, notice
 from zoo.errors import OK, PARTIAL
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("ref", metavar="REF", help=REF)
+    parser.add_argument("ref", metavar="REF", help=REF_HELP)
     parser.add_argument(
         "inputs", nargs="+", metavar="INPUT", help="image, folder, video, or prepared set"
     )
@@ -62,8 +62,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         help="compute in bfloat16, on devices that support it natively",
     )
     parser.add_argument("--batch-size", type=int, default=16, metavar="N")
-    parser.add_argument("--launcher", **LAUNCHER)
-    parser.add_argument("--device", **DEVICE)
+    parser.add_argument("--launcher", **LAUNCHER_OPTION)
+    parser.add_argument("--device", **DEVICE_OPTION)
 
 
 def run(device: str | None = None, **options: Any) -> CommandResult:

@@ -20,15 +20,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from zoo.cli.output import (
-    CFG_OPTIONS,
-    DEVICE,
-    LAUNCHER,
-    CommandResult,
-    UsageError,
-    format_table,
-    notice,
-)
+from zoo.cli.output import CFG_OPTIONS, DEVICE_OPTION, LAUNCHER_OPTION, CommandResult, UsageError, format_table, notice
 
 NATIVE_DATASETS = ("bbc_pose", "celeba", "deepfashion", "simple_h36m")  # read without conversion
 MAX_LISTED_SKIPS = 5
@@ -75,7 +67,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         help="options of the reader (see `keypoint-zoo components readers/NAME`); write a list "
         "as a,b or a,",
     )
-    datasets.add_argument("--launcher", **LAUNCHER).default = None
+    datasets.add_argument("--launcher", **LAUNCHER_OPTION).default = None
     flow = parser.add_argument_group("flow")
     flow.add_argument(
         "--estimator",
@@ -84,7 +76,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "weights",
     )
     flow.add_argument("--weights", help="for RAFT: torchvision (downloads once), or a file")
-    flow.add_argument("--device", **DEVICE).help = f"for RAFT: {DEVICE['help']}"
+    flow.add_argument("--device", **DEVICE_OPTION).help = f"for RAFT: {DEVICE_OPTION['help']}"
     flow.add_argument("--data", metavar="FILE", help="use the data of this config")
     flow.add_argument("--cfg-options", **CFG_OPTIONS).default = None
 
@@ -120,7 +112,8 @@ def _prepare_flow(
     paths: Sequence[str], data: str | None = None, cfg_options: Sequence[str] = (), **options: Any
 ) -> CommandResult:
     from components.data.motion.precompute_flow import prepare_flow
-    from registry.config.loader import load_config, parse_options
+    from registry.config.loader import load_config
+    from registry.config.options import parse_options
 
     if len(paths) != 1:
         raise UsageError("prepare flow takes one config, such as fomm_vox_flow.")
@@ -146,7 +139,7 @@ def _prepare_dataset(
 ) -> CommandResult:
     from components.data.store.writer import prepare
     from registry.build import build
-    from registry.config.loader import parse_options
+    from registry.config.options import parse_options
 
     inputs = [*paths, *raw]
     if not inputs:
@@ -253,7 +246,7 @@ def _format_row(row: Mapping[str, Any]) -> tuple[str, ...]:
 
 def find_configs_using(name: str) -> list[str]:
     """Return the shipped configs that read ``data/<name>``."""
-    from registry.config.loader import SHIPPED
+    from registry.config.files import SHIPPED_CONFIG_DIR
 
-    files = sorted(SHIPPED.glob("*.py"))
+    files = sorted(SHIPPED_CONFIG_DIR.glob("*.py"))
     return [f.stem for f in files if f'"data/{name}"' in f.read_text(encoding="utf-8")]

@@ -16,7 +16,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from zoo.cli.output import DEVICE, CommandResult, UsageError, format_size, format_table, notice
+from zoo.cli.output import DEVICE_OPTION, CommandResult, UsageError, format_size, format_table, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -53,7 +53,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--tag", help="tag the commit")
     parser.add_argument("--dry-run", action="store_true", help="only show what would be sent")
-    parser.add_argument("--device", **DEVICE)
+    parser.add_argument("--device", **DEVICE_OPTION)
 
 
 def run(
@@ -90,17 +90,17 @@ def run(
 
     from registry.config.loader import load_config
     from registry.runtime.device import use_device
-    from zoo.hub.repository import push
+    from zoo.hub.upload import push
     from zoo.models.info import info
-    from zoo.models.package_run import package_run
+    from zoo.models.publishing.package_run import package_run
     from zoo.package.reader import open_package
 
     name, origin = None, f"run {work_dir.absolute()}{' (best.pth)' if best else ''}"
     if install:
         cfg = load_config(work_dir / "config.json")
         if not isinstance(install, str):
-            install = installed.entry_of_run(cfg, work_dir).name
-        entry = installed.installable(install)
+            install = installed.find_entry_for_run(cfg, work_dir).name
+        entry = installed.find_installable_entry(install)
         installed.check_config(cfg, entry, origin)  # before scoring, which may take long
         name = entry.name
         metadata["name"] = metadata["name"] or name
@@ -126,7 +126,7 @@ def run(
         lines.append(f"{folder} is complete and loads")
     if name is not None:
         unchanged = f"it fits '{name}'; nothing was installed"
-        lines.append(unchanged if dry_run else installed.confirmation(name))
+        lines.append(unchanged if dry_run else installed.installed_message(name))
         document["installed"] = None if dry_run else name
     if repo is None:
         return CommandResult(document, lines)

@@ -10,19 +10,12 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from zoo.cli.output import (
-    NAMESPACE_OPTION,
-    REF,
-    CommandResult,
-    UsageError,
-    format_size,
-    format_table,
-)
+from zoo.cli.output import NAMESPACE_OPTION, REF_HELP, CommandResult, UsageError, format_size, format_table
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("ref", metavar="REF", help=REF)
+    parser.add_argument("ref", metavar="REF", help=REF_HELP)
     parser.add_argument("--revision", help="branch, tag or commit")
     parser.add_argument("--dest", metavar="DIR", help="also copy the package to this folder")
     parser.add_argument("--dry-run", action="store_true", help="only show what would be fetched")
@@ -56,5 +49,5 @@ def run(ref: str, dry_run: bool, uninstall: bool = False, **options: Any) -> Com
         return CommandResult(result, [*lines, f"{total}{commit}; nothing was fetched"])
     lines.append(f"{total} checked: {result.path}")
     if result.installed:
-        lines.append(installed.confirmation(result.installed))
+        lines.append(installed.installed_message(result.installed))
     return CommandResult(result, lines)

@@ -30,7 +30,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(folder: str, repo: str, dry_run: bool, **options: Any) -> CommandResult:
     """Run the command."""
-    from zoo.hub.repository import push
+    from zoo.hub.upload import push
 
     repo_id = repo.removeprefix("hf:")
     result = push(folder, repo_id, dry_run=dry_run, announce=notice, **options)

@@ -8,16 +8,16 @@ from __future__ import annotations
 
 import argparse
 
-from zoo.cli.output import DEVICE, REF, CommandResult, notice
+from zoo.cli.output import DEVICE_OPTION, REF_HELP, CommandResult, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("ref", metavar="REF", help=REF)
+    parser.add_argument("ref", metavar="REF", help=REF_HELP)
     parser.add_argument(
         "--out", metavar="FILE", help="the HTML file; default: report.html in the run's folder"
     )
-    parser.add_argument("--device", **DEVICE)
+    parser.add_argument("--device", **DEVICE_OPTION)
 
 
 def run(ref: str, out: str | None, device: str | None = None) -> CommandResult:

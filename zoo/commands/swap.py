@@ -9,15 +9,15 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 
-from zoo.cli.output import DEVICE, REF, CommandResult, notice
+from zoo.cli.output import DEVICE_OPTION, REF_HELP, CommandResult, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("ref", metavar="REF", help=REF)
+    parser.add_argument("ref", metavar="REF", help=REF_HELP)
     parser.add_argument("images", nargs="+", metavar="IMAGE")
     parser.add_argument("--out", required=True, metavar="FILE", help="the grid, .png")
-    parser.add_argument("--device", **DEVICE)
+    parser.add_argument("--device", **DEVICE_OPTION)
 
 
 def run(ref: str, images: Sequence[str], out: str, device: str | None = None) -> CommandResult:

@@ -13,7 +13,7 @@ import argparse
 from collections.abc import Sequence
 from pathlib import Path
 
-from zoo.cli.output import CFG_OPTIONS, DEVICE, LAUNCHER, CommandResult, notice
+from zoo.cli.output import CFG_OPTIONS, DEVICE_OPTION, LAUNCHER_OPTION, CommandResult, notice
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -33,9 +33,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         help="continue from last.pth in the work dir, or from this checkpoint",
     )
     parser.add_argument("--amp", action="store_true", help="autocast to bfloat16")
-    parser.add_argument("--launcher", **LAUNCHER)
+    parser.add_argument("--launcher", **LAUNCHER_OPTION)
     parser.add_argument("--cfg-options", **CFG_OPTIONS)
-    parser.add_argument("--device", **DEVICE)
+    parser.add_argument("--device", **DEVICE_OPTION)
 
 
 def run(
@@ -49,7 +49,8 @@ def run(
     device: str | None = None,
 ) -> CommandResult:
     """Run the command."""
-    from registry.config.loader import load_config, parse_options
+    from registry.config.loader import load_config
+    from registry.config.options import parse_options
 
     options = parse_options([*cfg_options, *(["train.amp=true"] if amp else [])])
     cfg = load_config(config, options, data=data)

@@ -5,13 +5,13 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from zoo.cli.output import REF, CommandResult
+from zoo.cli.output import REF_HELP, CommandResult
 from zoo.errors import FAILED, OK
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("ref", metavar="REF", help=REF)
+    parser.add_argument("ref", metavar="REF", help=REF_HELP)
     parser.add_argument(
         "--deep", action="store_true", help="also compare the model's outputs with the stored ones"
     )

@@ -20,7 +20,7 @@ KINDS = ("eq", "sec", "fig", "table")
 CITATION_PATTERN = re.compile(rf"([a-z]\w*) ({'|'.join(KINDS)}) (\w+(?:\.\w+)*)")
 
 
-class Place(NamedTuple):
+class CodeCitation(NamedTuple):
     """A part of a paper, and the code that follows it."""
 
     paper: str
@@ -49,8 +49,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(paper: str, place: Sequence[str]) -> CommandResult:
     """Run the command."""
-    citations = places(ROOT)
-    in_paper = sorted((p for p in citations if p.paper == paper), key=Place.order)
+    citations = find_citations(ROOT)
+    in_paper = sorted((p for p in citations if p.paper == paper), key=CodeCitation.order)
     if not in_paper:
         papers = sorted({place.paper for place in citations})
         raise ValueError(f"there is no paper '{paper}'. Known: {', '.join(papers)}.")
@@ -67,11 +67,11 @@ def run(paper: str, place: Sequence[str]) -> CommandResult:
     return CommandResult([place._asdict() for place in selected], lines)
 
 
-def places(root: Path) -> list[Place]:
+def find_citations(root: Path) -> list[CodeCitation]:
     """Return every well-formed entry of every ``Source:`` line below components/ and registry/."""
     files = sorted([*root.glob("components/**/*.py"), *root.glob("registry/**/*.py")])
     return [
-        Place(match[1], match[2], match[3], f"{file.relative_to(root).as_posix()}:{line} {name}")
+        CodeCitation(match[1], match[2], match[3], f"{file.relative_to(root).as_posix()}:{line} {name}")
         for entry, file, line, name in iter_citations(*files)
         if (match := CITATION_PATTERN.fullmatch(entry))
     ]

@@ -70,7 +70,7 @@ def convert(
     file, out = Path(file), Path(out)
     if source == VGG:
         return _write_safetensors(load(source, file), out, license, options.get("overwrite", False))
-    from zoo.models.save import save
+    from zoo.models.publishing.save import save
 
     name, cfg, dataset = _resolve_config(source, config, file)
     model = _build_with_weights(load(source, file), cfg, source, file)
@@ -131,7 +131,7 @@ def _build_with_weights(
     """Return the config's model, without training-only parts, with strictly loaded weights."""
     from registry.build import build_model, resolve
     from registry.io import checkpoint
-    from zoo.models import metadata
+    from zoo.models.publishing import metadata
 
     training_only = metadata.training_only_arguments(resolve(cfg["model"]["type"], "model"))
     weights = {

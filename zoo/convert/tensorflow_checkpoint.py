@@ -22,7 +22,7 @@ from components.data.binary.encodings import masked_crc32c, read_varint
 from registry.errors import ConfigError
 
 TABLE_MAGIC = 0xDB4775248B80FB57
-MAX_INDEX = 1 << 20  # bytes; the index of a model with 500 variables has 30 kB
+MAX_INDEX_BYTES = 1 << 20  # bytes; the index of a model with 500 variables has 30 kB
 MAX_KEY_BYTES = 512
 MAX_RANK = 8
 FLOAT32 = 1  # in the enumeration DataType
@@ -45,8 +45,8 @@ def read(path: str | Path, select: Callable[[str], bool]) -> dict[str, NDArray[n
     """
     data_files = files(path)
     index = data_files.pop("index")
-    if index.stat().st_size > MAX_INDEX:
-        raise ConfigError(f"{index} is not a checkpoint's index: it has over {MAX_INDEX} bytes.")
+    if index.stat().st_size > MAX_INDEX_BYTES:
+        raise ConfigError(f"{index} is not a checkpoint's index: it has over {MAX_INDEX_BYTES} bytes.")
     try:
         entries = dict(_iter_entries(index.read_bytes()))
         num_shards = _count_shards(entries.pop(b"", None))

@@ -8,15 +8,19 @@ from pathlib import Path
 from runpy import run_path
 from typing import Any
 
-from registry.config.loader import KEYS, SHIPPED, load_config, parse_section
+from registry.config.files import SHIPPED_CONFIG_DIR
+from registry.config.loader import load_config
+from registry.config.sections import SECTION_NAMES, parse_section
 from registry.errors import ConfigError, did_you_mean
 from registry.evaluation.evaluator import evaluate
 from registry.runtime.work_sharing import init_work_sharing
 from zoo.catalog import index
 from zoo.catalog.references import parse_reference
 from zoo.experiments.label_free_scores import score_without_labels
-from zoo.models.load import best_device, get_architecture, load, open_run
+from zoo.models.architecture import get_architecture
+from zoo.models.load import best_device, load
 from zoo.models.model import Model
+from zoo.models.runs import open_run
 
 Config = str | Path | Mapping[str, Any]
 KEYPOINT_METRICS = ("metrics/regression", "metrics/keypoint_error")
@@ -124,8 +128,8 @@ def _find_all_protocols(cfg: Mapping[str, Any]) -> dict[str, Any]:
     test_data = _identify_test_data(cfg["data"])
     metrics: dict[str, Any] = {}
     # a metric is named after the first config that has it, preferably one for a paper's dataset
-    for file in sorted(SHIPPED.glob("*.py"), key=_papers_first):
-        sections = {key: value for key, value in run_path(str(file)).items() if key in KEYS}
+    for file in sorted(SHIPPED_CONFIG_DIR.glob("*.py"), key=_papers_first):
+        sections = {key: value for key, value in run_path(str(file)).items() if key in SECTION_NAMES}
         other_cfg = json.loads(json.dumps(sections))  # tuples become lists
         same_data = _identify_test_data(other_cfg["data"]) == test_data
         for name, metric in other_cfg.get("evaluate", {}).get("metrics", {}).items():

@@ -11,9 +11,10 @@ import numpy as np
 import torch
 from torch import nn
 
-from components.data.media.video import read_image
-from components.visualization.draw import write_png
-from registry.config.loader import load_config, parse_section
+from components.data.media.images import read_image
+from components.visualization.images import write_png
+from registry.config.loader import load_config
+from registry.config.sections import parse_section
 from registry.contract import Batch, Outputs, need
 from registry.data.loader import LazyDatasets, evenly_spaced, iter_batches
 from registry.errors import ConfigError

@@ -8,17 +8,17 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from registry.config.loader import parse_section
+from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
 from registry.data.out_of_distribution import predict_command
 from registry.errors import ConfigError
-from registry.evaluation.evaluator import RIDGE
+from registry.evaluation.results_table import RIDGE_KEY
 from zoo.catalog.references import parse_reference
 from zoo.experiments.evaluate import score
 from zoo.experiments.html_pages import Table, html_image, html_page, html_table, write_text
 from zoo.formatting import format_number
 from zoo.models import locate as locate_module
-from zoo.models.load import open_run
+from zoo.models.runs import open_run
 
 Row = Mapping[str, Any]
 
@@ -121,7 +121,7 @@ def diagnose(scores: Sequence[Row], label_free: Sequence[Row]) -> Iterator[str]:
         }
         if not baselines or row["higher_is_better"] is None:
             continue
-        ridge_value = row.get("extra", {}).get(RIDGE, row["value"])
+        ridge_value = row.get("extra", {}).get(RIDGE_KEY, row["value"])
         value = max(row["value"], ridge_value, key=lambda v: sign * v)
         best = max(baselines, key=lambda name: sign * baselines[name])
         model_text = f"{row['protocol']}: {format_number(value)} {row['unit']}"

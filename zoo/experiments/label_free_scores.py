@@ -9,7 +9,7 @@ import numpy as np
 import torch
 
 from registry.build import build, build_model
-from registry.config.loader import parse_section
+from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets, evenly_spaced
 from registry.evaluation.evaluator import make_predictor, score_predictors
 

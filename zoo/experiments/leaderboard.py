@@ -7,8 +7,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from components.visualization.draw import plot_curves, write_png
-from registry.config.loader import find_config
+from components.visualization.curves import plot_curves
+from components.visualization.images import write_png
+from registry.config.files import find_config
 from registry.errors import ConfigError
 from registry.runtime.progress import write_line
 from zoo.errors import ZooError

@@ -10,8 +10,9 @@ from typing import Any
 import numpy as np
 from scipy.stats import spearmanr
 
-from components.visualization.draw import plot_curves, write_png
-from registry.evaluation.evaluator import RIDGE
+from components.visualization.curves import plot_curves
+from components.visualization.images import write_png
+from registry.evaluation.results_table import RIDGE_KEY
 from zoo.experiments.html_pages import Table, write_tables, write_text
 from zoo.formatting import format_number, to_json
 
@@ -25,8 +26,8 @@ def values_by_protocol(rows: Sequence[Mapping[str, Any]]) -> dict[str, float]:
     values = {}
     for row in rows:
         values[row["protocol"]] = row["value"]
-        if RIDGE in row["extra"]:
-            values[f"{row['protocol']} {RIDGE}"] = row["extra"][RIDGE]
+        if RIDGE_KEY in row["extra"]:
+            values[f"{row['protocol']} {RIDGE_KEY}"] = row["extra"][RIDGE_KEY]
     return values
 
 
@@ -47,7 +48,7 @@ def label_free_agreement(results: Sequence[Result]) -> list[dict[str, Any]]:
         for row in result.get("scores", ()):
             if "predict_mean" in row["baselines"]:  # it compares with annotated keypoints
                 sign = -1 if row["higher_is_better"] else 1
-                signs |= {row["protocol"]: sign, f"{row['protocol']} {RIDGE}": sign}
+                signs |= {row["protocol"]: sign, f"{row['protocol']} {RIDGE_KEY}": sign}
     runs = []
     for result in results:
         label_free = result.get("label_free", ())
@@ -125,7 +126,7 @@ def comparison_tables(
 def ranking_table(rows: Sequence[tuple[str, Mapping[str, Any]]]) -> Table:
     """Return the value of one protocol for each named row beside its baselines, the best first."""
     sign = -1 if rows[0][1]["higher_is_better"] else 1
-    extra = dict.fromkeys(k for _, row in rows for k in row["extra"] if k.endswith(RIDGE))
+    extra = dict.fromkeys(k for _, row in rows for k in row["extra"] if k.endswith(RIDGE_KEY))
     baselines = dict.fromkeys(name for _, row in rows for name in row["baselines"])
     header = [
         "model",

@@ -13,15 +13,17 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from components.hooks.stopwatch import Measured
-from registry.config.loader import config_name, load_config, parse_options
+from components.hooks.stopwatch import TimingFinished
+from registry.config.files import config_name
+from registry.config.loader import load_config
+from registry.config.options import parse_options
 from registry.errors import ConfigError, RunError
 from registry.io.atomic import atomic_write
 from registry.io.locks import exclusive_lock
 from registry.runtime.distributed import init_independent_ranks
 from registry.runtime.progress import write_line
 from registry.training.dry_run import dry_run
-from registry.training.job import config_difference
+from registry.training.resume import config_difference
 from registry.training.runner import train, train_and_evaluate
 from zoo.experiments.label_free_scores import score_without_labels
 from zoo.experiments.process_pool import run_in_processes
@@ -29,7 +31,7 @@ from zoo.experiments.result_tables import write_comparison
 
 # Before a run, its speed is measured for this fraction of its time budget, up to a limit.
 CALIBRATION_FRACTION = 0.05
-LONGEST = 30.0
+MAX_CALIBRATION_S = 30.0
 PANELS_PER_RUN = 4
 MAIN_STAGE = "run"  # folder of the main training stage, next to those of the configs in train.init
 
@@ -308,7 +310,7 @@ def _measure_step_time(cfg: Mapping[str, Any], run: SweepRun) -> float:
     """Train a config briefly in a temporary folder, and return its seconds per iteration."""
     stopwatch = {
         "type": "hooks/stopwatch",
-        "seconds": min(CALIBRATION_FRACTION * run.seconds, LONGEST),
+        "seconds": min(CALIBRATION_FRACTION * run.seconds, MAX_CALIBRATION_S),
     }
     quiet = dict.fromkeys(("log_every", "panels_every", "checkpoint_every", "evaluate_every"), 0)
     # no init: the speed does not depend on the weights
@@ -319,7 +321,7 @@ def _measure_step_time(cfg: Mapping[str, Any], run: SweepRun) -> float:
     try:
         with contextlib.redirect_stderr(io.StringIO()):
             train({**cfg, "train": settings, "origins": {}}, folder)
-    except Measured as measured:
+    except TimingFinished as measured:
         return measured.pace
     finally:
         shutil.rmtree(folder, ignore_errors=True)

@@ -10,7 +10,7 @@ import numpy as np
 
 from components.data.formats.flip_pairs import infer_flip_pairs
 from components.data.store.reader import FrameStore
-from registry.config.loader import parse_options
+from registry.config.options import parse_options
 from registry.runtime.progress import write_line
 from zoo.fewshot.labels import Array, labelled_points
 from zoo.relocation import SPLITS

@@ -15,7 +15,8 @@ import torch
 
 from components.data.store.reader import FrameStore
 from components.ops.stats.aggregate import aggregate_frames
-from registry.config.loader import load_config, parse_section
+from registry.config.loader import load_config
+from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets, evenly_spaced
 from registry.runtime.progress import write_line
 from zoo.fewshot.batch_predict import predict_keypoints

@@ -32,7 +32,6 @@ from zoo.fewshot.self_training import FIRST_STAGE_DIR, TRIALS_DIR, TrainingJob, 
 from zoo.models.load import load
 from zoo.models.model import Model
 
-CONFIG = BASE_CONFIG  # TEMP
 NUM_EXTRA_FRAMES = 10  # for the forecast of the error with more labels
 METHOD_DESCRIPTIONS = {
     "heatmaps": "a network of heatmaps",

@@ -24,7 +24,7 @@ from registry.io.atomic import atomic_write
 from zoo.fewshot.labels import locate_frames
 from zoo.models.architecture import get_architecture
 from zoo.models.load import best_device, load
-from zoo.models.metadata import nested_backbones
+from zoo.models.publishing.metadata import nested_backbones
 from zoo.models.runs import open_run
 
 Array = NDArray[Any]

@@ -14,7 +14,7 @@ from typing import Any
 import numpy as np
 
 from components.data.motion.point_tracking import track_forward_backward
-from components.data.store.reader import FILE, FrameStore, is_prepared
+from components.data.store.reader import STORE_FILE, FrameStore, is_prepared
 from registry.build import build
 from registry.config.loader import load_config
 from registry.data.loader import evenly_spaced
@@ -100,7 +100,7 @@ def _update_checkpoint_paths(run_dir: Path, cfg: Mapping[str, Any]) -> None:
         old, new = saved["data"].get("train") or {}, cfg["data"]["train"]
         if "root" not in old or all(old.get(key) == new.get(key) for key in PATH_KEYS):
             return
-        old_file, new_file = Path(old["root"], FILE), Path(new["root"], FILE)
+        old_file, new_file = Path(old["root"], STORE_FILE), Path(new["root"], STORE_FILE)
         if is_prepared(old["root"]) and not filecmp.cmp(old_file, new_file, shallow=False):
             return
         for split, key in product(SPLITS, PATH_KEYS):

@@ -16,11 +16,11 @@ import huggingface_hub as hf
 from huggingface_hub import constants
 
 from zoo.errors import IncompleteEntryError, NotCachedError, UnknownEntryError, ZooError
-from zoo.package.reader import REQUIRED
+from zoo.package.reader import REQUIRED_FILES
 from zoo.package.schema import FORMAT, is_repo_id
 from zoo.package.strict_json import read_json
 
-WEIGHTS = "model.safetensors"
+WEIGHTS_FILE = "model.safetensors"
 STALE_DOWNLOAD_S = 3600.0  # an unfinished download that is idle for this long counts as abandoned
 
 
@@ -56,19 +56,19 @@ def is_commit(revision: str) -> bool:
 
 def missing_files(snapshot: Path, weights: bool = True) -> tuple[list[str], int]:
     """Return which files of a snapshot are missing, and how many it should have."""
-    names = [*REQUIRED]
+    names = [*REQUIRED_FILES]
     if (snapshot / "manifest.json").is_file():
         try:
             names = list(read_json(snapshot / "manifest.json", "")["files"])
         except (OSError, ZooError, KeyError, TypeError):
             return [], 0  # damaged; the check of the package will report it
-    names = [path for path in ["manifest.json", *names] if weights or path != WEIGHTS]
+    names = [path for path in ["manifest.json", *names] if weights or path != WEIGHTS_FILE]
     return [path for path in names if not (snapshot / path).is_file()], len(names)
 
 
 def find_snapshot(repo_id: str, revision: str | None, cache_dir: str | Path | None) -> Path | None:
     """Return the cached snapshot of a revision, which may be incomplete; None if there is none."""
-    for filename in ("manifest.json", *REQUIRED):
+    for filename in ("manifest.json", *REQUIRED_FILES):
         with contextlib.suppress(OSError, ValueError):  # a damaged cache counts as empty
             file = hf.try_to_load_from_cache(repo_id, filename, cache_root(cache_dir), revision)
             if isinstance(file, str) and is_commit(Path(file).parent.name):
@@ -110,7 +110,7 @@ def from_cache(
     return snapshot, commit
 
 
-def known_commit(repo_id: str, revision: str | None, cache_dir: str | Path | None) -> str:
+def describe_cached_commit(repo_id: str, revision: str | None, cache_dir: str | Path | None) -> str:
     """Return a sentence for error messages: which commit is cached, and how to use it."""
     snapshot = find_snapshot(repo_id, revision, cache_dir)
     if snapshot is None or missing_files(snapshot)[0]:
@@ -163,7 +163,7 @@ def cached_problems(cache_dir: str | Path | None = None) -> list[tuple[Path, str
                     problems.append((path, "left over from an interrupted download"))
     for _, snapshot in snapshots:
         missing, count = missing_files(snapshot)
-        if missing and missing != [WEIGHTS]:  # reading the description does not fetch weights
+        if missing and missing != [WEIGHTS_FILE]:  # reading the description does not fetch weights
             problems.append((snapshot, f"{len(missing)} of {count} files missing"))
     return problems
 

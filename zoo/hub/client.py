@@ -35,7 +35,7 @@ from zoo.errors import (
     UnknownEntryError,
     ZooError,
 )
-from zoo.package.reader import MAX_FILES, PATTERNS
+from zoo.package.reader import MAX_FILES, FILE_PATTERNS
 
 log = logging.getLogger("keypoint_zoo")
 T = TypeVar("T")
@@ -50,7 +50,7 @@ MAX_WAIT_S = 600  # the Hub's rate limits have windows of five minutes
 
 def is_package_file(path: str) -> bool:
     """Return whether a package may have a file of that name."""
-    return any(fnmatchcase(path, pattern) for pattern in PATTERNS)
+    return any(fnmatchcase(path, pattern) for pattern in FILE_PATTERNS)
 
 
 def list_tree(repo_id: str, commit: str, token: str | None) -> dict[str, Any]:

@@ -26,7 +26,7 @@ from zoo.hub.client import (
     with_retries,
 )
 from zoo.hub.repository import check_commit
-from zoo.package.reader import PATTERNS, Package, open_package
+from zoo.package.reader import FILE_PATTERNS, Package, open_package
 
 log = logging.getLogger("keypoint_zoo")
 
@@ -71,7 +71,7 @@ def _download_commit(repo_id: str, commit: str, access: Access, weights: bool) -
         revision=commit,
         cache_dir=cache.cache_root(access.cache_dir),
         token=access.token,
-        allow_patterns=[path for path in PATTERNS if weights or path != cache.WEIGHTS],
+        allow_patterns=[path for path in FILE_PATTERNS if weights or path != cache.WEIGHTS_FILE],
         force_download=access.force,
     )
     attempts = 3  # older clients do not recover from a lost connection on their own

@@ -9,7 +9,7 @@ from typing import Any
 import huggingface_hub as hf
 
 from zoo import errors
-from zoo.catalog.index import Entry
+from zoo.catalog.entry import Entry
 from zoo.catalog.references import Access
 from zoo.errors import HubUnreachableError
 from zoo.hub import cache
@@ -21,10 +21,10 @@ from zoo.hub.client import (
     with_retries,
 )
 from zoo.package import schema
-from zoo.package.reader import PICKLES
+from zoo.package.reader import PICKLE_PATTERNS
 
 LIBRARY_TAG = "keypoint-zoo"
-TIMEOUT = 30.0  # seconds that the Hub may take to look up a revision
+TIMEOUT_S = 30.0  # seconds that the Hub may take to look up a revision
 
 
 def resolve_commit(repo_id: str, access: Access) -> str:
@@ -46,7 +46,7 @@ def resolve_commit(repo_id: str, access: Access) -> str:
     except HubUnreachableError as error:
         raise HubUnreachableError(
             f"Cannot look up '{revision or 'main'}' of {repo_id}: {error} "
-            f"{cache.known_commit(repo_id, revision, access.cache_dir)}"
+            f"{cache.describe_cached_commit(repo_id, revision, access.cache_dir)}"
         ) from error.__cause__
     return check_commit(repo_id, info.sha)
 
@@ -54,7 +54,7 @@ def resolve_commit(repo_id: str, access: Access) -> str:
 def get_repo_info(repo_id: str, revision: str | None, token: str | None) -> hf.ModelInfo:
     """Return the Hub's description of a revision, with retries; errors are the client's."""
     return with_retries(
-        lambda: hf.model_info(repo_id, revision=revision, timeout=TIMEOUT, token=token)
+        lambda: hf.model_info(repo_id, revision=revision, timeout=TIMEOUT_S, token=token)
     )
 
 
@@ -76,8 +76,8 @@ def remote_files(repo_id: str, commit: str, token: str | None = None) -> dict[st
         IntegrityError: there are too many files, or paths that lead out of the folder.
     """
     tree = list_tree(repo_id, commit, token)
-    pickles = [path for path in tree if any(fnmatchcase(path, pattern) for pattern in PICKLES)]
-    if pickles and cache.WEIGHTS not in tree:
+    pickles = [path for path in tree if any(fnmatchcase(path, pattern) for pattern in PICKLE_PATTERNS)]
+    if pickles and cache.WEIGHTS_FILE not in tree:
         raise errors.UnsafeWeightsError(
             f"{repo_id} has only pickled weights ({', '.join(pickles[:3])}), which are never "
             "loaded. Their owner can convert them offline: keypoint-zoo convert SOURCE FILE "
@@ -117,9 +117,3 @@ def list_hub(token: str | None = None) -> list[Entry]:
     return entries
 
 
-def __getattr__(name: str) -> Any:  # TEMP
-    if name in ("push", "PushResult", "verify_remote"):  # TEMP
-        return getattr(__import__("zoo.hub.upload", fromlist=["_"]), name)  # TEMP
-    if name in ("is_offline", "is_cached", "download_snapshot", "download_package"):  # TEMP
-        return getattr(__import__("zoo.hub.download", fromlist=["_"]), name)  # TEMP
-    raise AttributeError(name)  # TEMP

@@ -15,10 +15,10 @@ from numpy.typing import NDArray
 from components.data.media.downscale import iter_downscaled
 from components.data.media.files import is_image, is_video, natural_sort_key
 from components.data.media.images import image_size, read_frame, read_image
-from components.data.media.resize import ROOM, fit_affine
+from components.data.media.resize import DEFAULT_CROP_SCALE, fit_affine
 from components.data.media.video import VideoReader
 from components.data.sources.find_clips import find_clips
-from components.data.store.reader import FILE, FrameStore, is_prepared
+from components.data.store.reader import STORE_FILE, FrameStore, is_prepared
 from registry.runtime.progress import track_progress, write_line
 from zoo.inference.tracks import FrameNames, assign_individuals
 from zoo.models.preprocess import Preprocess
@@ -155,7 +155,7 @@ class PreparedSource(FrameSource):
     def __init__(self, store: FrameStore, file: str, clips: Sequence[int]) -> None:
         self.store, self.path, self.clips = store, Path(file), clips
         self.is_whole_set = len(clips) == len(store.lengths)
-        self.database = store.root / FILE
+        self.database = store.root / STORE_FILE
         if self.path.is_file() and is_video(self.path):
             self.reader = VideoReader(self.path)
         self._times: Array | None = None
@@ -308,7 +308,7 @@ def crop_recording(path: Path, folder: Path, size: int, crop_scale: float | None
 
     if is_single_image(path):
         raise ValueError(f"--crop finds what moves, and '{path}' is one image. Leave it out.")
-    options = {"raw": str(path.absolute()), "crop_scale": crop_scale or ROOM}
+    options = {"raw": str(path.absolute()), "crop_scale": crop_scale or DEFAULT_CROP_SCALE}
     reader = build({"type": "readers/video", **options}, "readers/video", "readers")
     with contextlib.suppress(OSError, ValueError):  # missing, or interrupted
         store = FrameStore(folder)

@@ -8,12 +8,7 @@ from itertools import count
 from os.path import realpath  # unlike Path.resolve, it does not raise for a loop of links
 from pathlib import Path
 
-from zoo.inference.track_formats import (
-    DEEPLABCUT_SCORER,
-    FORMATS,
-    write_deeplabcut,
-    write_tracks,
-)
+from zoo.inference.track_formats import DEEPLABCUT_SCORER, FORMATS, write_deeplabcut, write_tracks
 from zoo.inference.tracks import Tracks
 
 

@@ -21,7 +21,7 @@ from torch import Tensor
 
 from components.data.media.resize import to_pixels
 from registry.data.loader import evenly_spaced
-from registry.data.out_of_distribution import CHECKED, warn_out_of_distribution
+from registry.data.out_of_distribution import NUM_CHECKED_IMAGES, warn_out_of_distribution
 from registry.errors import ConfigError
 from registry.io.atomic import translate_disk_errors
 from registry.io.locks import exclusive_lock
@@ -215,9 +215,9 @@ class Predictor:
 def _frames_to_check(source: FrameSource) -> set[int]:
     """Return the frames to compare with the training images; none of a prepared set."""
     if isinstance(source, VideoSource):
-        return set(evenly_spaced(source.reader.stated_length or 10 * CHECKED, CHECKED))
+        return set(evenly_spaced(source.reader.stated_length or 10 * NUM_CHECKED_IMAGES, NUM_CHECKED_IMAGES))
     if isinstance(source, ImageSource):
-        return set(evenly_spaced(len(source.images), CHECKED))
+        return set(evenly_spaced(len(source.images), NUM_CHECKED_IMAGES))
     return set()
 
 

@@ -18,7 +18,7 @@ from registry.runtime.device import select_device
 from zoo.catalog.entry import Entry
 from zoo.catalog.references import Access, parse_reference
 from zoo.errors import IntegrityError, UnknownEntryError
-from zoo.models import metadata
+from zoo.models.publishing import metadata
 from zoo.models.architecture import apply_overrides, build_architecture, get_architecture
 from zoo.models.locate import entry_from_package, locate, resolve_reference
 from zoo.models.model import Model
@@ -29,7 +29,7 @@ from zoo.models.weights import drop_training_only, load_weights
 from zoo.package.golden_outputs import probe_landmarks
 from zoo.package.reader import Package
 from zoo.package.safetensors_io import read_tensors
-from zoo.package.schema import require
+from zoo.package.schema import check_conditions
 
 
 @overload
@@ -290,10 +290,9 @@ def _check_inference(model: Model, package: Package) -> None:
     expected_count, expected_frames = config["keypoints"]["count"], config["preprocess"]["frames"]
     count_problem = f"config.json states {expected_count} keypoints, but it finds {count}"
     frames_problem = f"config.json states {expected_frames} frames, but it takes {model.frames}"
-    require(
+    check_conditions(
         name,
         {count_problem: count == expected_count, frames_problem: model.frames == expected_frames},
     )
 
 
-from zoo.models.architecture import architectures as architectures  # noqa  # TEMP

@@ -14,7 +14,7 @@ from zoo.catalog.references import Access, Reference, parse_reference
 from zoo.errors import IntegrityError, NotAPackageError, NoWeightsError, UnknownEntryError, ZooError
 from zoo.models.installed import matching, store
 from zoo.package import reader as package_reader
-from zoo.package import schema
+from zoo.package import schema, strict_json
 from zoo.package.reader import Package
 
 
@@ -188,11 +188,6 @@ def entry_from_package(
 def file_sizes(package: Package) -> dict[str, int]:
     """Return the size of every file of a package, including the manifest."""
     files = {path: record["size"] for path, record in package.manifest["files"].items()}
-    return {**files, "manifest.json": len(schema.canonical_json(package.manifest))}
+    return {**files, "manifest.json": len(strict_json.canonical_json(package.manifest))}
 
 
-def __getattr__(name: str):  # type: ignore  # TEMP
-    m = {"ModelInfo": "info", "PullResult": "pull", "missing_components": "info"}  # TEMP
-    if m.get(name, name) not in ("info", "pull", "doctor"):  # TEMP
-        raise AttributeError(name)  # TEMP
-    return getattr(__import__(f"zoo.models.{m.get(name, name)}", fromlist=["_"]), name)  # TEMP

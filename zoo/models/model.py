@@ -9,15 +9,12 @@ from typing import TYPE_CHECKING, Any, ClassVar, SupportsIndex, cast
 from torch import Tensor, nn
 
 from registry._compat.signatures import accepts_old_names
-from registry._compat.tables import ATTRIBUTES  # TEMP
 from registry.contract import Outputs
 from registry.data.loader import evenly_spaced
-from registry.data.out_of_distribution import CHECKED, OodDetector, warn_out_of_distribution
+from registry.data.out_of_distribution import NUM_CHECKED_IMAGES, OodDetector, warn_out_of_distribution
 from zoo.catalog.entry import Entry
 from zoo.models.preprocess import Images, Preprocess, PreprocessedImages, to_model_input
 from zoo.package.reader import Package
-
-ATTRIBUTES["zoo.Model"] = {"usual": "ood_detector"}  # TEMP
 
 
 @accepts_old_names
@@ -104,7 +101,7 @@ class Model(nn.Module):
         if self.preprocess is not None:
             batch = to_model_input(self, images)
             if self.ood_detector is not None and not isinstance(images, Tensor):
-                sample = batch[evenly_spaced(len(batch), CHECKED)]
+                sample = batch[evenly_spaced(len(batch), NUM_CHECKED_IMAGES)]
                 warn_out_of_distribution(self.ood_detector.remarks(self, sample))
         outputs: Outputs = super().predict(batch)  # type: ignore[misc]  # the pipeline's method
         return outputs

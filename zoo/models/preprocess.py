@@ -14,9 +14,9 @@ from PIL import Image, ImageOps
 from torch import Tensor
 from torch.nn.functional import interpolate
 
+from components.data.media.images import read_image
 from components.data.media.resize import check_crop, fit_image, to_pixels
-from components.data.media.video import read_image
-from registry.contract import brief
+from registry.contract import summarize_fields
 
 if TYPE_CHECKING:
     from zoo.models.model import Model
@@ -35,7 +35,7 @@ class PreprocessedImages:
     images: Tensor  # (N, 3, S, S) in [0, 1]
     affines: NDArray[np.float64]  # (N, 2, 3): pixels of the originals to coordinates in [-1, 1]
 
-    __repr__ = brief
+    __repr__ = summarize_fields
 
     def to_original(self, xy: Tensor) -> NDArray[np.float32]:
         """Return landmarks in pixels of the original images, pixel centres at integers.

@@ -27,15 +27,15 @@ from zoo.package.safetensors_io import DTYPES, Buffer, TensorInfo, read_header
 from zoo.package.strict_json import canonical_json, parse_json, read_json, validate_schema
 from zoo.package.writer import folder_state, temporary_folders
 
-REQUIRED = (
+REQUIRED_FILES = (
     "README.md",
     "config.json",
     "model.safetensors",
     "evaluation.json",
     "golden.safetensors",
 )
-PATTERNS = (*REQUIRED, "LICENSE", "manifest.json", "assets/*.png")
-PICKLES = ("*.bin", "*.pt", "*.pth", "*.pkl", "*.pickle", "*.ckpt", "*.tar")
+FILE_PATTERNS = (*REQUIRED_FILES, "LICENSE", "manifest.json", "assets/*.png")
+PICKLE_PATTERNS = ("*.bin", "*.pt", "*.pth", "*.pkl", "*.pickle", "*.ckpt", "*.tar")
 
 MAX_FILES = 64
 MAX_SMALL_FILE_BYTES = 32 << 20  # for files that do not hold tensors
@@ -107,7 +107,7 @@ def _read_package(
         _raise_missing_manifest(root, where)
     manifest = read_json(_check_regular_file(manifest_file, links, where), where)
     schema.check_version(manifest, where)
-    validate_schema(manifest, schema.MANIFEST, f"{where}: manifest.json")
+    validate_schema(manifest, schema.MANIFEST_SCHEMA, f"{where}: manifest.json")
     if canonical_json(manifest) != manifest_file.read_bytes():
         raise IntegrityError(
             f"{where}: manifest.json is damaged or was modified. Fetch the package again."
@@ -120,7 +120,7 @@ def _read_package(
             contents[path] = _read_verified(root / path, record, where)
     config = parse_json(bytes(contents["config.json"]), f"{where}: config.json")
     schema.check_version(config, where)
-    validate_schema(config, schema.CONFIG, f"{where}: config.json")
+    validate_schema(config, schema.CONFIG_SCHEMA, f"{where}: config.json")
     schema.check_config(config, where)
     if config["name"] != manifest["name"]:
         raise IntegrityError(
@@ -168,7 +168,7 @@ def _raise_missing_manifest(root: Path, where: str) -> None:
             f"{where}: {root} is the folder of a training run, not a package. Make a package: "
             f"keypoint-zoo publish {root} --license L."
         )
-    if any(fnmatchcase(name, pattern) for name in files for pattern in PICKLES):
+    if any(fnmatchcase(name, pattern) for name in files for pattern in PICKLE_PATTERNS):
         raise errors.UnsafeWeightsError(
             f"{where}: {root} has only pickled weights, which are never loaded. Their owner can "
             "convert them offline: keypoint-zoo convert SOURCE FILE --license L --out DIR."
@@ -186,9 +186,9 @@ def _check_file_names(files: Mapping[str, Any], where: str) -> None:
         )
     for path in files:
         is_safe = re.fullmatch(r"[A-Za-z0-9_.-]+(/[A-Za-z0-9_.-]+)?", path) and ".." not in path
-        if not is_safe or not any(fnmatchcase(path, pattern) for pattern in PATTERNS):
+        if not is_safe or not any(fnmatchcase(path, pattern) for pattern in FILE_PATTERNS):
             raise IntegrityError(f"{where}: {path!r} cannot be a file of a package.")
-    if missing := [path for path in REQUIRED if path not in files]:
+    if missing := [path for path in REQUIRED_FILES if path not in files]:
         raise IncompleteEntryError(f"{where}: the manifest does not list {', '.join(missing)}.")
 
 

@@ -29,7 +29,7 @@ DTYPES = {
     "BOOL": ("bool", 1),
 }
 ENTRY_SCHEMA = {"dtype": TEXT, "shape": [int], "data_offsets": [int]}
-MAX_HEADER = 8 << 20  # bytes; the safetensors library allows 100 MB
+MAX_HEADER_BYTES = 8 << 20  # bytes; the safetensors library allows 100 MB
 
 
 class TensorInfo(NamedTuple):
@@ -48,10 +48,10 @@ def read_header(data: Buffer, where: str) -> tuple[dict[str, TensorInfo], dict[s
         IntegrityError: it is not a safetensors file, or its tensors do not fill it exactly.
     """
     header_size = int.from_bytes(data[:8], "little")
-    if len(data) < 8 or not 2 <= header_size <= min(MAX_HEADER, len(data) - 8):
+    if len(data) < 8 or not 2 <= header_size <= min(MAX_HEADER_BYTES, len(data) - 8):
         raise IntegrityError(f"{where}: not a safetensors file; pickled weights are never loaded.")
     start = 8 + header_size
-    header = parse_json(bytes(data[8:start]).rstrip(b" "), f"{where}: header", MAX_HEADER)
+    header = parse_json(bytes(data[8:start]).rstrip(b" "), f"{where}: header", MAX_HEADER_BYTES)
     validate_schema(header, {"*": {"*": object}}, where)
     metadata = header.pop("__metadata__", {})
     validate_schema(metadata, {"*": TEXT}, where)

@@ -8,21 +8,14 @@ from collections.abc import Mapping
 from typing import Any
 
 from zoo.errors import FormatTooNewError, IntegrityError, PublishRefusedError
-from zoo.package.strict_json import MAX_DEPTH as MAX_DEPTH  # TEMP
-from zoo.package.strict_json import MAX_JSON as MAX_JSON  # TEMP
-from zoo.package.strict_json import NOTHING, NUMBER, TEXT, validate_schema
-from zoo.package.strict_json import canonical_json as canonical_json  # TEMP
-from zoo.package.strict_json import parse_json as parse_json  # TEMP
-from zoo.package.strict_json import pretty_json as pretty_json  # TEMP
-from zoo.package.strict_json import read_json as read_json  # TEMP
-from zoo.package.strict_json import read_small_file as read_small_file  # TEMP
+from zoo.package.strict_json import NULL, NUMBER, TEXT, validate_schema
 
-LIBRARY = "0.3.0"  # the version in pyproject.toml
+LIBRARY_VERSION = "0.3.0"  # the version in pyproject.toml
 FORMAT = "keypoint-zoo"
 FORMAT_VERSION = 1
 
-MAX_NUMBER = 1 << 14  # for integers in an architecture: channels, landmarks, levels
-MAX_SIDE = 4096  # pixels, of a model's input
+MAX_INTEGER = 1 << 14  # for integers in an architecture: channels, landmarks, levels
+MAX_IMAGE_SIZE = 4096  # pixels, of a model's input
 MAX_CROP = 8192  # pixels, of a crop of the original image
 MAX_KEYPOINTS = 4096
 MAX_IMAGE_STATISTIC = 1000  # for statistics of the training images, which are typically below 2
@@ -47,7 +40,7 @@ COORDINATES = {
 }
 
 # The schemas; see validate_schema for the notation.
-CONFIG = {
+CONFIG_SCHEMA = {
     **dict.fromkeys(("format", "min_library", "name", "task"), TEXT),
     "format_version": int,
     "architecture": {"type": TEXT, "version": int, "args": {"*": object}},
@@ -55,7 +48,7 @@ CONFIG = {
     "plugins": [{"component": TEXT, "distribution": TEXT, "requires": TEXT}],
     "preprocess": {
         **dict.fromkeys(PREPROCESS, object),
-        "image_size": (int, NOTHING),
+        "image_size": (int, NULL),
         "fit": TEXT,
         "crop?": [int],
         "frames": int,
@@ -69,31 +62,31 @@ CONFIG = {
         "flip_pairs": [[int]],
     },
     "coordinates": {**dict.fromkeys(COORDINATES, object), "extras": [TEXT]},
-    "usual?": {"images": int, "quantiles": {"*": [NUMBER]}, "room?": (*NUMBER, NOTHING)},
+    "usual?": {"images": int, "quantiles": {"*": [NUMBER]}, "room?": (*NUMBER, NULL)},
     "weights": {
         "model.safetensors": {
             "role": TEXT,
             "tensors": int,
             "parameters": int,
             "dtype": TEXT,
-            "flops": (int, NOTHING),
+            "flops": (int, NULL),
         }
     },
     "training": {"*": object},
 }
-RESULT = {
+RESULT_SCHEMA = {
     **dict.fromkeys(("task", "protocol", "metric", "unit", "definition", "crop"), TEXT),
     **dict.fromkeys(("origin", "date", "library", "command"), TEXT),
-    "dataset": {"id": TEXT, "name": TEXT, "split": (str, NOTHING)},
-    "higher_is_better": (bool, NOTHING),
+    "dataset": {"id": TEXT, "name": TEXT, "split": (str, NULL)},
+    "higher_is_better": (bool, NULL),
     "value": NUMBER,
-    "interval": ([NUMBER], NOTHING),
-    "n": (int, NOTHING),
-    "baselines": {"*": (*NUMBER, NOTHING)},
+    "interval": ([NUMBER], NULL),
+    "n": (int, NULL),
+    "baselines": {"*": (*NUMBER, NULL)},
 }
-EVALUATION = {"format_version": int, "results": [RESULT]}
-MANIFEST = {"format_version": int, "name": TEXT, "files": {"*": {"size": int, "sha256": TEXT}}}
-FITS = ("stretch", "pad", "crop")
+EVALUATION_SCHEMA = {"format_version": int, "results": [RESULT_SCHEMA]}
+MANIFEST_SCHEMA = {"format_version": int, "name": TEXT, "files": {"*": {"size": int, "sha256": TEXT}}}
+FIT_MODES = ("stretch", "pad", "crop")
 SEMANTICS = ("discovered", "annotated")
 ORIGINS = ("ours", "reported-by-paper", "third-party")
 UPGRADE_HINT = "Run pip install . in a newer checkout of keypoint-zoo, or pin an older revision."
@@ -107,7 +100,7 @@ def check_version(document: Any, where: str) -> None:
         is_version = isinstance(min_library, str) and _parse_version(min_library)
         requirement = f", and it needs >= {min_library}" if is_version else ""
         raise FormatTooNewError(
-            f"{where} has format {version}; this version ({LIBRARY}) reads up to {FORMAT_VERSION}"
+            f"{where} has format {version}; this version ({LIBRARY_VERSION}) reads up to {FORMAT_VERSION}"
             f"{requirement}. {UPGRADE_HINT}"
         )
     if version != FORMAT_VERSION:
@@ -119,9 +112,9 @@ def check_config(config: Mapping[str, Any], where: str) -> None:
     where = f"{where}: config.json"
     if config["format"] != FORMAT:
         raise IntegrityError(f"{where}: format must be '{FORMAT}', not {config['format']!r}.")
-    if _parse_version(config["min_library"]) > _parse_version(LIBRARY):
+    if _parse_version(config["min_library"]) > _parse_version(LIBRARY_VERSION):
         raise FormatTooNewError(
-            f"{where}: it needs keypoint-zoo >= {config['min_library']}, but this is {LIBRARY}. "
+            f"{where}: it needs keypoint-zoo >= {config['min_library']}, but this is {LIBRARY_VERSION}. "
             f"{UPGRADE_HINT}"
         )
     check_name(config["name"], where)
@@ -139,17 +132,17 @@ def check_config(config: Mapping[str, Any], where: str) -> None:
     size, crop = preprocess["image_size"], preprocess.get("crop", (0, 0, 1, 1))
     crop_ok = (
         len(crop) == 4
-        and all(0 <= offset <= MAX_NUMBER for offset in crop[:2])
+        and all(0 <= offset <= MAX_INTEGER for offset in crop[:2])
         and all(0 < side <= MAX_CROP for side in crop[2:])
     )
     num_frames = preprocess["frames"]
     conditions = {
-        f"image_size {size} is not in 1 ... {MAX_SIDE}": size is None or 1 <= size <= MAX_SIDE,
-        f"fit {preprocess['fit']!r} must be one of {', '.join(FITS)}": preprocess["fit"] in FITS,
+        f"image_size {size} is not in 1 ... {MAX_IMAGE_SIZE}": size is None or 1 <= size <= MAX_IMAGE_SIZE,
+        f"fit {preprocess['fit']!r} must be one of {', '.join(FIT_MODES)}": preprocess["fit"] in FIT_MODES,
         f"crop must be left, top, width and height, the last two 1 ... {MAX_CROP} pixels": crop_ok,
-        f"frames {num_frames} is not in 1 ... {MAX_NUMBER}": 1 <= num_frames <= MAX_NUMBER,
+        f"frames {num_frames} is not in 1 ... {MAX_INTEGER}": 1 <= num_frames <= MAX_INTEGER,
     }
-    require(f"{where}: preprocess", conditions)
+    check_conditions(f"{where}: preprocess", conditions)
     check_keypoints(config["keypoints"], where)
     _check_image_statistics(config.get("usual", {"images": 1, "quantiles": {}}), where)
 
@@ -173,10 +166,10 @@ def _check_image_statistics(stats: Mapping[str, Any], where: str) -> None:
             and list(values) == sorted(values)
             and 0 <= values[0] <= values[-1] <= MAX_IMAGE_STATISTIC
         )
-    require(f"{where}: usual", conditions)
+    check_conditions(f"{where}: usual", conditions)
 
 
-def require(where: str, conditions: Mapping[str, bool]) -> None:
+def check_conditions(where: str, conditions: Mapping[str, bool]) -> None:
     """Raise an ``IntegrityError`` with the first message whose condition is false."""
     for message, satisfied in conditions.items():
         if not satisfied:
@@ -259,14 +252,14 @@ def check_keypoints(keypoints: Mapping[str, Any], where: str) -> None:
         f"edges, flip_pairs and groups must be in 0 ... {count - 1}": in_range,
         "a keypoint is in two flip_pairs": len(flipped) == len(set(flipped)),
     }
-    require(f"{where}: keypoints", conditions)
+    check_conditions(f"{where}: keypoints", conditions)
 
 
 def check_evaluation(evaluation: Any, where: str) -> None:
     """Check the table of results."""
     where = f"{where}: evaluation.json"
     check_version(evaluation, where)
-    validate_schema(evaluation, EVALUATION, where)
+    validate_schema(evaluation, EVALUATION_SCHEMA, where)
     for i, row in enumerate(evaluation["results"]):
         location = f"{where}: results[{i}]"
         if row["origin"] not in ORIGINS:
@@ -277,12 +270,12 @@ def check_evaluation(evaluation: Any, where: str) -> None:
             raise IntegrityError(f"{location}: task, protocol, metric and unit must not be empty.")
 
 
-def _check_integer_limits(node: Any, where: str, limit: int = MAX_NUMBER) -> None:
+def _check_integer_limits(node: Any, where: str, limit: int = MAX_INTEGER) -> None:
     """Refuse numbers that could make a constructor loop or allocate endlessly."""
     if isinstance(node, dict):
         for key, value in node.items():
             _check_integer_limits(
-                value, f"{where}.{key}", MAX_SIDE if key == "image_size" else limit
+                value, f"{where}.{key}", MAX_IMAGE_SIZE if key == "image_size" else limit
             )
     elif isinstance(node, list):
         for value in node:

@@ -11,10 +11,10 @@ from typing import Any
 
 from zoo.errors import IntegrityError
 
-MAX_JSON = 1 << 20  # bytes
+MAX_JSON_BYTES = 1 << 20  # bytes
 MAX_DEPTH = 32
 # leaves of a schema, see validate_schema
-TEXT, NUMBER, NOTHING = str, (int, float), type(None)
+TEXT, NUMBER, NULL = str, (int, float), type(None)
 
 
 def read_small_file(file: Path, where: str, *, inside: Path | None = None) -> bytes:
@@ -38,9 +38,9 @@ def read_small_file(file: Path, where: str, *, inside: Path | None = None) -> by
     with open(file, "rb", opener=lambda path, _: os.open(path, flags)) as stream:
         if not stat.S_ISREG(os.fstat(stream.fileno()).st_mode):
             raise IntegrityError(f"{where} is not a plain file.")
-        data = stream.read(MAX_JSON + 1)
-    if len(data) > MAX_JSON:
-        raise IntegrityError(f"{where} is larger than {MAX_JSON} bytes.")
+        data = stream.read(MAX_JSON_BYTES + 1)
+    if len(data) > MAX_JSON_BYTES:
+        raise IntegrityError(f"{where} is larger than {MAX_JSON_BYTES} bytes.")
     return data
 
 
@@ -49,7 +49,7 @@ def read_json(file: Path, where: str, *, inside: Path | None = None) -> Any:
     return parse_json(read_small_file(file, where, inside=inside), f"{where}: {file.name}")
 
 
-def parse_json(data: bytes, where: str, max_bytes: int = MAX_JSON) -> Any:
+def parse_json(data: bytes, where: str, max_bytes: int = MAX_JSON_BYTES) -> Any:
     """Parse strict JSON: no NaN, no duplicate keys, bounded depth and size.
 
     Raises:

@@ -19,7 +19,7 @@ from zoo.package.schema import FORMAT_VERSION
 from zoo.package.strict_json import canonical_json, read_json
 
 # A writer's temporary folder. Groups: the destination's name, a process id (optional), the suffix.
-HIDDEN = re.compile(r"\.(.+)\.(\d+-)?[0-9a-f]{8}\.(staging|old)")
+TEMPORARY_FOLDER_PATTERN = re.compile(r"\.(.+)\.(\d+-)?[0-9a-f]{8}\.(staging|old)")
 
 
 def write_package(
@@ -51,7 +51,7 @@ def write_package(
         OSError: the disk is full or not writable; ``dest`` is unchanged.
     """
     # registry is imported inside functions throughout this module, because it loads mmengine
-    from registry.io.atomic import move, translate_disk_errors
+    from registry.io.atomic import rename_with_retry, translate_disk_errors
 
     dest = Path(dest).absolute()
     with staging_folder(dest) as staging:
@@ -68,8 +68,8 @@ def write_package(
         backup = _temporary_path(dest, "old")
         try:
             if dest.exists():
-                move(os.rename, dest, backup)
-            move(os.rename, staging, dest)
+                rename_with_retry(os.rename, dest, backup)
+            rename_with_retry(os.rename, staging, dest)
             _fsync_folder(dest.parent)
         finally:
             _restore_or_delete(backup, dest)
@@ -190,7 +190,7 @@ def _fsync_folder(folder: Path) -> None:
 def temporary_folders(dest: Path, suffixes: str = "staging|old") -> Sequence[Path]:
     """Return the temporary folders of ``dest``, not those of a sibling ``dest.suffix``."""
     siblings = sorted(dest.parent.iterdir()) if dest.parent.is_dir() else []
-    matches = ((path, HIDDEN.fullmatch(path.name)) for path in siblings)
+    matches = ((path, TEMPORARY_FOLDER_PATTERN.fullmatch(path.name)) for path in siblings)
     return [path for path, m in matches if m and m[1] == dest.name and re.fullmatch(suffixes, m[3])]
 
 
@@ -199,7 +199,7 @@ def find_unfinished(root: Path) -> Sequence[Path]:
     destinations = set()
     for parent, folders, _ in os.walk(root):
         for folder in folders:
-            if match := HIDDEN.fullmatch(folder):
+            if match := TEMPORARY_FOLDER_PATTERN.fullmatch(folder):
                 destinations.add(Path(parent) / match[1])
     return sorted(destinations)
 
@@ -223,11 +223,11 @@ def recover(dest: Path) -> Sequence[Path]:
 
 
 def _clean_up(dest: Path, locked: bool) -> Sequence[Path]:
-    from registry.io.locks import HOUR
+    from registry.io.locks import STALE_AGE_S
 
     folders = temporary_folders(dest)
     if not locked:  # without file locks, a recent folder may belong to a running writer
-        folders = [path for path in folders if time.time() - path.stat().st_mtime > HOUR]
+        folders = [path for path in folders if time.time() - path.stat().st_mtime > STALE_AGE_S]
     for path in folders:
         _restore_or_delete(path, dest)
     return folders

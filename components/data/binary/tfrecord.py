@@ -12,8 +12,6 @@ from pathlib import Path
 
 from components.data.binary.encodings import masked_crc32c, read_varint
 
-masked_crc = masked_crc32c  # TEMP
-
 
 def iter_records(path: str | Path) -> Iterator[tuple[int, int]]:
     """Yield the offset and length of each record's data, without reading the data.

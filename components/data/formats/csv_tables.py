@@ -33,7 +33,7 @@ from components.data.formats.csv_cells import (
 )
 from components.data.formats.limits import MAX_POINTS, LimitError, check_limit, check_shape
 from components.data.formats.text import EncodingError, native_name, portable_name, read_text
-from components.data.media.video import IMAGE_SUFFIXES
+from components.data.media.files import IMAGE_SUFFIXES
 from registry.io.atomic import atomic_write
 
 __all__ = [

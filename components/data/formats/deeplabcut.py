@@ -27,7 +27,7 @@ from components.data.formats.instances import (
 )
 from components.data.formats.limits import MAX_DEPTH, MAX_ROWS, MAX_YAML_BYTES, check_limit
 from components.data.formats.text import native_name, read_text
-from components.data.media.video import natural_sort_key
+from components.data.media.files import natural_sort_key
 
 PathLike = str | os.PathLike[str]
 Column = tuple[str, ...]  # scorer, [individual,] body part, coordinate

@@ -19,7 +19,7 @@ from components.data.formats.annotations import (
     make_annotations,
 )
 from components.data.formats.text import read_text
-from components.data.media.video import natural_sort_key
+from components.data.media.files import natural_sort_key
 
 PENN_ACTION = (
     "head",

@@ -24,7 +24,7 @@ from components.data.formats.instances import (
 )
 from components.data.formats.limits import LimitError, check_shape
 from components.data.formats.text import native_name
-from components.data.media.video import IMAGE_SUFFIXES
+from components.data.media.files import IMAGE_SUFFIXES
 
 PathLike = str | os.PathLike[str]
 

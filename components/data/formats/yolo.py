@@ -32,7 +32,7 @@ from components.data.formats.limits import (
     check_shape,
 )
 from components.data.formats.text import decode_text, native_name, read_text
-from components.data.media.video import IMAGE_SUFFIXES, natural_sort_key
+from components.data.media.files import IMAGE_SUFFIXES, natural_sort_key
 
 PathLike = str | os.PathLike[str]
 

@@ -10,8 +10,8 @@ from numpy.typing import NDArray
 
 from components.ops.pixel_coordinates import from_pixel
 
-FITS = ("stretch", "pad", "crop")
-ROOM = 1.25  # default side of the square crop around a subject, relative to its length
+FIT_MODES = ("stretch", "pad", "crop")
+DEFAULT_CROP_SCALE = 1.25  # default side of the square crop around a subject, relative to its length
 
 Array = NDArray[Any]
 Crop = tuple[int, int, int, int]
@@ -129,7 +129,7 @@ def source_window(size: tuple[int, int], fit: str, crop: Crop | None) -> Crop:
     left, top, w, h = crop or (0, 0, *size)
     if fit == "stretch":
         return left, top, w, h
-    if fit not in FITS:
-        raise ValueError(f"fit={fit!r} must be one of {', '.join(FITS)}.")
+    if fit not in FIT_MODES:
+        raise ValueError(f"fit={fit!r} must be one of {', '.join(FIT_MODES)}.")
     side = max(w, h) if fit == "pad" else min(w, h)
     return left + (w - side) // 2, top + (h - side) // 2, side, side

@@ -15,9 +15,6 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.media.captures import DEFAULT_GIF_FPS, GifCapture, TiffCapture, open_capture
-
-# isort: off  # TEMP
-from components.data.media.files import IMAGE_SUFFIXES as IMAGE_SUFFIXES  # TEMP
 from components.data.media.files import (
     RECOPY_HINT,
     check_readable,
@@ -25,11 +22,7 @@ from components.data.media.files import (
     is_still_image,
     natural_sort_key,
 )
-from components.data.media.files import VIDEO_SUFFIXES as VIDEO_SUFFIXES  # TEMP
-from components.data.media.files import is_video as is_video  # TEMP
-from components.data.media.files import openable_path as openable_path  # TEMP
 from components.data.media.images import Frame, read_frame, read_image
-from components.data.media.images import image_size as image_size  # TEMP
 from components.data.media.timestamps import clean_timestamps
 from components.data.media.video_container import (
     END_SLACK_FRAMES,
@@ -37,8 +30,6 @@ from components.data.media.video_container import (
     has_missing_frames,
     is_raw_stream,
 )
-from components.data.media.video_writer import write_gif as write_gif  # TEMP
-from components.data.media.video_writer import write_video as write_video  # TEMP
 
 DEFAULT_FPS = 25.0
 MAX_PLAYBACK_FPS = 1000.0

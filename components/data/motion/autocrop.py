@@ -16,7 +16,7 @@ from numpy.typing import NDArray
 from scipy.ndimage import gaussian_filter1d
 from scipy.optimize import linear_sum_assignment
 
-from components.data.media.resize import ROOM
+from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.motion.background import inpaint_foreground
 from components.data.motion.foreground import (
     MAX_STATIC_SHIFT,
@@ -285,7 +285,7 @@ class AutocropResult(NamedTuple):
 
 
 def autocrop(
-    read: Callable[[], Iterable[Array]], fps: float, crop_scale: float = ROOM, min_frames: int = 16
+    read: Callable[[], Iterable[Array]], fps: float, crop_scale: float = DEFAULT_CROP_SCALE, min_frames: int = 16
 ) -> AutocropResult:
     """Find the moving subjects of a recording, and the square crops that follow them.
 

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import numpy as np
 
+from components.data.media.files import is_image, is_video, natural_sort_key
 from components.data.media.frame_iterators import iter_images, iter_video_frames
-from components.data.media.video import is_image, is_video, natural_sort_key
 from components.data.sources.find_clips import Clip
 from registry.raw import RawClip
 

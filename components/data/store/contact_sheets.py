@@ -10,7 +10,9 @@ import numpy as np
 
 from components.data.store.reader import FrameStore
 from components.ops.pixel_coordinates import to_pixel
-from components.visualization.draw import draw_landmarks, title_strip, write_png
+from components.visualization.images import write_png
+from components.visualization.landmarks import draw_landmarks
+from components.visualization.text import title_strip
 
 NUM_COLUMNS, NUM_ROWS = 8, 4
 TILE_SIZE = 128  # pixels

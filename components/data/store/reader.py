@@ -36,7 +36,7 @@ from components.data.formats.annotations import MISSING, Annotations, make_annot
 from components.data.formats.penn_300w import flip_pairs_from_names
 from components.data.formats.pose_files import read_annotations
 from components.data.media.images import read_frame
-from components.data.media.resize import ROOM, Crop, fit_affine, fit_image, to_normalized
+from components.data.media.resize import DEFAULT_CROP_SCALE, Crop, fit_affine, fit_image, to_normalized
 from components.data.media.video import VideoReader
 from components.data.motion.background import Background
 from components.data.sources.file_frames import match_annotation_rows
@@ -44,7 +44,7 @@ from registry.roles import READERS
 
 Array = NDArray[Any]
 
-FILE = "frames.sqlite"
+STORE_FILE = "frames.sqlite"
 FORMAT_VERSION = 1
 AUTOCROP_READERS = ("video", "deeplabcut")
 MAX_DETAIL_SIZE = 2048  # pixels per side
@@ -75,7 +75,7 @@ CREATE INDEX skipped_name ON skipped (name);
 
 def is_prepared(root: str | os.PathLike[str]) -> bool:
     """Return whether a folder is a prepared set, complete or not."""
-    return Path(root, FILE).is_file()
+    return Path(root, STORE_FILE).is_file()
 
 
 def prepare_hint(root: str | os.PathLike[str]) -> str:
@@ -96,14 +96,14 @@ def connect(root: str | os.PathLike[str]) -> sqlite3.Connection:
         OSError: the file cannot be opened.
         ValueError: it is incomplete, damaged or of another format.
     """
-    path = Path(root, FILE).absolute()
+    path = Path(root, STORE_FILE).absolute()
     try:
         # read-only; a server's threads share the connection
         uri = f"{path.as_uri()}?mode=ro"
         database = sqlite3.connect(uri, uri=True, check_same_thread=False)
         row = database.execute("SELECT value FROM about WHERE key = 'format'").fetchone()
     except sqlite3.OperationalError as error:
-        if path.with_name(f"{FILE}-journal").exists():
+        if path.with_name(f"{STORE_FILE}-journal").exists():
             raise ValueError(INCOMPLETE_MESSAGE.format(root)) from error
         raise OSError(f"'{path}' cannot be read: {error}.") from error
     except sqlite3.DatabaseError as error:
@@ -219,7 +219,7 @@ class FrameStore:
         is_autocropped = options.get("autocrop", options.get("follow", True))
         if self.about.get("reader") not in AUTOCROP_READERS or not is_autocropped:
             return None
-        return float(options.get("crop_scale", options.get("room", ROOM)))
+        return float(options.get("crop_scale", options.get("room", DEFAULT_CROP_SCALE)))
 
     def __getstate__(self) -> dict[str, Any]:
         return {**self.__dict__, "_database": None, "_image_cache": {}, "_row_cache": {}}

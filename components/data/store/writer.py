@@ -20,9 +20,9 @@ from typing import Any, NamedTuple
 import cv2
 import numpy as np
 
-from components.data.media.resize import FITS
+from components.data.media.resize import FIT_MODES
 from components.data.store.encode import EncodedClip, encode_clip
-from components.data.store.reader import FILE, FORMAT_VERSION, OPTIONAL_TABLES, TABLES
+from components.data.store.reader import STORE_FILE, FORMAT_VERSION, OPTIONAL_TABLES, TABLES
 from registry._compat.configs import translate_component
 from registry.errors import ConfigError, RunError
 from registry.io.atomic import translate_disk_errors
@@ -82,8 +82,8 @@ def prepare(
         RunError: a process that reads images died.
         ValueError: nothing could be read.
     """
-    if fit not in FITS:
-        raise ConfigError(f"fit={fit!r} must be one of {', '.join(FITS)}.")
+    if fit not in FIT_MODES:
+        raise ConfigError(f"fit={fit!r} must be one of {', '.join(FIT_MODES)}.")
     size = image_size or reader.image_size
     out = Path(out)
     spool_dir, suffix = out.absolute() / ".spool", ".png" if reader.lossless else ".jpg"
@@ -104,7 +104,7 @@ def prepare(
         "licence": reader.about.licence,
     }
     lock_message = f"'{out}' is being prepared by {{}}. Wait for it, or choose another --out."
-    with exclusive_lock(out / ".preparing", lock_message), translate_disk_errors(out / FILE):
+    with exclusive_lock(out / ".preparing", lock_message), translate_disk_errors(out / STORE_FILE):
         database, count = _open_for_writing(out, about), 1
         try:
             num_existing = database.execute("SELECT count(*) FROM clips").fetchone()[0]
@@ -129,13 +129,13 @@ def prepare(
                 "clips are kept; run the same command again with --workers 1."
             ) from error
         except sqlite3.OperationalError as error:
-            raise OSError(f"cannot write '{out / FILE}': {error}.") from error
+            raise OSError(f"cannot write '{out / STORE_FILE}': {error}.") from error
         finally:
             with contextlib.suppress(sqlite3.Error):
                 count = database.execute("SELECT count(*) FROM clips").fetchone()[0]
             database.close()
             if not count:  # the next attempt may then use other options
-                (out / FILE).unlink()
+                (out / STORE_FILE).unlink()
     return PrepareResult(count, frames, count - num_existing, skipped)
 
 
@@ -186,7 +186,7 @@ def _set_up_worker() -> None:
 
 def _open_for_writing(out: Path, about: dict[str, Any]) -> sqlite3.Connection:
     """Create the set, or reopen it for writing after checking that `about` matches."""
-    database = sqlite3.connect(out / FILE)  # rolls back the transaction of a killed writer
+    database = sqlite3.connect(out / STORE_FILE)  # rolls back the transaction of a killed writer
     # survives a kill at any time; only a power failure could cost the last clips
     database.execute("PRAGMA synchronous = NORMAL")
     if not database.execute("SELECT count(*) FROM sqlite_master").fetchone()[0]:

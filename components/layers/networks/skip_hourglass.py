@@ -9,7 +9,7 @@ from components.layers.blocks import conv_norm_relu
 from components.layers.conv import Conv2d
 
 
-def convolutions(count: int, inputs: int, outputs: int) -> nn.Sequential:
+def conv_stack(count: int, inputs: int, outputs: int) -> nn.Sequential:
     """Return ``count`` convolutions, each with batch norm and ReLU.
 
     Shapes:
@@ -39,9 +39,9 @@ class SkipHourglass(nn.Module):
         super().__init__()
         widths = (width, 2 * width, 2 * width, 2 * width)
         in_widths = (inputs, *widths)
-        self.downs = nn.ModuleList(convolutions(2, a, w) for a, w in zip(in_widths, widths))
-        self.across = nn.ModuleList(convolutions(3, w, w) for w in widths[:-1])
-        self.ups = nn.ModuleList(convolutions(2, b, w) for b, w in zip(widths[1:], widths))
+        self.downs = nn.ModuleList(conv_stack(2, a, w) for a, w in zip(in_widths, widths))
+        self.across = nn.ModuleList(conv_stack(3, w, w) for w in widths[:-1])
+        self.ups = nn.ModuleList(conv_stack(2, b, w) for b, w in zip(widths[1:], widths))
         self.head = Conv2d(widths[0], outputs, 1)
 
     def forward(self, x: Tensor) -> Tensor:

@@ -11,8 +11,8 @@ import triton
 import triton.language as tl
 from torch import Tensor
 
-BLOCK = 256  # pixels per program
-OPTIONS = {"enable_fp_fusion": True}  # Triton 3.9 warns if unset: the default will change
+BLOCK_SIZE = 256  # pixels per program
+COMPILE_OPTIONS = {"enable_fp_fusion": True}  # Triton 3.9 warns if unset: the default will change
 
 
 def nearest_segment(segments: Tensor, x: Tensor, y: Tensor) -> Tensor:
@@ -28,9 +28,9 @@ def nearest_segment(segments: Tensor, x: Tensor, y: Tensor) -> Tensor:
     (batch, count), height, width = segments.shape[:2], len(y), len(x)
     out = segments.new_empty(batch, height, width, dtype=torch.int64)
     inputs = (tensor.contiguous() for tensor in (segments, x, y))
-    programs = batch, triton.cdiv(height * width, BLOCK)
+    programs = batch, triton.cdiv(height * width, BLOCK_SIZE)
     with torch.cuda.device_of(out):
-        kernel[programs](*inputs, out, height, width, count, BLOCK, **OPTIONS)
+        kernel[programs](*inputs, out, height, width, count, BLOCK_SIZE, **COMPILE_OPTIONS)
     return out
 
 

@@ -8,7 +8,7 @@ import torch
 from torch import Tensor
 
 
-class Sparse:
+class SparseMatrix:
     """A SciPy sparse matrix (m, n), for products without a gradient.
 
     They are computed by ``torch.embedding_bag``, which for such small matrices is faster than

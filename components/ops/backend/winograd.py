@@ -21,7 +21,7 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from components.ops.backend.sparse_matrix import Sparse, block_matrix
+from components.ops.backend.sparse_matrix import SparseMatrix, block_matrix
 
 TILE_SIZE, PATCH_SIZE = 4, 6
 # the sixth point is infinity; these have smaller rounding errors than 0, ±1, ±2
@@ -99,8 +99,8 @@ def _vandermonde(count: int) -> Any:
 
 
 @lru_cache(maxsize=64)
-def _kernel_transform(outputs: int, dtype: torch.dtype) -> Sparse:
-    return Sparse(block_matrix([np.kron(_vandermonde(3), _vandermonde(3))], outputs), dtype)
+def _kernel_transform(outputs: int, dtype: torch.dtype) -> SparseMatrix:
+    return SparseMatrix(block_matrix([np.kron(_vandermonde(3), _vandermonde(3))], outputs), dtype)
 
 
 def _transform_kernels(weight: Tensor) -> Tensor:
@@ -115,8 +115,8 @@ class _BlockTransform:
 
     index: tuple[slice, slice]
     shape: tuple[int, int, int]
-    horizontal: Sparse
-    vertical: Sparse
+    horizontal: SparseMatrix
+    vertical: SparseMatrix
 
     def apply(self, pixels: Tensor) -> Tensor:
         """Return their transforms (36, N, C), given all maps (B, H, W, C)."""
@@ -160,7 +160,7 @@ def _plan_chunks(
 @lru_cache(maxsize=256)
 def _axis_transforms(
     shape: tuple[int, int, int], halo: int, top_offset: int, rows: int, dtype: torch.dtype
-) -> tuple[Sparse, Sparse]:
+) -> tuple[SparseMatrix, SparseMatrix]:
     """Return the transforms along both axes, of blocks that are ``halo`` wider than a tile.
 
     The tiles cover ``rows`` rows of the maps (images, height, width), starting at ``top_offset``.
@@ -185,4 +185,4 @@ def _axis_transforms(
             for block in axis_matrix(height, top_offset, rows)
         ]
     )
-    return Sparse(horizontal, dtype), Sparse(vertical, dtype)
+    return SparseMatrix(horizontal, dtype), SparseMatrix(vertical, dtype)

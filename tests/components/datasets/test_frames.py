@@ -6,7 +6,8 @@ import cv2
 import numpy as np
 import pytest
 
-from components.data.media.video import VideoReader, write_video
+from components.data.media.video import VideoReader
+from components.data.media.video_writer import write_video
 from components.datasets.frames import Frames
 from registry.roles import DATASETS
 

@@ -15,9 +15,9 @@ from registry import ConfigError, build, load_config
 from registry.build import build_model
 from registry.contract import Batch
 from registry.io import checkpoint
-from registry.training.job import load_pipeline
+from registry.training.work_dir import load_pipeline
 from tests.support.paths import ROOT
-from zoo.models.metadata import pretrained_backbones
+from zoo.models.publishing.metadata import pretrained_backbones
 
 SMALL = "mobilenetv3_small_050"
 VIT = "vit_tiny_patch16_224"

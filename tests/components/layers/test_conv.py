@@ -13,7 +13,7 @@ from components.layers import conv
 from components.layers.conv import Conv2d, conv3x3, shortcuts, upsampled_conv3x3
 from components.ops.backend.winograd import winograd
 from registry.config.loader import load_config
-from registry.contract import each
+from registry.contract import map_tensors
 from registry.data.loader import to_batch
 from registry.training.activation_checkpoint import enable_checkpointing, iter_blocks
 from registry.training.rematerialize import Rematerializer
@@ -43,8 +43,8 @@ def with_gradients(function, given):
 @pytest.fixture
 def always(monkeypatch):
     """Shortcuts on every processor, also for narrow layers."""
-    monkeypatch.setattr(conv, "WORK", 0)
-    monkeypatch.setattr(conv, "WIDE", 0)
+    monkeypatch.setattr(conv, "MIN_WORK", 0)
+    monkeypatch.setattr(conv, "MIN_CHANNELS", 0)
     with shortcuts(True):
         yield
 
@@ -115,7 +115,7 @@ def trained(request, tmp_path):
     for value in trainee.parameters():  # zero biases put values on the kink of a ReLU
         value.detach().add_(1e-3 * torch.randn_like(value))
     batch = to_batch(next(steps.batches), torch.device("cpu"), trainee.transforms)
-    return trainee, each(batch, lambda x: x.double() if x.is_floating_point() else x)
+    return trainee, map_tensors(batch, lambda x: x.double() if x.is_floating_point() else x)
 
 
 def step(trainee, batch):

@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 import torch
 
-from components.data.media.video import write_video
+from components.data.media.video_writer import write_video
 from registry import build
 from registry.build import build_model
 from registry.config.loader import load_config

@@ -14,7 +14,8 @@ from components.metrics.embedding_distance import frechet_distance
 from registry import ROLES, ConfigError, build
 from registry.build import build_model
 from registry.contract import Batch, Encoding, Landmarks, MissingFieldError, Outputs
-from registry.evaluation.evaluator import evaluate, format_results
+from registry.evaluation.evaluator import evaluate
+from registry.evaluation.results_table import format_results
 from registry.io import checkpoint
 
 NAN = float("nan")

@@ -8,7 +8,7 @@ from functools import partial
 import pytest
 import torch
 
-from components.layers.spectral_norm import Spectral
+from components.layers.spectral_norm import SpectralNorm
 from components.ops.gaussians import draw_gaussians, moments, positive_definite, spatial_softmax
 from components.ops.part_pooling import pool_parts, spread_parts
 from registry import build
@@ -231,7 +231,7 @@ def test_power_iterations_find_the_largest_singular_value():
     torch.manual_seed(0)
     weight = random(6, 4, 3, 3).float()
     largest = torch.linalg.matrix_norm(weight.flatten(1), 2)
-    norm = Spectral(weight)
+    norm = SpectralNorm(weight)
     for _ in range(200):
         found = norm(weight)
     assert torch.allclose(found, weight / largest, rtol=1e-4)

@@ -47,13 +47,13 @@ print(watched.call_count)
 def test_the_kernel_compiles(capability, tmp_path, monkeypatch):
     from triton.backends.compiler import GPUTarget
 
-    from components.ops.backend.segments_triton import BLOCK, OPTIONS, kernel
+    from components.ops.backend.segments_triton import BLOCK_SIZE, COMPILE_OPTIONS, kernel
 
     monkeypatch.setenv("TRITON_CACHE_DIR", str(tmp_path))
     types = ["*fp32", "*fp32", "*fp32", "*i64", "i32", "i32", "constexpr", "constexpr"]
-    signature, constants = dict(zip(kernel.arg_names, types)), {"count": 30, "block": BLOCK}
+    signature, constants = dict(zip(kernel.arg_names, types)), {"count": 30, "block": BLOCK_SIZE}
     source = triton.compiler.ASTSource(kernel, signature, constants)
-    compiled = triton.compile(source, target=GPUTarget("cuda", capability, 32), options=OPTIONS)
+    compiled = triton.compile(source, target=GPUTarget("cuda", capability, 32), options=COMPILE_OPTIONS)
     assert compiled.asm["cubin"].startswith(b"\x7fELF")
 
 

@@ -22,9 +22,11 @@ from components.ops.landmark_states import constant_velocity, from_states, to_st
 from registry import ConfigError, build, load_config
 from registry.contract import Batch, Outputs
 from registry.data.loader import RunCache, SeededDataset, collate, iter_batches, to_batch
-from registry.evaluation.evaluator import evaluate, format_results
-from registry.training.job import Job, load_pipeline
+from registry.evaluation.evaluator import evaluate
+from registry.evaluation.results_table import format_results
+from registry.training.job import Job
 from registry.training.runner import prepare_training_data, train
+from registry.training.work_dir import load_pipeline
 from tests.support.platforms import needs_symlinks
 from tests.support.runs import ROOT, train_command, write_config
 

@@ -15,10 +15,10 @@ from torchvision.models.vgg import cfgs, make_layers
 
 import registry.training.step
 from components.layers.tensorflow_parity import TfUpsample2, init_truncated, tf_conv_norm_relu
-from components.visualization.draw import draw_panel
+from components.visualization.panels import draw_panel
 from registry import ConfigError, build, load_config
 from registry.contract import Appearance, Batch, Landmarks, Outputs
-from registry.training.job import lr_factor
+from registry.training.lr_schedule import lr_factor
 from registry.training.runner import train
 from registry.training.step import ClippingOptimWrapper
 from tests.support.paths import ROOT

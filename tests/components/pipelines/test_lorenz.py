@@ -12,21 +12,13 @@ import pytest
 import torch
 
 from components.layers.networks.residual_hourglass import Hourglass
-from components.losses.equivariance import areas, carried_moments
+from components.losses.equivariance import pixel_areas, mapped_moments
 from components.losses.part_window import part_window
 from components.ops.grid import plane
 from components.ops.tps import Spline, control_grid
 from components.ops.warp import warp
 from registry import build
-from registry.contract import (
-    Appearance,
-    Batch,
-    Encoding,
-    Landmarks,
-    MissingFieldError,
-    Outputs,
-    Pose,
-)
+from registry.contract import Appearance, Batch, Encoding, Landmarks, MissingFieldError, Outputs, Pose
 
 
 def size_of(module):
@@ -231,7 +223,7 @@ def test_a_bent_view_counts_pixels_by_the_area_they_cover():
     u, v = plane(64, 64).unbind(dim=-1)
     grid = torch.stack((u + 0.2 * (u.square() - 1), v), dim=-1)[None]
     flat = torch.full((1, 1, 64, 64), 1 / 64**2)
-    mean, cov = carried_moments(flat, grid)
+    mean, cov = mapped_moments(flat, grid)
     # the carried density is even over [-1, 1]^2 again: mean 0, variance 1/3; were all pixels to
     # count the same, the mean would be that of u + 0.2 (u^2 - 1), which is -0.133
     assert torch.allclose(mean, torch.zeros(1, 1, 2), atol=2e-3)
@@ -280,7 +272,7 @@ def test_loss_equals_numeric_integration():
     batch = Batch(warp=FixedGrid(torch.from_numpy(places[None]).float()))
     found = build(dict(type="losses/equivariance"), "l", "losses")(outputs, batch)
     assert found.item() == pytest.approx(expected, rel=1e-4)
-    ratio = areas(torch.from_numpy(places[None]).movedim(-1, 1))[0, 0].numpy() / area
+    ratio = pixel_areas(torch.from_numpy(places[None]).movedim(-1, 1))[0, 0].numpy() / area
     assert np.allclose(ratio, ratio[0, 0])
 
 

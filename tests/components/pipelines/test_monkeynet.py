@@ -12,7 +12,7 @@ from torch import Tensor, nn
 from components.data.landmark_cache import fingerprint
 from components.ops.gaussians import draw_gaussians
 from components.ops.grid import plane
-from components.ops.landmark_states import NUMBERS, constant_velocity, from_states, to_states
+from components.ops.landmark_states import STATE_DIMS, constant_velocity, from_states, to_states
 from registry import ConfigError, build
 from registry.contract import Batch, Landmarks, MissingFieldError, Motion, Outputs
 from zoo.convert.monkeynet import convert, load
@@ -250,16 +250,16 @@ def test_after_one_state_nothing_changes():
 def test_the_published_gru_has_its_size():
     model = part("predictors/gru", num_landmarks=10, state="covariance")
     assert sum(p.numel() for p in model.parameters()) == 3_397_692
-    assert NUMBERS[model.state] == 6
+    assert STATE_DIMS[model.state] == 6
 
 
 @pytest.mark.parametrize("state", ["cholesky", "covariance", "affine"])
 def test_a_network_without_memory_predicts_its_bias(state):
     model = part("predictors/gru", num_landmarks=1, width=3, state=state)
     nn.init.zeros_(model.linear.weight)
-    bias = torch.tensor([0.5, -1.0, 1.0, 2.0, 3.0, 4.0][: NUMBERS[state]])
+    bias = torch.tensor([0.5, -1.0, 1.0, 2.0, 3.0, 4.0][: STATE_DIMS[state]])
     model.linear.bias.data.copy_(bias)
-    found = model(noise(1, 1, 1, NUMBERS[state]), 2)
+    found = model(noise(1, 1, 1, STATE_DIMS[state]), 2)
     wanted = [math.tanh(0.5), math.tanh(-1.0), *bias[2:].tolist()]
     if state == "covariance":
         # A = [[1, 2], [3, 4]]: A^T A = [[10, 14], [14, 20]]

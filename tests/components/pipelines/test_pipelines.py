@@ -260,7 +260,7 @@ def test_factorized_learns_two_images():
 
 
 def test_panel_shows_a_pose_image_and_layers_only_where_there_are_some():
-    from components.visualization.draw import draw_panel
+    from components.visualization.panels import draw_panel
 
     image = images()
     batch = Batch(source=image, driving=image, target=image)

@@ -12,7 +12,7 @@ from components.data.store.writer import prepare
 from components.readers.bair import BAIR
 from components.readers.cat_head import CatHead
 from components.readers.deeplabcut import DeepLabCut
-from components.readers.h36m import H36M, NAMES
+from components.readers.h36m import H36M, JOINT_NAMES
 from components.readers.ibug_300w import IBug300W
 from components.readers.kth import KTH
 from components.readers.mpi_3dhp import MPI3DHP
@@ -66,7 +66,7 @@ def test_h36m_halves_strides_boxes_and_names(release):
     assert list(test.frames) == ["000000", "000003", "000006"]
     assert prior.images is None
     assert np.allclose(np.array(pixels(test))[:, 0], [20, 80, 140], atol=4)
-    np.testing.assert_allclose(prior.xy[1, NAMES.index("head")], h36m.joints(5)[15])
+    np.testing.assert_allclose(prior.xy[1, JOINT_NAMES.index("head")], h36m.joints(5)[15])
     # of 60 x 80 pixels at (20 + t, 10): squares of 80
     np.testing.assert_array_equal(train.boxes[3], [13, 10, 80, 80])
     lost = clips["S1/eating_0.54138969"]  # without a file of boxes: around the joints

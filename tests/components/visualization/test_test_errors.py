@@ -8,7 +8,7 @@ import numpy as np
 import torch
 
 from components.datasets.puppets import Puppets
-from components.visualization.landmarks import colours
+from components.visualization.landmarks import make_palette
 from components.visualization.predictions import draw_test_errors
 from registry import build
 from registry.contract import Batch, Landmarks, Outputs
@@ -33,7 +33,7 @@ def test_rings_and_dots_in_the_best_to_the_worst_frames():
     assert image.shape == (3 * 256, 4 * 256, 3)
     shown = sorted(set(range(frames)) - {int(offsets[3])})
     expected = [shown[:4], shown[7:11], shown[-4:]]
-    (colour,) = colours(1)
+    (colour,) = make_palette(1)
     for row, own in enumerate(expected):
         for column, offset in enumerate(own):
             x = 32 + 8 * offset  # of the dot; the ring is 5 pixels around 32

@@ -192,7 +192,7 @@ def run_folder(tmp_path, monkeypatch):
 @needs_symlinks
 @pytest.mark.parametrize("module", ["came_along", "inner.part", "inner", "linked"])
 def test_code_that_came_with_a_run_is_not_imported(module, run_folder, tmp_path):
-    from zoo.models.load import open_run
+    from zoo.models.runs import open_run
 
     folder = run_folder(module)
     (tmp_path / "linked.py").symlink_to(folder / "came_along.py")
@@ -216,7 +216,7 @@ def test_code_of_an_origin_that_came_with_a_run_is_not_imported_either(run_folde
 
 
 def test_modules_of_the_user_still_work_for_a_saved_run(run_folder):
-    from zoo.models.load import open_run
+    from zoo.models.runs import open_run
 
     assert open_run(run_folder("mine_already", "json")).config["plugins"] == [
         "mine_already",

@@ -6,15 +6,11 @@ import cv2
 import numpy as np
 import pytest
 
-from components.data.media.video import write_video
+from components.data.media.video_writer import write_video
 from registry import ConfigError, load_config
-from registry.config.loader import Data, parse_section
+from registry.config.sections import Data, parse_section
 from registry.data.loader import LazyDatasets
-from registry.evaluation.evaluator import (
-    applicable_metrics,
-    build_metrics,
-    evaluate,
-)
+from registry.evaluation.evaluator import applicable_metrics, build_metrics, evaluate
 from registry.evaluation.results_table import format_results
 from registry.training.job import Job
 from registry.training.runner import train

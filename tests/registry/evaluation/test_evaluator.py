@@ -10,7 +10,7 @@ import pytest
 import torch
 
 from registry import build
-from registry.config.loader import Data
+from registry.config.sections import Data
 from registry.contract import Batch, Landmarks, Outputs
 from registry.data.loader import RankSampler, SeededDataset, evenly_spaced, to_batch
 from registry.evaluation.results_table import format_results

@@ -13,8 +13,8 @@ from PIL import Image
 from safetensors.numpy import save_file
 
 from components.data.landmark_cache import save_states
-from components.data.media.video import write_gif
-from components.visualization.draw import write_png
+from components.data.media.video_writer import write_gif
+from components.visualization.images import write_png
 from registry.io import atomic, checkpoint, locks
 from registry.io.atomic import atomic_write, find_stale_files
 from tests.support.paths import ROOT
@@ -155,7 +155,7 @@ def test_many_writers_of_one_file_never_share_a_temporary_one(tmp_path, monkeypa
         writer.join()
     assert problems == []
     assert len(set(observed)) == len(observed) == 160
-    assert all(path.suffix == ".txt" and atomic.PART.fullmatch(path.name) for path in observed)
+    assert all(path.suffix == ".txt" and atomic.TEMPORARY_NAME_PATTERN.fullmatch(path.name) for path in observed)
     assert [path.name for path in tmp_path.iterdir()] == ["a.txt"]
     assert len(set((tmp_path / "a.txt").read_text())) == 1
 

@@ -6,7 +6,7 @@ import pytest
 import torch
 from torch import nn
 
-from registry.io.external_weights import MAGIC, read_weights
+from registry.io.external_weights import LEGACY_MAGIC, read_weights
 
 STATE = {
     "weight": nn.Parameter(torch.rand(3, 4)),
@@ -26,7 +26,7 @@ def written(path, state):
 
 def test_the_same_as_torch_reads(tmp_path):
     file = written(tmp_path / "old.pth", [STATE, REST])
-    assert file.read_bytes().startswith(MAGIC)
+    assert file.read_bytes().startswith(LEGACY_MAGIC)
     trusted = torch.load(file, weights_only=False)
     torch.save([STATE, REST], tmp_path / "new.pth")
     for result in (read_weights(file), read_weights(tmp_path / "new.pth")):
@@ -49,7 +49,7 @@ def test_code_is_refused_and_named(tmp_path):
 
 def test_a_file_that_was_cut_anywhere_is_an_error(tmp_path):
     data = written(tmp_path / "a", {"weight": torch.rand(20)}).read_bytes()
-    for length in range(len(MAGIC), len(data), 7):
+    for length in range(len(LEGACY_MAGIC), len(data), 7):
         (tmp_path / "b").write_bytes(data[:length])
         with pytest.raises((EOFError, pickle.UnpicklingError)):
             read_weights(tmp_path / "b")
@@ -62,7 +62,7 @@ def test_more_memory_than_the_file_has_bytes_is_not_taken(tmp_path):
             return ("storage", kind, "0", "cpu", 10**12, None) if thing == "numbers" else None
 
     with (tmp_path / "a").open("wb") as file:
-        file.write(MAGIC + pickle.dumps(1001, 2) + pickle.dumps({}, 2))
+        file.write(LEGACY_MAGIC + pickle.dumps(1001, 2) + pickle.dumps({}, 2))
         Writer(file, 2).dump(["numbers"])
     with pytest.raises(ValueError, match="a storage of 1000000000000 numbers"):
         read_weights(tmp_path / "a")

@@ -17,7 +17,8 @@ from torch import distributed as dist
 from registry import ConfigError, load_config
 from registry.io import checkpoint, locks
 from registry.training import runner
-from registry.training.runner import lock_work_dir, train
+from registry.training.runner import train
+from registry.training.work_dir import lock_work_dir
 from tests.support.platforms import posix_only
 from tests.support.runs import write_config
 

@@ -123,9 +123,9 @@ def test_training_and_evaluation_make_no_float64_on_the_device(tmp_path, monkeyp
 
 def test_summary_reports_the_memory_of_the_selected_device(one_gpu, monkeypatch):
     monkeypatch.setattr(torch.cuda, "max_memory_allocated", lambda device: 3 * 2**30)
-    assert summary.memory() == "3.0 GB of GPU memory"
+    assert summary.describe_peak_memory() == "3.0 GB of GPU memory"
     with use_device("cpu"):
-        assert "GPU" not in summary.memory()
+        assert "GPU" not in summary.describe_peak_memory()
 
 
 def test_apple_silicon_defaults_to_float32_on_the_cpu(apple_silicon):

@@ -10,8 +10,8 @@ from contextlib import closing
 
 import pytest
 
-from components.data.media.video import write_video
-from components.data.store.reader import FILE
+from components.data.media.video_writer import write_video
+from components.data.store.reader import STORE_FILE
 from tests.components.data.motion.test_autocrop import animal, floor, walk
 from tests.support.runs import ROOT, environment, write_config
 from tests.support.zoo_packages import loadable_package
@@ -49,7 +49,7 @@ def test_evaluate(tmp_path):
 
 def test_prepare(videos, tmp_path):
     def content(name):
-        with closing(sqlite3.connect(tmp_path / name / FILE)) as database:
+        with closing(sqlite3.connect(tmp_path / name / STORE_FILE)) as database:
             return list(database.iterdump())
 
     torchrun("prepare", "video", *videos, "--out", tmp_path / "two")

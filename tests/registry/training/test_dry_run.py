@@ -6,7 +6,7 @@ import pytest
 import torch
 
 from registry import ConfigError, load_config
-from registry.config.loader import parse_section
+from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
 from registry.training.dry_run import dry_run
 from registry.training.job import Job

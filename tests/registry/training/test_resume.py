@@ -120,7 +120,7 @@ def test_results_do_not_depend_on_workers(tmp_path, uninterrupted):
 
 def test_augmentation_differs_between_passes(tmp_path):
     """mmengine repeats its random numbers in every epoch; here no sample sees one twice."""
-    from registry.config.loader import parse_section
+    from registry.config.sections import parse_section
     from registry.data.loader import LazyDatasets, train_loader
 
     cfg = load_config(write_config(tmp_path), {"data.workers": 2})

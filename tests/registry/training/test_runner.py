@@ -16,8 +16,8 @@ import torch
 from PIL import Image
 
 import registry
-from components.data.media.video import write_video
-from components.hooks.summary import left_out
+from components.data.media.video_writer import write_video
+from components.hooks.summary import describe_skipped_scores
 from components.losses.perceptual import Perceptual
 from components.visualization.curves import plot_curves
 from registry import ConfigError, load_config
@@ -25,12 +25,7 @@ from registry.contract import Outputs
 from registry.io import checkpoint
 from registry.training.loop import TrainLoop
 from registry.training.resume import config_difference
-from registry.training.runner import (
-    Interrupted,
-    resume_command,
-    train,
-    train_and_evaluate,
-)
+from registry.training.runner import Interrupted, resume_command, train, train_and_evaluate
 from registry.training.step import TrainModule
 from tests.support.platforms import posix_only
 from tests.support.runs import CONFIG, ROOT, write_config
@@ -318,4 +313,4 @@ def test_a_rate_that_is_not_lowered_in_time_is_said(tmp_path):
     ],
 )
 def test_what_is_left_out_is_said(scored, notes, expected):
-    assert left_out(SimpleNamespace(scored=scored, left_out=notes)) == expected
+    assert describe_skipped_scores(SimpleNamespace(scored=scored, left_out=notes)) == expected

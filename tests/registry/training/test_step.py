@@ -13,7 +13,7 @@ from torch.optim.swa_utils import AveragedModel, get_ema_multi_avg_fn
 import zoo
 from components.layers.networks.avgpool_hourglass import AvgpoolHourglass
 from registry import ConfigError, load_config
-from registry.config.loader import Train
+from registry.config.sections import Train
 from registry.io import checkpoint
 from registry.training import runner
 from registry.training.runner import train

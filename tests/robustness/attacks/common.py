@@ -60,10 +60,10 @@ NOISE = re.compile(
 
 sys.path[:0] = [str(ROOT)]
 
-from zoo.cli.app import DECODERS  # noqa: E402
+from zoo.cli.app import DECODER_ENV  # noqa: E402
 
 for name, value in {
-    **DECODERS,  # as in a fresh process of the command
+    **DECODER_ENV,  # as in a fresh process of the command
     "OMP_NUM_THREADS": "1",
     "CUDA_VISIBLE_DEVICES": "",
     "HF_HUB_DISABLE_TELEMETRY": "1",
@@ -372,7 +372,7 @@ def warm(*modules: str) -> None:
         "zoo.models.verify",
     )
     more = (
-        "zoo.models.package_run",
+        "zoo.models.publishing.package_run",
         "zoo.experiments.evaluate",
         "registry.training.runner",
         "components.hooks.panels",
@@ -381,7 +381,7 @@ def warm(*modules: str) -> None:
         import_module(module)
     from zoo.cli import app as app_module
 
-    for name in app_module.NAMES:
+    for name in app_module.COMMAND_NAMES:
         app_module._module(name)
 
 

@@ -281,7 +281,7 @@ def targets(there: Path, run: Path) -> list[Target]:
 
 def fetch_to(repo: str, dest: Path, cache: Path) -> Callable[[], Any]:
     """Return a task that pulls into a cache of its own: the command has no option for it."""
-    from zoo.models.locate import pull
+    from zoo.models.pull import pull
 
     return lambda: pull(f"hf:{repo}", dest=dest, cache_dir=cache)
 
@@ -381,7 +381,7 @@ def after(folder: Path, new: dict[str, str]) -> list[tuple[str, str]]:
 
 def kill_pushes(report: Any, options: Any, there: Path, rng: random.Random) -> None:
     """Kill pushes over an older version; what the Hub holds is fetched afresh and compared."""
-    from zoo.hub.repository import push
+    from zoo.hub.upload import push
 
     if options.only not in "push":
         return

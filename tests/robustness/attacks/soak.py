@@ -226,7 +226,7 @@ class Soak:
 
         import zoo
         from zoo.inference.predict import predict
-        from zoo.models.locate import pull
+        from zoo.models.pull import pull
 
         out, cache, dest = self.place / "life/out", self.place / "life/c", self.place / "life/d"
         images, video = torch.rand(2, 3, 64, 64), self.video

@@ -4,7 +4,7 @@ import struct
 
 import numpy as np
 
-from components.data.binary.tfrecord import masked_crc
+from components.data.binary.encodings import masked_crc32c
 
 
 def varint(value):
@@ -35,7 +35,7 @@ def example(features):
 def record(data):
     """Return the data framed as in a TFRecord file."""
     length = struct.pack("<Q", len(data))
-    sums = (struct.pack("<I", masked_crc(part)) for part in (length, data))
+    sums = (struct.pack("<I", masked_crc32c(part)) for part in (length, data))
     return length + next(sums) + data + next(sums)
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import cv2
 import numpy as np
 
-from components.data.media.video import write_video
+from components.data.media.video_writer import write_video
 
 FILES = Path(__file__).parent / "files"
 

@@ -2,7 +2,7 @@
 
 import shutil
 
-from components.data.media.video import write_video
+from components.data.media.video_writer import write_video
 from tests.support.readers.deeplabcut import FILES, scene
 
 

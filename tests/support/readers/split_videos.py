@@ -3,7 +3,7 @@
 import cv2
 import numpy as np
 
-from components.data.media.video import write_gif, write_video
+from components.data.media.video_writer import write_gif, write_video
 
 
 def frames(grey, length=34, side=64):

@@ -1,6 +1,6 @@
 """VoxCeleb2: utterances of persons."""
 
-from components.data.media.video import write_video
+from components.data.media.video_writer import write_video
 from tests.support.readers.split_videos import frames
 
 

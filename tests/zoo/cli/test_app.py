@@ -24,15 +24,16 @@ from tests.support.hub_state import ALICE
 from tests.support.packages import make_package, package_files
 from tests.support.platforms import linux_only, posix_only
 from tests.support.runs import ROOT, write_config
-from zoo.catalog import index
+from zoo.catalog import entry, index
 from zoo.cli import app as app_module
 from zoo.cli.output import CommandResult, notice
 from zoo.models import listing
-from zoo.models import save as save_module
-from zoo.package.schema import LIBRARY, pretty_json
+from zoo.models.publishing import save as save_module
+from zoo.package.schema import LIBRARY_VERSION
+from zoo.package.strict_json import pretty_json
 from zoo.package.writer import write_package
 
-SUBCOMMANDS = app_module.NAMES
+SUBCOMMANDS = app_module.COMMAND_NAMES
 
 
 @pytest.fixture
@@ -122,7 +123,7 @@ def test_every_filter_is_that_of_the_function(answer):
 
 def test_results_are_listed(ask, demo, monkeypatch):
     row = {"task": "keypoint-detection", "architecture": "pipelines/x", "dataset": "d"}
-    entry = index.Entry(
+    entry = entry.Entry(
         name="x-\x1b[31mred", **row, summary="", license="mit", weights="bundled",
         results=({"protocol": "regression", "value": 3.4567, "unit": "% of image"},),
     )  # fmt: skip
@@ -539,7 +540,7 @@ def test_help_tells_the_exit_statuses(ask):
         ):
             assert text in out
     assert all(f"\n  {name} " in ask("--help")[1] for name in SUBCOMMANDS)
-    assert ask("--version")[:2] == (0, f"{LIBRARY}\n")
+    assert ask("--version")[:2] == (0, f"{LIBRARY_VERSION}\n")
 
 
 @pytest.mark.parametrize("words", [(), *((name,) for name in SUBCOMMANDS), ("prepare", "flow")])

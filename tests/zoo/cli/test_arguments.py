@@ -6,11 +6,11 @@ import pytest
 
 from zoo._compat.command_line import translate_words
 from zoo.cli import main
-from zoo.cli.app import NAMES, _module, _parsed
+from zoo.cli.app import COMMAND_NAMES, _module, _parsed
 from zoo.errors import NoWeightsError
 
 
-@pytest.mark.parametrize("command", NAMES)
+@pytest.mark.parametrize("command", COMMAND_NAMES)
 def test_every_argument_has_a_help_text(command):
     parser = argparse.ArgumentParser()
     _module(command).arguments(parser)

@@ -71,7 +71,7 @@ def test_it_prints_what_comes_next(told):
 def test_with_the_template_s_name_it_writes_the_template(tmp_path):
     """examples/plugin is what the command writes, and a trained model."""
     new_plugin.run("example", out=str(tmp_path / "made"))
-    for file in new_plugin.FILES:
+    for file in new_plugin.TEMPLATE_FILES:
         if not file.endswith("index.json"):
             assert (tmp_path / "made" / file).read_text() == (
                 ROOT / "examples/plugin" / file
@@ -104,7 +104,7 @@ def test_it_never_writes_over_anything(tmp_path, there):
 
 
 def test_a_failure_leaves_nothing(tmp_path, monkeypatch):
-    monkeypatch.setattr(new_plugin, "FILES", (*new_plugin.FILES, "no_such_file.py"))
+    monkeypatch.setattr(new_plugin, "TEMPLATE_FILES", (*new_plugin.TEMPLATE_FILES, "no_such_file.py"))
     with pytest.raises(FileNotFoundError):
         new_plugin.run("acme", out=str(tmp_path / "out"))
     assert os.listdir(tmp_path) == []

@@ -9,8 +9,8 @@ import cv2
 import numpy as np
 import pytest
 
-from components.data.media.video import write_video
-from components.data.store.reader import FILE, FrameStore
+from components.data.media.video_writer import write_video
+from components.data.store.reader import STORE_FILE, FrameStore
 from components.datasets.frames import Frames
 from registry.roles import READERS
 from zoo.cli import main
@@ -42,7 +42,7 @@ def test_a_data_set_is_prepared_and_checked(release, tmp_path, monkeypatch, caps
 
 def test_check_finds_damage_and_points_outside(prepared, tmp_path, capsys):
     shutil.copytree(prepared("penn_action"), tmp_path / "set")
-    with sqlite3.connect(tmp_path / "set" / FILE) as database:
+    with sqlite3.connect(tmp_path / "set" / STORE_FILE) as database:
         [image] = database.execute("SELECT image FROM frames WHERE number = 5").fetchone()
         broken = image[:200] + b"\0" + image[201:]
         database.execute("UPDATE frames SET image = ? WHERE number = 5", (broken,))
@@ -56,7 +56,7 @@ def test_check_finds_damage_and_points_outside(prepared, tmp_path, capsys):
 
 def test_an_interrupted_set_is_called_incomplete(prepared, tmp_path, capsys):
     shutil.copytree(prepared("mgif"), tmp_path / "set")
-    with sqlite3.connect(tmp_path / "set" / FILE) as database:
+    with sqlite3.connect(tmp_path / "set" / STORE_FILE) as database:
         database.execute("DELETE FROM about WHERE key = 'complete'")
     code, out, _ = run_cli(capsys, "check-data", tmp_path / "set")
     assert code == 1

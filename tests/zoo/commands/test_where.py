@@ -7,7 +7,7 @@ import sys
 import pytest
 
 from tests.support.paths import ROOT
-from zoo.commands.where import Place, places
+from zoo.commands.where import CodeCitation, find_citations
 
 PAPERS = (
     "keypointgan|factorized|fomm|lee|imm|lorenz|monkeynet|lmdis"
@@ -83,7 +83,7 @@ def test_names_and_lines_of_modules_classes_and_methods(tmp_path):
         "@not_installed.decorator\nclass A:\n    def f(self):\n"
         '        """Method.\n\n        Source: lee eq 3\n        """\n'
     )
-    assert [tuple(place) for place in sorted(places(tmp_path), key=Place.order)] == [
+    assert [tuple(place) for place in sorted(find_citations(tmp_path), key=CodeCitation.order)] == [
         ("lee", "eq", "2", "components/ops/one.py:1 one"),
         ("lee", "eq", "3", "components/ops/one.py:10 A.f"),
         ("lee", "eq", "10", "components/ops/one.py:1 one"),
@@ -103,4 +103,4 @@ def test_every_source_line_of_the_project_can_be_found():
     assert len(entries) > 50
     for path, entry in entries:
         assert re.fullmatch(rf" {ENTRY}", entry), f"{path}: Source:{entry}"
-    assert len(places(ROOT)) == len(entries)
+    assert len(find_citations(ROOT)) == len(entries)

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from registry.config.loader import load_config, parse_options, parse_section
+from registry.config.loader import load_config
+from registry.config.options import parse_options
+from registry.config.sections import parse_section
 from registry.errors import ConfigError
 from tests.support.venvs import ROOT
 from zoo.catalog import index

@@ -16,7 +16,8 @@ from imageio_ffmpeg import get_ffmpeg_exe
 import zoo
 from components.data.formats.pose_files import read_annotations
 from components.data.media.resize import fit_image
-from components.data.media.video import VideoReader, write_video
+from components.data.media.video import VideoReader
+from components.data.media.video_writer import write_video
 from components.data.motion.point_tracking import track_forward_backward
 from components.data.store.reader import FrameStore
 from components.losses.annotated import Annotated

@@ -94,10 +94,10 @@ def said(error, status: int = 4) -> str:
 def test_what_is_not_a_hub_is_said_to_be_none(name, hub, client, package, tmp_path):
     cache = {"cache_dir": tmp_path / "cache"}
     calls = [
-        ("zoo.models.locate.pull", "hf:eve/x", cache),
-        ("zoo.models.locate.info", "hf:eve/x", cache),
+        ("zoo.models.pull.pull", "hf:eve/x", cache),
+        ("zoo.models.info.info", "hf:eve/x", cache),
         ("locate", "hf:eve/x", cache),  # which load uses
-        ("zoo.hub.repository.push", package, "alice/x", {"token": ALICE}),
+        ("zoo.hub.upload.push", package, "alice/x", {"token": ALICE}),
     ]
     if name != "empty list":  # of models: a Hub without any
         calls.append(("zoo.hub.repository.list_hub", {}))
@@ -114,7 +114,7 @@ def test_what_is_not_a_hub_is_said_to_be_none(name, hub, client, package, tmp_pa
 @pytest.mark.parametrize("raw", [http(b"{}"), http(b"[7]"), http(HTML), http(b"", "204 No")])
 def test_a_listing_that_no_hub_gives(raw, hub, client, tmp_path):
     hub.fault("/tree/", times=99, raw=raw)
-    error = client.fail("zoo.models.locate.pull", "hf:eve/x", cache_dir=tmp_path)
+    error = client.fail("zoo.models.pull.pull", "hf:eve/x", cache_dir=tmp_path)
     hub.faults.clear()
     assert "does not answer like a Hub" in said(error)
 
@@ -132,7 +132,7 @@ def test_a_listing_that_no_hub_gives(raw, hub, client, tmp_path):
 def test_a_row_of_a_listing_of_a_wrong_kind(row, hub, client, tmp_path):
     rows = [{"type": "file", "oid": NEVER, **row}]
     hub.fault("/tree/", times=99, raw=http(json.dumps(rows).encode()))
-    error = client.fail("zoo.models.locate.pull", "hf:eve/x", cache_dir=tmp_path)
+    error = client.fail("zoo.models.pull.pull", "hf:eve/x", cache_dir=tmp_path)
     hub.faults.clear()
     assert "does not answer like a Hub" in said(error)
 
@@ -140,7 +140,7 @@ def test_a_row_of_a_listing_of_a_wrong_kind(row, hub, client, tmp_path):
 def test_a_commit_is_looked_up_if_its_answer_is_not_one(hub, client, package):
     for raw in (http(b"{}"), http(HTML), http(b"[]")):
         hub.fault("POST .*/commit/", raw=raw)
-        error = client.fail("zoo.hub.repository.push", package, "alice/x", token=ALICE)
+        error = client.fail("zoo.hub.upload.push", package, "alice/x", token=ALICE)
         assert "Nothing was published: main is still at" in said(error)
         hub.faults.clear()
 
@@ -151,7 +151,7 @@ def test_an_answer_that_does_not_end(where, hub, client, tmp_path):
     if where.startswith("/api/models["):
         error = client.fail("zoo.hub.repository.list_hub")
     else:
-        error = client.fail("zoo.models.locate.pull", "hf:eve/x", cache_dir=tmp_path)
+        error = client.fail("zoo.models.pull.pull", "hf:eve/x", cache_dir=tmp_path)
     hub.faults.clear()
     assert "does not answer like a Hub: an answer has more than" in said(error)
 
@@ -159,7 +159,7 @@ def test_an_answer_that_does_not_end(where, hub, client, tmp_path):
 def test_a_file_that_does_not_end(hub, client, tmp_path):
     head = ENDLESS.replace(b"[", b"").replace(b"application/json", b"text/plain")
     hub.fault("GET .*/resolve/.*README.md", times=99, raw=head, endless=b"x" * 65536)
-    error = client.fail("zoo.models.locate.pull", "hf:eve/x", cache_dir=tmp_path)
+    error = client.fail("zoo.models.pull.pull", "hf:eve/x", cache_dir=tmp_path)
     hub.faults.clear()
     assert "has more than" in said(error)
     sizes = [path.stat().st_size for path in tmp_path.rglob("*") if path.is_file()]
@@ -169,14 +169,14 @@ def test_a_file_that_does_not_end(hub, client, tmp_path):
 def test_redirects_in_a_circle(hub, client, tmp_path):
     circle = http(b"{}", "302 Found", Location=f"{hub.url}/api/models/eve/x")
     hub.fault("/api/models/eve/x", times=99, raw=circle)
-    error = client.fail("zoo.models.locate.pull", "hf:eve/x", cache_dir=tmp_path)
+    error = client.fail("zoo.models.pull.pull", "hf:eve/x", cache_dir=tmp_path)
     hub.faults.clear()
     assert hub.url in said(error)
 
 
 def test_tls_on_a_plain_port(hub, tmp_path):
     with Worker(hub.url.replace("http:", "https:"), tmp_path / "home") as client:
-        error = client.fail("zoo.models.locate.pull", "hf:eve/x")
+        error = client.fail("zoo.models.pull.pull", "hf:eve/x")
         assert "does not answer" in said(error)
 
 
@@ -192,7 +192,7 @@ def test_a_port_that_accepts_and_closes(tmp_path):
 
         threading.Thread(target=close_all, daemon=True).start()
         with Worker(f"http://127.0.0.1:{server.getsockname()[1]}", tmp_path / "home") as client:
-            assert "does not answer" in said(client.fail("zoo.models.locate.pull", "hf:eve/x"))
+            assert "does not answer" in said(client.fail("zoo.models.pull.pull", "hf:eve/x"))
 
 
 REFS = {"undecodable": b"\xff" * 40, "empty": b"", "long": b"0" * (2 << 20), "NUL": b"\0"}
@@ -200,29 +200,29 @@ REFS = {"undecodable": b"\xff" * 40, "empty": b"", "long": b"0" * (2 << 20), "NU
 
 @pytest.mark.parametrize("kind", [*REFS, "folder"])
 def test_a_ref_in_the_cache_of_a_wrong_kind(kind, hub, client, tmp_path):
-    client("zoo.models.locate.pull", "hf:eve/x", cache_dir=tmp_path)
+    client("zoo.models.pull.pull", "hf:eve/x", cache_dir=tmp_path)
     ref = tmp_path / "models--eve--x" / "refs" / "main"
     ref.unlink()
     if kind == "folder":
         ref.mkdir()
     else:
         ref.write_bytes(REFS[kind])
-    error = client.fail("zoo.models.locate.pull", "hf:eve/x", cache_dir=tmp_path, offline=True)
+    error = client.fail("zoo.models.pull.pull", "hf:eve/x", cache_dir=tmp_path, offline=True)
     assert error.kind == "NotCachedError"
     said(error)
     hub.fault("GET", times=99, status=503)
-    said(client.fail("zoo.models.locate.pull", "hf:eve/x", cache_dir=tmp_path))
+    said(client.fail("zoo.models.pull.pull", "hf:eve/x", cache_dir=tmp_path))
     hub.faults.clear()
-    assert client("zoo.models.locate.pull", "hf:eve/x", cache_dir=tmp_path)["digest"]
+    assert client("zoo.models.pull.pull", "hf:eve/x", cache_dir=tmp_path)["digest"]
 
 
 @pytest.mark.parametrize("path", ["manifest.json", "config.json", "README.md"])
 def test_a_file_in_the_cache_of_a_wrong_kind(path, hub, client, tmp_path):
-    pulled = client("zoo.models.locate.pull", "hf:eve/x", cache_dir=tmp_path)
+    pulled = client("zoo.models.pull.pull", "hf:eve/x", cache_dir=tmp_path)
     file = tmp_path / "models--eve--x" / "snapshots" / pulled["commit"] / path
     file.unlink()
     file.mkdir()
-    error = client.fail("zoo.models.locate.pull", "hf:eve/x", cache_dir=tmp_path, offline=True)
+    error = client.fail("zoo.models.pull.pull", "hf:eve/x", cache_dir=tmp_path, offline=True)
     assert error.kind == "IncompleteEntryError"
 
 

@@ -21,7 +21,7 @@ from tests.support.packages import make_package, package_files
 from tests.support.paths import ROOT
 
 LOWEST = "1.2.0"  # of the client; pyproject.toml says the same
-PULL, PUSH = "zoo.models.locate.pull", "zoo.hub.repository.push"
+PULL, PUSH = "zoo.models.pull.pull", "zoo.hub.upload.push"
 NEVER = "0" * 40
 
 
@@ -143,8 +143,8 @@ def test_round_trip(hub, client, transfer, tmp_path):
 
     asked = len(hub.log)
     assert client("fetch", "alice/trip", revision=first["commit"])[1] == first["commit"]
-    assert client("zoo.hub.repository.is_cached", "alice/trip", first["commit"])
-    assert not client("zoo.hub.repository.is_cached", "alice/trip", NEVER)
+    assert client("zoo.hub.download.is_cached", "alice/trip", first["commit"])
+    assert not client("zoo.hub.download.is_cached", "alice/trip", NEVER)
     assert len(hub.log) == asked  # a commit in the cache needs no request
 
     dry = client(PULL, "hf:alice/trip@v1", token=ALICE, dry_run=True)
@@ -362,7 +362,7 @@ def test_only_the_description_is_fetched_where_that_is_enough(hub, client, tmp_p
     folder, commit = client("fetch", "bob/light", weights=False, cache_dir=tmp_path)
     assert not (Path(folder) / "model.safetensors").exists()
     assert client("zoo.hub.cache.cached_problems", tmp_path) == []
-    assert not client("zoo.hub.repository.is_cached", "bob/light", commit, tmp_path)
+    assert not client("zoo.hub.download.is_cached", "bob/light", commit, tmp_path)
     where = client("locate", "hf:bob/light", cache_dir=tmp_path, weights=False)
     assert (where["package"]["config"]["name"], where["commit"]) == ("demo", commit)
     assert not (Path(folder) / "model.safetensors").exists()

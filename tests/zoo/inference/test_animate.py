@@ -15,19 +15,19 @@ import torch
 from imageio_ffmpeg import get_ffmpeg_exe
 from PIL import Image
 
-from components.data.media import video
+from components.data.media import video, video_writer
 from components.steps.relative_motion import expand_batch, pose_distance, relative_motion
 from registry import build, load_config
 from registry.contract import Encoding, Landmarks, Pose
 from registry.io import checkpoint
-from registry.training.job import load_pipeline
+from registry.training.work_dir import load_pipeline
 from tests.support.platforms import needs_symlinks
 from tests.support.runs import CONFIG as RECONSTRUCTION
 from tests.support.runs import write_config
 from zoo.cli import app as app_module
 from zoo.inference.animate import iter_animated_frames, nearest_frame
-from zoo.models import save as save_module
-from zoo.models.metadata import resize_options
+from zoo.models.publishing import save as save_module
+from zoo.models.publishing.metadata import resize_options
 
 SIDE = 32
 CONFIG = """
@@ -221,7 +221,7 @@ def test_the_batch_size_changes_nothing(size):
 def test_a_file_is_written_frame_by_frame(tmp_path, name):
     colours = ((10, 240, 90), (20, 230, 90), (20, 230, 90), (200, 100, 10))
     frames, alive = [np.full((16, 16, 3), colour, np.uint8) for colour in colours], []
-    write = video.write_gif if name.endswith("gif") else video.write_video
+    write = video_writer.write_gif if name.endswith("gif") else video_writer.write_video
     write(tmp_path / name, counted(frames, alive), 20)
     # the first is kept to compare sizes with
     assert (len(alive), max(alive)) == (4, 3)
@@ -246,7 +246,7 @@ def folder(tmp_path, monkeypatch):
     checkpoint_of(tiny(), cfg, run / "last.pth")
     (run / "config.json").write_text(json.dumps(cfg))
     assert cv2.imwrite(str(tmp_path / "face.png"), make_images(1, seed=1, width=50)[0])
-    video.write_video(tmp_path / "talk.mp4", make_images(7, width=48, height=40), fps=10)
+    video_writer.write_video(tmp_path / "talk.mp4", make_images(7, width=48, height=40), fps=10)
     monkeypatch.chdir(tmp_path)
     return tmp_path
 
@@ -298,7 +298,7 @@ def test_the_driving_frames_may_be_a_folder_or_a_gif(folder, command):
     frames = make_images(4, width=48, height=40)
     for i, frame in enumerate(frames):
         assert cv2.imwrite(f"frames/{i + 8}.png", frame[..., ::-1])
-    video.write_gif("talk.gif", frames, fps=5)
+    video_writer.write_gif("talk.gif", frames, fps=5)
     for driving in ("frames", "talk.gif"):
         code, text = command("run", "face.png", driving, "--out", "out.gif", "--side-by-side")
         assert (code, text) == (0, "out.gif: 4 frames\n")

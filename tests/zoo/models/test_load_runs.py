@@ -19,7 +19,7 @@ from tests.support.runs import write_config
 from zoo.catalog.index_file import ZOO_DIR
 from zoo.errors import NotAPackageError, WeightsMismatchError
 from zoo.experiments.evaluate import score
-from zoo.models import save as save_module
+from zoo.models.publishing import save as save_module
 from zoo.package.reader import is_run
 
 

@@ -13,7 +13,7 @@ import zoo
 from tests.support.zoo_packages import config, evaluation, loadable_package
 from zoo.catalog.index import all_entries
 from zoo.errors import IntegrityError, PublishRefusedError
-from zoo.models import model_card
+from zoo.models.publishing import model_card
 
 NASTY = [
     "a: b",

@@ -17,7 +17,7 @@ import pytest
 import torch
 from PIL import Image
 
-from components.data.media.video import write_gif
+from components.data.media.video_writer import write_gif
 from registry import ConfigError, load_config
 from registry.build import build_model
 from registry.evaluation.evaluator import evaluate, write_metrics
@@ -29,7 +29,7 @@ from zoo.catalog import index
 from zoo.cli.output import format_size
 from zoo.errors import PublishRefusedError
 from zoo.experiments.evaluate import score
-from zoo.models import package_run
+from zoo.models.publishing import package_run
 from zoo.models.load import load
 from zoo.package import schema
 from zoo.package.reader import open_package
@@ -129,7 +129,7 @@ def test_scores_become_rows_with_their_protocol(package):
         "crop": "none",
         "origin": "ours",
         "date": "2001-09-09",
-        "library": schema.LIBRARY,
+        "library": schema.LIBRARY_VERSION,
         "higher_is_better": True,
     }
     assert rows == [
@@ -171,7 +171,7 @@ def test_the_history_of_the_run(package):
         "seconds": 5,
         "config": "factorized_puppets.py",
         "overrides": training["overrides"],
-        "library": schema.LIBRARY,
+        "library": schema.LIBRARY_VERSION,
     }
     assert training["overrides"]["width"] == 8
     assert training["overrides"]["train.seed"] == 7
@@ -477,7 +477,7 @@ def test_the_command_refuses_in_one_line(tmp_path, monkeypatch, capsys):
 
 def test_a_crop_around_annotations_is_not_a_crop_of_photographs():
     """BBC Pose is tested with crop="square": its config can be published."""
-    from zoo.models.metadata import resize_options
+    from zoo.models.publishing.metadata import resize_options
 
     assert resize_options({"data": {"test": {"crop": "square", "fit": "pad"}}}) == {"fit": "pad"}
     assert resize_options({"data": {"train": {"crop": (1, 2, 3, 4)}}}) == {"crop": [1, 2, 3, 4]}

@@ -42,6 +42,3 @@ __all__ = [
     "with_installed",
     "with_package_metadata",
 ]
-installable = find_installable_entry  # TEMP
-confirmation = installed_message  # TEMP
-entry_of_run = find_entry_for_run  # TEMP

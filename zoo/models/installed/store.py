@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 
 from zoo.catalog.entry import Entry
 from zoo.errors import AmbiguousReferenceError, ZooError
-from zoo.package import schema
+from zoo.package import schema, strict_json
 
 if TYPE_CHECKING:
     pass
@@ -66,11 +66,11 @@ def names() -> list[str]:
     root = home() / "weights"
     if not os.path.isdir(root):
         return []
-    from zoo.package.writer import HIDDEN
+    from zoo.package.writer import TEMPORARY_FOLDER_PATTERN
 
     installed_names = set()
     for name in os.listdir(root):
-        staging = HIDDEN.fullmatch(name)
+        staging = TEMPORARY_FOLDER_PATTERN.fullmatch(name)
         if (
             staging and staging[3] == "old"
         ):  # set aside by an interrupted replacement; it still loads
@@ -101,7 +101,7 @@ def _with_installed_weights(entry: Entry) -> Entry:
         entry = with_package_metadata(entry, root)
     with suppress(OSError, ZooError, KeyError, TypeError):
         digest = read_digest(root)
-        record = schema.read_json(origin_file(root, digest), entry.name)
+        record = strict_json.read_json(origin_file(root, digest), entry.name)
         entry = entry._replace(origin=str(record["origin"]), digest=digest)
     return entry
 
@@ -112,8 +112,8 @@ def with_package_metadata(entry: Entry, root: Path) -> Entry:
     Raises:
         OSError, ZooError: the card or the results cannot be read.
     """
-    card = schema.read_small_file(root / "README.md", entry.name).decode("utf-8", "replace")
-    evaluation = schema.read_json(root / "evaluation.json", entry.name)
+    card = strict_json.read_small_file(root / "README.md", entry.name).decode("utf-8", "replace")
+    evaluation = strict_json.read_json(root / "evaluation.json", entry.name)
     schema.check_evaluation(evaluation, entry.name)
     results = tuple(row for row in evaluation["results"] if row["origin"] == "ours")
     return entry._replace(license=schema.get_license(card), results=results)
@@ -121,7 +121,7 @@ def with_package_metadata(entry: Entry, root: Path) -> Entry:
 
 def read_digest(root: Path) -> str:
     """Return the digest of the package in ``root`` without checking its files."""
-    return hashlib.sha256(schema.read_small_file(root / "manifest.json", root.name)).hexdigest()
+    return hashlib.sha256(strict_json.read_small_file(root / "manifest.json", root.name)).hexdigest()
 
 
 def origin_file(root: Path, digest: str) -> Path:

@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from components.data.formats.pose_files import read_annotations
-from components.data.media.video import write_video
+from components.data.media.video_writer import write_video
 from components.datasets.frames import Frames
 from components.readers.deeplabcut import DeepLabCut
 from components.readers.video import Video

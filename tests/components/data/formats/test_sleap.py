@@ -13,7 +13,7 @@ import tifffile
 
 from components.data.formats.limits import MAX_ROWS
 from components.data.formats.pose_files import read_annotations
-from components.data.media.video import write_video
+from components.data.media.video_writer import write_video
 from components.datasets.frames import Frames
 from components.readers.sleap import SLEAP
 from components.readers.video import Video

@@ -10,7 +10,7 @@ import pytest
 from PIL import Image
 
 from components.data.store.contact_sheets import write_contact_sheets
-from components.data.store.reader import FILE, FrameStore
+from components.data.store.reader import STORE_FILE, FrameStore
 from components.data.store.writer import prepare
 from registry.raw import About, RawClip
 
@@ -56,7 +56,7 @@ def test_spooled_frames_arrive_in_order_and_leave_no_files(tmp_path, workers):
 def test_a_set_without_sizes_and_times_opens_and_can_be_extended(tmp_path):
     source = partial(iter_noise, 2, (20, 40, 3))
     prepare(Reader(source), tmp_path, origin={})
-    with contextlib.closing(sqlite3.connect(tmp_path / FILE)) as database:
+    with contextlib.closing(sqlite3.connect(tmp_path / STORE_FILE)) as database:
         database.executescript("DROP TABLE sizes; DROP TABLE timestamps; DROP TABLE scenes")
     store = FrameStore(tmp_path)
     assert store.recording_size(0) is store.recording_timestamps(0) is None

@@ -14,7 +14,7 @@ import numpy as np
 import pytest
 
 from components.data.media.frame_iterators import iter_images, iter_video_frames
-from components.data.store.reader import FILE, FrameStore
+from components.data.store.reader import STORE_FILE, FrameStore
 from components.data.store.validate import validate_store
 from components.data.store.writer import prepare
 from components.datasets.frames import Frames
@@ -131,11 +131,11 @@ def test_individuals_in_two_parts_are_recorded(made, tmp_path):
 
 
 def test_a_second_run_adds_nothing_and_another_set_is_refused(made, tmp_path):
-    before = (made / FILE).read_bytes()
+    before = (made / STORE_FILE).read_bytes()
     reader = Reader(tmp_path / "raw")
     origin = {"reader": "test", "options": {}}
     assert prepare(reader, made, origin=origin) == (3, 9, 0, [])
-    assert (made / FILE).read_bytes() == before
+    assert (made / STORE_FILE).read_bytes() == before
     with pytest.raises(
         ConfigError, match=r"was prepared with image_size=16, not 32. Choose another"
     ):
@@ -166,7 +166,7 @@ def test_what_is_damaged_is_left_out_and_said(tmp_path):
 
 
 def test_frames_of_a_video_by_number(tmp_path):
-    from components.data.media.video import write_video
+    from components.data.media.video_writer import write_video
 
     path = tmp_path / "v.mp4"
     write_video(path, (np.full((16, 16, 3), 20 * t, np.uint8) for t in range(10)), 10)
@@ -179,14 +179,14 @@ def test_frames_of_a_video_by_number(tmp_path):
 
 
 def test_an_incomplete_set_is_refused(made):
-    with sqlite3.connect(made / FILE) as database:
+    with sqlite3.connect(made / STORE_FILE) as database:
         database.execute("DELETE FROM about WHERE key = 'complete'")
     with pytest.raises(ValueError, match="is not complete: its preparation was interrupted"):
         FrameStore(made, 16)
 
 
 def test_every_format_is_readable_by_others(made):
-    with sqlite3.connect(made / FILE) as database:
+    with sqlite3.connect(made / STORE_FILE) as database:
         [[points, image]] = database.execute(
             "SELECT points, image FROM frames WHERE name = '000001' AND number < 3"
         )
@@ -231,10 +231,10 @@ def test_killed_at_any_time_it_ends_in_the_same_bytes(tmp_path):
         time.sleep(rng.uniform(0, 0.1) + 0.5 * (kill % 2))
         os.killpg(process.pid, signal.SIGKILL)
         process.communicate()
-        if (tmp_path / "killed" / FILE).exists():
+        if (tmp_path / "killed" / STORE_FILE).exists():
             with pytest.raises((ValueError, OSError), match=r"not complete|cannot be read"):
                 FrameStore(tmp_path / "killed", 16)
             incomplete += 1
     assert incomplete > 10
     start(tmp_path / "killed", 0).communicate(timeout=60)
-    assert (tmp_path / "killed" / FILE).read_bytes() == (tmp_path / "whole" / FILE).read_bytes()
+    assert (tmp_path / "killed" / STORE_FILE).read_bytes() == (tmp_path / "whole" / STORE_FILE).read_bytes()

@@ -15,21 +15,18 @@ import torch
 from torch import Tensor, nn
 
 from registry._compat.signatures import accepts_old_names
-from registry._compat.tables import KEYWORDS  # TEMP
 from registry.data.out_of_distribution import OodDetector
 from registry.protocols import Pipeline
 from zoo.errors import IntegrityError, PublishRefusedError, WeightsMismatchError
-from zoo.models import metadata as metadata_module
-from zoo.models import model_card
+from zoo.models.publishing import metadata as metadata_module
+from zoo.models.publishing import model_card
 from zoo.models.architecture import build_architecture, get_architecture
 from zoo.models.load import load_package
 from zoo.package import reader as package_reader
-from zoo.package import schema
+from zoo.package import schema, strict_json
 from zoo.package import writer as package_writer
 from zoo.package.golden_outputs import TOLERANCE, compare_golden, compute_golden, read_golden
 from zoo.package.safetensors_io import to_bytes
-
-KEYWORDS["zoo.save"] = {"usual": "ood_detector", "pictures": "images"}  # TEMP
 
 
 @accepts_old_names
@@ -117,7 +114,7 @@ def save(
     config = {
         "format": schema.FORMAT,
         "format_version": schema.FORMAT_VERSION,
-        "min_library": schema.LIBRARY,
+        "min_library": schema.LIBRARY_VERSION,
         "name": name,
         "task": model.task,
         "architecture": architecture,
@@ -132,7 +129,7 @@ def save(
         "training": {
             **_describe_backbones(model, cfg),
             **(training or {}),
-            "library": schema.LIBRARY,
+            "library": schema.LIBRARY_VERSION,
         },
     }
     evaluation_json = {
@@ -143,7 +140,7 @@ def save(
     ood_detector = ood_detector or getattr(model, "ood_detector", None)
     if ood_detector is not None:
         config["usual"] = asdict(ood_detector)
-    config_json = schema.pretty_json(config)
+    config_json = strict_json.pretty_json(config)
     assets = {f"assets/{file}": data for file, data in (images or {}).items()}
     old_card = dest / "README.md"
     if old_card.is_file() and not notes:
@@ -160,7 +157,7 @@ def save(
     metadata = {"config_sha256": hashlib.sha256(config_json).hexdigest()}
     files = {
         "config.json": config_json,
-        "evaluation.json": schema.pretty_json(evaluation_json),
+        "evaluation.json": strict_json.pretty_json(evaluation_json),
         "README.md": card.encode(),
         "model.safetensors": to_bytes(state, metadata),
         "golden.safetensors": to_bytes(golden, {"tolerance": str(TOLERANCE)}),

@@ -27,7 +27,7 @@ PIPELINE_TAGS = {
     "motion-transfer": "image-to-video",
     "forecasting": "video-to-video",
 }
-ORIGINS = {
+RESULT_ORIGINS = {
     "ours": "Measured with this package",
     "third-party": "Measured by others",
     "reported-by-paper": "Reported by the paper for its own model, not measured here",
@@ -319,7 +319,7 @@ def _render_usage(config: Mapping[str, Any], reference: str) -> str:
 def _render_results(results: Sequence[Mapping[str, Any]]) -> str:
     """Return one table per origin, so that numbers of different origin are never mixed."""
     sections = []
-    for origin, title in ORIGINS.items():
+    for origin, title in RESULT_ORIGINS.items():
         if rows := [row for row in results if row["origin"] == origin]:
             baselines = list(dict.fromkeys(name for row in rows for name in row["baselines"]))
             header = ["data", "protocol", "metric", "value", "interval", "n"]

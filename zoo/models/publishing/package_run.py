@@ -27,10 +27,10 @@ from registry.errors import ConfigError
 from registry.evaluation.evaluator import evaluate
 from registry.io import checkpoint
 from registry.roles import ROLES
-from registry.training.job import load_pipeline
+from registry.training.work_dir import load_pipeline
 from zoo.catalog import index
 from zoo.catalog.index_file import ZOO_DIR
-from zoo.models import save as save_module
+from zoo.models.publishing import save as save_module
 from zoo.package import schema
 from zoo.package import writer as package_writer
 
@@ -116,7 +116,7 @@ def package_run(
         cfg, "train" if cfg["data"].get("train") else "prior", overrides, dataset
     )
     command = _evaluate_command(f"hf:{repo_id}" if repo_id else name, config, overrides)
-    common_fields = {"library": schema.LIBRARY, "command": command, "date": f"{date:%Y-%m-%d}"}
+    common_fields = {"library": schema.LIBRARY_VERSION, "command": command, "date": f"{date:%Y-%m-%d}"}
     common_fields["task"] = model.task
     try:
         evaluation = [
