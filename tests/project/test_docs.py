@@ -58,7 +58,7 @@ WRITTEN = {  # files that a page says its commands write
             f"work_dirs/keypointgan_puppets/{name}"
             for name in ("metrics.json", "log.txt", "scalars.jsonl", "usual.json")
         ),
-        "scores.json",
+        *("scores.json", "work_dirs/clip/curve.png"),
     ],
     "docs/guides/own-video.md": [
         *(f"work_dirs/mine/{name}" for name in ("curve.png", "training_frames.gif")),
@@ -69,6 +69,10 @@ WRITTEN = {  # files that a page says its commands write
         *("data/mouse/points.csv", "work_dirs/mouse/metrics.json"),
         *(f"points/clip_landmarks.{suffix}" for suffix in ("mp4", "csv")),
         "points/dlc/clipDLC_keypoint-zoo.csv",
+    ],
+    "docs/guides/publishing.md": [
+        "work_dirs/mine/package/manifest.json",
+        "downloaded/model.safetensors",
     ],
 }
 EXTRAS = {"onnx", "data", "formats", "test", "docs", "dev", "tensorboard"}
@@ -340,8 +344,8 @@ def test_what_is_named_exists(page):
     text = read_page(page)
     folders = "tools|configs|registry|components|zoo|tests|examples|docs"
     for path in re.findall(rf"(?<![\w/])((?:{folders})/[\w/]+\.(?:py|json|md|gif))\b", text):
-        examples = ("components/encoders/tiny.py", "configs/NAME.py")
-        assert (ROOT / path).is_file() or path in examples, path
+        if path != "components/encoders/tiny.py":  # an example
+            assert any(ROOT.glob(path.replace("NAME", "*"))), path
     families = (
         "keypointgan|factorized|forecast|imm|lorenz|fomm|monkeynet|mraa|tpsm|bkind|i2v|crossbreed"
         "|hourglass|x2face|fabnet|dve|sanchez|drnet|svg|savp"
@@ -365,7 +369,9 @@ def test_every_baseline_is_explained():
 def test_commands_in_a_sentence_are_understood(page):
     spans = re.findall(r"`((?:keypoint-zoo|tools/\w+\.py) [^`]+)`", without_blocks(read_page(page)))
     for span in spans:
-        words = shlex.split(span.replace("...", ""))
+        span = span.replace("--cfg-options ...", "")
+        # placeholders: "..." and optional [parts] are dropped, and N or M is a number
+        words = shlex.split(re.sub(r"\b[NM]\b", "1", re.sub(r"\.\.\.|\s\[.*?\]", "", span)))
         if "--help" not in words and len(words) > 2:
             _parsed(zoo_arguments(words))
 
