@@ -22,7 +22,9 @@ Prediction = tuple[Array | None, str]
 
 BASELINE_NAMES = ("predict_mean", "nearest_frame", "ridge_pixels", "ridge_blob", "tracking")
 THUMBNAIL_SIZE = 32  # pixels; side of the images compared pixel by pixel
-FOREGROUND_THRESHOLD = 15  # difference from the background, in grey levels of 255, that counts as foreground
+FOREGROUND_THRESHOLD = (
+    15  # difference from the background, in grey levels of 255, that counts as foreground
+)
 STATIC_THRESHOLD = 8  # with a static camera, 80 % of the pixels differ less from the background
 MIN_BACKGROUND_FRAMES = 5
 NO_STATIC_CAMERA = f"no still camera (or fewer than {MIN_BACKGROUND_FRAMES} frames)"
@@ -73,7 +75,9 @@ class KeypointBaselines:
             else np.full((1, 1, 2), np.nan)
         )
         if not np.isfinite(keypoints).any():
-            return dict.fromkeys(BASELINE_NAMES, (None, "no annotated frames to learn from (data.fit)"))
+            return dict.fromkeys(
+                BASELINE_NAMES, (None, "no annotated frames to learn from (data.fit)")
+            )
         groups = cross_validation_groups(fit_frames.names)
         fit_pixels, test_pixels = fit_frames.pixels(), test_frames.pixels()
         distances = _squared_distances(test_pixels, fit_pixels)
@@ -127,9 +131,8 @@ class KeypointBaselines:
         test_clips = set(map(clip_name, self._test_frames.names))
         reason = "nothing moves"
         if moving_camera_clips & test_clips:
-            reason = (
-                f"{NO_STATIC_CAMERA} in {len(moving_camera_clips & test_clips)} of {len(test_clips)} clips"
-            )
+            num_moving = len(moving_camera_clips & test_clips)
+            reason = f"{NO_STATIC_CAMERA} in {num_moving} of {len(test_clips)} clips"
         elif not fit_valid.any():
             reason = f"{NO_STATIC_CAMERA} in data.fit"
         return _fill_with_mean(points, mean, reason)

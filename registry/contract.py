@@ -174,7 +174,9 @@ class Batch:
     source: Tensor | None = tensor("B 3 H W", "image that provides the appearance.", FROM_DATASET)
     driving: Tensor | None = tensor("B 3 H W", "image that provides the pose.", FROM_DATASET)
     target: Tensor | None = tensor(
-        "B 3 H W", "image to reconstruct; same as ``driving`` unless that was perturbed.", FROM_DATASET
+        "B 3 H W",
+        "image to reconstruct; same as ``driving`` unless that was perturbed.",
+        FROM_DATASET,
     )
     warped: Tensor | None = tensor(
         "B 3 H W", "another view of ``driving``: the image under a known warp.", FROM_SECOND_VIEW
@@ -188,7 +190,9 @@ class Batch:
         },
     )
     weight: Tensor | None = tensor(
-        "B 1 H W", "weight of each pixel of ``target`` in the reconstruction; None: all 1.", FROM_DATASET
+        "B 1 H W",
+        "weight of each pixel of ``target`` in the reconstruction; None: all 1.",
+        FROM_DATASET,
     )
     scene: Tensor | None = tensor(
         "B 3 H W",
@@ -228,7 +232,9 @@ class Batch:
         "datasets/flow_pairs (data.train)",
     )
     size: Tensor | None = tensor(
-        "B 2", "width and height of the crop that ``driving`` shows, in original pixels.", FROM_DATASET
+        "B 2",
+        "width and height of the crop that ``driving`` shows, in original pixels.",
+        FROM_DATASET,
     )
     name: tuple[str, ...] | None = field(
         default=None, metadata={"about": "B names ``<clip>/<frame>``.", "by": FROM_DATASET}
@@ -561,13 +567,17 @@ class Outputs:
             "by": "a reconstruction pipeline with a scene critic",
         },
     )
-    states: Tensor | None = tensor("B T K S", "predicted landmarks, as ``Batch.states``.", FROM_FORECAST)
+    states: Tensor | None = tensor(
+        "B T K S", "predicted landmarks, as ``Batch.states``.", FROM_FORECAST
+    )
     true_states: Tensor | None = tensor(
         "B T K S", "the same, detected in the true frames.", FROM_FORECAST
     )
     frames: Tensor | None = tensor("B T 3 H W", "predicted frames.", FROM_FORECAST)
     divergence: Tensor | None = tensor(
-        "B T", "KL divergence between posterior and prior of a predictor's latent.", FROM_STOCHASTIC_PREDICTOR
+        "B T",
+        "KL divergence between posterior and prior of a predictor's latent.",
+        FROM_STOCHASTIC_PREDICTOR,
     )
     extra: Mapping[str, Tensor] = extras("anything else that a pipeline passes to losses.")
 

@@ -110,7 +110,11 @@ def _find_producer(owner: str, subfield: str) -> str:
     cls = {"landmarks": Landmarks, "layers": Layers, "motion": Motion}.get(owner)
     if subfield == "features":
         return "a critic that exposes its features, such as critics/feature_patch"
-    source = get_producer(cls, subfield) if cls is not None and subfield else get_producer(Outputs, owner)
+    source = (
+        get_producer(cls, subfield)
+        if cls is not None and subfield
+        else get_producer(Outputs, owner)
+    )
     return source or "another pipeline"
 
 

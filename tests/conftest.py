@@ -34,7 +34,7 @@ def pytest_unconfigure():
 
 @pytest.fixture(scope="session")
 def release(tmp_path_factory):
-    """Write a data set of tests/support/readers by name; return its folder, which must not be changed."""
+    """Write a dataset of tests/support/readers by name; return its folder, to be only read."""
 
     @cache
     def one(name):

@@ -57,8 +57,8 @@ if TYPE_CHECKING:
     from zoo.models.load import build as build
     from zoo.models.load import load as load
     from zoo.models.model import Model as Model
-    from zoo.models.pull import pull as pull
     from zoo.models.publishing.save import save as save
+    from zoo.models.pull import pull as pull
     from zoo.models.verify import verify as verify
 
 # public name -> the module that defines it, imported on first use

@@ -11,6 +11,7 @@ from components.ops.confidence import MIN_SCORE
 from components.ops.gaussians import spatial_softmax
 from components.ops.grid import around
 from components.ops.pixel_coordinates import from_pixel
+from registry._compat.import_paths import keep_old_names
 from registry.contract import Landmarks
 from registry.roles import BOTTLENECKS
 
@@ -74,3 +75,6 @@ def _axis_window(peak: Tensor, size: int, radius: float) -> tuple[Tensor, Tensor
     pixels = around(peak, min(math.ceil(radius * size / 2), size - 1))
     sq_distance = (2 * (pixels - peak[..., None]) / size).square()
     return pixels, torch.where((pixels >= 0) & (pixels < size), sq_distance, torch.inf)
+
+
+keep_old_names(__name__)

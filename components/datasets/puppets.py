@@ -32,6 +32,7 @@ from components.data.puppet_rendering import (
     with_mirrored_bones,
 )
 from components.ops.pixel_coordinates import from_pixel, to_pixel
+from registry._compat.import_paths import keep_old_names
 from registry.roles import DATASETS
 
 SPLITS = ("train", "test", "prior")  # the position is part of every seed
@@ -131,7 +132,7 @@ class Puppets:
         self.scene = scene
         self._skeleton = SKELETONS[skeleton]
         self._bones = with_mirrored_bones(self._skeleton)
-        self._drawn = [bone for bone in self._bones if bone.outline]
+        self._drawn_bones = [bone for bone in self._bones if bone.outline]
         self.keypoint_names = (self._skeleton.root, *(bone.joint for bone in self._bones))
         joint_index = self._joint_index = {name: j for j, name in enumerate(self.keypoint_names)}
         self.edges = tuple(
@@ -143,7 +144,7 @@ class Puppets:
         )
         # A joint is visible if any of its bones is visible there. The background (0) hides nothing.
         bone_joints = [
-            {b.joint, b.parent, *(position for position, _ in b.outline)} for b in self._drawn
+            {b.joint, b.parent, *(position for position, _ in b.outline)} for b in self._drawn_bones
         ]
         self._joint_visible_on = np.array(
             [[True, *(name in names for names in bone_joints)] for name in joint_index]
@@ -223,12 +224,12 @@ class Puppets:
         motion = self._motion(clip)
         sin, cos = np.sin(motion.angles[frame]), np.cos(motion.angles[frame])
         linear = np.stack([sin, -cos, cos, sin], axis=1).reshape(-1, 2, 2) * motion.scale[frame]
-        start = motion.points[frame, [self._joint_index[bone.parent] for bone in self._drawn]]
+        start = motion.points[frame, [self._joint_index[bone.parent] for bone in self._drawn_bones]]
         return np.concatenate([linear, start[:, :, None]], axis=2)
 
     def parts(self, clip: int, frame: int) -> tuple[np.ndarray, np.ndarray]:
         """Return the image (H, H, 3) and, per pixel, 1 + the drawn bone visible there, or 0."""
-        size, margin, appearance = self.image_size, self.image_size // 4, self._look(clip)
+        size, margin, appearance = self.image_size, self.image_size // 4, self._appearance(clip)
         image = appearance.canvas[margin : margin + size, margin : margin + size].copy()
         if self.background == "moving":
             x, y = ((len(appearance.canvas) - 1 + appearance.drift[frame] * size) / 2).tolist()
@@ -275,7 +276,7 @@ class Puppets:
         part_flows[1:, :, :2] = linear - np.eye(2)
         part_flows[1:, :, 2:] = after[:, :, 2:] - linear @ before[:, :, 2:]
         if self.background == "moving":
-            drift = self._look(clip).drift
+            drift = self._appearance(clip).drift
             part_flows[0, :, 2] = drift[frame] - drift[other_frame]
         z = from_pixel(np.arange(self.image_size), self.image_size)
         pixel_flows = part_flows[self.parts(clip, frame)[1]]  # (H, H, 2, 3)
@@ -299,7 +300,7 @@ class Puppets:
     def _motion(self, clip: int) -> Motion:
         return lru_get(self._motions, clip, self._make_motion, CACHED_CLIPS)
 
-    def _look(self, clip: int) -> ClipAppearance:
+    def _appearance(self, clip: int) -> ClipAppearance:
         return lru_get(self._appearances, clip, self._make_appearance, CACHED_CLIPS)
 
     def _estimate_background(self, clip: int) -> tuple[Background, np.ndarray]:
@@ -341,7 +342,7 @@ class Puppets:
             points[:, j] = points[:, joint_index[bone.parent]] + lengths[j - 1] * step
 
         discs = []
-        for bone in self._drawn:
+        for bone in self._drawn_bones:
             j, start = joint_index[bone.joint], points[0, joint_index[bone.parent]]
             sin, cos = np.sin(angles[0, j]), np.cos(angles[0, j])
             rows = []
@@ -363,7 +364,7 @@ class Puppets:
         shift = np.maximum(-MAX_COORDINATE - low * shrink, 0) - np.maximum(
             high * shrink - MAX_COORDINATE, 0
         )
-        drawn_joints = [joint_index[bone.joint] for bone in self._drawn]
+        drawn_joints = [joint_index[bone.joint] for bone in self._drawn_bones]
         return Motion(points * shrink + shift, angles[:, drawn_joints], scale * shrink, discs)
 
     def _make_appearance(self, clip: int) -> ClipAppearance:
@@ -380,7 +381,7 @@ class Puppets:
 
         density = self.image_size / 2 * motion.scale.mean()  # roughly that of the image's pixels
         textures, frames = [], []
-        for bone, discs in zip(self._drawn, motion.discs):
+        for bone, discs in zip(self._drawn_bones, motion.discs):
             low = (discs[:, :2] - discs[:, 2:]).min(axis=0) - 1 / density
             high = (discs[:, :2] + discs[:, 2:]).max(axis=0) + 1 / density
             w, h = np.ceil((high - low) * density).astype(int).tolist()
@@ -406,9 +407,13 @@ class Puppets:
         is_far = {"left": False, "right": True}
         if skeleton.twin < 0:
             is_far = {side: bool(rng.random() < 0.25) for side in is_far}
-        depth = [bone.depth[is_far.get(bone.joint.split("_")[0], False)] for bone in self._drawn]
+        depth = [
+            bone.depth[is_far.get(bone.joint.split("_")[0], False)] for bone in self._drawn_bones
+        ]
         order = np.argsort(depth, kind="stable").tolist()
-        return ClipAppearance(canvas, drift, [t.astype(np.uint8) for t in textures], np.array(frames), order)
+        return ClipAppearance(
+            canvas, drift, [t.astype(np.uint8) for t in textures], np.array(frames), order
+        )
 
 
 def _random_trajectories(
@@ -420,3 +425,6 @@ def _random_trajectories(
     amplitude = rng.uniform(0.5, 1.0, (2, len(low))) * [[0.75], [0.25]] * swing
     angle = 2 * np.pi * (np.arange(frames)[:, None, None] * frequency + phase)
     return rng.uniform(low, high) + (amplitude * np.sin(angle)).sum(axis=1)
+
+
+keep_old_names(__name__)

@@ -10,6 +10,7 @@ from torch import Tensor, nn
 
 from components.layers.warmup import Warmup
 from components.ops.grid import plane
+from registry._compat.import_paths import keep_old_names
 from registry.contract import Encoding, as_encoding, need
 from registry.protocols import Encoder
 from registry.roles import ENCODERS
@@ -72,3 +73,6 @@ def spiral_anchors(count: int, radius: float) -> Tensor:
     angle = index * math.pi * (3 - math.sqrt(5))
     distance = radius * (index / count).sqrt()
     return torch.stack((distance * angle.cos(), distance * angle.sin()), dim=-1)
+
+
+keep_old_names(__name__)

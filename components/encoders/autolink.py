@@ -8,6 +8,7 @@ from torch import Tensor, nn
 
 from components.layers.blocks import upsample2
 from components.layers.conv import Conv2d
+from registry._compat.import_paths import keep_old_names
 from registry.contract import Encoding
 from registry.roles import ENCODERS
 
@@ -72,3 +73,6 @@ def _downsample_layers(inputs: int, outputs: int) -> list[nn.Module]:
 def _upsample_block(inputs: int, outputs: int) -> nn.Sequential:
     conv = Conv2d(inputs, outputs, 3, padding=1)
     return nn.Sequential(upsample2(), conv, nn.BatchNorm2d(outputs), nn.LeakyReLU(0.2))
+
+
+keep_old_names(__name__)

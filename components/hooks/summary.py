@@ -14,6 +14,7 @@ from components.data.media.video_writer import write_gif
 from components.visualization.images import write_png
 from components.visualization.panels import draw_training_images
 from components.visualization.predictions import draw_dataset_frames, draw_test_errors
+from registry._compat.import_paths import keep_old_names
 from registry.data import out_of_distribution
 from registry.evaluation.results_table import format_results
 from registry.roles import HOOKS
@@ -47,7 +48,10 @@ class Summary(Hook):  # type: ignore[misc]
             job: a finished job, with ``rows``.
         """
         images = self._write_images(job)
-        lines = [f"{job.work_dir}: {job.settings.iterations} iterations done, {describe_peak_memory()} at most"]
+        lines = [
+            f"{job.work_dir}: {job.settings.iterations} iterations done, "
+            f"{describe_peak_memory()} at most"
+        ]
         if job.rows:
             lines += ["", format_results(job.rows), ""]
         lines += describe_skipped_scores(job)
@@ -91,12 +95,15 @@ def describe_setup(job: Any, start: int) -> Iterator[str]:
     device_name = torch.cuda.get_device_name(device) if device.type == "cuda" else str(device)
     yield (
         f"{work_dir}: {num_parameters / 1e6:.2f} M trained parameters on {device_name}, "
-        f"{torch.get_num_threads()} thread(s), torch {torch.__version__}, {describe_peak_memory()} so far"
+        f"{torch.get_num_threads()} thread(s), torch {torch.__version__}, "
+        f"{describe_peak_memory()} so far"
     )
     for name in ("train", "prior", "fit", "val", "test"):
         if (dataset := job.datasets(name)) is not None:
             node = getattr(job.data, name)
-            description = f"{len(dataset)} poses" if name == "prior" else describe_dataset(node, dataset)
+            description = (
+                f"{len(dataset)} poses" if name == "prior" else describe_dataset(node, dataset)
+            )
             yield f"data.{name}: {description}"
     yield f"iterations {start} to {settings.iterations}, {settings.batch_size} items each"
     yield describe_lr_schedule(settings)
@@ -198,3 +205,6 @@ def suggest_commands(job: Any) -> list[str]:
         lines.append(f"  keypoint-zoo animate {work_dir} IMAGE YOUR_VIDEO --out animation.mp4")
     lines.append(f"  keypoint-zoo publish {work_dir} --license YOUR_LICENSE --dry-run")
     return lines
+
+
+keep_old_names(__name__)

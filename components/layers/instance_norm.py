@@ -46,7 +46,7 @@ class _InstanceNormFunction(torch.autograd.Function):
         # lets registry/training/rematerialize.py recompute the result; the parameters are cloned
         # because train.fsdp frees them
         affine_params = [parameter.clone()[:, None, None] for parameter in affine]
-        ctx.again = lambda x, mean, scale, *_: _scale_and_shift_(
+        ctx.recompute = lambda x, mean, scale, *_: _scale_and_shift_(
             x - mean, scale, *affine_params
         ).to(x.dtype)
         ctx.eps = eps

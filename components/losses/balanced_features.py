@@ -8,6 +8,7 @@ import torch
 from torch import Tensor, nn
 
 from components.losses.perceptual import Perceptual
+from registry._compat.import_paths import keep_old_names
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
@@ -74,3 +75,6 @@ def balance_error(error: Tensor, scale: Tensor | float) -> Tensor:
     Source: bkind sec 3
     """
     return error / (0.99 * scale + 0.01 * error)
+
+
+keep_old_names(__name__)

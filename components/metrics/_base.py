@@ -175,7 +175,7 @@ class KeypointScore:
         self.landmarks, self.keypoints = landmarks, keypoints
         self.radius_px, self.accuracy_scale = radius_px, accuracy_scale
         self.higher_is_better = radius_px is not None
-        self.found: list[Array] = []
+        self.predictions: list[Array] = []
         self.targets: list[Array] = []
         self.image_sizes: list[Array] = []
         self.names: list[str] = []
@@ -183,7 +183,7 @@ class KeypointScore:
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch: landmarks; keypoints, size, name."""
         targets = to_numpy(need(batch, "keypoints", "an annotated dataset (data.test)"))
-        self.found.append(to_numpy(get_landmarks(outputs).xy))
+        self.predictions.append(to_numpy(get_landmarks(outputs).xy))
         self.targets.append(targets)
         self.image_sizes.append(self._image_sizes(batch, targets))
         self.names += item_names(batch, len(targets))
@@ -203,7 +203,7 @@ class KeypointScore:
             )
         return to_numpy(need(batch, "size", "every dataset here (data.test)"))
 
-    def of_frames(self, points: Array) -> Array:
+    def frame_scores(self, points: Array) -> Array:
         """Return the score (N,) of each frame; NaN if it has no annotation or is not measurable.
 
         Shapes: points (N, J, 2), the predicted keypoints.
@@ -220,7 +220,7 @@ class KeypointScore:
 
     def matched(self) -> tuple[Array, Array]:
         """Return predicted and annotated keypoints (N, J, 2) of the frames seen by `update`."""
-        points = select_points(np.concatenate(self.found), self.landmarks)
+        points = select_points(np.concatenate(self.predictions), self.landmarks)
         return points, select_points(np.concatenate(self.targets), self.keypoints)
 
     def oracle_flip_score(self, points: Array, others: Array) -> tuple[float, float]:
@@ -228,14 +228,14 @@ class KeypointScore:
 
         Shapes: points, others (N, J, 2); others have left and right exchanged.
         """
-        scores, flipped_scores = self.of_frames(points), self.of_frames(others)
+        scores, flipped_scores = self.frame_scores(points), self.frame_scores(others)
         valid = np.isfinite(scores)
         best = np.minimum(scores, flipped_scores)[valid].mean()
         return float(best), float((flipped_scores < scores)[valid].mean())
 
     def row(self, points: Array) -> dict[str, Any]:
         """Return value, interval, n and extra of predicted points, and any warnings."""
-        row = aggregate_frames(self.of_frames(points), self.names, self.activities)
+        row = aggregate_frames(self.frame_scores(points), self.names, self.activities)
         unannotated = (
             np.isnan(select_points(np.concatenate(self.targets), self.keypoints))
             .any(axis=2)

@@ -49,8 +49,8 @@ class KeypointError(KeypointScore):
     def update(self, outputs: Outputs, batch: Batch) -> None:
         """Add a batch: landmarks; keypoints, size, name."""
         super().update(outputs, batch)
-        flip_order(self.found[-1].shape[1], self.flip_pairs)  # fail early on invalid pairs
-        num_landmarks = select_points(self.found[-1], self.landmarks).shape[1]
+        flip_order(self.predictions[-1].shape[1], self.flip_pairs)  # fail early on invalid pairs
+        num_landmarks = select_points(self.predictions[-1], self.landmarks).shape[1]
         num_keypoints = select_points(self.targets[-1], self.keypoints).shape[1]
         if num_landmarks != num_keypoints:
             raise ValueError(
@@ -60,7 +60,7 @@ class KeypointError(KeypointScore):
 
     def compute(self) -> dict[str, Any]:
         """Return metric, unit, value, interval, n, and further statistics under ``extra``."""
-        predictions = np.concatenate(self.found)
+        predictions = np.concatenate(self.predictions)
         points = select_points(predictions, self.landmarks)
         row = self.row(points)
         if self.flip_pairs:

@@ -90,7 +90,7 @@ class Regression(KeypointScore):
         )
         self.shift = 1.0 if origin == "corner" else 0.0
         self.intercept, self.flip_pairs, self.labels = intercept, flip_pairs, labels
-        self.fit_found: list[Array] = []
+        self.fit_predictions: list[Array] = []
         self.fit_targets: list[Array] = []
         self.fit_names: list[str] = []
 
@@ -99,7 +99,7 @@ class Regression(KeypointScore):
         targets = need(batch, "keypoints", "an annotated dataset (data.fit)")
         flip_order(targets.shape[1], self.flip_pairs)  # fail early on invalid pairs
         self.fit_targets.append(to_numpy(targets))
-        self.fit_found.append(to_numpy(get_landmarks(outputs).xy))
+        self.fit_predictions.append(to_numpy(get_landmarks(outputs).xy))
         self.fit_names += item_names(batch, len(targets))
 
     def matched(self) -> tuple[Array, Array]:
@@ -117,7 +117,7 @@ class Regression(KeypointScore):
         row["extra"]["with ridge"] = self.row(self._predict(self._ridge()))["value"]
         annotated = np.isfinite(np.concatenate(self.fit_targets)).all(axis=-1).any(axis=-1)
         row["extra"]["frames fitted on"] = float(annotated.sum())
-        num_parameters = self._features(self.fit_found, self.intercept).shape[1]
+        num_parameters = self._features(self.fit_predictions, self.intercept).shape[1]
         if annotated.sum() < num_parameters:
             row.setdefault("warnings", []).append(
                 f"least squares fits {num_parameters} parameters per coordinate on "
@@ -136,14 +136,14 @@ class Regression(KeypointScore):
     def _score_with_subset(self, complete: Array, count: int) -> float:
         """Return the mean score with ridge over random subsets of `count` complete frames."""
         predictions, targets = (
-            np.concatenate(self.fit_found),
+            np.concatenate(self.fit_predictions),
             np.concatenate(self.fit_targets),
         )
         values = []
         for seed in range(NUM_LABEL_DRAWS):
             rows = np.sort(np.random.default_rng(seed).choice(complete, count, replace=False))
             subset = copy(self)
-            subset.fit_found, subset.fit_targets = [predictions[rows]], [targets[rows]]
+            subset.fit_predictions, subset.fit_targets = [predictions[rows]], [targets[rows]]
             subset.fit_names = [self.fit_names[row] for row in rows]
             values.append(self.row(subset._predict(subset._ridge()))["value"])
         return float(np.mean(values))
@@ -157,10 +157,13 @@ class Regression(KeypointScore):
                 f"keypoint {int(np.argmin(annotated))} is not annotated in any frame of data.fit, "
                 "so it cannot be fitted; give data.fit more frames."
             )
-        return fit_by_visibility(targets, sum(map(len, self.found)), predict)
+        return fit_by_visibility(targets, sum(map(len, self.predictions)), predict)
 
     def _least_squares(self, intercept: bool) -> Callable[[Array, Array], Array]:
-        x, x_test = (self._features(batches, intercept) for batches in (self.fit_found, self.found))
+        x, x_test = (
+            self._features(batches, intercept)
+            for batches in (self.fit_predictions, self.predictions)
+        )
 
         def predict(rows: Array, y: Array) -> Array:
             # not a solve: unused landmarks may all collapse to one point
@@ -175,7 +178,8 @@ class Regression(KeypointScore):
         targets = np.concatenate(self.fit_targets)
         order = flip_order(targets.shape[1], self.flip_pairs)
         x, x_test = (
-            self._features(batches, self.intercept) for batches in (self.fit_found, self.found)
+            self._features(batches, self.intercept)
+            for batches in (self.fit_predictions, self.predictions)
         )
         annotated = np.isfinite(targets).all(axis=(1, 2))
         y, inliers = fix_swapped_labels(x[annotated], targets[annotated] + self.shift, order)
@@ -186,7 +190,9 @@ class Regression(KeypointScore):
         return self.oracle_flip_score(points, points[:, order])
 
     def _ridge(self) -> Callable[[Array, Array], Array]:
-        x, x_test = (np.concatenate(batches) for batches in (self.fit_found, self.found))
+        x, x_test = (
+            np.concatenate(batches) for batches in (self.fit_predictions, self.predictions)
+        )
         groups = cross_validation_groups(self.fit_names)
         return lambda rows, y: ridge_on_points(x[rows], y, x_test, groups[rows])
 

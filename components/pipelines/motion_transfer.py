@@ -121,14 +121,14 @@ class MotionTransfer(nn.Module):
         else:
             source_landmarks = self._landmarks(source)
             landmarks = self._landmarks(driving)
-        background_motion = self._behind(source, driving)
+        background_motion = self._background_motion(source, driving)
         motion = self.motion(source, landmarks, source_landmarks, *background_motion)  # T_{S <- D}
         features = self.decoder.encode(source)
         render = self.decoder.decode(features, motion)
 
         outputs: dict[str, Any] = {}
         if background_motion:
-            inverse_motion = self._behind(driving, source)
+            inverse_motion = self._background_motion(driving, source)
             outputs["background"] = torch.stack((*background_motion, *inverse_motion), dim=1)
         if self.match_features:
             pairs = feature_pairs(self.decoder, features, driving, motion)
@@ -137,7 +137,7 @@ class MotionTransfer(nn.Module):
             outputs["warped_landmarks"] = self._landmarks(batch.warped)
         if self.image_critic is not None:
             target = need(batch, "target", provider)
-            condition = self._drawn(landmarks)
+            condition = self._critic_condition(landmarks)
             outputs["image_critic"] = critic_scores(self.image_critic, render, target, *condition)
         return Outputs(
             landmarks=landmarks,
@@ -151,11 +151,11 @@ class MotionTransfer(nn.Module):
     def _landmarks(self, image: Tensor) -> Landmarks:
         return self.bottleneck(need(as_encoding(self.encoder(image)), "maps"))
 
-    def _behind(self, source: Tensor, driving: Tensor) -> tuple[Tensor, ...]:
+    def _background_motion(self, source: Tensor, driving: Tensor) -> tuple[Tensor, ...]:
         """Return the background's affine motion as a 1-tuple; () for a static background."""
         return () if self.background is None else (self.background(source, driving),)
 
-    def _drawn(self, landmarks: Landmarks) -> tuple[Tensor, ...]:
+    def _critic_condition(self, landmarks: Landmarks) -> tuple[Tensor, ...]:
         """Return the critic's condition as a 1-tuple; () for an unconditional critic."""
         if self.rasterizer is None:
             return ()
@@ -202,7 +202,7 @@ class MotionTransfer(nn.Module):
         if batch.source is None:
             return self.predict(driving)
         landmarks, source_landmarks = self._landmarks(driving), self._landmarks(batch.source)
-        background_motion = self._behind(batch.source, driving)
+        background_motion = self._background_motion(batch.source, driving)
         motion = self.motion(batch.source, landmarks, source_landmarks, *background_motion)
         return Outputs(
             landmarks=landmarks,

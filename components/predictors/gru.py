@@ -33,7 +33,12 @@ class Gru(nn.Module):
     """
 
     def __init__(
-        self, *, num_landmarks: int, width: int = 1024, state: StateType = "cholesky", delay: int = 0
+        self,
+        *,
+        num_landmarks: int,
+        width: int = 1024,
+        state: StateType = "cholesky",
+        delay: int = 0,
     ) -> None:
         super().__init__()
         self.state, self.delay = state, delay

@@ -7,6 +7,7 @@ from torch import Tensor
 
 from components.ops.per_item_random import ItemRandom
 from components.ops.tps import Spline, affine_matrix, control_grid
+from registry._compat.import_paths import keep_old_names
 from registry.roles import WARPS
 
 
@@ -35,3 +36,6 @@ def quarter_turn_spline(quarters: Tensor) -> Spline:
     affine = affine_matrix(quarters * torch.pi / 2, unit_scale, 0 * unit_scale).round()
     control = control_grid(1).to(quarters).expand(len(quarters), -1, -1)
     return Spline(control, torch.zeros_like(control), affine)
+
+
+keep_old_names(__name__)

@@ -9,6 +9,7 @@ from torch import Tensor
 
 from components.ops.per_item_random import ItemRandom
 from components.ops.tps import Spline, affine_matrix, control_grid, fit
+from registry._compat.import_paths import keep_old_names
 from registry.roles import WARPS
 
 
@@ -44,7 +45,9 @@ class TpsOffsets:
         angle = random.normal() * math.radians(self.rotation_sd)
         scale = (random.normal(1) * self.scale_sd).exp().expand(-1, 2)
         shift = random.uniform(-self.translation, self.translation, 2)
-        return spline_from_offsets(random.normal(49, 2) * self.offset_sd, affine_matrix(angle, scale, shift))
+        return spline_from_offsets(
+            random.normal(49, 2) * self.offset_sd, affine_matrix(angle, scale, shift)
+        )
 
 
 def spline_from_offsets(offsets: Tensor, matrix: Tensor) -> Spline:
@@ -60,3 +63,6 @@ def spline_from_offsets(offsets: Tensor, matrix: Tensor) -> Spline:
     control = control_grid(7, extent=6 / 7).to(offsets)
     spline = fit(control, offsets)
     return Spline(spline.control, spline.weight / 2, spline.affine + matrix)
+
+
+keep_old_names(__name__)

@@ -107,6 +107,9 @@ KEYWORDS: dict[str, dict[str, str]] = {
     "registry.Data": ARGUMENTS.get("data", {}),
     "registry.Evaluate": ARGUMENTS.get("evaluate", {}),
     "registry.Train": ARGUMENTS.get("train", {}),
+    "zoo.edit": {"picture": "image"},
+    "zoo.save": {"usual": "ood_detector", "pictures": "images"},
+    "zoo.swap": {"pictures": "images"},
 }
 
 # Attributes and methods of registered or decorated classes, keyed like KEYWORDS.
@@ -120,6 +123,8 @@ ATTRIBUTES: dict[str, dict[str, str]] = {
     },
     "components.Savp": {"seen": "train_context"},
     "components.Svg": {"seen": "train_context"},
+    "zoo.Editor": {"find": "landmarks", "redraw": "reconstruct", "answer": "handle_request"},
+    "zoo.Model": {"usual": "ood_detector"},
 }
 
 

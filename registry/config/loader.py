@@ -232,6 +232,3 @@ def _read_with_data(
         key: variables[key] for key in ("data", "evaluate") if key in variables
     }
     return merged | compat.translate_config(sections)
-
-
-

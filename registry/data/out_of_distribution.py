@@ -26,7 +26,9 @@ from registry.runtime import shell
 
 NUM_FIT_IMAGES = 256  # training images that are measured
 QUANTILES = (0.0, 0.01, 0.5, 0.99, 1.0)
-NUM_CHECKED_IMAGES = 16  # images of one call, or of one file, that are compared with the training images
+NUM_CHECKED_IMAGES = (
+    16  # images of one call, or of one file, that are compared with the training images
+)
 # Root mean square, over the statistics of an image, of the distance from the training median, in
 # units of the distance from the median to the 1 % or 99 % quantile. Chosen so that about 1 % of
 # generated puppets that no model has seen exceed it.
@@ -150,7 +152,9 @@ def fit_ood_detector(
     statistics: dict[str, list[Tensor]] = {}
     pipeline.eval()
     try:
-        for arrays in iter_batches(dataset, evenly_spaced(len(dataset), images), NUM_CHECKED_IMAGES):
+        for arrays in iter_batches(
+            dataset, evenly_spaced(len(dataset), images), NUM_CHECKED_IMAGES
+        ):
             batch = to_batch(arrays, device)
             frames = need(batch, "driving") if batch.frames is None else batch.frames[:, 0]
             for name, values in image_statistics(pipeline, frames).items():

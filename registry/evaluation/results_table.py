@@ -78,7 +78,9 @@ def _describe_better_baselines(row: Mapping[str, Any]) -> list[str]:
     ridge_value = row["extra"].get(RIDGE_KEY)
     model = "the trained model"
     baselines = [(name, value) for name, value in row["baselines"].items() if value is not None]
-    baselines += [(key, value) for key, value in row["extra"].items() if key.endswith(f" {RIDGE_KEY}")]
+    baselines += [
+        (key, value) for key, value in row["extra"].items() if key.endswith(f" {RIDGE_KEY}")
+    ]
     lines = []
     for name, value in baselines:
         both_ridge = ridge_value is not None and "ridge" in name

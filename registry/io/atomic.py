@@ -17,7 +17,9 @@ from types import FrameType
 from registry.io import locks
 
 # sent by kill, and by a terminal that is closed; Windows has no SIGHUP
-TERMINATION_SIGNALS = [getattr(signal, name) for name in ("SIGTERM", "SIGHUP") if hasattr(signal, name)]
+TERMINATION_SIGNALS = [
+    getattr(signal, name) for name in ("SIGTERM", "SIGHUP") if hasattr(signal, name)
+]
 TEMPORARY_NAME_PATTERN = re.compile(r"\.(.*)\.[0-9a-f]{8}\.part(\.[^.]*)?")
 PROBE_BYTES = bytes(1 << 16)
 ADVICE_BY_ERRNO = {
@@ -114,7 +116,9 @@ def _create_locked(temporary: Path) -> None:
     Its mtime is set to 0, so that :func:`atomic_write` can tell whether anything was written.
     """
     while True:
-        descriptor = _temporary_locks[temporary] = locks.open_lock_file(temporary, os.O_RDWR | os.O_CREAT)
+        descriptor = _temporary_locks[temporary] = locks.open_lock_file(
+            temporary, os.O_RDWR | os.O_CREAT
+        )
         locks.lock(descriptor, wait=True)
         os.utime(descriptor, (0, 0))
         if locks.is_same_file(descriptor, temporary):
@@ -135,7 +139,9 @@ def _translate_error(error: Exception, path: Path, temporary: Path | None = None
     """Return a WriteError if the disk caused ``error``; otherwise ``error`` itself."""
     if isinstance(error, WriteError):
         return error
-    if nested := TEMPORARY_NAME_PATTERN.fullmatch(path.name):  # a nested atomic_write: name the final file
+    if nested := TEMPORARY_NAME_PATTERN.fullmatch(
+        path.name
+    ):  # a nested atomic_write: name the final file
         path = path.with_name(nested[1] + (nested[2] or ""))
     code = None
     if isinstance(error, OSError) and error.filename in (None, str(path), str(temporary)):
@@ -176,7 +182,9 @@ def find_stale_files(folder: str | os.PathLike[str], *, remove: bool = False) ->
     for parent, _, names in os.walk(folder):
         files = (Path(parent, name) for name in sorted(names))
         candidates = (
-            file for file in files if TEMPORARY_NAME_PATTERN.fullmatch(file.name) or locks.is_lock_file(file)
+            file
+            for file in files
+            if TEMPORARY_NAME_PATTERN.fullmatch(file.name) or locks.is_lock_file(file)
         )
         for file in candidates:
             lock_file = _lock_file_for(file)
@@ -191,7 +199,9 @@ def _exit_on_signals() -> Iterator[None]:
     """Turn signals that would kill the process into ``SystemExit``, so that it cleans up."""
     is_main_thread = threading.current_thread() is threading.main_thread()
     unhandled = [
-        signum for signum in TERMINATION_SIGNALS if is_main_thread and signal.getsignal(signum) is signal.SIG_DFL
+        signum
+        for signum in TERMINATION_SIGNALS
+        if is_main_thread and signal.getsignal(signum) is signal.SIG_DFL
     ]
     for signum in unhandled:
         signal.signal(signum, _exit_with_signal)

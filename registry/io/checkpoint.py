@@ -75,7 +75,9 @@ def load(path: str | Path) -> dict[str, Any]:
     if not isinstance(state, dict) or "model" not in state:
         raise ConfigError(f"{path} is not a checkpoint of keypoint-zoo: it has no 'model'.")
     if state.pop("sealed", False) and not has_digest:
-        raise ConfigError(f"{path} was changed by another program: its digest is missing. {DAMAGE_ADVICE}.")
+        raise ConfigError(
+            f"{path} was changed by another program: its digest is missing. {DAMAGE_ADVICE}."
+        )
     for problem in _iter_problems(state):
         raise ConfigError(
             f"{path} is not a checkpoint of keypoint-zoo: {problem}. Use another checkpoint."
@@ -108,7 +110,10 @@ def _find_corruption(file: BinaryIO, has_digest: bool) -> str:
     file.seek(0)
     if file.read(4) != b"PK\x03\x04":
         return "it is not a checkpoint"
-    if has_digest and _hash_prefix(file, size - COMMENT_BYTES) != trailer[22 + len(DIGEST_PREFIX) :]:
+    if (
+        has_digest
+        and _hash_prefix(file, size - COMMENT_BYTES) != trailer[22 + len(DIGEST_PREFIX) :]
+    ):
         return f"it is damaged: its bytes do not match its digest. {DAMAGE_ADVICE}"
     if not has_digest and trailer[-22:-18] + trailer[-2:] != ZIP_END_SIGNATURE + b"\0\0":
         return f"it is damaged or incomplete. {DAMAGE_ADVICE}"
@@ -207,7 +212,8 @@ def _iter_optimizer_problems(optimizer: Any) -> Iterator[str]:
     if not isinstance(state, dict) or not all(
         _is_count(key)
         and isinstance(parameter_state, dict)
-        and parameter_state.keys() in ({"step", *ADAM_MOMENTS}, {"step", "momentum"})  # Adam's, Muon's
+        and parameter_state.keys()
+        in ({"step", *ADAM_MOMENTS}, {"step", "momentum"})  # Adam's, Muon's
         and all(map(_is_dense_tensor, parameter_state.values()))
         for key, parameter_state in state.items()
     ):

@@ -187,7 +187,9 @@ def is_stale(file: Path, *, remove: bool = False) -> bool:
             return False
         # ctime too, because a writer may have reset mtime
         expired = time.time() - max(status.st_mtime, status.st_ctime) > STALE_AGE_S
-        descriptor = open_lock_file(file, os.O_RDWR)  # network file systems lock only what can be written
+        descriptor = open_lock_file(
+            file, os.O_RDWR
+        )  # network file systems lock only what can be written
     except OSError:
         return False
     try:

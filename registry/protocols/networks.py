@@ -9,7 +9,16 @@ from typing import TYPE_CHECKING, Any, ClassVar, Literal, Protocol
 if TYPE_CHECKING:  # registering a dataset must not import torch
     from torch import Tensor, nn
 
-    from registry.contract import Appearance, CriticScores, Encoding, Judgement, Landmarks, Layers, Motion, Pose
+    from registry.contract import (
+        Appearance,
+        CriticScores,
+        Encoding,
+        Judgement,
+        Landmarks,
+        Layers,
+        Motion,
+        Pose,
+    )
 
 
 class Network(Protocol):

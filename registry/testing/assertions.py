@@ -37,7 +37,9 @@ def check_step(name: str, step: str) -> Iterator[None]:
 
 def map_floats(obj: Any, function: Callable[[Tensor], Any]) -> Any:
     """Apply ``function`` to every floating-point tensor in contract objects, tuples and dicts."""
-    return map_tensors(obj, lambda tensor: function(tensor) if tensor.is_floating_point() else tensor)
+    return map_tensors(
+        obj, lambda tensor: function(tensor) if tensor.is_floating_point() else tensor
+    )
 
 
 def float_tensors(obj: Any) -> list[Tensor]:

@@ -123,7 +123,11 @@ def check_reader(reader: Any, name: str) -> None:
 
 def check_transform(transform: Any, name: str) -> None:
     """Check that a batch transform keeps shapes and ranges, and depends only on its seeds."""
-    seeds, batch, copies = torch.arange(BATCH_SIZE) + 7, Example({}, transform).batch(), transform.copies
+    seeds, batch, copies = (
+        torch.arange(BATCH_SIZE) + 7,
+        Example({}, transform).batch(),
+        transform.copies,
+    )
     original = map_floats(batch, Tensor.clone)
     sub_batch = map_floats(batch, lambda tensor: tensor[1:])
     results = [transform(batch, seeds), transform(batch, seeds), transform(sub_batch, seeds[1:])]

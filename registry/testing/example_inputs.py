@@ -10,7 +10,17 @@ import torch
 from torch import Tensor
 
 from registry._compat.signatures import current_signature
-from registry.contract import Appearance, Batch, CriticScores, Encoding, Landmarks, Layers, Motion, Outputs, Pose
+from registry.contract import (
+    Appearance,
+    Batch,
+    CriticScores,
+    Encoding,
+    Landmarks,
+    Layers,
+    Motion,
+    Outputs,
+    Pose,
+)
 
 BATCH_SIZE = 3
 STATE_SIZES = {"covariance": 6, "affine": 6, "points": 2}  # values per landmark; 5 otherwise

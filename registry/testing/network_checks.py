@@ -11,7 +11,19 @@ import torch
 from torch import Tensor, nn
 
 from registry.build import build, protocol_mismatch
-from registry.contract import Batch, CriticScores, Encoding, Judgement, Landmarks, Layers, MissingFieldError, Motion, Outputs, as_encoding, as_judgement
+from registry.contract import (
+    Batch,
+    CriticScores,
+    Encoding,
+    Judgement,
+    Landmarks,
+    Layers,
+    MissingFieldError,
+    Motion,
+    Outputs,
+    as_encoding,
+    as_judgement,
+)
 from registry.protocols import BackgroundMotion, MotionDecoder
 from registry.runtime.device import fast_bfloat16
 from registry.testing.assertions import (

@@ -28,7 +28,7 @@ SPLITS = ("train", "prior", "val", "fit", "test")
 def check_inputs(cfg: Mapping[str, Any], work_dir: Path, *, resuming: bool) -> None:
     """Fetch the pretrained weights of a run and its untrained init configs; check their data.
 
-    The data of a run that starts at once are left to :class:`registry.training.job.Job`, which
+    The data of a run that needs neither are left to :class:`registry.training.job.Job`, which
     reads them before the first step. Only download caches are written, and the states of the random
     number generators are preserved.
 
@@ -48,9 +48,16 @@ def check_inputs(cfg: Mapping[str, Any], work_dir: Path, *, resuming: bool) -> N
     sections = SECTIONS if scored or not resuming else SECTIONS[1:]
     rng_state = checkpoint.get_rng_state()
     try:
-        _check_weights(runs, sections)
-        if len(runs) > 1:
+        components = [
+            component
+            for prefix, run_cfg in runs.items()
+            for name in sections
+            for component in _pretrained_components(run_cfg.get(name), prefix + name)
+        ]
+        # missing data are reported at once, not after a download
+        if components or len(runs) > 1:
             _check_data(runs)
+        _check_weights(components)
     finally:
         checkpoint.set_rng_state(rng_state)
 
@@ -67,14 +74,8 @@ def _pending_runs(
         yield from _pending_runs(init_cfg, folder, f"{prefix}origins.{name}.")
 
 
-def _check_weights(runs: Mapping[str, Mapping[str, Any]], sections: Sequence[str]) -> None:
+def _check_weights(components: Sequence[tuple[str, Mapping[str, Any], str]]) -> None:
     """Build each distinct component that reads pretrained weights, and discard it."""
-    components = [
-        component
-        for prefix, cfg in runs.items()
-        for name in sections
-        for component in _pretrained_components(cfg.get(name), prefix + name)
-    ]
     checked = []
     for path, node, argument in components:
         if node in checked:

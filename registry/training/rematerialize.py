@@ -83,7 +83,7 @@ def _get_cached_recipe(node: Any) -> Recipe | None:
 def _make_recipe(node: Any) -> Recipe | None:
     """Return a function that recomputes the output of an autograd node, if that is cheap.
 
-    A ``torch.autograd.Function`` can offer it as ``ctx.again``, a function of its saved tensors.
+    A ``torch.autograd.Function`` can offer ``ctx.recompute``, a function of its saved tensors.
     """
     match node and node.name():
         case "NativeBatchNormBackward0" if node._saved_training:
@@ -106,9 +106,9 @@ def _make_recipe(node: Any) -> Recipe | None:
                 return lambda: torch.ops.aten.upsample_bilinear2d(
                     low_resolution(), size, align_corners, *scales
                 )
-        case _ if hasattr(node, "again"):
+        case _ if hasattr(node, "recompute"):
             recompute, saved = (
-                node.again,
+                node.recompute,
                 [_get_saved_tensor(item) for item in node._raw_saved_tensors],
             )
             if all(saved):

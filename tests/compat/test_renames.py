@@ -117,7 +117,9 @@ def test_an_old_variable_works_in_options_files_and_results(monkeypatch, tmp_pat
 def test_an_old_config_name_stands_for_a_config_with_options():
     expected = load_config("factorized_bbc", {"num_landmarks": 20, "data.test.split": "val"})
     assert load_config("factorized_bbc_20") == expected
-    assert load_config(registry.config.files.SHIPPED_CONFIG_DIR / "factorized_bbc_20.py") == expected
+    assert (
+        load_config(registry.config.files.SHIPPED_CONFIG_DIR / "factorized_bbc_20.py") == expected
+    )
     assert load_config("factorized_bbc_20", {"num_landmarks": 7})["num_landmarks"] == 7
     with pytest.raises(ConfigError, match="there is no config"):
         load_config("elsewhere/factorized_bbc_20.py")

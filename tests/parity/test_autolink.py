@@ -19,28 +19,11 @@ from components.ops.segments import squared_distances, strongest_line
 from components.ops.soft_argmax import soft_argmax
 from registry import build, load_config
 from registry.contract import Batch, Landmarks
-from tests.support.golden_file import Golden, official_names, require_all_read
+from tests.support.official.autolink import model_of
+from tests.support.official.golden_file import Golden, official_names, require_all_read
 from zoo.convert.autolink import convert
 
 TAPS = ("conv1_2", "conv2_2", "conv3_3", "conv4_3")
-
-
-def model_of(num_landmarks: int, width: int = 4) -> dict:
-    """Return the model of a file, as in a config."""
-    return dict(
-        type="pipelines/reconstruction",
-        encoder=dict(type="encoders/autolink", num_landmarks=num_landmarks, width=width),
-        bottleneck=dict(type="bottlenecks/gaussian", grid="corners"),
-        rasterizer=dict(
-            type="rasterizers/edge_graph",
-            num_landmarks=num_landmarks,
-            image_size=128,
-            thickness=2.5e-3,
-            grid="corners",
-        ),
-        appearance_encoder=dict(type="encoders/faded_image"),
-        decoder=dict(type="decoders/inpainting_unet", width=width),
-    )
 
 
 def make(golden: Golden, num_landmarks: int, width: int = 4) -> nn.Module:

@@ -26,36 +26,11 @@ from components.ops.warp import warp
 from components.warps.quarter_turn import quarter_turn_spline
 from registry import build
 from registry.contract import Batch, Landmarks, Outputs
-from tests.support import narrow_resnet
-from tests.support.golden_file import Golden, official_names, require_all_read
+from tests.support.official.bkind import model_of
+from tests.support.official.golden_file import Golden, official_names, require_all_read
 from zoo.convert.bkind import convert
 
 TURNS = {"90": 1, "180": 2, "-90": 3}  # quarters, counter-clockwise
-
-
-def model_of(num_landmarks: int, divisor: int = 1) -> dict:
-    """Return the model for images of 64 pixels, as in a config."""
-    name = "resnet50.tv_in1k" if divisor == 1 else narrow_resnet.NAMES[divisor]
-    widths = [c // divisor for c in (1024, 512, 256, 128)]
-    return dict(
-        type="pipelines/reconstruction",
-        encoder=dict(
-            type="encoders/timm_pyramid",
-            num_landmarks=num_landmarks,
-            name=name,
-            weights="random",
-            width=256 // divisor,
-        ),
-        bottleneck=dict(type="bottlenecks/gaussian", grid="corners"),
-        rasterizer=dict(type="rasterizers/gaussian_pyramid", image_size=64, grid="corners"),
-        appearance_encoder=dict(type="encoders/pose_features"),
-        decoder=dict(
-            type="decoders/pose_pyramid",
-            num_landmarks=num_landmarks,
-            appearance_channels=2048 // divisor,
-            widths=(*widths, max(32, 64 // divisor)),
-        ),
-    )
 
 
 def make(golden: Golden, divisor: int = 1) -> nn.Module:
@@ -144,7 +119,9 @@ def check_losses(golden: Golden, pipeline: nn.Module, batch: Batch, out: Outputs
     errors = losses["features"].vgg.errors(out.render, batch.target)
     golden.check("losses/terms_masked_mse", errors)
     golden.check("losses/terms_normalised", balance_error(errors, losses["features"].usual))
-    golden.check("losses/terms_normaliser", errors / balance_error(errors, losses["features"].usual))
+    golden.check(
+        "losses/terms_normaliser", errors / balance_error(errors, losses["features"].usual)
+    )
     found = terms(losses, out, batch, views(pipeline, batch))
     golden.check("losses/rotation_terms", found["rotation"])
     golden.check("losses/separation_terms", found["separation"])
@@ -331,7 +308,9 @@ def test_separation(operators):
 @pytest.mark.parametrize("degrees", [90, 180, -90, 30])
 def test_turned_maps(operators, degrees):
     angle, same = torch.full((2,), degrees * torch.pi / 180), torch.ones(2, 2)
-    spline = replace(quarter_turn_spline(torch.ones(2)), affine=affine_matrix(angle, same, 0 * same))
+    spline = replace(
+        quarter_turn_spline(torch.ones(2)), affine=affine_matrix(angle, same, 0 * same)
+    )
     label = warp(operators["input/maps_a"], spline.grid(16, 16))
     operators.check(f"rotation/{degrees}/label", label)
     second = operators["input/maps_b"].clone().requires_grad_()

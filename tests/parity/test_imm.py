@@ -15,7 +15,8 @@ from components.ops.tps import Spline, control_grid
 from components.ops.warp import warp
 from registry import build
 from registry.contract import Batch
-from tests.support.golden_file import GOLDEN, Golden, require_all_read
+from tests.support.official.golden_file import GOLDEN, Golden, require_all_read
+from tests.support.official.imm import MODEL
 from zoo.convert import imm
 
 SIDE = 48
@@ -60,23 +61,6 @@ def test_warp_padded(golden):
     padded = F.pad(golden["input/image"], [half] * 4, mode="replicate")
     warped = warp(padded, grid, align_corners=True)
     golden.check("tps_padded/warped_align_corners_True", warped[..., half:-half, half:-half])
-
-
-MODEL = dict(
-    type="pipelines/reconstruction",
-    encoder=dict(type="encoders/imm", num_landmarks=2, width=1),
-    bottleneck=dict(type="bottlenecks/separable", grid="corners"),
-    rasterizer=dict(
-        type="rasterizers/gaussian",
-        image_size=32,
-        stride=8,
-        kernel="exponential",
-        variance=0.01,
-        grid="corners",
-    ),
-    appearance_encoder=dict(type="encoders/imm", width=1),
-    decoder=dict(type="decoders/imm", num_landmarks=2, appearance_channels=8, width=1),
-)
 
 
 def test_networks_from_a_tensorflow_checkpoint():

@@ -48,7 +48,7 @@ EQUATIONS = {
         "2": "local_motions",
         "3": "local_motions",
         "4": "OcclusionAware.deform",
-        "5": "Trainee.parse_losses",
+        "5": "TrainModule.parse_losses",
         "6": "FlowAgreement",
         "7": "LandmarkFeatures",
     },

@@ -15,7 +15,7 @@ from components.ops.gaussians import moments, spatial_softmax
 from components.ops.grid import plane, to_pixels
 from registry import build
 from registry.contract import Batch, Landmarks, Outputs
-from tests.support.golden_file import Golden, require_all_read
+from tests.support.official.golden_file import Golden, require_all_read
 
 
 @pytest.fixture(scope="module")

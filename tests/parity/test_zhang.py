@@ -20,7 +20,7 @@ from components.rasterizers.shares import shares
 from components.warps.tps_offsets import spline_from_offsets
 from registry import build
 from registry.contract import Batch, Landmarks, Outputs
-from tests.support.golden_file import Golden, require_all_read
+from tests.support.official.golden_file import Golden, require_all_read
 
 SCALE = 80 / 96  # the file's constants refer to the image before it was padded
 
@@ -103,7 +103,9 @@ def warps_of(golden: Golden) -> tuple[Spline, Spline]:
     golden.check("similarity_matrix", matrix)
     offsets = golden["input/control_offsets"].double()
     nowhere = torch.zeros(2, 1, 2, dtype=torch.float64)
-    return Spline(nowhere, nowhere, matrix), spline_from_offsets(offsets, torch.eye(2, 3, dtype=torch.float64))
+    return Spline(nowhere, nowhere, matrix), spline_from_offsets(
+        offsets, torch.eye(2, 3, dtype=torch.float64)
+    )
 
 
 def test_splines(golden):

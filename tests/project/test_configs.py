@@ -250,14 +250,14 @@ def test_from_the_official_layout_to_one_step_and_one_evaluation(path, tmp_path,
     job = Job(cfg, tmp_path)
     images, prior = (build(cfg["data"].get(key), "data", "datasets") for key in ("train", "prior"))
     draws = SeededDataset(images, prior, None, seed=0, annotated=job.data.annotated)
-    job.trainee.train()
-    losses = job.trainee(**collate([draws[0], draws[1]]))
+    job.module.train()
+    losses = job.module(**collate([draws[0], draws[1]]))
     found = {name for name in losses if name.startswith("loss_")}  # beside what is only shown
     assert found == {f"loss_{name}" for name in cfg["losses"]}
-    total, _ = job.trainee.parse_losses(losses)  # refuses what is not finite
+    total, _ = job.module.parse_losses(losses)  # refuses what is not finite
     total.backward()
 
-    pipeline = job.trainee.pipeline
+    pipeline = job.module.pipeline
     trained = {name: p for name, p in pipeline.named_parameters() if p.requires_grad}
     grouped = [p for group in pipeline.parameter_groups().values() for p in group]
     assert sorted(map(id, grouped)) == sorted(map(id, trained.values()))

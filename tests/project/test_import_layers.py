@@ -85,7 +85,7 @@ def test_rows_import_only_from_earlier_rows(package):
         return -1 if name in (None, "_compat") else rows.index(name if name in rows else "")
 
     folders = {file.parent.name for file in (ROOT / package).glob("*/__init__.py")}
-    assert folders - {"_compat", "bundled"} == set(rows) - {""}
+    assert folders - {"_compat", "bundled", "protocols"} == set(rows) - {""}
     entry_points = (f"{package}/__init__.py", f"{package}/__main__.py")
     for file, tree in FILES.items():
         if not file.startswith(f"{package}/") or "/_compat/" in file or file in entry_points:
@@ -152,7 +152,7 @@ def test_one_file_counts_pixels_with_torch():
         "components/metrics/fvd.py",
         "components/ops/segments.py",
         "components/predictors/svg.py",
-        "registry/testing/checks.py",
+        "registry/testing/data_checks.py",
         "registry/training/dry_run.py",
         "zoo/benchmark/suites.py",
         "zoo/models/export.py",
@@ -199,7 +199,7 @@ def test_one_file_knows_the_runner_of_mmengine():
     def knows(tree):
         return any(module.startswith("mmengine.runner") for module in imports(tree))
 
-    assert files_that(knows, FILES) == {"registry/training/runner.py"}
+    assert files_that(knows, FILES) == {"registry/training/runner.py", "registry/training/loop.py"}
 
 
 def test_data_sets_do_not_import_torch():

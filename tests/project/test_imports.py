@@ -174,7 +174,7 @@ def test_no_files_import_each_other_in_a_circle():
     }
     assert len(graph) > 150
     assert "zoo.catalog.index" in graph["zoo.catalog.references"]  # it does see imports
-    assert "zoo.hub.repository" in graph["zoo.models.locate"]  # inside functions, too
+    assert "zoo.hub.download" in graph["zoo.models.locate"]  # inside functions, too
     assert cycles(graph) == set()
 
 

@@ -6,7 +6,6 @@ import csv
 import json
 import os
 import re
-import runpy
 import subprocess
 import sys
 
@@ -20,6 +19,7 @@ from components.data.media.video_writer import write_video
 from registry import load_config
 from registry.io import checkpoint
 from registry.training.work_dir import load_pipeline
+from tests.support.command_checks import assert_refused, inside
 from tests.support.platforms import posix_only
 from tests.support.runs import CONFIG, ROOT, environment, on_terminal, train_command, write_config
 
@@ -58,27 +58,6 @@ def command(tool, *words):
 def call(*words):
     """Run a command; its output is no terminal."""
     return subprocess.run(words, env=environment(), capture_output=True, text=True)
-
-
-def inside(tool, *words, monkeypatch, capsys):
-    """Run a tool in this process, without the seconds that importing torch takes."""
-    monkeypatch.setattr(sys, "argv", [tool, *map(str, words)])
-    with pytest.raises(SystemExit) as caught:
-        runpy.run_path(str(ROOT / "tools" / f"{tool}.py"), run_name="__main__")
-    captured = capsys.readouterr()
-    return subprocess.CompletedProcess(words, caught.value.code, captured.out, captured.err)
-
-
-def assert_refused(done, *texts):
-    """One line that says everything, and no traceback."""
-    assert done.returncode == 2, done.stderr
-    assert "Traceback" not in done.stdout + done.stderr
-    lines = done.stderr.splitlines()
-    (error,) = [line for line in lines if line.startswith("error: ")]
-    assert lines[-1] == error
-    for text in texts:
-        assert str(text) in error
-    return error
 
 
 @pytest.fixture(scope="module")

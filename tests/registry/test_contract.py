@@ -2,7 +2,17 @@
 
 import torch
 
-from registry.contract import Batch, CriticScores, Encoding, Judgement, Landmarks, Layers, Motion, Outputs, Pose
+from registry.contract import (
+    Batch,
+    CriticScores,
+    Encoding,
+    Judgement,
+    Landmarks,
+    Layers,
+    Motion,
+    Outputs,
+    Pose,
+)
 
 
 def test_nested_fields_are_indented_and_missing_ones_left_out():

@@ -12,8 +12,8 @@ from registry.contract import Outputs
 from registry.protocols import get_role, role_defaults
 from registry.training.job import Job
 from registry.wiring import check_losses
-from tests.components.test_registered import EXAMPLES
 from tests.support.runs import write_config
+from tests.support.tiny.component_arguments import EXAMPLES
 
 NAMES = sorted(EXAMPLES)
 ONE_OF = {  # a sound part of every role

@@ -24,22 +24,9 @@ from registry import ConfigError, load_config
 from registry.io import checkpoint
 from registry.training.job import Job
 from registry.training.runner import train
+from tests.support.tiny.checkpointed_run import CONFIG
 from zoo.errors import ZooError
 from zoo.experiments.evaluate import score
-
-STEM = {"type": "encoders/stem", "takes": "pose_image", "width": 2, "out_channels": 15}
-CONFIG = {
-    "model": {
-        "type": "pipelines/pose_autoencoder",
-        "rasterizer": {"type": "rasterizers/skeleton", "edges": [[0, 1]], "image_size": 32},
-        "bottleneck": {"type": "bottlenecks/skeleton_regressor", "encoder": STEM},
-    },
-    "losses": {"points": {"type": "losses/prior_points"}},
-    "data": {
-        "prior": {"type": "datasets/puppets", "split": "prior", "image_size": 32, "clips": 2},
-    },
-    "train": {"iterations": 2, "batch_size": 2, "lr": 1e-3, "ema": 0.9, "log_every": 0},
-}
 
 
 @pytest.fixture(scope="module")

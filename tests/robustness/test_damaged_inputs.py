@@ -27,7 +27,7 @@ from components.datasets.frames import Frames
 from registry import load_config
 from tests.support.paths import ROOT
 from tests.support.platforms import posix_only
-from tests.zoo.inference.test_animate import CONFIG, checkpoint_of, tiny
+from tests.support.tiny.motion_transfer import CONFIG, checkpoint_of, tiny
 from zoo.cli import app as app_module
 
 LENGTH, FPS = 60, 25
@@ -245,12 +245,12 @@ def test_a_header_of_any_size_is_one_line(tmp_path, size):
             if look is images.image_size
             else pytest.raises(
                 OSError,
-                match=r"huge\.png' (cannot be decoded as an image|is damaged or cut short)\. Copy",
+                match=r"huge\.png' (cannot be decoded|is damaged or cut short|.* exceeds the limit)",
             )
         ):
             look(path)
     if size == (50000, 50000):  # beyond the limits of Pillow, too
-        with pytest.raises(OSError, match=r"huge\.png' cannot be decoded"):
+        with pytest.raises(OSError, match=r"huge\.png' .* exceeds the limit"):
             images.image_size(path)
 
 

@@ -21,24 +21,8 @@ from registry.contract import MissingFieldError
 from registry.data.loader import LazyDatasets
 from registry.training.dry_run import dry_run
 from tests.support.runs import CONFIG
+from tests.support.tiny.pose_autoencoder import POSE
 
-POSE = """
-edges = ((0, 1), (1, 2))
-model = dict(
-    type="pipelines/pose_autoencoder",
-    rasterizer=dict(type="rasterizers/skeleton", edges=edges, image_size=16),
-    bottleneck=dict(
-        type="bottlenecks/skeleton_regressor",
-        encoder=dict(type="encoders/stem", takes="pose_image", out_channels=3, width=2)),
-)
-losses = dict(points=dict(type="losses/prior_points"))
-data = dict(
-    prior=dict(type="datasets/standin", image_size=16, num_keypoints=3, edges=edges),
-    transforms=(dict(type="transforms/color_jitter", hue=0.1),),
-)
-train = dict(iterations=2, batch_size=2, lr=1e-3, lr_factors=((1, 1.0), (2, 0.5)),
-             groups=dict(generator=dict(lr=1e-4, betas=(0.5, 0.9))), hooks=[])
-"""
 LEAVES = [
     *(None, True, False, 0, 1, 2, 3, -1, -7, 2**31, 2**63, 10**400, 0.0, 0.5, -0.5, 1.0, 1e308),
     *(float("nan"), float("inf"), float("-inf"), "", " ", "x", "none", "1", "é", "\ud800", "\0"),
@@ -131,7 +115,7 @@ def starts(tmp_path_factory):
 @pytest.fixture(autouse=True)
 def small_memory(monkeypatch):
     """Let half a gigabyte be all the memory."""
-    monkeypatch.setattr(sys.modules["registry.build"], "_memory", lambda: 2**29)
+    monkeypatch.setattr(sys.modules["registry.build"], "_total_memory_bytes", lambda: 2**29)
 
 
 def survive(tree, what):

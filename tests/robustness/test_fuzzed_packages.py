@@ -261,7 +261,7 @@ def test_the_trial_changes_nothing(kind, packages, monkeypatch):
     state = torch.random.get_rng_state()
     tried = zoo.load(packages[kind])
     assert torch.equal(torch.random.get_rng_state(), state)
-    monkeypatch.setattr("zoo.models.load._try", lambda *_: None)
+    monkeypatch.setattr("zoo.models.load._check_inference", lambda *_: None)
     fresh = zoo.load(packages[kind])
     assert tried.state_dict().keys() == fresh.state_dict().keys()
     for key, value in fresh.state_dict().items():

@@ -13,11 +13,11 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.hub_packages import folder_content, weight
 from tests.support.hub_server import serve
 from tests.support.hub_state import ALICE
 from tests.support.hub_worker import Worker
 from tests.support.packages import make_package
-from tests.zoo.hub.test_repository import folder_content, weight
 
 pytestmark = pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork and SIGKILL")
 
@@ -35,9 +35,7 @@ def hub(tmp_path):
 def client(hub, tmp_path):
     """A process that has made every kind of call: its forks need not import, nor be slow."""
     with Worker(hub.url, tmp_path / "home", xet=False) as client:
-        client(
-            "zoo.hub.upload.push", make_package(tmp_path / "warm"), "alice/warm", token=ALICE
-        )
+        client("zoo.hub.upload.push", make_package(tmp_path / "warm"), "alice/warm", token=ALICE)
         client("zoo.models.pull.pull", "hf:alice/warm", token=ALICE)
         yield client
 

@@ -17,8 +17,8 @@ from registry.errors import RunError, as_run_error
 from registry.io import checkpoint
 from registry.training.job import Job
 from registry.training.runner import train
-from tests.robustness.test_damaged_checkpoints import CONFIG
 from tests.support.platforms import posix_only
+from tests.support.tiny.checkpointed_run import CONFIG
 from zoo.cli import app as app_module
 
 OPTIONS = {"train.iterations": 6, "train.checkpoint_every": 2, "data.workers": 1}

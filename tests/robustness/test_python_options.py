@@ -18,11 +18,11 @@ from registry import ROLES
 from registry.docstrings import get_docstring as docstring
 from registry.protocols import PROTOCOLS
 from zoo import cli
-from zoo.models.publishing.package_run import _definition
+from zoo.models.publishing.package_run import _describe_metric
 found = {"optimize": sys.flags.optimize}
 for name in ROLES["metrics"].names():
     node = {"type": name, "normaliser": "image"}
-    found[name] = _definition(node, {"frames fitted on": 100.0})
+    found[name] = _describe_metric(node, {"frames fitted on": 100.0})
 for role in PROTOCOLS:
     found[role] = docstring(PROTOCOLS[role][0])
 for name in cli.NAMES:
@@ -48,7 +48,7 @@ def python(*words, cwd, **env):
     return done.stdout.decode()
 
 
-def test_definitions_and_help_do_not_depend_on_the_interpreter_keeping_docstrings(tmp_path):
+def test_describe_metrics_and_help_do_not_depend_on_the_interpreter_keeping_docstrings(tmp_path):
     for level in ("0", "2"):
         python("-c", DEFINITIONS, level, cwd=tmp_path, PYTHONOPTIMIZE=level)
     kept, removed = ((tmp_path / level).read_text(encoding="utf-8") for level in ("0", "2"))

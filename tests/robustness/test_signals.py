@@ -15,9 +15,9 @@ import cv2
 import numpy as np
 import pytest
 
-from tests.registry.runtime.test_rank_failures import CONFIG
 from tests.support.platforms import posix_only
 from tests.support.runs import ROOT, environment
+from tests.support.tiny.interruptible_run import CONFIG
 from zoo.cli import app as app_module
 
 MODEL = "factorized-puppets"

@@ -14,6 +14,7 @@ import subprocess
 import sys
 import time
 import traceback
+from importlib import import_module
 from pathlib import Path
 
 from tests.support.paths import ROOT
@@ -132,7 +133,7 @@ def perform(name: str, args: list, kwargs: dict) -> dict:
     """Call and describe the outcome."""
     module, _, function = name.rpartition(".")
     try:
-        work = getattr(sys.modules[module] if module else sys.modules[__name__], function)
+        work = getattr(import_module(module) if module else sys.modules[__name__], function)
         result = work(*args, **kwargs)
         plain = dataclasses.asdict(result) if dataclasses.is_dataclass(result) else result
         if isinstance(result, list):  # entries
@@ -239,9 +240,6 @@ def kill(after: float | None, **call) -> bool:
 
 
 def main() -> None:
-    from zoo.hub import repository  # noqa: F401
-    from zoo.models import locate as locate_module  # noqa: F401
-
     time.sleep = short_sleep
     out = os.fdopen(os.dup(1), "w")
     os.dup2(2, 1)  # whatever prints

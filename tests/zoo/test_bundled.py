@@ -10,11 +10,10 @@ import torch
 import zoo
 from components.datasets.puppets import Puppets
 from registry import load_config
+from tests.support.tiny.bundled_scores import EXPECTED
 from zoo.catalog.index import all_entries
 
 NAMES = [entry.name for entry in all_entries().values() if entry.folder is not None]
-PUPPETS = ("keypointgan-puppets", "factorized-puppets", "fomm-puppets", "forecast-puppets")
-EXPECTED = {*PUPPETS, "named-treadmill"}
 SIZE = 256  # of the photographs below; the models see less
 
 

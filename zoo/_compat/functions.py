@@ -7,7 +7,8 @@ from typing import Any
 
 from registry.errors import ConfigError
 from zoo._compat.checkpoints import as_run
-from zoo.catalog import entry, index
+from zoo.catalog import index
+from zoo.catalog.entry import Entry
 from zoo.errors import UnknownEntryError
 from zoo.models import locate as locate_module
 from zoo.models.load import best_device, load
@@ -42,7 +43,7 @@ def frames_needed(model: Any) -> int:
     return int(model.frames)
 
 
-def entry_of(ref: str | Path, revision: str | None = None) -> entry.Entry | None:
+def entry_of(ref: str | Path, revision: str | None = None) -> Entry | None:
     """Return the index row of a name; None for folders and repositories."""
     return locate_module.resolve_reference(ref, revision)[1]
 

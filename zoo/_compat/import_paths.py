@@ -38,11 +38,11 @@ def lookup(module: str, name: str) -> Any:
         AttributeError: no release had it.
     """
     path = f"{module}.{name}"
-    if name not in RENAMED.get(module, ()) and path not in MOVED_MODULES:
-        # Python asks a package for a submodule, or for __all__, before it imports anything.
-        if module not in MOVED_MODULES or name.startswith("__") or find_spec(path) is not None:
-            raise AttributeError(f"module '{module}' has no attribute '{name}'")
-    return _aliases().lookup(module, name)
+    listed = name in RENAMED.get(module, ()) or path in MOVED_MODULES
+    # Python asks a package for a submodule, or for __all__, before it imports anything.
+    if listed or (module in MOVED_MODULES and not name.startswith("__") and not find_spec(path)):
+        return _aliases().lookup(module, name)
+    raise AttributeError(f"module '{module}' has no attribute '{name}'")
 
 
 def keep_old_names(module: str) -> None:

@@ -33,7 +33,9 @@ class StepServer:
         self.settings = settings
         transforms = build(list(data.transforms), "data.transforms", "transforms")
         losses = build(cfg["losses"], "losses", "losses")
-        self.trainee = TrainModule(build_model(cfg), losses, transforms)
+        self.trainee = TrainModule(
+            build_model(cfg), losses, transforms, rematerialize=self.settings.checkpointing
+        )
         self.device = select_device().type
         self.trainee.to(self.device, memory_format=torch.channels_last).train()
         if settings.checkpointing:

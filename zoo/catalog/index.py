@@ -197,5 +197,3 @@ def _index_file(value: str) -> Path:
     if not folders:
         raise PluginError(f"there is no package '{match[1]}'.")
     return Path(folders[0], f"{match[2]}.json")
-
-

@@ -21,7 +21,7 @@ from zoo.errors import OK, PARTIAL
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
     parser.add_argument("ref", metavar="REF", help=REF_HELP)
-    parser.add_argument("source", metavar="SOURCE_IMAGE", type=Path)
+    parser.add_argument("source", metavar="SOURCE_IMAGE", type=Path, help="the image to animate")
     parser.add_argument(
         "driving", metavar="DRIVING_VIDEO", type=Path, help="video, GIF or folder of images"
     )
@@ -42,7 +42,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         help="scale the motion if the image's landmarks spread wider than the video's",
     )
-    parser.add_argument("--batch-size", type=int, default=8, metavar="N")
+    parser.add_argument(
+        "--batch-size", type=int, default=8, metavar="N", help="frames per forward pass"
+    )
     parser.add_argument("--device", **DEVICE_OPTION)
 
 

@@ -21,7 +21,14 @@ from collections.abc import Sequence
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Any
 
-from zoo.cli.output import CFG_OPTIONS, DEVICE_OPTION, CommandResult, UsageError, format_table, notice
+from zoo.cli.output import (
+    CFG_OPTIONS,
+    DEVICE_OPTION,
+    CommandResult,
+    UsageError,
+    format_table,
+    notice,
+)
 
 if TYPE_CHECKING:
     from zoo.benchmark.timing import Setup

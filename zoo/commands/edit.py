@@ -1,4 +1,4 @@
-"""Move an image's landmarks and see it reconstructed, in your browser.
+"""Drag an image's landmarks in your browser and see the result.
 
 Give images, folders of images or a video. Without a browser, move landmarks
 by pixels of one image and write the result:

@@ -19,7 +19,16 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from zoo.cli.output import CFG_OPTIONS, DEVICE_OPTION, LAUNCHER_OPTION, REF_HELP, CommandResult, UsageError, format_table, notice
+from zoo.cli.output import (
+    CFG_OPTIONS,
+    DEVICE_OPTION,
+    LAUNCHER_OPTION,
+    REF_HELP,
+    CommandResult,
+    UsageError,
+    format_table,
+    notice,
+)
 from zoo.experiments.paper_tables import paper_tables
 from zoo.relocation import relocated_paths
 

@@ -7,7 +7,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from zoo.catalog.advice import convert_command
-from zoo.cli.output import NAMESPACE_OPTION, REF_HELP, CommandResult, format_score, format_size, format_table
+from zoo.cli.output import (
+    NAMESPACE_OPTION,
+    REF_HELP,
+    CommandResult,
+    format_score,
+    format_size,
+    format_table,
+)
 from zoo.formatting import format_number, to_json
 from zoo.models.model_card import RESULT_ORIGINS
 

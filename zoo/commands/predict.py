@@ -61,7 +61,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         help="compute in bfloat16, on devices that support it natively",
     )
-    parser.add_argument("--batch-size", type=int, default=16, metavar="N")
+    parser.add_argument(
+        "--batch-size", type=int, default=16, metavar="N", help="frames per forward pass"
+    )
     parser.add_argument("--launcher", **LAUNCHER_OPTION)
     parser.add_argument("--device", **DEVICE_OPTION)
 

@@ -20,7 +20,16 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from zoo.cli.output import CFG_OPTIONS, DEVICE_OPTION, LAUNCHER_OPTION, CommandResult, UsageError, format_table, notice
+from zoo._compat.import_paths import keep_old_names
+from zoo.cli.output import (
+    CFG_OPTIONS,
+    DEVICE_OPTION,
+    LAUNCHER_OPTION,
+    CommandResult,
+    UsageError,
+    format_table,
+    notice,
+)
 
 NATIVE_DATASETS = ("bbc_pose", "celeba", "deepfashion", "simple_h36m")  # read without conversion
 MAX_LISTED_SKIPS = 5
@@ -250,3 +259,6 @@ def find_configs_using(name: str) -> list[str]:
 
     files = sorted(SHIPPED_CONFIG_DIR.glob("*.py"))
     return [f.stem for f in files if f'"data/{name}"' in f.read_text(encoding="utf-8")]
+
+
+keep_old_names(__name__)

@@ -16,7 +16,14 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from zoo.cli.output import DEVICE_OPTION, CommandResult, UsageError, format_size, format_table, notice
+from zoo.cli.output import (
+    DEVICE_OPTION,
+    CommandResult,
+    UsageError,
+    format_size,
+    format_table,
+    notice,
+)
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:

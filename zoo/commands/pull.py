@@ -10,7 +10,14 @@ from __future__ import annotations
 import argparse
 from typing import Any
 
-from zoo.cli.output import NAMESPACE_OPTION, REF_HELP, CommandResult, UsageError, format_size, format_table
+from zoo.cli.output import (
+    NAMESPACE_OPTION,
+    REF_HELP,
+    CommandResult,
+    UsageError,
+    format_size,
+    format_table,
+)
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:

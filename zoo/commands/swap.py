@@ -15,7 +15,9 @@ from zoo.cli.output import DEVICE_OPTION, REF_HELP, CommandResult, notice
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
     parser.add_argument("ref", metavar="REF", help=REF_HELP)
-    parser.add_argument("images", nargs="+", metavar="IMAGE")
+    parser.add_argument(
+        "images", nargs="+", metavar="IMAGE", help="each is drawn in the pose of every other"
+    )
     parser.add_argument("--out", required=True, metavar="FILE", help="the grid, .png")
     parser.add_argument("--device", **DEVICE_OPTION)
 

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from registry.docstrings import iter_citations
+from zoo._compat.import_paths import keep_old_names
 from zoo.cli.output import CommandResult
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -71,7 +72,12 @@ def find_citations(root: Path) -> list[CodeCitation]:
     """Return every well-formed entry of every ``Source:`` line below components/ and registry/."""
     files = sorted([*root.glob("components/**/*.py"), *root.glob("registry/**/*.py")])
     return [
-        CodeCitation(match[1], match[2], match[3], f"{file.relative_to(root).as_posix()}:{line} {name}")
+        CodeCitation(
+            match[1], match[2], match[3], f"{file.relative_to(root).as_posix()}:{line} {name}"
+        )
         for entry, file, line, name in iter_citations(*files)
         if (match := CITATION_PATTERN.fullmatch(entry))
     ]
+
+
+keep_old_names(__name__)

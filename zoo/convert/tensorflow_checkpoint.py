@@ -20,6 +20,7 @@ from numpy.typing import NDArray
 
 from components.data.binary.encodings import masked_crc32c, read_varint
 from registry.errors import ConfigError
+from zoo._compat.import_paths import keep_old_names
 
 TABLE_MAGIC = 0xDB4775248B80FB57
 MAX_INDEX_BYTES = 1 << 20  # bytes; the index of a model with 500 variables has 30 kB
@@ -46,7 +47,9 @@ def read(path: str | Path, select: Callable[[str], bool]) -> dict[str, NDArray[n
     data_files = files(path)
     index = data_files.pop("index")
     if index.stat().st_size > MAX_INDEX_BYTES:
-        raise ConfigError(f"{index} is not a checkpoint's index: it has over {MAX_INDEX_BYTES} bytes.")
+        raise ConfigError(
+            f"{index} is not a checkpoint's index: it has over {MAX_INDEX_BYTES} bytes."
+        )
     try:
         entries = dict(_iter_entries(index.read_bytes()))
         num_shards = _count_shards(entries.pop(b"", None))
@@ -201,3 +204,6 @@ def _read_tensor(entry: Fields, file: Path) -> NDArray[np.float32]:
     if masked_crc32c(data) != _get_number(entry, CHECKSUM):
         raise ValueError("its checksum is wrong")
     return np.frombuffer(data, "<f4").reshape(shape).astype(np.float32)
+
+
+keep_old_names(__name__)

@@ -129,7 +129,9 @@ def _find_all_protocols(cfg: Mapping[str, Any]) -> dict[str, Any]:
     metrics: dict[str, Any] = {}
     # a metric is named after the first config that has it, preferably one for a paper's dataset
     for file in sorted(SHIPPED_CONFIG_DIR.glob("*.py"), key=_papers_first):
-        sections = {key: value for key, value in run_path(str(file)).items() if key in SECTION_NAMES}
+        sections = {
+            key: value for key, value in run_path(str(file)).items() if key in SECTION_NAMES
+        }
         other_cfg = json.loads(json.dumps(sections))  # tuples become lists
         same_data = _identify_test_data(other_cfg["data"]) == test_data
         for name, metric in other_cfg.get("evaluate", {}).get("metrics", {}).items():

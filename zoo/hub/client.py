@@ -35,7 +35,7 @@ from zoo.errors import (
     UnknownEntryError,
     ZooError,
 )
-from zoo.package.reader import MAX_FILES, FILE_PATTERNS
+from zoo.package.reader import FILE_PATTERNS, MAX_FILES
 
 log = logging.getLogger("keypoint_zoo")
 T = TypeVar("T")

@@ -76,7 +76,9 @@ def remote_files(repo_id: str, commit: str, token: str | None = None) -> dict[st
         IntegrityError: there are too many files, or paths that lead out of the folder.
     """
     tree = list_tree(repo_id, commit, token)
-    pickles = [path for path in tree if any(fnmatchcase(path, pattern) for pattern in PICKLE_PATTERNS)]
+    pickles = [
+        path for path in tree if any(fnmatchcase(path, pattern) for pattern in PICKLE_PATTERNS)
+    ]
     if pickles and cache.WEIGHTS_FILE not in tree:
         raise errors.UnsafeWeightsError(
             f"{repo_id} has only pickled weights ({', '.join(pickles[:3])}), which are never "
@@ -115,5 +117,3 @@ def list_hub(token: str | None = None) -> list[Entry]:
             )
             entries.append(entry)
     return entries
-
-

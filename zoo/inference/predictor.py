@@ -215,7 +215,11 @@ class Predictor:
 def _frames_to_check(source: FrameSource) -> set[int]:
     """Return the frames to compare with the training images; none of a prepared set."""
     if isinstance(source, VideoSource):
-        return set(evenly_spaced(source.reader.stated_length or 10 * NUM_CHECKED_IMAGES, NUM_CHECKED_IMAGES))
+        return set(
+            evenly_spaced(
+                source.reader.stated_length or 10 * NUM_CHECKED_IMAGES, NUM_CHECKED_IMAGES
+            )
+        )
     if isinstance(source, ImageSource):
         return set(evenly_spaced(len(source.images), NUM_CHECKED_IMAGES))
     return set()

@@ -18,11 +18,11 @@ from registry.runtime.device import select_device
 from zoo.catalog.entry import Entry
 from zoo.catalog.references import Access, parse_reference
 from zoo.errors import IntegrityError, UnknownEntryError
-from zoo.models.publishing import metadata
 from zoo.models.architecture import apply_overrides, build_architecture, get_architecture
 from zoo.models.locate import entry_from_package, locate, resolve_reference
 from zoo.models.model import Model
 from zoo.models.preprocess import Preprocess
+from zoo.models.publishing import metadata
 from zoo.models.resource_limits import ResourceLimits
 from zoo.models.runs import open_run
 from zoo.models.weights import drop_training_only, load_weights
@@ -294,5 +294,3 @@ def _check_inference(model: Model, package: Package) -> None:
         name,
         {count_problem: count == expected_count, frames_problem: model.frames == expected_frames},
     )
-
-

@@ -189,5 +189,3 @@ def file_sizes(package: Package) -> dict[str, int]:
     """Return the size of every file of a package, including the manifest."""
     files = {path: record["size"] for path, record in package.manifest["files"].items()}
     return {**files, "manifest.json": len(strict_json.canonical_json(package.manifest))}
-
-

@@ -11,7 +11,11 @@ from torch import Tensor, nn
 from registry._compat.signatures import accepts_old_names
 from registry.contract import Outputs
 from registry.data.loader import evenly_spaced
-from registry.data.out_of_distribution import NUM_CHECKED_IMAGES, OodDetector, warn_out_of_distribution
+from registry.data.out_of_distribution import (
+    NUM_CHECKED_IMAGES,
+    OodDetector,
+    warn_out_of_distribution,
+)
 from zoo.catalog.entry import Entry
 from zoo.models.preprocess import Images, Preprocess, PreprocessedImages, to_model_input
 from zoo.package.reader import Package

@@ -85,7 +85,11 @@ RESULT_SCHEMA = {
     "baselines": {"*": (*NUMBER, NULL)},
 }
 EVALUATION_SCHEMA = {"format_version": int, "results": [RESULT_SCHEMA]}
-MANIFEST_SCHEMA = {"format_version": int, "name": TEXT, "files": {"*": {"size": int, "sha256": TEXT}}}
+MANIFEST_SCHEMA = {
+    "format_version": int,
+    "name": TEXT,
+    "files": {"*": {"size": int, "sha256": TEXT}},
+}
 FIT_MODES = ("stretch", "pad", "crop")
 SEMANTICS = ("discovered", "annotated")
 ORIGINS = ("ours", "reported-by-paper", "third-party")
@@ -100,7 +104,8 @@ def check_version(document: Any, where: str) -> None:
         is_version = isinstance(min_library, str) and _parse_version(min_library)
         requirement = f", and it needs >= {min_library}" if is_version else ""
         raise FormatTooNewError(
-            f"{where} has format {version}; this version ({LIBRARY_VERSION}) reads up to {FORMAT_VERSION}"
+            f"{where} has format {version}; this version ({LIBRARY_VERSION}) "
+            f"reads up to {FORMAT_VERSION}"
             f"{requirement}. {UPGRADE_HINT}"
         )
     if version != FORMAT_VERSION:
@@ -114,7 +119,8 @@ def check_config(config: Mapping[str, Any], where: str) -> None:
         raise IntegrityError(f"{where}: format must be '{FORMAT}', not {config['format']!r}.")
     if _parse_version(config["min_library"]) > _parse_version(LIBRARY_VERSION):
         raise FormatTooNewError(
-            f"{where}: it needs keypoint-zoo >= {config['min_library']}, but this is {LIBRARY_VERSION}. "
+            f"{where}: it needs keypoint-zoo >= {config['min_library']}, "
+            f"but this is {LIBRARY_VERSION}. "
             f"{UPGRADE_HINT}"
         )
     check_name(config["name"], where)
@@ -137,8 +143,10 @@ def check_config(config: Mapping[str, Any], where: str) -> None:
     )
     num_frames = preprocess["frames"]
     conditions = {
-        f"image_size {size} is not in 1 ... {MAX_IMAGE_SIZE}": size is None or 1 <= size <= MAX_IMAGE_SIZE,
-        f"fit {preprocess['fit']!r} must be one of {', '.join(FIT_MODES)}": preprocess["fit"] in FIT_MODES,
+        f"image_size {size} is not in 1 ... {MAX_IMAGE_SIZE}": size is None
+        or 1 <= size <= MAX_IMAGE_SIZE,
+        f"fit {preprocess['fit']!r} must be one of {', '.join(FIT_MODES)}": preprocess["fit"]
+        in FIT_MODES,
         f"crop must be left, top, width and height, the last two 1 ... {MAX_CROP} pixels": crop_ok,
         f"frames {num_frames} is not in 1 ... {MAX_INTEGER}": 1 <= num_frames <= MAX_INTEGER,
     }

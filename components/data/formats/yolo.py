@@ -1,6 +1,6 @@
 """Read YOLO pose datasets, as Ultralytics defines and Roboflow exports them.
 
-Source: docs.ultralytics.com/datasets/pose.
+Format: docs.ultralytics.com/datasets/pose.
 """
 
 from __future__ import annotations

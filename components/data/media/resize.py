@@ -11,7 +11,9 @@ from numpy.typing import NDArray
 from components.ops.pixel_coordinates import from_pixel
 
 FIT_MODES = ("stretch", "pad", "crop")
-DEFAULT_CROP_SCALE = 1.25  # default side of the square crop around a subject, relative to its length
+DEFAULT_CROP_SCALE = (
+    1.25  # default side of the square crop around a subject, relative to its length
+)
 
 Array = NDArray[Any]
 Crop = tuple[int, int, int, int]

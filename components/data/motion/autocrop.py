@@ -285,7 +285,10 @@ class AutocropResult(NamedTuple):
 
 
 def autocrop(
-    read: Callable[[], Iterable[Array]], fps: float, crop_scale: float = DEFAULT_CROP_SCALE, min_frames: int = 16
+    read: Callable[[], Iterable[Array]],
+    fps: float,
+    crop_scale: float = DEFAULT_CROP_SCALE,
+    min_frames: int = 16,
 ) -> AutocropResult:
     """Find the moving subjects of a recording, and the square crops that follow them.
 

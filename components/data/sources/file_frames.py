@@ -23,7 +23,14 @@ from components.data.formats.instances import (
 )
 from components.data.formats.pose_files import read_annotations
 from components.data.media.files import IMAGE_SUFFIXES, VIDEO_SUFFIXES
-from components.data.media.resize import Crop, check_crop, fit_affine, fit_image, fit_size, to_normalized
+from components.data.media.resize import (
+    Crop,
+    check_crop,
+    fit_affine,
+    fit_image,
+    fit_size,
+    to_normalized,
+)
 from components.data.media.video import VideoReader
 from components.data.sources.find_clips import Clip, clips_from_table, find_clips
 from registry.runtime.progress import track_progress

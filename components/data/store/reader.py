@@ -36,7 +36,13 @@ from components.data.formats.annotations import MISSING, Annotations, make_annot
 from components.data.formats.penn_300w import flip_pairs_from_names
 from components.data.formats.pose_files import read_annotations
 from components.data.media.images import read_frame
-from components.data.media.resize import DEFAULT_CROP_SCALE, Crop, fit_affine, fit_image, to_normalized
+from components.data.media.resize import (
+    DEFAULT_CROP_SCALE,
+    Crop,
+    fit_affine,
+    fit_image,
+    to_normalized,
+)
 from components.data.media.video import VideoReader
 from components.data.motion.background import Background
 from components.data.sources.file_frames import match_annotation_rows

@@ -22,7 +22,7 @@ import numpy as np
 
 from components.data.media.resize import FIT_MODES
 from components.data.store.encode import EncodedClip, encode_clip
-from components.data.store.reader import STORE_FILE, FORMAT_VERSION, OPTIONAL_TABLES, TABLES
+from components.data.store.reader import FORMAT_VERSION, OPTIONAL_TABLES, STORE_FILE, TABLES
 from registry._compat.configs import translate_component
 from registry.errors import ConfigError, RunError
 from registry.io.atomic import translate_disk_errors

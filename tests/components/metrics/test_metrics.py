@@ -118,7 +118,8 @@ def test_what_makes_a_score_doubtful_is_said_or_refused():
     row = regressed(fit, test)
     assert row["warnings"] == [
         "keypoints 1: annotated in no test frame, so not scored",
-        "least squares fits 6 numbers per coordinate on 4 frames, so its score says little: look "
+        "least squares fits 6 parameters per coordinate on 4 frames, so its score says little: "
+        "look "
         "at the one with ridge",
     ]
     assert "warnings" not in regressed(sample(40), sample(15, seed=1))

@@ -53,7 +53,9 @@ def test_the_kernel_compiles(capability, tmp_path, monkeypatch):
     types = ["*fp32", "*fp32", "*fp32", "*i64", "i32", "i32", "constexpr", "constexpr"]
     signature, constants = dict(zip(kernel.arg_names, types)), {"count": 30, "block": BLOCK_SIZE}
     source = triton.compiler.ASTSource(kernel, signature, constants)
-    compiled = triton.compile(source, target=GPUTarget("cuda", capability, 32), options=COMPILE_OPTIONS)
+    compiled = triton.compile(
+        source, target=GPUTarget("cuda", capability, 32), options=COMPILE_OPTIONS
+    )
     assert compiled.asm["cubin"].startswith(b"\x7fELF")
 
 

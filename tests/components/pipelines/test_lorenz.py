@@ -12,13 +12,21 @@ import pytest
 import torch
 
 from components.layers.networks.residual_hourglass import Hourglass
-from components.losses.equivariance import pixel_areas, mapped_moments
+from components.losses.equivariance import mapped_moments, pixel_areas
 from components.losses.part_window import part_window
 from components.ops.grid import plane
 from components.ops.tps import Spline, control_grid
 from components.ops.warp import warp
 from registry import build
-from registry.contract import Appearance, Batch, Encoding, Landmarks, MissingFieldError, Outputs, Pose
+from registry.contract import (
+    Appearance,
+    Batch,
+    Encoding,
+    Landmarks,
+    MissingFieldError,
+    Outputs,
+    Pose,
+)
 
 
 def size_of(module):

@@ -20,7 +20,7 @@ from components.predictors.learned_prior import LearnedPrior
 from components.predictors.savp import Savp
 from registry import ConfigError, build, load_config
 from registry.contract import Batch, Outputs
-from zoo.inference.predict import predict
+from zoo.inference.predict import predict_to_files
 
 
 def test_divergence_is_torch_s_and_its_own_monte_carlo_estimate():
@@ -136,7 +136,7 @@ def test_a_model_without_landmarks_is_published_and_says_what_it_cannot_do(tmp_p
     torch.testing.assert_close(again.forecast(clip, 3), model.forecast(clip, 3))
     cv2.imwrite(str(tmp_path / "photo.png"), np.zeros((16, 16, 3), np.uint8))
     with pytest.raises(ConfigError, match="does not find landmarks"):
-        next(predict(tmp_path / "svg", [tmp_path / "photo.png"], tmp_path / "out"))
+        next(predict_to_files(tmp_path / "svg", [tmp_path / "photo.png"], tmp_path / "out"))
 
 
 def test_predicted_frames_are_compared_with_the_last_true_ones():

@@ -9,9 +9,9 @@ import pytest
 from registry import ConfigError, load_config
 from registry.training.job import Job
 from registry.training.runner import train
-from tests.robustness.test_fuzzed_configs import POSE
 from tests.support.platforms import needs_symlinks
 from tests.support.runs import write_config
+from tests.support.tiny.pose_autoencoder import POSE
 
 
 def refused(path, options=None):

@@ -17,7 +17,14 @@ from components.data.media.video_writer import write_video
 from components.datasets.puppets import Puppets
 from registry import load_config
 from registry.contract import Landmarks, Outputs
-from registry.data.out_of_distribution import MAX_DEVIATION, OodDetector, fit_ood_detector, image_statistics, load_ood_detector, warn_out_of_distribution
+from registry.data.out_of_distribution import (
+    MAX_DEVIATION,
+    OodDetector,
+    fit_ood_detector,
+    image_statistics,
+    load_ood_detector,
+    warn_out_of_distribution,
+)
 from registry.training.runner import train
 from tests.support.runs import write_config
 from tests.support.zoo_packages import loadable_package, read_config

@@ -158,13 +158,13 @@ def test_the_annotation_as_input(here, monkeypatch):
     from components.metrics.regression import Regression
 
     def cheat(self, outputs, batch):
-        self.fit_found.append(batch.keypoints.double().numpy())
+        self.fit_predictions.append(batch.keypoints.double().numpy())
         self.fit_targets.append(batch.keypoints.double().numpy())
         self.fit_names += batch.name
 
     def cheat_again(self, outputs, batch):
         type(self).__mro__[1].update(self, outputs, batch)
-        self.found[-1] = batch.keypoints.double().numpy()
+        self.predictions[-1] = batch.keypoints.double().numpy()
 
     monkeypatch.setattr(Regression, "fit", cheat)
     monkeypatch.setattr(Regression, "update", cheat_again)

@@ -155,7 +155,10 @@ def test_many_writers_of_one_file_never_share_a_temporary_one(tmp_path, monkeypa
         writer.join()
     assert problems == []
     assert len(set(observed)) == len(observed) == 160
-    assert all(path.suffix == ".txt" and atomic.TEMPORARY_NAME_PATTERN.fullmatch(path.name) for path in observed)
+    assert all(
+        path.suffix == ".txt" and atomic.TEMPORARY_NAME_PATTERN.fullmatch(path.name)
+        for path in observed
+    )
     assert [path.name for path in tmp_path.iterdir()] == ["a.txt"]
     assert len(set((tmp_path / "a.txt").read_text())) == 1
 

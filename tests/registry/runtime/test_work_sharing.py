@@ -12,7 +12,7 @@ import pytest
 
 from components.data.media.video_writer import write_video
 from components.data.store.reader import STORE_FILE
-from tests.components.data.motion.test_autocrop import animal, floor, walk
+from tests.support.recordings import animal, floor, walk
 from tests.support.runs import ROOT, environment, write_config
 from tests.support.zoo_packages import loadable_package
 from zoo.cli import main

@@ -17,6 +17,7 @@ from registry.io import checkpoint
 from registry.training.runner import train
 from tests.support.platforms import posix_only
 from tests.support.runs import environment, train_command, write_config
+from tests.support.tiny.compare_checkpoints import assert_same
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -32,22 +33,6 @@ def uninterrupted(tmp_path_factory):
     folder = tmp_path_factory.mktemp("uninterrupted")
     train(load_config(write_config(folder)), folder / "work")
     return checkpoint.load(folder / "work/last.pth")
-
-
-def assert_same(a: object, b: object, place: str = "") -> None:
-    assert type(a) is type(b), place
-    if isinstance(a, torch.Tensor):
-        assert torch.equal(a, b), place
-    elif isinstance(a, dict):
-        assert a.keys() == b.keys(), place
-        for key in a:
-            assert_same(a[key], b[key], f"{place}.{key}")
-    elif isinstance(a, list):
-        assert len(a) == len(b), place
-        for i, (x, y) in enumerate(zip(a, b)):
-            assert_same(x, y, f"{place}[{i}]")
-    else:
-        assert a == b, place
 
 
 def compare(state: dict, reference: dict) -> None:

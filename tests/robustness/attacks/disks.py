@@ -1,6 +1,8 @@
 """Full disks: every command that writes says so in one line and leaves the old files as they were.
 
-    python tests/robustness/attacks/disks.py --seed 7 --out disks.json        (as root: it mounts a tmpfs)
+    python tests/robustness/attacks/disks.py --seed 7 --out disks.json
+
+Run it as root: it mounts a tmpfs.
 
 Each command first runs on a tmpfs with room, where it is measured how much it writes. Then the
 tmpfs is filled so that a part of that is free: nothing, some, all but the last bytes (the parts are
@@ -168,13 +170,13 @@ def targets(made: Path, run: Path) -> list[Target]:
 
 def official(folder: Path) -> tuple[Path, Path]:
     """Write a checkpoint of the official code of IMM, and a config of its model."""
-    from tests.support.golden_file import Golden
-    from tests.zoo.convert import test_convert
+    from tests.support.official import checkpoints
+    from tests.support.official.golden_file import Golden
 
-    name, model, size, write, _ = test_convert.CASES["imm"]
+    name, model, size, write, _ = checkpoints.CASES["imm"]
     (folder / "official").mkdir()
     file = write(Golden(name), folder / "official")
-    return file, test_convert.write_config(folder / "official", model, size)
+    return file, checkpoints.write_config(folder / "official", model, size)
 
 
 def home(folder: Path, name: str) -> dict[str, Any]:
@@ -241,7 +243,7 @@ def attack_commands(report: Any, options: Any, there: Path, disk: Disk, rng: ran
     chosen = targets(made, material.finished_run(there / "run"))
     fetched = kills.fetch_to("alice/pulled", made / "dest", made / "cache")
     for task in (
-        lambda: __import__("zoo.hub.repository").hub.push(made / "big1", "alice/pulled"),
+        lambda: __import__("zoo").push(made / "big1", "alice/pulled"),
         fetched,
     ):
         assert (outcome := common.run(task)).status == 0, outcome
@@ -392,9 +394,9 @@ def main() -> int:
         disk = Disk(there / "disk")
         stack.callback(subprocess.run, ["umount", "-l", str(disk.place)], check=False)
         common.warm(
-            "tests.registry.training.test_resume",
-            "tests.components.pipelines.test_forecast",
-            "tests.components.data.motion.test_optical_flow",
+            "tests.support.tiny.compare_checkpoints",
+            "tests.support.tiny.forecast",
+            "tests.support.tiny.flow",
         )
         attack_printing(report, options, disk)
         attack_commands(report, options, there, disk, rng)

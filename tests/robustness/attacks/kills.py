@@ -57,7 +57,7 @@ def without_times(path: Path) -> list[dict[str, Any]]:
 def differences(folder: Path, reference: Path) -> list[tuple[str, str]]:
     """Return in what a folder of runs differs from that of the runs that nobody killed."""
     from registry.io import checkpoint
-    from tests.registry.training.test_resume import assert_same
+    from tests.support.tiny.compare_checkpoints import assert_same
 
     found = []
     ours, theirs = (
@@ -319,9 +319,7 @@ def mixed(
 def kill_commands(report: Any, options: Any, there: Path, rng: random.Random) -> None:
     made = there / "made"
     chosen = targets(made, material.finished_run(there / "run"))
-    setup = common.run(
-        lambda: __import__("zoo.hub.repository").hub.push(made / "big1", "alice/pulled")
-    )
+    setup = common.run(lambda: __import__("zoo").push(made / "big1", "alice/pulled"))
     assert setup.status == 0, setup
     for target in chosen:
         if options.only not in target.name:
@@ -426,9 +424,9 @@ def main() -> int:
     rng = random.Random(options.seed)
     with common.scratch(options) as there, common.hub(there / "hub"):
         common.warm(
-            "tests.registry.training.test_resume",
-            "tests.components.pipelines.test_forecast",
-            "tests.components.data.motion.test_optical_flow",
+            "tests.support.tiny.compare_checkpoints",
+            "tests.support.tiny.forecast",
+            "tests.support.tiny.flow",
         )
         kill_training(report, options, there, rng)
         (there / "pushes").mkdir()

@@ -28,9 +28,9 @@ VALIDATION = (
 
 def configs(folder: Path) -> Path:
     """Write gan.py, forecast.py (with its origin.py) and flow.py; return the folder."""
-    from tests.components.data.motion.test_optical_flow import CONFIG as FLOW
-    from tests.components.pipelines.test_forecast import FORECAST, ORIGIN
     from tests.support.runs import CONFIG
+    from tests.support.tiny.flow import CONFIG as FLOW
+    from tests.support.tiny.forecast import FORECAST, ORIGIN
 
     text = CONFIG
     for old, new in CHANGES:

@@ -1,6 +1,8 @@
 """Everything at once for a while: killed, restarted, on a disk that fills up twice.
 
-    python tests/robustness/attacks/soak.py --seed 7 --minutes 20 --out soak.json  (as root: it mounts a tmpfs)
+    python tests/robustness/attacks/soak.py --seed 7 --minutes 20 --out soak.json
+
+Run it as root: it mounts a tmpfs.
 
 On one tmpfs: two trainings (one with validation, one with 2 loader processes), begun again when
 they finish; predict and animate; a pusher that changes the entry of a loopback Hub, a puller that
@@ -181,7 +183,7 @@ class Soak:
         return [self.repeated("p1", predict), self.repeated("p2", animate)]
 
     def sharers(self) -> list[Actor]:
-        import zoo.hub.repository as hub
+        import zoo.hub.upload as hub
 
         packages = [material.package(self.made / f"v{v}", "soak", v) for v in (1, 2)]
         self.wanted = [material.digest(folder) for folder in packages]
@@ -225,7 +227,7 @@ class Soak:
         import torch
 
         import zoo
-        from zoo.inference.predict import predict
+        from zoo.inference.predict import predict_to_files
         from zoo.models.pull import pull
 
         out, cache, dest = self.place / "life/out", self.place / "life/c", self.place / "life/d"
@@ -234,7 +236,7 @@ class Soak:
         def finding(number: int) -> None:
             model = zoo.load(("factorized-puppets", "keypointgan-puppets")[number % 2])
             assert model.predict(images).landmarks.xy.isfinite().all()
-            for one in predict("factorized-puppets", [video], out, batch_size=4):
+            for one in predict_to_files("factorized-puppets", [video], out, batch_size=4):
                 assert one.frames == 12, one
 
         def fetching(number: int) -> None:
@@ -396,9 +398,9 @@ def main() -> int:
         disk = Disk(there / "disk")
         stack.callback(subprocess.run, ["umount", "-l", str(disk.place)], check=False)
         common.warm(
-            "tests.registry.training.test_resume",
-            "tests.components.pipelines.test_forecast",
-            "tests.components.data.motion.test_optical_flow",
+            "tests.support.tiny.compare_checkpoints",
+            "tests.support.tiny.forecast",
+            "tests.support.tiny.flow",
         )
         Soak(report, options, there, disk).run()
     return report.end()

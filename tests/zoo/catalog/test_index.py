@@ -19,7 +19,7 @@ import zoo
 from registry import load_config
 from tests.support.paths import ROOT
 from tests.support.platforms import posix_only
-from tests.zoo.test_bundled import EXPECTED
+from tests.support.tiny.bundled_scores import EXPECTED
 from zoo.catalog import index
 from zoo.catalog import index_file as index_file_module
 from zoo.catalog.advice import no_weights_message

@@ -24,7 +24,7 @@ from tests.support.hub_state import ALICE
 from tests.support.packages import make_package, package_files
 from tests.support.platforms import linux_only, posix_only
 from tests.support.runs import ROOT, write_config
-from zoo.catalog import entry, index
+from zoo.catalog import index
 from zoo.cli import app as app_module
 from zoo.cli.output import CommandResult, notice
 from zoo.models import listing
@@ -123,7 +123,7 @@ def test_every_filter_is_that_of_the_function(answer):
 
 def test_results_are_listed(ask, demo, monkeypatch):
     row = {"task": "keypoint-detection", "architecture": "pipelines/x", "dataset": "d"}
-    entry = entry.Entry(
+    entry = zoo.Entry(
         name="x-\x1b[31mred", **row, summary="", license="mit", weights="bundled",
         results=({"protocol": "regression", "value": 3.4567, "unit": "% of image"},),
     )  # fmt: skip

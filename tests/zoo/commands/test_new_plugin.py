@@ -104,7 +104,9 @@ def test_it_never_writes_over_anything(tmp_path, there):
 
 
 def test_a_failure_leaves_nothing(tmp_path, monkeypatch):
-    monkeypatch.setattr(new_plugin, "TEMPLATE_FILES", (*new_plugin.TEMPLATE_FILES, "no_such_file.py"))
+    monkeypatch.setattr(
+        new_plugin, "TEMPLATE_FILES", (*new_plugin.TEMPLATE_FILES, "no_such_file.py")
+    )
     with pytest.raises(FileNotFoundError):
         new_plugin.run("acme", out=str(tmp_path / "out"))
     assert os.listdir(tmp_path) == []

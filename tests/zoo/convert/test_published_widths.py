@@ -9,7 +9,7 @@ import torch
 from safetensors import safe_open
 
 from registry import build, load_config
-from tests.support.golden_file import GOLDEN
+from tests.support.official.golden_file import GOLDEN
 from tests.support.runs import ROOT
 from zoo.catalog import index
 from zoo.convert import SOURCES, autolink, bkind, factorized, fomm, keypointgan, tpsm

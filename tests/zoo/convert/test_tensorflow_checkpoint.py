@@ -13,7 +13,7 @@ import torch
 
 from components.data.binary.encodings import masked_crc32c
 from registry.errors import ConfigError
-from tests.support.golden_file import GOLDEN
+from tests.support.official.golden_file import GOLDEN
 from zoo.convert import imm
 from zoo.convert.tensorflow_checkpoint import MAX_INDEX_BYTES, read
 
@@ -308,8 +308,9 @@ def test_compressed_blocks_and_other_files(tmp_path):
     assert "it is compressed" in refused(write(tmp_path, table(pairs_of(), kind=1)))
     assert "does not end like a table" in refused(write(tmp_path, b"a page that says 404" * 9))
     path = write(tmp_path, bytes(MAX_INDEX_BYTES + 1))
-    assert f"m.ckpt.index is not a checkpoint's index: it has over {MAX_INDEX_BYTES} bytes" in refused(
-        path
+    assert (
+        f"m.ckpt.index is not a checkpoint's index: it has over {MAX_INDEX_BYTES} bytes"
+        in refused(path)
     )
     (tmp_path / "m.ckpt.data-00000-of-00001").unlink()
     assert "has no .data-00000-of-00001 beside it" in refused(path)

@@ -26,8 +26,8 @@ from registry.config.loader import load_config
 from registry.contract import Batch, Landmarks, Outputs
 from registry.errors import ConfigError
 from registry.io import checkpoint
-from tests.components.data.motion.test_autocrop import animal, floor, walk
 from tests.support.browser import opened
+from tests.support.recordings import animal, floor, walk
 from tests.support.zoo_packages import loadable_package
 from zoo.cli import main
 from zoo.cli.web_server import create_server

@@ -9,11 +9,11 @@ import threading
 
 import pytest
 
+from tests.support.hub_packages import published
 from tests.support.hub_server import serve, unreachable
 from tests.support.hub_state import ALICE
 from tests.support.hub_worker import Worker
 from tests.support.packages import make_package
-from tests.zoo.hub.test_repository import published
 
 HTML = b"<!doctype html><title>Welcome</title><p>Please log in to use this network.</p>"
 NEVER = "0" * 40

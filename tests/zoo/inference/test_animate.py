@@ -19,43 +19,17 @@ from components.data.media import video, video_writer
 from components.steps.relative_motion import expand_batch, pose_distance, relative_motion
 from registry import build, load_config
 from registry.contract import Encoding, Landmarks, Pose
-from registry.io import checkpoint
 from registry.training.work_dir import load_pipeline
 from tests.support.platforms import needs_symlinks
 from tests.support.runs import CONFIG as RECONSTRUCTION
 from tests.support.runs import write_config
+from tests.support.tiny.motion_transfer import CONFIG, checkpoint_of, tiny
 from zoo.cli import app as app_module
 from zoo.inference.animate import iter_animated_frames, nearest_frame
 from zoo.models.publishing import save as save_module
 from zoo.models.publishing.metadata import resize_options
 
 SIDE = 32
-CONFIG = """
-image_size = 32
-model = dict(
-    type="pipelines/motion_transfer",
-    encoder=dict(type="encoders/keypoint_hourglass", num_landmarks=4, stride=1, width=4,
-                 max_width=8, depth=3, padding=3),
-    bottleneck=dict(type="bottlenecks/affine", num_landmarks=4),
-    motion=dict(type="motions/dense_motion", num_landmarks=4, stride=2, width=4, max_width=8,
-                depth=3),
-    decoder=dict(type="decoders/occlusion_aware", width=4, max_width=8, downs=1, blocks=1),
-)
-data = dict(test=dict(type="datasets/first_source", frame_dataset=dict(
-    type="datasets/frames", root="x", image_size=image_size, fit="crop")))
-train = dict(iterations=1, batch_size=1, lr=1e-3)
-"""
-
-
-def tiny() -> torch.nn.Module:
-    namespace: dict = {}
-    exec(CONFIG, namespace)
-    torch.manual_seed(0)
-    pipeline = build(namespace["model"], "model").eval()
-    for layer in pipeline.modules():
-        if isinstance(layer, torch.nn.Conv2d):  # untrained statistics would let every signal vanish
-            torch.nn.init.kaiming_normal_(layer.weight)
-    return pipeline
 
 
 def make_images(
@@ -249,11 +223,6 @@ def folder(tmp_path, monkeypatch):
     video_writer.write_video(tmp_path / "talk.mp4", make_images(7, width=48, height=40), fps=10)
     monkeypatch.chdir(tmp_path)
     return tmp_path
-
-
-def checkpoint_of(pipeline, cfg, path):
-    state = {f"pipeline.{key}": value for key, value in pipeline.state_dict().items()}
-    checkpoint.save({"model": state, "config": json.dumps(cfg)}, path)
 
 
 @pytest.fixture

@@ -20,8 +20,8 @@ from components.datasets.puppets import Puppets
 from components.visualization.landmarks import draw_landmarks
 from registry.errors import ConfigError
 from registry.raw import About, RawClip
+from tests.support.tiny.tracks import make_tracks
 from tests.support.zoo_packages import loadable_package
-from tests.zoo.inference.test_track_formats import make_tracks
 from zoo.cli import main
 from zoo.inference import predict as predict_module
 from zoo.inference.overlays import draw_tracks, marker_reference_size

@@ -16,10 +16,10 @@ import torch
 import zoo
 from registry import load_config
 from registry.io import checkpoint
-from tests.support.golden_file import Golden
 from tests.support.hub_server import serve
+from tests.support.official.checkpoints import write_config, write_fomm
+from tests.support.official.golden_file import Golden
 from tests.support.zoo_packages import tiny_model
-from tests.zoo.convert.test_convert import write_config, write_fomm
 from zoo import convert
 from zoo.catalog import index
 from zoo.catalog.index_file import ZOO_DIR

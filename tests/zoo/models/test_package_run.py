@@ -29,8 +29,8 @@ from zoo.catalog import index
 from zoo.cli.output import format_size
 from zoo.errors import PublishRefusedError
 from zoo.experiments.evaluate import score
-from zoo.models.publishing import package_run
 from zoo.models.load import load
+from zoo.models.publishing import package_run
 from zoo.package import schema
 from zoo.package.reader import open_package
 

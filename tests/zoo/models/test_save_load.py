@@ -18,10 +18,10 @@ from tests.support.paths import ROOT
 from tests.support.platforms import posix_only
 from zoo.errors import IntegrityError, PublishRefusedError, UnknownEntryError, WeightsMismatchError
 from zoo.models import load as load_module
-from zoo.models.publishing import metadata
 from zoo.models import preprocess
-from zoo.models.publishing import save as save_module
 from zoo.models.architecture import build_architecture, get_architecture
+from zoo.models.publishing import metadata
+from zoo.models.publishing import save as save_module
 
 CONFIGS = ROOT / "configs"
 SMALL = ("keypointgan", "factorized", "fomm", "monkeynet", "imm", "lorenz", "forecast", "i2v")

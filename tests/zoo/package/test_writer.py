@@ -16,8 +16,8 @@ from tests.support.packages import make_package, package_files
 from tests.support.paths import ROOT
 from tests.support.platforms import posix_only
 from zoo.errors import IntegrityError, UnknownEntryError
-from zoo.models.publishing import save as save_module
 from zoo.models.load import load
+from zoo.models.publishing import save as save_module
 from zoo.package import reader as package_reader
 from zoo.package import writer as package_writer
 from zoo.package.reader import open_package

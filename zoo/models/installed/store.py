@@ -121,7 +121,9 @@ def with_package_metadata(entry: Entry, root: Path) -> Entry:
 
 def read_digest(root: Path) -> str:
     """Return the digest of the package in ``root`` without checking its files."""
-    return hashlib.sha256(strict_json.read_small_file(root / "manifest.json", root.name)).hexdigest()
+    return hashlib.sha256(
+        strict_json.read_small_file(root / "manifest.json", root.name)
+    ).hexdigest()
 
 
 def origin_file(root: Path, digest: str) -> Path:

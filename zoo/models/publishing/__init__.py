@@ -1,1 +1,1 @@
-"""Writing a model or a run as a package, with its metadata and model card."""
+"""Turning a model or a run into a package: metadata, card and files."""

@@ -116,7 +116,11 @@ def package_run(
         cfg, "train" if cfg["data"].get("train") else "prior", overrides, dataset
     )
     command = _evaluate_command(f"hf:{repo_id}" if repo_id else name, config, overrides)
-    common_fields = {"library": schema.LIBRARY_VERSION, "command": command, "date": f"{date:%Y-%m-%d}"}
+    common_fields = {
+        "library": schema.LIBRARY_VERSION,
+        "command": command,
+        "date": f"{date:%Y-%m-%d}",
+    }
     common_fields["task"] = model.task
     try:
         evaluation = [

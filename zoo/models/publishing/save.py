@@ -18,10 +18,10 @@ from registry._compat.signatures import accepts_old_names
 from registry.data.out_of_distribution import OodDetector
 from registry.protocols import Pipeline
 from zoo.errors import IntegrityError, PublishRefusedError, WeightsMismatchError
-from zoo.models.publishing import metadata as metadata_module
-from zoo.models.publishing import model_card
 from zoo.models.architecture import build_architecture, get_architecture
 from zoo.models.load import load_package
+from zoo.models.publishing import metadata as metadata_module
+from zoo.models.publishing import model_card
 from zoo.package import reader as package_reader
 from zoo.package import schema, strict_json
 from zoo.package import writer as package_writer

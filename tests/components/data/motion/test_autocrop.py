@@ -20,35 +20,9 @@ from components.data.motion.foreground import estimate_alignment, estimate_backg
 from components.data.store.reader import FrameStore
 from registry.config.loader import load_config
 from registry.data.out_of_distribution import fit_ood_detector
+from tests.support.recordings import HEIGHT, WIDTH, animal, floor, walk
 from zoo.cli import main
-from zoo.inference.predict import predict
-
-WIDTH, HEIGHT = 240, 180
-
-
-def floor(width=WIDTH, height=HEIGHT):
-    """A floor with large and small stains, as natural images have."""
-    rng, total = np.random.default_rng(0), np.full((height, width, 3), 150, np.float32)
-    for cell, contrast in ((60, 40), (20, 20), (6, 15)):
-        noise = rng.uniform(-contrast, contrast, (height // cell, width // cell, 3))
-        total += cv2.resize(
-            noise.astype(np.float32), (width, height), interpolation=cv2.INTER_CUBIC
-        )
-    return total.clip(80, 220).astype(np.uint8)
-
-
-def animal(image, x, y, size=12):
-    """Draw a dark body of 2 x 1 sizes with a thin tail to the right."""
-    image = image.copy()
-    centre = round(x), round(y)
-    cv2.line(image, centre, (centre[0] + 4 * size, centre[1]), (50, 50, 50), 2)
-    cv2.ellipse(image, centre, (2 * size, size), 0, 0, 360, (20, 20, 30), -1)
-    return image
-
-
-def walk(t):
-    """A path through the whole image."""
-    return WIDTH / 2 + 80 * np.sin(t / 15), HEIGHT / 2 + 50 * np.cos(t / 10)
+from zoo.inference.predict import predict_to_files
 
 
 def run_autocrop(frames, **options):
@@ -295,7 +269,7 @@ def test_a_recording_is_cropped_as_the_training_images_were(tmp_path, monkeypatc
     assert main(arguments) == 0
     write_video("grey.mp4", [np.full((64, 64, 3), 128, np.uint8)] * 9, 25)
     with pytest.warns(UserWarning, match="Do not trust their landmarks. Add --crop"):
-        predict("wide", "grey.mp4")
+        predict_to_files("wide", "grey.mp4")
 
 
 def test_a_phone_clip_becomes_an_overlay_in_its_own_pixels_with_two_commands(tmp_path, monkeypatch):

@@ -33,9 +33,10 @@ from registry import ConfigError, load_config
 from registry.contract import Batch, Landmarks, MissingFieldError, Motion, Outputs
 from registry.data.loader import SeededDataset, collate
 from registry.training.job import Job
-from tests.project.test_tools import assert_refused, inside
+from tests.support.command_checks import assert_refused, inside
 from tests.support.paths import ROOT
 from tests.support.platforms import posix_only
+from tests.support.tiny.flow import CONFIG
 
 PAIR = [(5, 6), (3, 9), (12, 8)]
 
@@ -57,7 +58,7 @@ def carried(points, others, at):
 @pytest.mark.parametrize("skeleton", ["human", "animal"])
 def test_flow_at_the_middle_of_limbs_is_that_of_their_joints(skeleton):
     puppets = Puppets(clips=4, skeleton=skeleton)
-    drawn = [bone.joint for bone in puppets._drawn]
+    drawn = [bone.joint for bone in puppets._drawn_bones]
     seen = 0
     for clip in range(4):
         for before, after in PAIR:
@@ -119,7 +120,7 @@ def test_a_moving_background_moves_as_one_and_as_its_drift_says():
     puppets = Puppets(clips=1, background="moving")
     flow, (_, parts) = puppets.flow(4, 11), puppets.parts(0, 4)
     # the canvas is shifted by the drift, so what it shows goes the other way
-    drift = puppets._look(0).drift
+    drift = puppets._appearance(0).drift
     np.testing.assert_allclose(
         flow[parts == 0], np.broadcast_to(drift[4] - drift[11], ((parts == 0).sum(), 2)), atol=1e-6
     )
@@ -228,7 +229,7 @@ def test_points_are_drawn_along_the_flow_and_not_to_another_flow():
 
 def test_points_glued_to_a_bone_cost_nothing_with_exact_flow():
     puppets = Puppets(clips=3)
-    drawn = [bone.joint for bone in puppets._drawn]
+    drawn = [bone.joint for bone in puppets._drawn_bones]
     a, b = (puppets.keypoint_names.index(name) for name in ("left_knee", "left_ankle"))
     for clip in range(3):
         i = 32 * clip
@@ -501,29 +502,6 @@ def test_pairs_refuse(options, text):
 
 # tools/prepare.py
 
-CONFIG = '''"""Motion transfer with flow, tiny."""
-image_size = 32
-num_landmarks = 4
-model = dict(
-    type="pipelines/motion_transfer",
-    encoder=dict(type="encoders/keypoint_hourglass", num_landmarks=num_landmarks, stride=1,
-                 width=4, max_width=8, depth=2, padding=3),
-    bottleneck=dict(type="bottlenecks/affine", num_landmarks=num_landmarks),
-    motion=dict(type="motions/dense_motion", num_landmarks=num_landmarks, stride=2,
-                width=4, max_width=8, depth=2),
-    decoder=dict(type="decoders/occlusion_aware", width=4, max_width=8, downs=1, blocks=1),
-)
-losses = dict(
-    agreement=dict(type="losses/flow_agreement"),
-    points=dict(type="losses/flow_points"),
-)
-data = dict(
-    train=dict(
-        type="datasets/flow_pairs", gaps=(1, 3), flow="flow", stride=2,
-        frame_dataset=dict(type="datasets/frames", root="clips", image_size=image_size)),
-)
-train = dict(iterations=2, batch_size=2, lr=1e-3)
-'''
 LENGTHS = {"a": 20, "b": 5, "c": 3}
 
 
@@ -579,10 +557,10 @@ def test_prepared_flow_is_that_of_the_estimator_and_trains(prepare, tmp_path):
 
     job = Job(cfg, tmp_path / "work")
     draws = SeededDataset(kept, None, None, seed=0)
-    losses = job.trainee.train()(**collate([draws[0], draws[1]]))
+    losses = job.module.train()(**collate([draws[0], draws[1]]))
     sum(losses.values()).backward()
     assert all(value.isfinite() for value in losses.values())
-    assert next(job.trainee.pipeline.encoder.parameters()).grad.abs().max() > 0
+    assert next(job.module.pipeline.encoder.parameters()).grad.abs().max() > 0
 
 
 def test_prepare_goes_on_where_it_was_stopped(prepare, monkeypatch):

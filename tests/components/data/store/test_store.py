@@ -237,4 +237,6 @@ def test_killed_at_any_time_it_ends_in_the_same_bytes(tmp_path):
             incomplete += 1
     assert incomplete > 10
     start(tmp_path / "killed", 0).communicate(timeout=60)
-    assert (tmp_path / "killed" / STORE_FILE).read_bytes() == (tmp_path / "whole" / STORE_FILE).read_bytes()
+    assert (tmp_path / "killed" / STORE_FILE).read_bytes() == (
+        tmp_path / "whole" / STORE_FILE
+    ).read_bytes()

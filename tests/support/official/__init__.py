@@ -1,0 +1,1 @@
+"""Models and checkpoints of the official implementations, from the golden files."""

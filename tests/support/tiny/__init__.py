@@ -1,0 +1,1 @@
+"""Tiny configs and models that several test files use."""
