@@ -224,7 +224,7 @@ def paper_index_page() -> Iterator[str]:
     yield "## Equations"
     yield "`keypoint-zoo where PAPER NUMBER` prints file and line, also of sections and figures."
     equations: dict[str, list[str]] = {}
-    for place in sorted(where.places(ROOT), key=lambda place: (place.paper, place.order())):
+    for place in sorted(where.find_citations(ROOT), key=lambda place: (place.paper, place.order())):
         if place.kind == "eq":
             location, _, name = place.code.partition(" ")
             code = f"`{name}` in `{location.partition(':')[0]}`"
