@@ -2,7 +2,7 @@
 
 Paper: He, Wandt and Rhodin, AutoLink: Self-supervised Learning of Human Skeletons and Object
 Outlines by Linking Keypoints, NeurIPS 2022. It has no results on such videos; here it was measured
-after 1.5 minutes only (docs/results.md, choosing without labels).
+after 1.5 minutes only (docs/results/accuracy.md, choosing without labels).
 Expects data/video: keypoint-zoo prepare video my.mp4 makes it, cropped to the subject. Every frame
 is an image of its own, so the camera may move. For a score, hand-labelled frames:
 keypoint-zoo prepare video FRAMES --set annotations=points.csv --out data/labelled. A regressor from

@@ -23,6 +23,7 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from registry._compat.import_paths import keep_old_names
+from registry._compat.signatures import accepts_old_names
 from registry.errors import ConfigError, format_error
 
 ENTRY_POINT_GROUP = "keypoint_zoo.components"
@@ -132,6 +133,7 @@ def find_module_file(module: str) -> Path | None:
     return Path(spec.origin) if spec is not None and spec.origin else None
 
 
+@accepts_old_names
 def import_local(modules: Sequence[str], saved_dirs: Iterable[Path] = ()) -> None:
     """Import the modules that a config names in ``plugins``.
 

@@ -1,6 +1,6 @@
 """One registry per role; a component's name is the path of the file that defines it.
 
-``type="encoders/hourglass"`` is ``components/encoders/hourglass.py``. Looking up a name imports
+``type="encoders/unet"`` is ``components/encoders/unet.py``. Looking up a name imports
 that file; names with a third part (``encoders/acme/convnext``) come from plugins. These are
 flat mmengine registries: no parents, no scope switching, no dotted import paths.
 """

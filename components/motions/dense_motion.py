@@ -14,6 +14,7 @@ from components.ops.gaussians import circular, draw_gaussians
 from components.ops.grid import Grid, at_least_float32, axis, plane
 from components.ops.image.antialias import antialias_downsample
 from components.ops.warp import warp
+from registry._compat.signatures import accepts_old_names
 from registry.contract import Landmarks, Motion
 from registry.roles import MOTIONS
 
@@ -131,6 +132,7 @@ class DenseMotion(nn.Module):
         return draw_gaussians(landmarks.xy, cov, height, width, "exponential", self.grid)
 
 
+@accepts_old_names
 def local_motions(
     landmarks: Landmarks,
     source_landmarks: Landmarks,

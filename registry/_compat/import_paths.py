@@ -1,7 +1,8 @@
 """Old import paths: modules that moved, and functions and classes that were renamed.
 
 An old module is imported as an empty one that looks up each attribute at its present place, so
-both paths give the same objects. Type checkers and monkeypatching do not see through it.
+both paths give the same classes and functions; a function whose parameters were renamed is
+wrapped. Type checkers and monkeypatching do not see through an old path.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from importlib import import_module
 from importlib.abc import Loader
 from importlib.machinery import ModuleSpec
 from importlib.util import find_spec
-from types import ModuleType
+from types import FunctionType, ModuleType
 from typing import Any
 
 from registry._compat.moved import MOVED_MODULES, RENAMED
@@ -53,6 +54,15 @@ class ImportAliases(Loader):
         Raises:
             AttributeError: no release had it.
         """
+        value = self._resolve(module, name)
+        if isinstance(value, (FunctionType, type)):
+            # not at the top: it imports registry.errors, which imports this module
+            from registry._compat.signatures import with_released_signature
+
+            return with_released_signature(f"{module}.{name}", value)
+        return value
+
+    def _resolve(self, module: str, name: str) -> Any:
         present = self.moved.get(module, module)
         if name in self.renamed.get(module, ()):
             other_module, _, new_name = self.renamed[module][name].rpartition(":")

@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import is_dataclass
 from typing import Any, TypeVar
 
-from registry._compat import tables
+from registry._compat import internal_signatures, tables
 from registry._compat.configs import adapted_arguments, translate_component
 
 Target = TypeVar("Target", bound=Callable[..., Any])
@@ -41,6 +41,23 @@ def accepts_old_names(target: Target) -> Target:
         cls.__init__ = _with_old_keywords(cls.__init__, renamed)
     _alias_attributes(cls, renamed if is_dataclass(cls) else {})
     _alias_attributes(cls, tables.ATTRIBUTES.get(key, {}))
+    return target
+
+
+@functools.cache
+def with_released_signature(path: str, target: Any) -> Any:
+    """Return a function or class that also takes the names it had under an old import path.
+
+    A function is wrapped; a class is changed in place, so that it stays the same class.
+    """
+    if not isinstance(target, type):
+        renamed = internal_signatures.PARAMETERS.get(path)
+        return _with_old_keywords(target, renamed) if renamed else target
+    for key, renamed in internal_signatures.PARAMETERS.items():
+        owner, _, method = key.rpartition(".")
+        if owner == path:
+            setattr(target, method, _with_old_keywords(getattr(target, method), renamed))
+    _alias_attributes(target, internal_signatures.ATTRIBUTES.get(path, {}))
     return target
 
 

@@ -100,6 +100,14 @@ CONFIGS: dict[str, tuple[str, dict[str, Any]]] = {
 # The key is the top-level package and the qualified name, so it survives moving the module. The
 # fields of a dataclass can also be read by their old names.
 KEYWORDS: dict[str, dict[str, str]] = {
+    "components.alignment": {
+        "seen": "view_prob",
+        "places": "positions",
+        "carried": "view_positions",
+    },
+    "components.local_motions": {"reach": "radius"},
+    "registry.import_local": {"saved": "saved_dirs"},
+    "zoo.read": {"wanted": "select"},
     "registry.build": {"role": "slot"},
     "registry.Encoding": {"pose": "maps"},
     "registry.load_config": {"path": "ref"},

@@ -6,6 +6,7 @@ its resolved configs, its example plugin, and its public names, arguments and fl
 for each release, and add the files with ``git add -f``.
 """
 
+import ast
 import contextlib
 import gzip
 import inspect
@@ -138,6 +139,21 @@ def surface(checkout):
     return {"names": names, "registered": registered, "flags": flags, "entries": zoo.names()}
 
 
+def store_modules(checkout, out):
+    """Store every module's functions, with their parameters, and classes."""
+    modules = {}
+    for package in ("registry", "components", "zoo"):
+        for file in sorted((checkout / package).rglob("*.py")):
+            name = ".".join(file.relative_to(checkout).with_suffix("").parts)
+            members = modules[name.removesuffix(".__init__")] = {}
+            for node in ast.parse(file.read_text("utf-8")).body:
+                if isinstance(node, ast.ClassDef) and node.name[0] != "_":
+                    members[node.name] = []
+                elif isinstance(node, ast.FunctionDef) and node.name[0] != "_":
+                    members[node.name] = [a.arg for a in (*node.args.args, *node.args.kwonlyargs)]
+    (out / "modules.json.gz").write_bytes(gzip.compress(json.dumps(modules).encode(), mtime=0))
+
+
 def main(checkout, version):
     sys.path.insert(0, str(checkout))
     import registry
@@ -148,6 +164,7 @@ def main(checkout, version):
     files = sorted((checkout / "configs").glob("[a-z]*.py"))
     configs = {file.stem: registry.load_config(file) for file in files}
     (out / "configs.json.gz").write_bytes(gzip.compress(json.dumps(configs).encode(), mtime=0))
+    store_modules(checkout, out)
     # an archive, so that neither pytest nor a formatter touches its files
     shutil.make_archive(str(out / "plugin"), "zip", checkout / "examples" / "plugin")
     with tempfile.TemporaryDirectory() as temporary:

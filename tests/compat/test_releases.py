@@ -15,13 +15,13 @@ import cv2
 import numpy as np
 import pytest
 import torch
-from registry.kinds import arguments_of, check_arguments
 
 import registry
 import zoo
 import zoo.cli
 from registry._compat.configs import adapted_arguments, translate_component
 from registry.build import resolve
+from registry.typecheck import check_arguments, get_arguments
 from tests.compat.freeze_release import images, landmarks
 
 RELEASES = Path(__file__).parent / "releases"
@@ -96,7 +96,7 @@ def test_configs_keep_their_names_variables_and_components(version):
 @each_release
 def test_registered_names_take_their_arguments(version):
     for name, arguments in frozen(version)["registered"].items():
-        accepted = arguments_of(registry.ROLES[name.partition("/")[0]].get(name))
+        accepted = get_arguments(registry.ROLES[name.partition("/")[0]].get(name))
         given = dict.fromkeys(set(arguments) - {"*"} - adapted_arguments(name))
         current = translate_component({"type": name, **given})
         assert accepted is None or set(current) - {"type"} <= set(accepted), name

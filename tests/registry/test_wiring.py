@@ -58,7 +58,7 @@ def _others(name, key):
     return {k: v for k, v in EXAMPLES[name].items() if k != key}
 
 
-UNET = dict(type="encoders/unet", num_landmarks=3, first=2, widths=(8, 8, 4))
+UNET = dict(type="encoders/unet", num_landmarks=3, stem_width=2, widths=(8, 8, 4))
 OF_ONE_ROLE = {
     "an appearance encoder that needs the pose, as the encoder": (
         dict(encoder=node_of("encoders/part_appearance")),
@@ -153,7 +153,7 @@ WRONG_RUNS = {
         "is produced by compositors/mask_blend.",
     ),
     "motion, of a pipeline that redraws": (
-        dict(losses=dict(moved=dict(type="losses/pixel", of="deformed"))),
+        dict(losses=dict(moved=dict(type="losses/pixel", output_key="deformed"))),
         "losses.moved: Pixel reads Outputs.deformed, which this config does not fill; it is "
         "produced by pipelines/motion_transfer.",
     ),

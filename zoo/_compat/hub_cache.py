@@ -8,6 +8,7 @@ from pathlib import Path
 
 from huggingface_hub.file_download import repo_folder_name
 
+from zoo.hub import cache
 from zoo.hub.cache import cache_root, check_names, find_snapshot, is_commit
 
 
@@ -45,3 +46,16 @@ def remember(storage: Path, revision: str, commit: str) -> None:
                 temporary.replace(ref_file)
             finally:
                 temporary.unlink(missing_ok=True)
+
+
+def from_cache(
+    repo_id: str, revision: str | None, storage: Path, weights: bool
+) -> tuple[Path, str]:
+    """Return the complete snapshot of a revision, and its commit."""
+    return cache.from_cache(repo_id, revision, storage.parent, weights)
+
+
+def known_commit(storage: Path, revision: str | None) -> str:
+    """Return a sentence on which commit is in the cache, and how to use it."""
+    repo_id = "/".join(storage.name.split("--", 2)[1:])
+    return cache.describe_cached_commit(repo_id, revision, storage.parent)

@@ -114,9 +114,11 @@ RENAMED = {
         "folder_of": "zoo._compat.hub_cache:folder_of",
         "cached_commit": "zoo._compat.hub_cache:cached_commit",
         "remember": "zoo._compat.hub_cache:remember",
-        "known_commit": "describe_cached_commit",
+        "known_commit": "zoo._compat.hub_cache:known_commit",
+        "from_cache": "zoo._compat.hub_cache:from_cache",
     },
     "zoo.card": {
+        "ORIGINS": "RESULT_ORIGINS",
         "render": "render_card",
         "human_part": "get_user_notes",
         "number": "zoo.formatting:format_number",

@@ -16,7 +16,7 @@ from zoo.cli.output import (
     format_table,
 )
 from zoo.formatting import format_number, to_json
-from zoo.models.model_card import RESULT_ORIGINS
+from zoo.models.publishing.model_card import RESULT_ORIGINS
 
 if TYPE_CHECKING:
     from zoo.models.info import ModelInfo

@@ -92,7 +92,7 @@ def test_pair_rule_by_enumeration(root, tmp_path):
     rng = np.random.default_rng(0)
 
     def partners(index):
-        return Counter(ds._partner(index, rng) for _ in range(3000))
+        return Counter(ds._sample_source(index, rng) for _ in range(3000))
 
     first = partners(0)
     assert set(first) == set(range(3, 40))
@@ -109,10 +109,10 @@ def test_pair_rule_by_enumeration(root, tmp_path):
 def test_backwards_stops_at_the_first_frame(root):
     """Position 3 of 5 has two frames left: backwards by min(3, 3 ... 39), always to the first."""
     ds = BBCPose(root=root)
-    assert {ds._partner(3, np.random.default_rng(seed)) for seed in range(20)} == {0}
-    assert {ds._partner(4, np.random.default_rng(seed)) for seed in range(200)} == {0, 1}
-    assert {ds._partner(1, np.random.default_rng(seed)) for seed in range(20)} == {4}
-    assert ds._partner(8, np.random.default_rng(0)) == 5  # of the second video
+    assert {ds._sample_source(3, np.random.default_rng(seed)) for seed in range(20)} == {0}
+    assert {ds._sample_source(4, np.random.default_rng(seed)) for seed in range(200)} == {0, 1}
+    assert {ds._sample_source(1, np.random.default_rng(seed)) for seed in range(20)} == {4}
+    assert ds._sample_source(8, np.random.default_rng(0)) == 5  # of the second video
 
 
 def test_test_frames_come_from_the_results(tmp_path):

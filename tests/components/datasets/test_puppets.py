@@ -211,7 +211,7 @@ def test_geometry_does_not_know_the_image_size(skeleton):
 def test_right_limbs_are_darker_than_left():
     """The cue of the docstring, read from the image alone at the middle of limbs in full view."""
     ds = Puppets(split="test", clips=40, image_size=128)
-    names = [bone.joint for bone in ds._drawn]
+    names = [bone.joint for bone in ds._drawn_bones]
     right = 0
     for clip in range(40):
         image, parts = ds.parts(clip, 0)

@@ -22,7 +22,7 @@ from registry.config.loader import load_config
 from registry.data.out_of_distribution import fit_ood_detector
 from tests.support.recordings import HEIGHT, WIDTH, animal, floor, walk
 from zoo.cli import main
-from zoo.inference.predict import predict_to_files
+from zoo.inference.predict import predict
 
 
 def run_autocrop(frames, **options):
@@ -269,7 +269,7 @@ def test_a_recording_is_cropped_as_the_training_images_were(tmp_path, monkeypatc
     assert main(arguments) == 0
     write_video("grey.mp4", [np.full((64, 64, 3), 128, np.uint8)] * 9, 25)
     with pytest.warns(UserWarning, match="Do not trust their landmarks. Add --crop"):
-        predict_to_files("wide", "grey.mp4")
+        predict("wide", "grey.mp4")
 
 
 def test_a_phone_clip_becomes_an_overlay_in_its_own_pixels_with_two_commands(tmp_path, monkeypatch):

@@ -96,7 +96,9 @@ def test_layers_by_hand():
     target[..., 0] = 1
     mask = torch.full((1, 1, 1, 9), 0.25)
     layers = Layers(foreground=0.5 * target, background=scene + 0.1, mask=mask)
-    loss = build(dict(type="losses/layers", mask=1.0, foreground=3.0, background=5.0, rare=2.0))
+    loss = build(
+        dict(type="losses/layers", mask=1.0, foreground=3.0, background=5.0, pos_weight=2.0)
+    )
     found = loss(
         Outputs(layers=layers),
         Batch(target=target, scene=scene, source=scene, source_scene=scene),
@@ -122,7 +124,7 @@ def test_what_moves_is_covered_by_landmarks():
     image[0, :, 4:6, 4:6] = 1  # nothing moves in the second; each square is one cell of the loss
     image[0, :, 14:, 14:] = 1
     xy = torch.tensor([[-0.375, -0.175], [0.1, 0.1]]).expand(2, 2, 2).clone().requires_grad_()
-    loss = build(dict(type="losses/covering", weight=3.0, soft=1e-4, far=0.5))
+    loss = build(dict(type="losses/covering", weight=3.0, temperature=1e-4, max_sq_distance=0.5))
     found = loss(Outputs(landmarks=Landmarks(xy=xy)), Batch(target=image, scene=scene))
     assert found.item() == pytest.approx(3 * (0.2**2 + 0.5) / (2 + 1) / 2, rel=1e-4)
     found.backward()
@@ -145,7 +147,9 @@ def test_the_share_of_motion_by_hand():
 def test_anchors_fade_and_leave_other_maps_alone():
     torch.manual_seed(0)
     inner = dict(type="encoders/light_unet", num_landmarks=5, width=4)
-    whole = build(dict(type="encoders/anchored", encoder=inner, num_landmarks=4, steps=2, pull=8.0))
+    whole = build(
+        dict(type="encoders/anchored", encoder=inner, num_landmarks=4, steps=2, strength=8.0)
+    )
     whole.encoder.eval()  # the same maps in every step
     image = torch.rand(1, 3, 32, 32)
     plain = whole.encoder(image).maps
