@@ -25,6 +25,7 @@ import pytest
 import registry
 import registry.config.loader
 from components.data.media.video_writer import write_video
+from registry.config.options import parse_options
 from tests.support.hub_server import serve
 from tests.support.hub_state import ALICE
 from tests.support.paths import ROOT
@@ -238,7 +239,7 @@ def parse_shell(block: str, page: Path) -> None:
         elif (arguments := zoo_arguments(words)) is not None:
             config = (options := _parsed(arguments)).get("config")
             if config and Path(str(config)).stem == str(config):
-                pairs = registry.config.loader.parse_options(options.get("cfg_options", []))
+                pairs = parse_options(options.get("cfg_options", []))
                 registry.load_config(config.replace("-", "_"), pairs)
         else:
             assert is_tool(words), f"{page_id(page)}: {shlex.join(words)}"
@@ -359,10 +360,10 @@ def test_what_is_named_exists(page):
 
 
 def test_every_baseline_is_explained():
-    from components.baselines import NAMES
+    from components.baselines import BASELINE_NAMES
 
     text = read_page(DOCS / "guides/evaluation.md")
-    assert [name for name in NAMES if f"`{name}`" not in text] == []
+    assert [name for name in BASELINE_NAMES if f"`{name}`" not in text] == []
 
 
 @pytest.mark.parametrize("page", CURRENT_PAGES, ids=page_id)

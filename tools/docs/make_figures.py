@@ -20,7 +20,7 @@ import zoo
 from components.datasets.puppets import Puppets
 from components.ops.grid import to_pixels
 from components.visualization.images import to_uint8
-from components.visualization.landmarks import colours, overlay
+from components.visualization.landmarks import make_palette, overlay
 
 FIGURES = Path(__file__).resolve().parents[2] / "docs/figures"
 CLIPS = ((4, 11), (8, 9))  # test clips: the video, and the one whose first frame is animated
@@ -85,7 +85,7 @@ def to_cells(images: Tensor) -> list[np.ndarray]:
 def draw_dots(image: np.ndarray, xy: Tensor) -> np.ndarray:
     """Return an image with landmarks (K, 2) as dots with a white rim."""
     points = (to_pixels(xy, CELL_PX, CELL_PX) * 16).round().int().tolist()  # 4 fractional bits
-    for point, colour in zip(points, colours(len(points)).tolist()):
+    for point, colour in zip(points, make_palette(len(points)).tolist()):
         for radius, fill in ((62, (255, 255, 255)), (44, colour)):
             cv2.circle(image, point, radius, fill, -1, cv2.LINE_AA, 4)
     return image
