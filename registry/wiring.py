@@ -6,7 +6,6 @@ from collections.abc import Iterable, Mapping, Set
 from dataclasses import fields
 from typing import Any
 
-from registry._compat.import_paths import keep_old_names
 from registry.contract import Batch, Landmarks, Layers, Motion, Outputs, get_producer
 from registry.errors import ConfigError
 
@@ -118,4 +117,3 @@ def _find_producer(owner: str, subfield: str) -> str:
     return source or "another pipeline"
 
 
-keep_old_names(__name__)

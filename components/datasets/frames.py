@@ -167,7 +167,7 @@ class Frames:
         default_range = getattr(self._clips, "about", {}).get("pair_range", (1, 60))
         self.pair_range: tuple[int, int] = pair_range or tuple(default_range)
         self.keypoint_names = self._clips.keypoint_names
-        self.room: float | None = getattr(self._clips, "room", None)
+        self.crop_scale: float | None = getattr(self._clips, "crop_scale", None)
         self.edges, self.flip_pairs = self._clips.edges, self._clips.flip_pairs
 
         lengths = self._clips.lengths

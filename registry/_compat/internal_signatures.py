@@ -117,6 +117,7 @@ PARAMETERS = {
 ATTRIBUTES = {
     "components.data.following.Track": {"met": "merged"},
     "components.data.following.Crop": {"things": "blobs"},
+    "components.data.prepared.Prepared": {"room": "crop_scale"},
     "components.data.scenes.Scene": {"picture": "image", "seen": "observed", "unit": "pixel_size"},
     "components.data.video.VideoReader": {
         "look_for_missing": "finish_pass",

@@ -124,6 +124,7 @@ KEYWORDS: dict[str, dict[str, str]] = {
 ATTRIBUTES: dict[str, dict[str, str]] = {
     "components.Detector": {"turns": "tta_rotations"},
     "components.Forecast": {"given": "context", "seen": "train_context"},
+    "components.Frames": {"room": "crop_scale"},
     "components.NextFrames": {"given": "context"},
     "components.Reconstruction": {
         "bottleneck_apart": "isolate_bottleneck",

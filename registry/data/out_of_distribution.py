@@ -166,7 +166,7 @@ def fit_ood_detector(
     if not all(math.isfinite(value) for row in quantiles.values() for value in row):
         return None
     rounded = {k: [float(f"{value:.5g}") for value in row] for k, row in quantiles.items()}
-    crop_scale = getattr(dataset, "room", None)
+    crop_scale = getattr(dataset, "crop_scale", None)
     return OodDetector(min(images, len(dataset)), rounded, crop_scale) if rounded else None
 
 

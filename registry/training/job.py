@@ -62,8 +62,15 @@ class Job:
     sharded = False
     _unsharded: nn.Module | None = None  # the first process's copy of a sharded pipeline
 
-    def __init__(self, cfg: Mapping[str, Any], work_dir: Path, resume: Path | None = None) -> None:
+    def __init__(
+        self,
+        cfg: Mapping[str, Any],
+        work_dir: Path,
+        resume: Path | None = None,
+        init_root: Path | None = None,
+    ) -> None:
         self.cfg, self.work_dir, self.resume = cfg, work_dir, resume
+        self.init_root = init_root or work_dir.parent  # holds the runs named in train.init
         self.settings: Train = parse_section(cfg, "train")
         self.data: Data = parse_section(cfg, "data")
         self.state: dict[str, Any] | None = None  # of the checkpoint, until it is restored
@@ -114,7 +121,7 @@ class Job:
         for part, reference in self.settings.init.items():
             name, _, source = reference.partition(":")
             module = get_submodule(pipeline, part)
-            path = self.work_dir.parent / name / "last.pth"
+            path = self.init_root / name / "last.pth"
             checkpoint.load_submodule(
                 module, checkpoint.load(path), source or part, f"train.init.{part}: {path}"
             )

@@ -25,7 +25,9 @@ SECTIONS = ("model", "losses", "evaluate", "data")
 SPLITS = ("train", "prior", "val", "fit", "test")
 
 
-def check_inputs(cfg: Mapping[str, Any], work_dir: Path, *, resuming: bool) -> None:
+def check_inputs(
+    cfg: Mapping[str, Any], work_dir: Path, *, resuming: bool, init_root: Path | None = None
+) -> None:
     """Fetch the pretrained weights of a run and its untrained init configs; check their data.
 
     The data of a run that needs neither are left to :class:`registry.training.job.Job`, which
@@ -34,14 +36,16 @@ def check_inputs(cfg: Mapping[str, Any], work_dir: Path, *, resuming: bool) -> N
 
     Args:
         cfg: resolved config.
-        work_dir: folder of its run; the folders of its init configs are beside it.
+        work_dir: folder of its run.
         resuming: the run continues from a checkpoint, so its init configs are not needed.
+        init_root: holds the folders of its init configs; by default, they are beside ``work_dir``.
 
     Raises:
         ConfigError: an input is missing or unusable. For pretrained weights, the message names the
             ``--cfg-options`` key that takes a local file.
     """
-    runs = {"": cfg} if resuming else dict(_pending_runs(cfg, work_dir))
+    init_root = init_root or work_dir.parent
+    runs = {"": cfg} if resuming else dict(_pending_runs(cfg, work_dir, init_root))
     # a checkpoint holds the model's weights, but the final scores include an untrained baseline
     datasets = LazyDatasets(parse_section(cfg, "data"))
     scored = bool(cfg.get("evaluate")) and not datasets.absence("test")
@@ -63,15 +67,15 @@ def check_inputs(cfg: Mapping[str, Any], work_dir: Path, *, resuming: bool) -> N
 
 
 def _pending_runs(
-    cfg: Mapping[str, Any], work_dir: Path, prefix: str = ""
+    cfg: Mapping[str, Any], work_dir: Path, init_root: Path, prefix: str = ""
 ) -> Iterator[tuple[str, Mapping[str, Any]]]:
     """Yield a config and all init configs still to be trained, each with its option prefix."""
     yield prefix, cfg
     for name in init_from.init_config_names(cfg):
         if name not in cfg.get("origins", {}):  # it has no config, so it cannot be trained here
-            checkpoint.load(work_dir.parent / name / "last.pth")
-    for name, folder, init_cfg in untrained_init_configs(cfg, work_dir):
-        yield from _pending_runs(init_cfg, folder, f"{prefix}origins.{name}.")
+            checkpoint.load(init_root / name / "last.pth")
+    for name, folder, init_cfg in untrained_init_configs(cfg, work_dir, init_root):
+        yield from _pending_runs(init_cfg, folder, folder.parent, f"{prefix}origins.{name}.")
 
 
 def _check_weights(components: Sequence[tuple[str, Mapping[str, Any], str]]) -> None:

@@ -65,19 +65,20 @@ def config_difference(
 
 
 def untrained_init_configs(
-    cfg: Mapping[str, Any], work_dir: Path
+    cfg: Mapping[str, Any], work_dir: Path, init_root: Path | None = None
 ) -> Iterator[tuple[str, Path, dict[str, Any]]]:
     """Yield name, folder and config of each init config (``train.init``) not yet trained.
 
     Args:
         cfg: resolved config; an init config that is not in its ``origins`` must already be trained.
-        work_dir: folder of its run; the folders of the init configs are beside it.
+        work_dir: folder of its run.
+        init_root: holds the folders of the init configs; by default, they are beside ``work_dir``.
 
     Raises:
         ConfigError: a folder holds a run with other settings.
     """
     for name in init_from.init_config_names(cfg):
-        folder, init_cfg = work_dir.parent / name, cfg.get("origins", {}).get(name)
+        folder, init_cfg = (init_root or work_dir.parent) / name, cfg.get("origins", {}).get(name)
         if init_cfg is None:
             continue
         config_file, last = folder / "config.json", folder / "last.pth"

@@ -103,6 +103,7 @@ def train_and_evaluate(
     resume: str | Path | None = None,
     launcher: str = "none",
     device: str | None = None,
+    init_root: Path | None = None,
 ) -> Job:
     """Train, evaluate and draw: all that ``keypoint-zoo train`` does, except printing the result.
 
@@ -111,6 +112,8 @@ def train_and_evaluate(
         work_dir: as in :func:`train`; also gets metrics.json and held_out.gif (training_frames.gif
             without other frames). Default for a path or name: that of ``default_work_dir``.
         resume, launcher, device: as in :func:`train`.
+        init_root: the folder that holds the runs named in ``train.init``; by default, the parent
+            of ``work_dir``.
 
     Returns:
         The finished job with its ``rows`` and its ``summary``; in a distributed run, these are
@@ -127,7 +130,7 @@ def train_and_evaluate(
         work_dir = work_dir or default_work_dir(cfg)
         cfg = load_config(cfg)
     with _training_context(Path(work_dir), launcher, device):
-        job = _train(cfg, Path(work_dir), resume, launcher)
+        job = _train(cfg, Path(work_dir), resume, launcher, init_root)
         summary = build({"type": "hooks/summary"}, "train")
         job.rows = job.score()
         if get_dist_info()[0] == 0:
@@ -175,21 +178,28 @@ def _training_context(work_dir: Path, launcher: str, device: str | None) -> Iter
             yield
 
 
-def _train(cfg: Mapping[str, Any], work_dir: Path, resume: str | Path | None, launcher: str) -> Job:
+def _train(
+    cfg: Mapping[str, Any],
+    work_dir: Path,
+    resume: str | Path | None,
+    launcher: str,
+    init_root: Path | None = None,
+) -> Job:
     """Train in a locked folder; nothing is written there until all checks have passed."""
+    init_root = init_root or work_dir.parent
     rank, world_size = get_dist_info()
     resume_file = find_resume_checkpoint(work_dir, resume)
     log_every, folder = parse_section(cfg, "train").log_every, str(work_dir)
     progress = build({"type": "hooks/progress", "every": log_every, "folder": folder}, "train")
     messages = []
-    check_inputs(cfg, work_dir, resuming=resume_file is not None)
+    check_inputs(cfg, work_dir, resuming=resume_file is not None, init_root=init_root)
     if resume_file is None:
-        for name, init_dir, init_cfg in untrained_init_configs(cfg, work_dir):
+        for name, init_dir, init_cfg in untrained_init_configs(cfg, work_dir, init_root):
             dry_run(cfg)  # find mistakes in this config before its init config is trained
             messages.append(f"train.init: training {name} first")
             log_rank_zero(messages[-1])
             train(init_cfg, init_dir, resume="auto", launcher=launcher)
-    job = Job(cfg, work_dir, resume_file)
+    job = Job(cfg, work_dir, resume_file, init_root)
     settings = job.settings
     device = select_device()
     job.module.to(device)
@@ -212,7 +222,7 @@ def _train(cfg: Mapping[str, Any], work_dir: Path, resume: str | Path | None, la
     if rank == 0:
         for run_dir in (
             work_dir,
-            *(work_dir.parent / name for name in init_from.init_config_names(cfg)),
+            *(init_root / name for name in init_from.init_config_names(cfg)),
         ):
             atomic.find_stale_files(run_dir, remove=True)
         for message in messages:

@@ -245,7 +245,7 @@ def test_a_header_of_any_size_is_one_line(tmp_path, size):
             if look is images.image_size
             else pytest.raises(
                 OSError,
-                match=r"huge\.png' (cannot be decoded|is damaged or cut short|.* exceeds the limit)",
+                match=r"huge\.png' (cannot be decoded|is damaged or cut|.* exceeds the limit)",
             )
         ):
             look(path)

@@ -33,14 +33,14 @@ class StepServer:
         self.settings = settings
         transforms = build(list(data.transforms), "data.transforms", "transforms")
         losses = build(cfg["losses"], "losses", "losses")
-        self.trainee = TrainModule(
+        self.module = TrainModule(
             build_model(cfg), losses, transforms, rematerialize=self.settings.checkpointing
         )
         self.device = select_device().type
-        self.trainee.to(self.device, memory_format=torch.channels_last).train()
+        self.module.to(self.device, memory_format=torch.channels_last).train()
         if settings.checkpointing:
-            enable_checkpointing(self.trainee.pipeline)
-        optimizer = build_optimizer(self.trainee.pipeline, settings)
+            enable_checkpointing(self.module.pipeline)
+        optimizer = build_optimizer(self.module.pipeline, settings)
         self.optim_wrapper = build_optim_wrapper(optimizer, settings)
         batch = {"batch_size": settings.batch_size, "seed": settings.seed}
         loader = train_loader(
@@ -54,7 +54,7 @@ class StepServer:
         """Return the number of parameters, batch size, dtype, device, threads and torch version."""
         amp = self.settings.amp and fast_bfloat16(self.device)
         return {
-            "parameters": sum(p.numel() for p in self.trainee.parameters() if p.requires_grad),
+            "parameters": sum(p.numel() for p in self.module.parameters() if p.requires_grad),
             "batch_size": self.settings.batch_size,
             "dtype": "bfloat16" if amp else "float32",
             "device": self.device,
@@ -68,7 +68,7 @@ class StepServer:
         for _ in range(int(count)):
             data = next(self.batches)
             wall_start, cpu_start = time.perf_counter(), time.process_time()
-            run_train_step(self.trainee, data, self.optim_wrapper)
+            run_train_step(self.module, data, self.optim_wrapper)
             synchronize(self.device)
             wall_seconds.append(time.perf_counter() - wall_start)
             cpu_seconds.append(time.process_time() - cpu_start)

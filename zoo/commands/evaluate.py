@@ -30,7 +30,6 @@ from zoo.cli.output import (
     notice,
 )
 from zoo.experiments.paper_tables import paper_tables
-from zoo.relocation import relocated_paths
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -117,8 +116,6 @@ def run(
     elif landmark_cache and without_labels:
         raise UsageError("--landmark-cache is for keypoint metrics, not --without-labels.")
     else:
-        if config is None and data is None:
-            options = _find_moved_data(model) | options
         with use_device(device):
             rows = score(
                 model,
@@ -135,16 +132,6 @@ def run(
             return CommandResult(None, [])
     lines = _format_paper_table(table, {model: rows}) if table else []
     return CommandResult(rows, [*format_results(rows).splitlines(), *lines])
-
-
-def _find_moved_data(ref: str) -> dict[str, Any]:
-    """Return the options that point a moved run to its data."""
-    from registry.config.loader import load_config
-
-    file = Path(ref, "config.json")
-    if not file.is_file() or not Path(ref, "last.pth").is_file():
-        return {}
-    return relocated_paths(load_config(file), ref)
 
 
 def _format_paper_table(name: str, scores: Mapping[str, Any]) -> list[str]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import filecmp
 import json
 import math
-import os
 from collections.abc import Mapping, Sequence
 from itertools import product
 from pathlib import Path
@@ -19,6 +18,7 @@ from registry.build import build
 from registry.config.loader import load_config
 from registry.data.loader import evenly_spaced
 from registry.io import checkpoint
+from registry.runtime.device import select_device
 from registry.runtime.progress import write_line
 from registry.training.runner import train, train_and_evaluate
 from registry.training.work_dir import lock_work_dir
@@ -31,7 +31,7 @@ from zoo.fewshot.labels import (
     locate_frames,
     write_label_table,
 )
-from zoo.models.load import best_device, load
+from zoo.models.load import load
 from zoo.relocation import PATH_KEYS, SPLITS
 
 TRIALS_DIR = "trials"  # in a run's folder: every training but the final one
@@ -62,12 +62,7 @@ def self_train(cfg: dict[str, Any], run_dir: Path, first_stage: Path | None = No
         run_dir: folder of the second stage, which is the result.
         first_stage: a folder beside ``run_dir``; None to keep the first stage inside ``run_dir``.
     """
-    work_dir = run_dir
-    if first_stage is None:
-        first_stage = run_dir / FIRST_STAGE_DIR
-        # train.init names a folder in work_dir.parent. For this spelling of run_dir, that is
-        # the folder that holds the first stage.
-        work_dir = first_stage.parent / os.pardir
+    first_stage = first_stage or run_dir / FIRST_STAGE_DIR
     pseudo_labels = first_stage / PSEUDO_LABELS_FILE
     if not pseudo_labels.is_file():
         _update_checkpoint_paths(first_stage, cfg)
@@ -82,7 +77,7 @@ def self_train(cfg: dict[str, Any], run_dir: Path, first_stage: Path | None = No
     }
     second_cfg = load_config(cfg, options)
     _update_checkpoint_paths(run_dir, second_cfg)
-    train_and_evaluate(second_cfg, work_dir, resume="auto")
+    train_and_evaluate(second_cfg, run_dir, resume="auto", init_root=first_stage.parent)
 
 
 def _update_checkpoint_paths(run_dir: Path, cfg: Mapping[str, Any]) -> None:
@@ -125,7 +120,7 @@ def _write_pseudo_labels(dataset_cfg: Mapping[str, Any], run_dir: Path, out: Pat
     tracks = track_labels(store, points)
     sampled = evenly_spaced(int(store.lengths.sum()), NUM_PSEUDO_LABEL_FRAMES)
     frames = sorted({*locate_frames(store, sampled), *tracks})
-    model = load(run_dir, device=best_device())
+    model = load(run_dir, device=str(select_device()))
     predictions, scores = predict_keypoints(model, [store.image(*frame) for frame in frames])
     for frame, predicted, score in zip(frames, predictions, scores):
         confident = score[:, None] >= MIN_PSEUDO_LABEL_CONFIDENCE

@@ -231,7 +231,7 @@ class PreparedSource(FrameSource):
         """Make the time axis from file names; return its length."""
         names = {name for clip in self.clips for name in self._stored_names(clip)}
         on_disk = [image.name for image in _list_images(self.path)] if self.path.is_dir() else []
-        is_cropped = self.store.room is not None
+        is_cropped = self.store.crop_scale is not None
         if is_cropped:  # the set lacks the frames in which nothing was seen
             names.update(on_disk)
         self._file_names = sorted(names, key=natural_sort_key)
@@ -269,8 +269,8 @@ def check_input(path: Path) -> None:
 def open_sources(path: Path, preprocess: Preprocess) -> Iterator[FrameSource]:
     """Yield the recordings at a path; only a prepared set can hold several."""
     if is_prepared(path):
-        store = FrameStore(path, preprocess.image_size)
-        store._fits_cache = False  # each frame is read once, so a cache would only take memory
+        # each frame is read once, so a cache would only take memory
+        store = FrameStore(path, preprocess.image_size, cache=False)
         clips_by_file: dict[str, list[int]] = {}
         for clip in range(len(store.lengths)):
             clips_by_file.setdefault(store.file(clip), []).append(clip)
@@ -312,7 +312,7 @@ def crop_recording(path: Path, folder: Path, size: int, crop_scale: float | None
     reader = build({"type": "readers/video", **options}, "readers/video", "readers")
     with contextlib.suppress(OSError, ValueError):  # missing, or interrupted
         store = FrameStore(folder)
-        if (store.about["options"].get("raw"), store.room) == tuple(options.values()):
+        if (store.about["options"].get("raw"), store.crop_scale) == tuple(options.values()):
             return
     prepare(reader, folder, origin={"reader": "video", "options": options}, image_size=size)
     for note in reader.notes:

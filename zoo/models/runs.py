@@ -13,6 +13,7 @@ from registry.errors import ConfigError
 from registry.io import checkpoint
 from zoo.catalog.entry import Entry
 from zoo.catalog.references import CHECKPOINTS
+from zoo.relocation import relocated_paths
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,7 +53,9 @@ def open_run(path: str | Path) -> Run:
     if path.is_dir():
         candidates = [path / name for name in CHECKPOINTS]
         checkpoint_file = next((file for file in candidates if file.is_file()), candidates[0])
-        return Run(load_config(path / "config.json"), checkpoint_file)
+        cfg = load_config(path / "config.json")
+        moved = relocated_paths(cfg, path)
+        return Run(load_config(cfg, moved) if moved else cfg, checkpoint_file)
     state = checkpoint.load(path)
     config_json = state.get("config")
     if not isinstance(config_json, str):

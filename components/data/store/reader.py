@@ -137,6 +137,7 @@ class FrameStore:
         exclude: drop clips whose name matches one of these patterns.
         annotations: file of keypoints, in original pixels, that replace those in the set;
             its images are named ``<clip>/<frame>``.
+        cache: keep the decoded images in memory if all of them fit.
 
     Attributes:
         about: the set's metadata, by key.
@@ -156,8 +157,10 @@ class FrameStore:
         include: Sequence[str] = (),
         exclude: Sequence[str] = (),
         annotations: str | None = None,
+        cache: bool = True,
     ) -> None:
         self.root, self.image_size = Path(root), image_size
+        self._use_cache = cache
         self._database: sqlite3.Connection | None = None
         self._pid = -1
         self._image_cache: dict[int, Array] = {}  # images by number
@@ -218,7 +221,7 @@ class FrameStore:
         self.flip_pairs = flip_pairs_from_names(labels.names)
 
     @property
-    def room(self) -> float | None:
+    def crop_scale(self) -> float | None:
         """Side of the crops relative to the subject's length; None without autocropping."""
         options: dict[str, Any] = self.about.get("options", {})
         # options are stored as they were given, possibly under their former names
@@ -342,8 +345,11 @@ class FrameStore:
 
     @cached_property
     def _fits_cache(self) -> bool:
-        """Whether all decoded images fit into `MAX_CACHE_BYTES`."""
-        return 0 < int(self.lengths.sum()) * 3 * self.image_size**2 <= MAX_CACHE_BYTES
+        """Whether decoded images are cached: if all of them fit into `MAX_CACHE_BYTES`."""
+        return (
+            self._use_cache
+            and 0 < int(self.lengths.sum()) * 3 * self.image_size**2 <= MAX_CACHE_BYTES
+        )
 
     def _decode(self, clip: int, t: int) -> Array:
         number = int(self._clips["first"][clip]) + t

@@ -111,7 +111,7 @@ def trained(request, tmp_path):
         cfg["data"] = {"train": train, "transforms": views}
     torch.manual_seed(0)
     steps = StepServer(cfg)
-    trainee = steps.trainee.cpu().double()
+    trainee = steps.module.cpu().double()
     for value in trainee.parameters():  # zero biases put values on the kink of a ReLU
         value.detach().add_(1e-3 * torch.randn_like(value))
     batch = to_batch(next(steps.batches), torch.device("cpu"), trainee.transforms)

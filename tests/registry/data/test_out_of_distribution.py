@@ -154,7 +154,7 @@ def test_a_package_keeps_it_and_older_ones_load(run, tmp_path):
     names = {"name": "tiny", "license": "apache-2.0"}
     saved = zoo.save(model, tmp_path / "tiny", cfg=cfg, **names)
     again = zoo.load(saved)
-    assert again.usual == model.ood_detector
+    assert again.ood_detector == model.ood_detector
     resaved = zoo.save(again, tmp_path / "again", **names)
     assert read_config(resaved)["usual"] == json.loads((work / "usual.json").read_text())
     assert "unlike the training images: 98 % of 24 of these have brightness" in (

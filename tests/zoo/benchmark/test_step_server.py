@@ -17,11 +17,11 @@ from zoo.benchmark.timing import time_variants
 def test_what_is_asked_is_answered(tmp_path):
     file = write_config(tmp_path, text=CONFIG)
     steps = StepServer(load_config(file))
-    weight = steps.trainee.pipeline.encoder.neck.weight
+    weight = steps.module.pipeline.encoder.neck.weight
     before = weight.detach().clone()
     lines = ["info\n", "time 2\n", "\n", "time soon\n", "peak\n", "quit\n", "info\n"]
     info, time, *wrong, peak = handle_requests(steps, lines)
-    assert info["parameters"] == sum(p.numel() for p in steps.trainee.pipeline.parameters())
+    assert info["parameters"] == sum(p.numel() for p in steps.module.pipeline.parameters())
     assert (info["batch_size"], info["dtype"]) == (4, "float32")
     assert len(time["seconds"]) == len(time["processor_seconds"]) == 2
     assert not weight.equal(before)

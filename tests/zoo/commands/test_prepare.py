@@ -92,8 +92,10 @@ def test_the_list_has_every_data_set(capsys):
 )
 def test_a_config_without_its_data_names_the_command(config, name, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    # pretrained weights would be downloaded first
-    monkeypatch.setattr("registry.training.preflight._check_weights", lambda *_: None)
+    monkeypatch.setattr(
+        "registry.training.preflight._check_weights",
+        lambda components: components and pytest.fail("downloads before it looks for the data"),
+    )
     code, _, err = run_cli(capsys, "train", config)
     assert code == 2
     assert f"Run `keypoint-zoo prepare {name} --raw FOLDER --out data/{name}`" in err
@@ -142,7 +144,7 @@ def test_options_may_be_given_one_by_one(tmp_path, monkeypatch, capsys):
     for t in range(2):
         cv2.imwrite(f"walk/{t}.png", np.full((20, 24, 3), 40 * t, np.uint8))
     Path("points.csv").write_text("file,nose_x,nose_y\nwalk/1.png,3,4\n")
-    args = ("--set", "annotations=points.csv", "--set", "follow=false")
+    args = ("--set", "annotations=points.csv", "--set", "autocrop=false")
     assert main(["prepare", "video", "walk", *args, "--out", "set"]) == 0
     capsys.readouterr()
     assert len(Frames(root="set", image_size=16, labelled_only=True, pair="same")) == 1
@@ -158,7 +160,7 @@ def test_labelled_frames_beside_a_recording_without_labels(tmp_path, monkeypatch
         for t in range(3):
             cv2.imwrite(f"{folder}/{folder[0]}{t}.png", np.full((20, side, 3), 40 * t, np.uint8))
     Path("points.csv").write_text("file,nose_x,nose_y\nl1.png,3,4\n")
-    args = ("--set", "annotations=points.csv", "follow=false", "--out", "set")
+    args = ("--set", "annotations=points.csv", "autocrop=false", "--out", "set")
     assert main(["prepare", "video", "walk", "labelled", *args]) == 0
     data = FrameStore("set", 16)
     assert data.lengths.tolist() == [3, 3]
@@ -174,7 +176,7 @@ def test_images_of_several_sizes_are_no_recording(tmp_path, monkeypatch, capsys)
     code, _, err = run_cli(capsys, "prepare", "video", "album", "--out", "set")
     assert code == 2
     assert "the images of album have different sizes" in err
-    whole = ("prepare", "video", "album", "--out", "set", "--set", "follow=false")
+    whole = ("prepare", "video", "album", "--out", "set", "--set", "autocrop=false")
     assert run_cli(capsys, *whole)[0] == 0
     assert FrameStore("set", 16).lengths.tolist() == [2]
 

@@ -93,7 +93,7 @@ def test_a_project_follows_its_config(tmp_path):
     config = {"scorer": "me", "bodyparts": ["tail", "nose"], "skeleton": [["nose", "tail"]]}
     config["video_sets"] = {video: {"crop": "0, 48, 0, 32"} for video in videos}
     (root / "config.yaml").write_text(yaml.safe_dump(config))
-    reader = DeepLabCut(raw=str(root / "config.yaml"), follow=False)
+    reader = DeepLabCut(raw=str(root / "config.yaml"), autocrop=False)
     clips = {clip.name: clip for clip in reader.clips()}
     assert sorted(clips) == ["labelled/v1", "labelled/v2", "v1", "v2"]
     assert (reader.keypoint_names, reader.edges) == (("tail", "nose"), ((1, 0),))
@@ -110,7 +110,7 @@ def test_individuals_share_a_skeleton_without_unique_parts(tmp_path):
         "multianimalproject: true\nbodyparts: MULTI!\nmultianimalbodyparts: [nose]\nskeleton:\n"
     )
     (tmp_path / "config.yaml").write_text(config)
-    reader = DeepLabCut(raw=str(tmp_path), follow=False)
+    reader = DeepLabCut(raw=str(tmp_path), autocrop=False)
     assert [clip.xy[0].tolist() for clip in reader.clips()] == [[[1, 2]], [[3, 4]]]
     assert "corner" in reader.notes[0]
     with pytest.warns(UserWarning, match="corner"):
@@ -137,7 +137,7 @@ def test_predictions_of_two_animals_annotate_their_video(tmp_path):
     write_video(tmp_path / "m.mp4", [np.zeros((32, 48, 3), np.uint8)] * 2, 25)
     table = make_table({("a", "nose"): [[1, 2]] * 2, ("b", "nose"): [[3, 4]] * 2})
     table.reset_index(drop=True).to_csv(tmp_path / "a.csv")
-    reader = Video(raw=str(tmp_path / "m.mp4"), annotations=str(tmp_path / "a.csv"), follow=False)
+    reader = Video(raw=str(tmp_path / "m.mp4"), annotations=str(tmp_path / "a.csv"), autocrop=False)
     assert [clip.xy[1].tolist() for clip in reader.clips()] == [[[1, 2]], [[3, 4]]]
 
 

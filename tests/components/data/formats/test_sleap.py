@@ -94,7 +94,7 @@ def test_namesakes_of_a_moved_windows_project_get_their_own_labels(tmp_path):
     second = film(tmp_path / "day2/cam.mp4", 140)
     file = save(tmp_path / "a.slp", [r"C:\lab\day2\cam.mp4", r"C:\lab\day1\cam.mp4"])
     assert levels(SLEAP(raw=file)) == {"day1/cam": 60, "day2/cam": 160}
-    assert labelled(Video(raw=str(tmp_path), annotations=file, follow=False)) == {
+    assert labelled(Video(raw=str(tmp_path), annotations=file, autocrop=False)) == {
         ("day1/cam", "000002"): (POSE + 1).tolist(),
         ("day2/cam", "000002"): POSE.tolist(),
     }
@@ -124,7 +124,7 @@ def test_another_video_is_used_only_when_pointed_to(tmp_path):
 def test_a_package_uses_its_embedded_frames(tmp_path):
     paths = [film(tmp_path / "a.mp4", 40), film(tmp_path / "b.mp4", 140)]
     file = save(tmp_path / "a.pkg.slp", [sio.Video(str(path)) for path in paths], embed="user")
-    reader = Video(raw=str(tmp_path), annotations=file, follow=False)
+    reader = Video(raw=str(tmp_path), annotations=file, autocrop=False)
     assert labelled(reader)["b", "000002"] == (POSE + 1).tolist()
     paths[0].unlink()
     film(paths[1], 0)
@@ -147,7 +147,7 @@ def test_image_lists_keep_their_own_order(embed, tmp_path):
     file = save(tmp_path / "a.slp", [images], embed=embed)
     shutil.move(tmp_path / "old/frames", tmp_path)
     assert levels(SLEAP(raw=file)) == {"frames": 50}
-    reader = Video(raw=str(tmp_path / "frames"), annotations=file, follow=False)
+    reader = Video(raw=str(tmp_path / "frames"), annotations=file, autocrop=False)
     assert labelled(reader) == {("frames", "1.png"): POSE.tolist()}
 
 
@@ -200,7 +200,7 @@ def test_tracks_as_annotations(tmp_path):
     data = Frames(root=path, image_size=16, annotations=file, labelled_only=True)
     assert (len(data), data.keypoint_names) == (1, ("nose", "tail"))
     sio.save_slp(sio.Labels([sio.LabeledFrame(video, t, pair) for t in (1, 9)]), file)
-    reader = Video(raw=path, annotations=file, follow=False)
+    reader = Video(raw=path, annotations=file, autocrop=False)
     assert labelled(reader) == {
         ("m", "000001"): POSE.tolist(),
         ("m/instances/b", "000001"): (POSE + 1).tolist(),

@@ -175,7 +175,7 @@ def test_each_image_is_encoded_once_with_the_same_result():
         decoder=dict(type="decoders/light_unet", num_landmarks=3, appearance_channels=5, width=4),
         compositor=dict(type="compositors/opacity", num_landmarks=3, width=4),
     )
-    once, twice = build({**node, "mutual": True}), build(node)
+    once, twice = build({**node, "symmetric_pairs": True}), build(node)
     twice.load_state_dict(once.state_dict())
     image = torch.rand(2, 3, 32, 32)
     pair = Batch(driving=image, target=image, source=torch.rand(2, 3, 32, 32))
