@@ -8,7 +8,7 @@ other people in data/people_prior:
 keypoint-zoo prepare penn_action --raw FOLDER --out data/people_prior --set views=front,
 actions=jumping_jacks,jump_rope,tennis_serve,baseball_pitch,squat,bowl. In its front views, left
 means the left of the image; the same holds here. Landmarks: head, left and right shoulder, elbow,
-wrist, hip, knee, ankle, then neck and pelvis. Ten minutes on 2 CPU cores.
+wrist, hip, knee, ankle, then neck and pelvis. For its time, see docs/results/speed.md.
 """
 
 image_size = 64

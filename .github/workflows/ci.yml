@@ -33,7 +33,7 @@ jobs:
       - name: Build and install the wheel
         run: |
           python -m pip wheel --no-deps --wheel-dir dist .
-          python -m pip install dist/*.whl pytest
+          python -m pip install dist/*.whl pytest pytest-xdist
       - name: Run the commands of the README
         run: python .github/readme_commands.py
       - name: Test locks and atomic writes

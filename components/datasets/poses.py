@@ -9,7 +9,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.formats.annotations import MISSING, Annotations, keypoint_indices
-from components.data.formats.pose_files import read_annotations
+from components.data.formats.detect_format import read_annotations
 from components.data.store.reader import is_prepared, prepare_hint, read_prepared
 from components.ops.pixel_coordinates import from_pixel
 from registry.roles import DATASETS

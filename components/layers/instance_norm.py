@@ -1,4 +1,7 @@
-"""Instance normalisation that is faster on a CPU."""
+"""Instance normalisation that is faster on a CPU.
+
+Group norm with one channel per group is no substitute: it is slower, and loses half the digits.
+"""
 
 from __future__ import annotations
 

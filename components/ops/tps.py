@@ -13,7 +13,7 @@ from typing import Literal
 import torch
 from torch import Tensor
 
-from components.ops.backend.precision import to_float64
+from components.ops.backend.float64 import to_float64
 from components.ops.backend.tracing import is_traced
 from components.ops.grid import Grid, axis, plane
 

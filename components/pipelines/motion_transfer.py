@@ -9,7 +9,7 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from components.steps.adversarial import critic_scores
+from components.steps.gan_single_backward import critic_scores
 from components.steps.relative_motion import expand_batch, feature_pairs, relative_motion
 from registry.contract import Batch, Landmarks, Outputs, as_encoding, need
 from registry.protocols import (

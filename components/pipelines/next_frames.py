@@ -8,7 +8,7 @@ import torch
 from torch import Tensor, nn
 
 from components.ops.latent_noise import fixed_noise
-from components.steps.adversarial import critic_scores
+from components.steps.gan_single_backward import critic_scores
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.protocols import Critic, FramePredictor
 from registry.roles import PIPELINES

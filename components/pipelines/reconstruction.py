@@ -16,7 +16,7 @@ from torch import Tensor, nn
 from components.layers.image_pool import ImagePool
 from components.ops.confidence import agreement
 from components.ops.flips import nearer_flip
-from components.steps.adversarial import critic_scores, frozen_call
+from components.steps.gan_single_backward import critic_scores, frozen_call
 from components.steps.relative_motion import expand_batch, relative_motion, swap_halves
 from components.steps.select_limbs import select_limbs
 from registry.contract import Appearance, Batch, Landmarks, Layers, Outputs, Pose, as_encoding, need

@@ -5,7 +5,7 @@ from __future__ import annotations
 from torch import Tensor, nn
 
 from components.layers.image_pool import ImagePool
-from components.steps.adversarial import critic_scores
+from components.steps.gan_single_backward import critic_scores
 from registry.contract import CriticScores
 from registry.protocols import Critic
 from registry.roles import PRIORS

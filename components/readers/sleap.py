@@ -11,6 +11,7 @@ from typing import Any
 import numpy as np
 
 from components.data.formats.annotations import MISSING, Annotations
+from components.data.formats.detect_format import read_annotations
 from components.data.formats.instances import (
     Instance,
     InstanceAnnotations,
@@ -18,7 +19,6 @@ from components.data.formats.instances import (
     locate_files,
     with_instances,
 )
-from components.data.formats.pose_files import read_annotations
 from components.data.formats.sleap import read_frames
 from components.data.media.files import VIDEO_SUFFIXES, is_video, natural_sort_key
 from components.data.media.frame_iterators import iter_images, iter_video_frames

@@ -12,8 +12,8 @@ from typing import Any
 import numpy as np
 
 from components.data.formats.annotations import MISSING, Annotations
+from components.data.formats.detect_format import read_annotations
 from components.data.formats.instances import InstanceAnnotations
-from components.data.formats.pose_files import read_annotations
 from components.data.media.frame_iterators import iter_images, iter_video_frames
 from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.media.video import DEFAULT_FPS

@@ -30,10 +30,10 @@ from registry.errors import ConfigError
 from registry.evaluation.leakage import LeakageDetector
 from registry.evaluation.prediction_cache import PredictionCache
 from registry.evaluation.results_table import RIDGE_KEY
+from registry.field_checks import find_missing_field
 from registry.io.atomic import atomic_write
 from registry.runtime.progress import progress_bar
 from registry.runtime.work_sharing import Mapper, map_distributed, map_local
-from registry.wiring import find_missing_field
 
 if TYPE_CHECKING:
     from registry.protocols import BatchPredictor, Metric

@@ -21,13 +21,13 @@ from registry.config.sections import Data, Train, parse_section
 from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
 from registry.evaluation.evaluator import applicable_metrics, build_metrics, evaluate, write_metrics
+from registry.field_checks import check_losses, check_metrics, training_fields
 from registry.io import checkpoint
 from registry.runtime import progress
 from registry.training.dry_run import dry_run, get_submodule
 from registry.training.lr_schedule import lr_factor
-from registry.training.resume import check_optimizer_state, check_resumable
+from registry.training.resume_checks import check_optimizer_state, check_resumable
 from registry.training.step import TrainModule
-from registry.wiring import check_losses, check_metrics, training_fields
 
 
 class Job:

@@ -17,7 +17,7 @@ from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.io.downloads import MissingWeightsError
-from registry.training.resume import untrained_init_configs
+from registry.training.resume_checks import untrained_init_configs
 from registry.typecheck import get_arguments
 
 WEIGHT_ARGUMENTS = ("weights", "trunk")  # a string there names a download or a file

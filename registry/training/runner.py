@@ -43,7 +43,7 @@ from registry.training.dry_run import dry_run
 from registry.training.job import Job, log_rank_zero
 from registry.training.loop import Interrupted, TrainLoop
 from registry.training.preflight import check_inputs
-from registry.training.resume import untrained_init_configs
+from registry.training.resume_checks import untrained_init_configs
 from registry.training.step import build_optim_wrapper, build_optimizer
 from registry.training.work_dir import (
     default_work_dir,

@@ -19,8 +19,8 @@ from registry._compat import tables
 from registry._compat.configs import translate_tree, with_first_names
 from registry._compat.signatures import accepts_old_names, current_signature
 from registry.contract import Batch, Encoding, Layers, Outputs
-from registry.training.resume import config_difference
-from registry.wiring import check_losses
+from registry.field_checks import check_losses
+from registry.training.resume_checks import config_difference
 from tests.support.readers import penn_action
 from zoo._compat import tables as zoo_tables
 from zoo._compat.functions import open_model

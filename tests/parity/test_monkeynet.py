@@ -13,7 +13,7 @@ from torch.nn import functional as F
 from components.ops.affine import inverse
 from components.ops.gaussians import circular, draw_gaussians, smaller_eigenvalue
 from components.ops.landmark_states import to_states
-from components.steps.adversarial import critic_scores
+from components.steps.gan_single_backward import critic_scores
 from components.steps.relative_motion import expand_batch
 from registry import build
 from registry.contract import Batch, Landmarks, Outputs

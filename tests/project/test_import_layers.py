@@ -154,7 +154,7 @@ def test_one_file_counts_pixels_with_torch():
         "components/predictors/svg.py",
         "registry/testing/data_checks.py",
         "registry/training/dry_run.py",
-        "zoo/benchmark/suites.py",
+        "zoo/benchmark/model_variants.py",
         "zoo/models/export.py",
     }
 

@@ -173,7 +173,7 @@ def test_no_files_import_each_other_in_a_circle():
         name: imported(ast.parse(file.read_text()), name, files) for name, file in files.items()
     }
     assert len(graph) > 150
-    assert "zoo.catalog.index" in graph["zoo.catalog.references"]  # it does see imports
+    assert "zoo.catalog.index" in graph["zoo.catalog.model_refs"]  # it does see imports
     assert "zoo.hub.download" in graph["zoo.models.locate"]  # inside functions, too
     assert cycles(graph) == set()
 

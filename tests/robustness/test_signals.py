@@ -69,7 +69,7 @@ COMMANDS = {
 PLACES = {
     "evaluate": "zoo.experiments.evaluate.evaluate",
     "benchmark": "zoo.benchmark.timing.time_variants",
-    "pull": "zoo.hub.repository.resolve_commit",
+    "pull": "zoo.hub.lookup.resolve_commit",
     "push": "zoo.hub.upload.push",
     "publish": "zoo.package.writer.check_destination",
     "prepare": "registry.config.loader.load_config",

@@ -166,17 +166,17 @@ def state() -> dict:
 
 
 def fetch(repo_id: str, *, weights: bool = True, **access) -> tuple[Path, str]:
-    from zoo.catalog import references
+    from zoo.catalog import model_refs
     from zoo.hub import download
 
-    return download.download_snapshot(repo_id, references.Access(**access), weights=weights)
+    return download.download_snapshot(repo_id, model_refs.Access(**access), weights=weights)
 
 
 def locate(ref: str, *, weights: bool = True, **access):
-    from zoo.catalog import references
+    from zoo.catalog import model_refs
     from zoo.models import locate as locate_module
 
-    return locate_module.locate(ref, references.Access(**access), weights=weights)
+    return locate_module.locate(ref, model_refs.Access(**access), weights=weights)
 
 
 def verify_remote(repo_id: str, commit: str, folder: str, token: str) -> list[str]:
@@ -187,9 +187,9 @@ def verify_remote(repo_id: str, commit: str, folder: str, token: str) -> list[st
 
 
 def set_timeout(seconds: float) -> None:
-    from zoo.hub import repository
+    from zoo.hub import lookup
 
-    repository.TIMEOUT_S = seconds
+    lookup.TIMEOUT_S = seconds
 
 
 def short_sleep(seconds: float) -> None:

@@ -40,7 +40,7 @@ API_OBJECTS = (
     "zoo.fewshot.fit.FitResult",
     "zoo.models.preprocess.Preprocess",
     "zoo.models.preprocess.PreprocessedImages",
-    "zoo.catalog.references.Access",
+    "zoo.catalog.model_refs.Access",
     "zoo.experiments.evaluate.score",
     "registry.runtime.device.select_device",
     "registry.runtime.device.use_device",

@@ -26,8 +26,8 @@ from typing import Any
 import cv2
 import numpy as np
 
+from components.data.formats.detect_format import read_annotations
 from components.data.formats.penn_300w import FACE_FLIPS, FACE_NAMES
-from components.data.formats.pose_files import read_annotations
 from components.data.media.frame_iterators import iter_images, iter_video_frames
 from components.data.store.reader import FrameStore
 from components.data.store.writer import prepare

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from zoo._compat import tables
-from zoo._compat.checkpoints import as_run
+from zoo._compat.checkpoint_flag import as_run
 
 
 def translate_words(words: Sequence[str]) -> list[str]:

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from registry.errors import ConfigError
-from zoo._compat.checkpoints import as_run
+from zoo._compat.checkpoint_flag import as_run
 from zoo.catalog import index
 from zoo.catalog.entry import Entry
 from zoo.errors import UnknownEntryError

@@ -6,7 +6,7 @@ import argparse
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from zoo.catalog.advice import convert_command
+from zoo.catalog.missing_weights import convert_command
 from zoo.cli.output import (
     NAMESPACE_OPTION,
     REF_HELP,

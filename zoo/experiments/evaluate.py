@@ -15,7 +15,7 @@ from registry.errors import ConfigError, did_you_mean
 from registry.evaluation.evaluator import evaluate
 from registry.runtime.work_sharing import init_work_sharing
 from zoo.catalog import index
-from zoo.catalog.references import parse_reference
+from zoo.catalog.model_refs import parse_reference
 from zoo.experiments.label_free_scores import score_without_labels
 from zoo.models.architecture import get_architecture
 from zoo.models.load import best_device, load

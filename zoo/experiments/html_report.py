@@ -13,7 +13,7 @@ from registry.data.loader import LazyDatasets
 from registry.data.out_of_distribution import predict_command
 from registry.errors import ConfigError
 from registry.evaluation.results_table import RIDGE_KEY
-from zoo.catalog.references import parse_reference
+from zoo.catalog.model_refs import parse_reference
 from zoo.experiments.evaluate import score
 from zoo.experiments.html_pages import Table, html_image, html_page, html_table, write_text
 from zoo.formatting import format_number

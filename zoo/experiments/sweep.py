@@ -23,7 +23,7 @@ from registry.io.locks import exclusive_lock
 from registry.runtime.distributed import init_independent_ranks
 from registry.runtime.progress import write_line
 from registry.training.dry_run import dry_run
-from registry.training.resume import config_difference
+from registry.training.resume_checks import config_difference
 from registry.training.runner import train, train_and_evaluate
 from zoo.experiments.label_free_scores import score_without_labels
 from zoo.experiments.process_pool import run_in_processes

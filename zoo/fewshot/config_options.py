@@ -8,12 +8,12 @@ from typing import Any
 
 import numpy as np
 
-from components.data.formats.flip_pairs import infer_flip_pairs
+from components.data.formats.mirror_symmetry import infer_flip_pairs
 from components.data.store.reader import FrameStore
 from registry.config.options import parse_options
 from registry.runtime.progress import write_line
 from zoo.fewshot.labels import Array, labelled_points
-from zoo.relocation import SPLITS
+from zoo.moved_projects import SPLITS
 
 BASE_CONFIG = "named_frames"
 MAX_UPRIGHT_SPREAD_DEG = 25  # poses that differ less in direction count as upright

@@ -32,7 +32,7 @@ from zoo.fewshot.labels import (
     write_label_table,
 )
 from zoo.models.load import load
-from zoo.relocation import PATH_KEYS, SPLITS
+from zoo.moved_projects import PATH_KEYS, SPLITS
 
 TRIALS_DIR = "trials"  # in a run's folder: every training but the final one
 FIRST_STAGE_DIR = Path(TRIALS_DIR, "first_all")

@@ -15,9 +15,9 @@ from pathlib import Path
 import huggingface_hub as hf
 from huggingface_hub import constants
 
-from zoo.catalog.references import Access
+from zoo.catalog.model_refs import Access
 from zoo.errors import HubUnreachableError, IntegrityError, ZooError
-from zoo.hub import cache, repository
+from zoo.hub import cache, lookup
 from zoo.hub.client import (
     MAX_RESPONSE_BYTES,
     http_status,
@@ -25,7 +25,7 @@ from zoo.hub.client import (
     translate_hub_errors,
     with_retries,
 )
-from zoo.hub.repository import check_commit
+from zoo.hub.lookup import check_commit
 from zoo.package.reader import FILE_PATTERNS, Package, open_package
 
 log = logging.getLogger("keypoint_zoo")
@@ -50,7 +50,7 @@ def download_snapshot(repo_id: str, access: Access, *, weights: bool = True) -> 
     cache.check_names(repo_id, access.revision)
     if is_offline(access.offline):
         return cache.from_cache(repo_id, access.revision, access.cache_dir, weights)
-    commit = repository.resolve_commit(repo_id, access)
+    commit = lookup.resolve_commit(repo_id, access)
     snapshot = _download_commit(repo_id, commit, access, weights)
     if commit != access.revision:
         _record_revision(repo_id, commit, access, weights)
@@ -63,7 +63,7 @@ def _download_commit(repo_id: str, commit: str, access: Access, weights: bool) -
     if snapshot and not access.force and not cache.missing_files(snapshot, weights)[0]:
         return snapshot
     # raises if the repository lists files that must not be written
-    sizes = repository.remote_files(repo_id, commit, access.token)
+    sizes = lookup.remote_files(repo_id, commit, access.token)
     max_bytes = max(2 * MAX_RESPONSE_BYTES, *sizes.values())
     download = partial(
         hf.snapshot_download,

@@ -27,7 +27,7 @@ from zoo.hub.client import (
     translate_hub_errors,
     with_retries,
 )
-from zoo.hub.repository import check_commit, get_repo_info
+from zoo.hub.lookup import check_commit, get_repo_info
 from zoo.package.reader import Package, check_publishable, open_package
 from zoo.package.strict_json import canonical_json
 

@@ -20,7 +20,7 @@ from components.data.media.video_writer import write_gif, write_video
 from components.steps.relative_motion import pose_distance
 from registry.errors import ConfigError
 from registry.runtime.progress import track_progress
-from zoo.inference.aspect_ratio import display_size, resize, scale_to_height
+from zoo.inference.display_aspect import display_size, resize, scale_to_height
 from zoo.inference.frame_sources import is_single_image
 from zoo.models.load import best_device, load
 

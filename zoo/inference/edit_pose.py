@@ -21,7 +21,7 @@ from components.visualization.images import to_uint8, write_png
 from registry._compat.signatures import accepts_old_names
 from registry.contract import Landmarks
 from registry.errors import ConfigError
-from zoo.inference.aspect_ratio import display_size, resize
+from zoo.inference.display_aspect import display_size, resize
 from zoo.models.load import best_device, load
 
 PAGE = Path(__file__).with_name("edit_pose.html")

@@ -14,7 +14,7 @@ from components.data.media.video_writer import write_gif, write_video
 from components.visualization.images import add_border
 from registry.errors import ConfigError
 from zoo.inference.animate import PLAYBACK_FPS, Frame, check_paths, iter_batches
-from zoo.inference.aspect_ratio import display_size
+from zoo.inference.display_aspect import display_size
 from zoo.inference.frame_sources import is_single_image
 from zoo.models.load import best_device, load
 

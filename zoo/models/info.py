@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from zoo.catalog.entry import Entry
-from zoo.catalog.references import Access
+from zoo.catalog.model_refs import Access
 from zoo.errors import HubUnreachableError, NotCachedError, NoWeightsError
 from zoo.models.locate import file_sizes, locate, resolve_weights
 

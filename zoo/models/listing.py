@@ -59,7 +59,7 @@ def list_entries(
         ['fomm-vox', 'fomm-vox-adv']
     """
     if source == "hub":
-        from zoo.hub.repository import list_hub
+        from zoo.hub.lookup import list_hub
 
         entries = list_hub()
     elif source == "index":

@@ -16,7 +16,7 @@ from registry.data.out_of_distribution import load_ood_detector
 from registry.io import checkpoint
 from registry.runtime.device import select_device
 from zoo.catalog.entry import Entry
-from zoo.catalog.references import Access, parse_reference
+from zoo.catalog.model_refs import Access, parse_reference
 from zoo.errors import IntegrityError, UnknownEntryError
 from zoo.models.architecture import apply_overrides, build_architecture, get_architecture
 from zoo.models.locate import entry_from_package, locate, resolve_reference
@@ -90,7 +90,7 @@ def load(
         **access: ``revision`` (branch, tag or commit, if not in ``ref``), ``namespace`` (the Hub
             user or organisation that is searched for entries without weights; default:
             ``KEYPOINT_ZOO_NAMESPACE``), ``offline``, ``cache_dir``, ``token``, ``progress`` and
-            ``force``: see :class:`zoo.catalog.references.Access`.
+            ``force``: see :class:`zoo.catalog.model_refs.Access`.
 
     Returns:
         A :class:`zoo.Model`, only if every check passes. Its ``predict`` takes images of any size.

@@ -8,9 +8,9 @@ from pathlib import Path
 from typing import Literal
 
 from zoo.catalog import index
-from zoo.catalog.advice import no_weights_message
 from zoo.catalog.entry import Entry
-from zoo.catalog.references import Access, Reference, parse_reference
+from zoo.catalog.missing_weights import no_weights_message
+from zoo.catalog.model_refs import Access, Reference, parse_reference
 from zoo.errors import IntegrityError, NotAPackageError, NoWeightsError, UnknownEntryError, ZooError
 from zoo.models.installed import matching, store
 from zoo.package import reader as package_reader

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from zoo.catalog import index
-from zoo.catalog.references import Access
+from zoo.catalog.model_refs import Access
 from zoo.errors import InstallRefusedError
 from zoo.models.installed import installer
 from zoo.models.locate import (
@@ -58,13 +58,11 @@ def pull(
         installer.find_installable_entry(install)  # before any download
     reference, entry = resolve_weights(ref, options) if dry_run else (None, None)
     if reference and (reference.kind == "hub" or (entry is not None and entry.repo_id)):
-        from zoo.hub import repository
+        from zoo.hub import lookup
 
         repo_id, options = resolve_hub_source(reference, entry, options)
-        commit = repository.resolve_commit(repo_id, options)
-        return PullResult(
-            None, commit, None, repository.remote_files(repo_id, commit, options.token)
-        )
+        commit = lookup.resolve_commit(repo_id, options)
+        return PullResult(None, commit, None, lookup.remote_files(repo_id, commit, options.token))
     located = locate(ref, options)
     if dry_run:
         return PullResult(None, located.commit, None, file_sizes(located.package))

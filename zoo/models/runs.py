@@ -12,8 +12,8 @@ from registry.config.loader import load_config
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from zoo.catalog.entry import Entry
-from zoo.catalog.references import CHECKPOINTS
-from zoo.relocation import relocated_paths
+from zoo.catalog.model_refs import CHECKPOINTS
+from zoo.moved_projects import relocated_paths
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from zoo.catalog.references import Access
+from zoo.catalog.model_refs import Access
 from zoo.errors import IntegrityError, ZooError
 from zoo.models.load import load_package
 from zoo.models.locate import locate

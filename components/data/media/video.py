@@ -14,7 +14,12 @@ import cv2
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.media.captures import DEFAULT_GIF_FPS, GifCapture, TiffCapture, open_capture
+from components.data.media.fallback_decoders import (
+    DEFAULT_GIF_FPS,
+    GifCapture,
+    TiffCapture,
+    open_capture,
+)
 from components.data.media.files import (
     RECOPY_HINT,
     check_readable,

@@ -97,6 +97,8 @@ def estimate_clip_background(read: Callable[[int], Array], windows: Array) -> Ba
 def inpaint_foreground(image: Array, frames: Array, observed: Array | None = None) -> Array:
     """Inpaint pixels that vary, and small static regions among them, such as a resting body.
 
+    The median alone is not enough: a subject that sways on the spot is part of it.
+
     Args:
         image: median of the frames.
         frames: UNOBSERVED where a frame does not cover a pixel.

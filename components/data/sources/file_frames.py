@@ -15,13 +15,13 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.formats.annotations import MISSING, Annotations, keypoint_indices
+from components.data.formats.detect_format import read_annotations
 from components.data.formats.instances import (
     InstanceAnnotations,
     concatenate_individuals,
     match_paths,
     path_parts,
 )
-from components.data.formats.pose_files import read_annotations
 from components.data.media.files import IMAGE_SUFFIXES, VIDEO_SUFFIXES
 from components.data.media.resize import (
     Crop,

@@ -33,8 +33,8 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.formats.annotations import MISSING, Annotations, make_annotations
+from components.data.formats.detect_format import read_annotations
 from components.data.formats.penn_300w import flip_pairs_from_names
-from components.data.formats.pose_files import read_annotations
 from components.data.media.images import read_frame
 from components.data.media.resize import (
     DEFAULT_CROP_SCALE,

@@ -6,7 +6,7 @@ import cv2
 import numpy as np
 import pytest
 
-from components.data.formats.pose_files import read_annotations
+from components.data.formats.detect_format import read_annotations
 from components.data.store.reader import FrameStore
 from components.data.store.writer import prepare
 from components.readers.bair import BAIR

@@ -8,7 +8,7 @@ import pytest
 import torch
 
 from components.layers.image_pool import ImagePool
-from components.steps.adversarial import critic_scores, frozen_call
+from components.steps.gan_single_backward import critic_scores, frozen_call
 from registry import ConfigError, build
 from registry.contract import Judgement
 

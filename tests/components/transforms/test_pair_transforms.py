@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 import torch
 
-from components.data.formats.flip_pairs import infer_flip_pairs
+from components.data.formats.mirror_symmetry import infer_flip_pairs
 from components.data.formats.penn_300w import flip_pairs_from_names
 from components.transforms.color_jitter import ColorJitter
 from components.transforms.flip_pair import FlipPair

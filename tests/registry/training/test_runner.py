@@ -24,7 +24,7 @@ from registry import ConfigError, load_config
 from registry.contract import Outputs
 from registry.io import checkpoint
 from registry.training.loop import TrainLoop
-from registry.training.resume import config_difference
+from registry.training.resume_checks import config_difference
 from registry.training.runner import Interrupted, resume_command, train, train_and_evaluate
 from registry.training.step import TrainModule
 from tests.support.platforms import posix_only

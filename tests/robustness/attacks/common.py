@@ -366,7 +366,7 @@ def warm(*modules: str) -> None:
     usual = (
         "zoo.cli.app",
         "zoo.models.load",
-        "zoo.hub.repository",
+        "zoo.hub.lookup",
         "zoo.inference.predict",
         "zoo.inference.animate",
         "zoo.models.verify",

@@ -22,13 +22,13 @@ from tests.support.platforms import posix_only
 from tests.support.tiny.bundled_scores import EXPECTED
 from zoo.catalog import index
 from zoo.catalog import index_file as index_file_module
-from zoo.catalog.advice import no_weights_message
 from zoo.catalog.entry import Entry
 from zoo.catalog.index import find_entry, register_index
-from zoo.catalog.references import Reference, parse_reference
+from zoo.catalog.missing_weights import no_weights_message
+from zoo.catalog.model_refs import Reference, parse_reference
 from zoo.cli import app as app_module
 from zoo.errors import AmbiguousReferenceError, NoWeightsError, PluginError, UnknownEntryError
-from zoo.hub import repository
+from zoo.hub import lookup
 from zoo.models.listing import names
 from zoo.package.schema import get_license, is_repo_id
 
@@ -482,7 +482,7 @@ def test_a_filter_that_is_none_is_named(metric):
 def test_what_needs_no_network_can_be_listed(measured, monkeypatch):
     requested = []
     monkeypatch.setattr(
-        repository, "is_cached", lambda *pin: bool(requested.append(pin)) or len(requested) > 1
+        lookup, "is_cached", lambda *pin: bool(requested.append(pin)) or len(requested) > 1
     )
     assert names("test-*", cached=True) == ["test-a", "test-b", "test-c"]
     assert names("test-*", cached=True) == ["test-a", "test-b", "test-c", "test-hub"]
@@ -496,7 +496,7 @@ def test_the_hub_is_listed_by_the_same_filters(monkeypatch):
         return Entry(name=f"hf:{name}", repo_id=name, commit=COMMIT, **attributes)
 
     there = [entry("lab/net-10", "mit"), entry("lab/net-9", "mit"), entry("b/other", None)]
-    monkeypatch.setattr(repository, "list_hub", lambda: there)
+    monkeypatch.setattr(lookup, "list_hub", lambda: there)
     assert names(source="hub") == ["hf:b/other", "hf:lab/net-9", "hf:lab/net-10"]
     assert names(["net-*", "b/*"], source="hub", license="MIT") == ["hf:lab/net-9", "hf:lab/net-10"]
     assert names("LAB/*", exclude="hf:*-9", source="hub") == ["hf:lab/net-10"]
@@ -817,7 +817,7 @@ def test_listing_imports_nothing_heavy_and_asks_for_plugins_only_if_there_are_an
             "components",
             "difflib",
             "zoo.package.reader",
-            "zoo.hub.repository",
+            "zoo.hub.lookup",
         } & set(modules)
         assert ("importlib.metadata" in modules) == bool(plugins)
 

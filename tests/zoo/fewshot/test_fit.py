@@ -14,7 +14,7 @@ import torch
 from imageio_ffmpeg import get_ffmpeg_exe
 
 import zoo
-from components.data.formats.pose_files import read_annotations
+from components.data.formats.detect_format import read_annotations
 from components.data.media.resize import fit_image
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video

@@ -113,12 +113,12 @@ def test_round_trip(hub, client, transfer, tmp_path):
 
     dry = client(PULL, "hf:alice/trip@v1", token=ALICE, dry_run=True)
     assert (dry["files"], dry["commit"], dry["path"]) == (sizes, first["commit"], None)
-    (entry,) = client("zoo.hub.repository.list_hub", token=ALICE)
+    (entry,) = client("zoo.hub.lookup.list_hub", token=ALICE)
     assert (entry["name"], entry["license"], entry["dataset"], entry["task"], entry["commit"]) == (
         *("hf:alice/trip", "apache-2.0", "puppets", "keypoint-detection"),
         first["commit"],
     )
-    assert client("zoo.hub.repository.list_hub") == []
+    assert client("zoo.hub.lookup.list_hub") == []
     assert client("verify_remote", "alice/trip", first["commit"], old, ALICE) == []
     differences = client("verify_remote", "alice/trip", first["commit"], new, ALICE)
     assert differences[0] == f"assets/a.png: only in alice/trip at {first['commit'][:8]}"
@@ -650,7 +650,7 @@ def test_the_lowest_client_that_is_allowed(hub, tmp_path):
         assert error.kind == "PublishConflictError"
         hub.fault("preupload", before=lambda: published(hub, "alice/low", value=7.0))
         assert client.fail(PUSH, old, "alice/low", token=ALICE).kind == "PublishConflictError"
-        listed = client("zoo.hub.repository.list_hub", token=ALICE)
+        listed = client("zoo.hub.lookup.list_hub", token=ALICE)
         assert "alice/low" in [entry["repo_id"] for entry in listed]
         hub.fault("GET", times=9, status=503)
         error = client.fail(PULL, "hf:alice/low", token=ALICE)

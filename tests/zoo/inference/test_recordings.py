@@ -157,6 +157,6 @@ def test_a_source_without_times_asks_for_fps(package, name, tmp_path, capsys):
 
 
 def test_the_released_function_writes_files(package, tmp_path):
-    released = import_module("zoo._compat.prediction").predict
+    released = import_module("zoo._compat.predict_to_files").predict
     (result,) = released(package, [encode(tmp_path / "a.mp4", 20)], tmp_path / "out", sure=0.0)
     assert (result.table.name, result.frames) == ("a_landmarks.csv", NUM_FRAMES)

@@ -17,7 +17,7 @@ from registry.config.loader import load_config
 from registry.data.out_of_distribution import OodDetector
 from registry.roles import PIPELINES
 from tests.support.zoo_packages import loadable_package
-from zoo._compat.predict import Predict
+from zoo._compat.predict_class import Predict
 from zoo.errors import UnknownEntryError
 from zoo.models.architecture import build_architecture, get_architecture
 from zoo.models.publishing.metadata import nested_backbones

@@ -10,7 +10,7 @@ import pandas as pd
 import pytest
 import yaml
 
-from components.data.formats.pose_files import read_annotations
+from components.data.formats.detect_format import read_annotations
 from components.data.media.video_writer import write_video
 from components.datasets.frames import Frames
 from components.readers.deeplabcut import DeepLabCut

@@ -11,8 +11,8 @@ import pytest
 import sleap_io as sio
 import tifffile
 
+from components.data.formats.detect_format import read_annotations
 from components.data.formats.limits import MAX_ROWS
-from components.data.formats.pose_files import read_annotations
 from components.data.media.video_writer import write_video
 from components.datasets.frames import Frames
 from components.readers.sleap import SLEAP

@@ -11,7 +11,7 @@ import tifffile
 from imageio_ffmpeg import get_ffmpeg_exe
 from PIL import Image
 
-from components.data.media import captures, downscale
+from components.data.media import downscale, fallback_decoders
 from components.data.media.files import is_image, is_video
 from components.data.media.frame_iterators import iter_images
 from components.data.media.images import image_size, read_image
@@ -192,7 +192,7 @@ def test_images_beyond_the_limit_are_refused_from_their_headers(tmp_path):
 
 @pytest.mark.parametrize("name", ["a.mp4", "a.gif"])
 def test_videos_beyond_the_limit_are_refused(tmp_path, monkeypatch, name):
-    monkeypatch.setattr(captures, "MAX_FRAME_PIXELS", 48 * 32 - 1)
+    monkeypatch.setattr(fallback_decoders, "MAX_FRAME_PIXELS", 48 * 32 - 1)
     with pytest.raises(OSError, match="48 x 32 pixels, which exceeds the limit"):
         len(VideoReader(encode(tmp_path / name, gray_frames())))
 

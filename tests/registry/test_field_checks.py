@@ -9,9 +9,9 @@ import registry
 from registry import ROLES, ConfigError, build, load_config
 from registry.build import get_slots
 from registry.contract import Outputs
+from registry.field_checks import check_losses
 from registry.protocols import get_role, role_defaults
 from registry.training.job import Job
-from registry.wiring import check_losses
 from tests.support.runs import write_config
 from tests.support.tiny.component_arguments import EXAMPLES
 

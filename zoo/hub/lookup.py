@@ -10,7 +10,7 @@ import huggingface_hub as hf
 
 from zoo import errors
 from zoo.catalog.entry import Entry
-from zoo.catalog.references import Access
+from zoo.catalog.model_refs import Access
 from zoo.errors import HubUnreachableError
 from zoo.hub import cache
 from zoo.hub.client import (

@@ -115,5 +115,3 @@ def _find_producer(owner: str, subfield: str) -> str:
         else get_producer(Outputs, owner)
     )
     return source or "another pipeline"
-
-
