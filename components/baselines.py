@@ -146,7 +146,7 @@ class _GreyFrames:
         self.names: list[str] = []
 
     def add(self, batch: Batch) -> None:
-        images: Tensor = need(batch, "driving", "the data set (data.test, data.fit)")
+        images: Tensor = need(batch, "driving", "the dataset (data.test, data.fit)")
         self.images += list(to_grayscale(images))
         start = len(self.names)
         self.names += batch.name or [str(start + i) for i in range(len(images))]
@@ -210,7 +210,7 @@ def foreground_blobs(frames: Array) -> Array | None:
     Regions smaller than a twentieth of the largest one are noise.
 
     Shapes: frames (T, H, W) uint8 -> (T, 9): centre (x, y), second moments (xx, xy, yy) and
-        extents (left, top, right, bottom) in contract coordinates; NaN where nothing moves.
+        extents (left, top, right, bottom) in normalized coordinates; NaN where nothing moves.
     """
     differences = background_difference(frames)
     if differences is None:

@@ -2,7 +2,7 @@
 
 Paper: He, Wandt and Rhodin, AutoLink: Self-supervised Learning of Human Skeletons and Object
 Outlines by Linking Keypoints, NeurIPS 2022. Its score, the share of keypoints within 6 pixels,
-needs annotations that the data set does not have, so none is computed.
+needs annotations that the dataset does not have, so none is computed.
 Data: the In-shop Clothes Retrieval Benchmark in data/deepfashion (Img/img/WOMEN/...), or the
 flattened names of pose transfer; mmlab.ie.cuhk.edu.hk/projects/DeepFashion.html. Full-body
 photographs, not mirrored.

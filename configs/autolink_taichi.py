@@ -2,7 +2,7 @@
 
 Paper: He, Wandt and Rhodin, AutoLink: Self-supervised Learning of Human Skeletons and Object
 Outlines by Linking Keypoints, NeurIPS 2022. Its score sums the errors of joints that another
-network found; the data set has none, so none is computed.
+network found; the dataset has none, so none is computed.
 Data: keypoint-zoo prepare taichi --raw FOLDER makes data/taichi from an mp4 or a folder of frames
 per chunk, called <video>#<start>#<end>.mp4.
 10 landmarks are our choice. Everything else as in autolink_celeba.py.

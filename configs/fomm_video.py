@@ -10,7 +10,7 @@ It finds ten landmarks per frame, for the clustering of behaviour: keypoint-zoo 
 as a table; model.predict(frames).landmarks.affine also describes how the part around each rotates
 and stretches. To make one animal move like another: keypoint-zoo animate.
 If left and right must not be confused, remove transforms/flip_pair.
-Images are stretched to squares; fit="pad" or "crop" in both data sets keeps proportions.
+Images are stretched to squares; fit="pad" or "crop" in both datasets keeps proportions.
 Sharper images, after a download of VGG19:
 --cfg-options losses.perceptual.weights=torchvision losses.perceptual.width=64
 Hardware: 2 CPU cores, about half an hour (1.5 seconds of one core per iteration); or a GPU.

@@ -228,7 +228,7 @@ class Batch:
     flow: Tensor | None = tensor(
         "B 2 h w",
         "displacement from each pixel of ``driving`` to the same point in ``source``, (x, y) in "
-        "contract coordinates.",
+        "normalized coordinates.",
         "datasets/flow_pairs (data.train)",
     )
     size: Tensor | None = tensor(
@@ -585,18 +585,18 @@ class Outputs:
         _check_shapes(self)
 
 
-def map_tensors(one: Any, function: Callable[[Tensor], Tensor]) -> Any:
+def map_tensors(container: Any, function: Callable[[Tensor], Tensor]) -> Any:
     """Apply a function to each tensor of a container: list, tuple, mapping or dataclass."""
-    if isinstance(one, Tensor):
-        return function(one)
-    if isinstance(one, (list, tuple)):
-        return type(one)(map_tensors(item, function) for item in one)
-    if isinstance(one, Mapping):
-        return {name: map_tensors(item, function) for name, item in one.items()}
-    if is_dataclass(one) and not isinstance(one, type):
-        values = {f.name: map_tensors(getattr(one, f.name), function) for f in fields(one)}
-        return type(one)(**values)
-    return one
+    if isinstance(container, Tensor):
+        return function(container)
+    if isinstance(container, (list, tuple)):
+        return type(container)(map_tensors(item, function) for item in container)
+    if isinstance(container, Mapping):
+        return {name: map_tensors(item, function) for name, item in container.items()}
+    if is_dataclass(container) and not isinstance(container, type):
+        values = {f.name: map_tensors(getattr(container, f.name), function) for f in fields(container)}
+        return type(container)(**values)
+    return container
 
 
 keep_old_names(__name__)

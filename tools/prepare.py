@@ -1,5 +1,5 @@
 #!/usr/bin/env python
-"""Precompute data for training: ``tools/prepare.py flow configs/fomm_vox_flow.py``.
+"""Prepare a dataset for training: ``tools/prepare.py video clip.mp4``.
 
 The same as ``keypoint-zoo prepare``.
 """

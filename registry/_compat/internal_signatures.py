@@ -111,6 +111,9 @@ PARAMETERS = {
     "zoo.sources.sizes": {"found": "package"},
     "zoo.tensors.read_tensors": {"stored": "infos"},
     "zoo.timed_steps.replies": {"steps": "server"},
+    "registry.contract.each": {"one": "container"},
+    "zoo.card.render": {"human": "notes", "pictures": "images"},
+    "zoo.publication.package_run": {"picture": "image"},
 }
 
 # class -> old attribute or method -> present one

@@ -345,7 +345,7 @@ def _score_baselines(
         if points is None and name == "predict_mean":  # it needs no images
             points, source = mean_pose(datasets)
             from_prior = source == "data.prior"
-            note = f"the mean of {source}" if source else "no data set of the config has keypoints"
+            note = f"the mean of {source}" if source else "no dataset of the config has keypoints"
         value = math.nan if points is None else metric.score(points, from_prior)
         if points is not None and math.isnan(value):
             note = "a scored keypoint is not annotated in any frame of data.fit"

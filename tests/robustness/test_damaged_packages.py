@@ -44,7 +44,7 @@ def full_package(folder: Path, name: str, landmarks: int) -> Path:
         license="other",
         license_text=f"Terms of {name}.",
         evaluation=[{**RESULT, "n": landmarks}],
-        pictures={"landmarks.png": PNG + name.encode()},
+        images={"landmarks.png": PNG + name.encode()},
         cfg=cfg,
     )
 

@@ -32,8 +32,8 @@ def run(folder: str, write: bool) -> CommandResult:
         package.evaluation,
         license=schema.get_license(old_card) or "",
         repo_id=model_card.get_repo_id(old_card),
-        human=model_card.get_user_notes(old_card),
-        pictures=sorted(file for file in package.manifest["files"] if file.startswith("assets/")),
+        notes=model_card.get_user_notes(old_card),
+        images=sorted(file for file in package.manifest["files"] if file.startswith("assets/")),
         folder=package.root,
     )
     if write:

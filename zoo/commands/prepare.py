@@ -95,7 +95,7 @@ def run(name: str | None, list: bool, paths: Sequence[str], **options: Any) -> C
     if list:
         return _list_datasets(name)
     if name is None:
-        raise UsageError("no data set is named. See `keypoint-zoo prepare --list`.")
+        raise UsageError("no dataset is named. See `keypoint-zoo prepare --list`.")
     inapplicable = DATASET_FLAGS if name == "flow" else FLOW_FLAGS
     if given := [option for option in inapplicable if options.pop(option) is not None]:
         raise UsageError(f"prepare {name} takes no --{given[0].replace('_', '-')}.")

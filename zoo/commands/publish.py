@@ -120,7 +120,7 @@ def run(
             dtype=torch.float16 if half else None,
             repo_id=repo,
             overwrite=True,
-            picture=image,
+            image=image,
             **metadata,
         )
         files = info(folder).files

@@ -51,7 +51,7 @@ def read_mat(path: str | Path) -> dict[str, Any]:
 
 
 def _read_hdf5_node(file: Any, node: Any) -> Any:
-    """Return an HDF5 data set in MATLAB's order of axes; references are followed."""
+    """Return an HDF5 dataset in MATLAB's order of axes; references are followed."""
     if not hasattr(node, "dtype"):  # a struct
         return {name: _read_hdf5_node(file, node[name]) for name in node}
     array = np.asarray(node)

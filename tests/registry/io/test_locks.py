@@ -259,13 +259,13 @@ def test_a_disk_that_fills_up_keeps_the_last_checkpoint(tmp_path, finished):
 def test_mmengine_writes_nothing_in_the_run(tmp_path, monkeypatch):
     observed = []
 
-    class Watched(runner._QuietRunnerRunner):
+    class Watched(runner._QuietRunner):
         def __init__(self, **kwargs):
             super().__init__(**kwargs)
             observed.extend(path.name for path in (tmp_path / "work").rglob("*"))
             assert Path(self.work_dir).is_dir()
 
-    monkeypatch.setattr(runner, "_QuietRunnerRunner", Watched)
+    monkeypatch.setattr(runner, "_QuietRunner", Watched)
     train(tiny(tmp_path), tmp_path / "work")
     assert observed == [".claim"]
 

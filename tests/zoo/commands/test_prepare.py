@@ -104,7 +104,7 @@ def test_a_config_without_its_data_names_the_command(config, name, tmp_path, mon
 @pytest.mark.parametrize(
     ("args", "message"),
     [
-        (("prepare",), "no data set is named"),
+        (("prepare",), "no dataset is named"),
         (("prepare", "kht"), "there is no name 'kht'. Did you mean 'kth'?"),
         (("prepare", "kth"), "prepare kth needs --raw"),
         (("prepare", "kth", "--raw", "nowhere"), "there is no person*_uncomp.avi in 'nowhere'"),

@@ -226,9 +226,9 @@ def test_without_results_the_card_says_so():
 
 def test_notes_survive():
     notes = "Kept.\n\n## Mine\n\n---\n\nlicense: mit\n\n```python\nx\n```\n\n<!-- note -->"
-    text = render(human=notes)
+    text = render(notes=notes)
     assert model_card.get_user_notes(text) == notes
-    again = render(table=evaluation({"value": 1.5}), human=model_card.get_user_notes(text))
+    again = render(table=evaluation({"value": 1.5}), notes=model_card.get_user_notes(text))
     assert model_card.get_user_notes(again) == notes
     assert ModelCard(again).data.license == "apache-2.0"
     assert model_card.get_user_notes(text.replace("\n", "\r\n")) == notes
@@ -252,7 +252,7 @@ def test_notes_are_never_lost_to_a_broken_marker(text):
 
 def test_notes_cannot_hold_a_marker():
     with pytest.raises(PublishRefusedError, match="Remove these lines"):
-        render(human="a\n<!-- /notes -->\nb")
+        render(notes="a\n<!-- /notes -->\nb")
 
 
 @pytest.mark.parametrize(
@@ -327,7 +327,7 @@ def test_the_code_on_the_card_runs(name, task, monkeypatch):
 
 
 def test_what_the_card_tells():
-    text = render(pictures=["assets/landmarks.png"])
+    text = render(images=["assets/landmarks.png"])
     assert "![landmarks](assets/landmarks.png)" in text
     assert "with 3 landmarks (discovered)" in text
     assert "Discovered landmarks have no anatomical meaning" in text
@@ -358,7 +358,7 @@ def test_what_the_card_tells():
 )
 def test_only_images_of_the_package_are_shown(file):
     with pytest.raises(PublishRefusedError, match="cannot be an image of a package"):
-        render(pictures=[file])
+        render(images=[file])
 
 
 def test_an_entry_is_named_in_its_own_folder_only(tmp_path):

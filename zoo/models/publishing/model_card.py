@@ -77,8 +77,8 @@ def render_card(
     *,
     license: str,
     repo_id: str | None = None,
-    human: str = "",
-    pictures: Sequence[str] = (),
+    notes: str = "",
+    images: Sequence[str] = (),
     summary: str = "",
     folder: Path | None = None,
 ) -> str:
@@ -91,13 +91,13 @@ def render_card(
             text is the package's LICENSE.
         repo_id: where the package will be published: the card then loads it from there, otherwise
             from its folder.
-        human: the text between the markers; see :func:`get_user_notes`.
-        pictures: files below ``assets/``.
+        notes: the text between the markers; see :func:`get_user_notes`.
+        images: files below ``assets/``.
         summary: one sentence; default: that of the zoo entry of this name.
         folder: the package's folder; if it is the zoo entry's, the card loads it by name.
 
     Raises:
-        PublishRefusedError: there is no licence, or ``human`` contains a marker.
+        PublishRefusedError: there is no licence, or ``notes`` contains a marker.
         IntegrityError: the results are not valid.
     """
     name = str(config["name"])
@@ -107,7 +107,7 @@ def render_card(
         license_fields |= {"license_name": f"{name} licence", "license_link": "LICENSE"}
     check_evaluation(evaluation, f"'{name}'")
     results = evaluation["results"]
-    if NOTES_BEGIN in human or NOTES_END in human:
+    if NOTES_BEGIN in notes or NOTES_END in notes:
         raise PublishRefusedError(
             f"the notes contain {NOTES_BEGIN} or {NOTES_END}. Remove these lines."
         )
@@ -135,12 +135,12 @@ def render_card(
     backbone_terms = _render_backbone_licences(config)
     sections = [
         f"# {_escape(name)}",
-        *(_render_image(file) for file in pictures),
+        *(_render_image(file) for file in images),
         _escape(summary or about["summary"]),
         _render_description(config),
         "## Use\n\n" + _render_usage(config, reference),
         "<!-- The text between the next two lines is kept when this card is generated again. -->",
-        f"{NOTES_BEGIN}\n{human.strip()}\n{NOTES_END}",
+        f"{NOTES_BEGIN}\n{notes.strip()}\n{NOTES_END}",
         "## Results\n\n" + _render_results(results),
         "## Training\n\n" + _render_training(config),
         "## Landmarks\n\n" + _render_landmarks(config["keypoints"]),

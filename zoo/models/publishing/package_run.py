@@ -47,7 +47,7 @@ def package_run(
     checkpoint_name: str = "last.pth",
     dtype: torch.dtype | None = None,
     metrics: str | Path | None = None,
-    picture: str | Path | None = None,
+    image: str | Path | None = None,
     hardware: str | None = None,
     commit: str | None = None,
     repo_id: str | None = None,
@@ -66,7 +66,7 @@ def package_run(
         dtype: the weights are rounded to it. The rounded model is evaluated again, which needs the
             config's data, unless ``metrics`` has its scores.
         metrics: scores of these weights, as written by keypoint-zoo evaluate --json.
-        picture: PNG for the card; default: an image from the run if its test data are generated,
+        image: PNG for the card; default: an image from the run if its test data are generated,
             since photographs may not be free to publish.
         hardware, commit: what it was trained on, and the library's commit; default: the current
             ones.
@@ -155,7 +155,7 @@ def package_run(
         training={key: value for key, value in training.items() if value not in (None, {})},
         ood_detector=out_of_distribution.load_ood_detector(work_dir / "usual.json"),
         dtype=dtype,
-        images=_make_preview(work_dir, picture, cfg),
+        images=_make_preview(work_dir, image, cfg),
         repo_id=repo_id,
         overwrite=overwrite,
         **save_options,
@@ -348,12 +348,12 @@ def _library_commit() -> str | None:
 
 
 def _make_preview(
-    work_dir: Path, picture: str | Path | None, cfg: Mapping[str, Any]
+    work_dir: Path, preview: str | Path | None, cfg: Mapping[str, Any]
 ) -> dict[str, bytes]:
     """Return the card's preview image, file name -> PNG."""
     test = cfg["data"].get("test") or cfg["data"].get("train") or {}
-    candidates: list[str | Path] = [picture] if picture is not None else []
-    if picture is None and test.get("frame_dataset", test).get("type") in SYNTHETIC_DATASETS:
+    candidates: list[str | Path] = [preview] if preview is not None else []
+    if preview is None and test.get("frame_dataset", test).get("type") in SYNTHETIC_DATASETS:
         if (work_dir / "held_out.gif").is_file():
             return {"preview.png": _encode_png(_stack_frames(work_dir / "held_out.gif"))}
         candidates += sorted((work_dir / "panels").glob("*.png"))[-1:]

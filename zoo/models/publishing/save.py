@@ -150,8 +150,8 @@ def save(
         evaluation_json,
         license=license,
         repo_id=repo_id,
-        human=notes,
-        pictures=sorted(assets),
+        notes=notes,
+        images=sorted(assets),
         folder=dest,
     )
     metadata = {"config_sha256": hashlib.sha256(config_json).hexdigest()}
