@@ -594,7 +594,9 @@ def map_tensors(container: Any, function: Callable[[Tensor], Tensor]) -> Any:
     if isinstance(container, Mapping):
         return {name: map_tensors(item, function) for name, item in container.items()}
     if is_dataclass(container) and not isinstance(container, type):
-        values = {f.name: map_tensors(getattr(container, f.name), function) for f in fields(container)}
+        values = {
+            f.name: map_tensors(getattr(container, f.name), function) for f in fields(container)
+        }
         return type(container)(**values)
     return container
 

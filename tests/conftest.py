@@ -1,6 +1,6 @@
 """One thread: the tests are many and small, and must not depend on the number of cores.
 
-Data sets in their official layout, and prepared from it, are made once for all tests.
+Datasets in their official layout, and prepared from it, are made once for all tests.
 """
 
 import os
@@ -47,7 +47,7 @@ def release(tmp_path_factory):
 
 @pytest.fixture(scope="session")
 def prepared(release, tmp_path_factory):
-    """Prepare a data set of tests/support/readers by name; return the set's folder."""
+    """Prepare a dataset of tests/support/readers by name; return the set's folder."""
     from components.data.store.writer import prepare
     from registry.build import build
 

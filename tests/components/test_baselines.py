@@ -26,7 +26,7 @@ def textured(seed: int, height: int = 64, width: int = 64) -> np.ndarray:
 
 
 def batch(grey, names, points=None) -> Batch:
-    """Grey images (B, H, W) in [0, 255], as the data sets give them."""
+    """Grey images (B, H, W) in [0, 255], as the datasets give them."""
     image = torch.from_numpy(np.stack(grey)).float()[:, None].expand(-1, 3, -1, -1) / 255
     keypoints = None if points is None else torch.tensor(np.asarray(points), dtype=torch.float32)
     return Batch(driving=image, keypoints=keypoints, name=tuple(names))
@@ -300,7 +300,7 @@ def test_tracking_needs_annotation_in_the_same_clip():
     )
 
 
-def test_without_annotation_there_are_no_competitors():
+def test_without_annotation_there_are_no_baselines():
     frames, _ = sliding(2)
     nothing = dict.fromkeys(NAMES, (None, "no annotated frames to learn from (data.fit)"))
     test = frames, ["a/0", "a/1"]

@@ -32,7 +32,7 @@ NAMES = sorted(
 
 @pytest.fixture
 def files(tmp_path, monkeypatch):
-    """What the examples of data sets read, in the current folder."""
+    """What the examples of datasets read, in the current folder."""
     monkeypatch.chdir(tmp_path)
     Path("frames/walk").mkdir(parents=True)
     for n in range(3):
@@ -211,7 +211,7 @@ FAULTS = {
 
 
 class Frame:
-    """A sound data set of one frame."""
+    """A sound dataset of one frame."""
 
     keypoint_names, edges, flip_pairs = ("a", "b"), ((0, 1),), ((0, 1),)
 
@@ -365,7 +365,7 @@ def test_a_decoder_of_motion_must_have_its_three_steps(registered):
     )
 
 
-def test_a_sound_data_set_passes(registered):
+def test_a_sound_dataset_passes(registered):
     registry.check(registered(Frame, role="datasets"))
 
 

@@ -202,7 +202,7 @@ def test_one_file_knows_the_runner_of_mmengine():
     assert files_that(knows, FILES) == {"registry/training/runner.py", "registry/training/loop.py"}
 
 
-def test_data_sets_do_not_import_torch():
+def test_datasets_do_not_import_torch():
     for file, tree in FILES.items():
         if file.startswith("components/datasets/"):
             tops = {module.split(".")[0] for module in imports(tree)}

@@ -153,7 +153,7 @@ def test_train_writes_its_folder(run):
     with Image.open(work / "curve.png") as picture:
         assert picture.size == (960, 520)
     with Image.open(work / "held_out.gif") as animation:
-        assert animation.size == (3 * 256, 256)  # the last picture, landmarks, it in their pose
+        assert animation.size == (3 * 256, 256)  # the last image, landmarks, it in their pose
         assert animation.n_frames > 1
 
     state = checkpoint.load(work / "last.pth")
@@ -430,7 +430,7 @@ def test_predict_on_an_image_a_folder_and_a_video(run, tmp_path):
         ("nothing", "the folder '{}' has no images. Give images or a video."),
     ],
 )
-def test_predict_on_what_is_no_picture(run, tmp_path, name, text, monkeypatch, capsys):
+def test_predict_on_what_is_no_image(run, tmp_path, name, text, monkeypatch, capsys):
     _, work, _ = run
     (tmp_path / "empty.mp4").touch()
     (tmp_path / "bad.png").write_bytes(b"no image")

@@ -133,7 +133,7 @@ def test_nothing_to_train_on():
     )
 
 
-def test_a_prior_larger_than_its_data_set():
+def test_a_prior_larger_than_its_dataset():
     assert error_of(ConfigError, SeededDataset, None, build(PRIOR), 4, 0) == (
         "data.prior_size is 4, but there are 3 poses."
     )

@@ -98,7 +98,7 @@ def test_a_decoder_of_drawn_poses_is_refused_in_motion_transfer():
     )
 
 
-def test_a_pose_prior_without_images_is_no_data_set_of_clips():
+def test_a_pose_prior_without_images_is_no_dataset_of_clips():
     text = error_of(
         node_of("datasets/clips", frame_dataset=node_of("datasets/poses")), "data.train"
     )

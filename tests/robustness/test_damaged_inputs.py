@@ -1,4 +1,4 @@
-"""Damaged pictures and videos, and names that are not UTF-8: all that is there is used, the rest is
+"""Damaged images and videos, and names that are not UTF-8: all that is there is used, the rest is
 said, and what was written is whole."""
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ LENGTH, FPS = 60, 25
 
 
 def frames(count: int = LENGTH) -> list[np.ndarray]:
-    """A picture that moves to the right, (48, 64, 3)."""
+    """An image that moves to the right, (48, 64, 3)."""
     small = np.random.default_rng(0).integers(0, 256, (5, 7, 3), np.uint8)
     picture = cv2.resize(small, (64, 48))
     return [np.ascontiguousarray(np.roll(picture, 2 * i, axis=1)) for i in range(count)]
@@ -222,7 +222,7 @@ def test_a_gif_shows_white_where_it_is_transparent(tmp_path):
         assert (found[layer[..., 3] == 0] == 255).all()
 
 
-# pictures
+# images
 
 
 def png(width: int, height: int) -> bytes:
@@ -266,9 +266,9 @@ def half_grey(data, flags):
     ("name", "options"),
     [("a.jpg", {}), ("a.jpg", {"progressive": True}), ("a.jpg", {"thumb": True}), ("a.png", {})],
 )
-def test_a_picture_that_is_cut_short_is_an_error(tmp_path, monkeypatch, name, options):
+def test_an_image_that_is_cut_short_is_an_error(tmp_path, monkeypatch, name, options):
     picture = Image.fromarray(frames(1)[0])
-    if options.pop("thumb", False):  # ends as a picture does, in its header
+    if options.pop("thumb", False):  # ends as an image does, in its header
         picture.thumbnail((16, 16))
         picture.save(out := io.BytesIO(), "JPEG")
         picture = Image.fromarray(frames(1)[0])
@@ -366,7 +366,7 @@ def test_a_video_that_cannot_be_written_is_not_begun(tmp_path, monkeypatch, body
 
 @pytest.fixture
 def run(tmp_path, monkeypatch):
-    """A folder with a run and a picture."""
+    """A folder with a run and an image."""
     (tmp_path / "tiny.py").write_text(CONFIG)
     cfg = load_config(tmp_path / "tiny.py")
     (tmp_path / "run").mkdir()
@@ -405,7 +405,7 @@ def test_part_of_a_video_is_used_and_said_by_a_status_of_its_own(run, clips, cap
 
 @posix_only
 @pytest.mark.parametrize("name", ["loop", "folder", "half", "pipe"])
-def test_a_folder_with_what_is_not_a_picture_is_one_line(run, capsys, name):
+def test_a_folder_with_what_is_not_an_image_is_one_line(run, capsys, name):
     Path("in").mkdir()
     Path("in/1.png").write_bytes(Path("face.png").read_bytes())
     two = Path("in/2.png")
@@ -429,7 +429,7 @@ def test_a_folder_with_what_is_not_a_picture_is_one_line(run, capsys, name):
             assert "in/2.png'" in line
 
 
-def test_training_on_part_of_a_video_goes_on(tmp_path, clips):
+def test_training_on_part_of_a_video_resumes(tmp_path, clips):
     (tmp_path / "cut.webm").write_bytes(clips[".webm"][: len(clips[".webm"]) // 2])
     with pytest.warns(UserWarning, match=r"cut\.webm' is damaged or cut short: .* of 60") as said:
         dataset = Frames(root=str(tmp_path), image_size=16)
@@ -539,7 +539,7 @@ def test_coco_files_that_are_wrong_are_one_line(tmp_path, points):
     assert "\n" not in str(caught.value)
 
 
-def test_rows_of_pictures_that_are_not_there_are_said(tmp_path):
+def test_rows_of_images_that_are_not_there_are_said(tmp_path):
     for name in ("1.png", "2.png"):
         video_path = tmp_path / "in" / name
         video_path.parent.mkdir(exist_ok=True)

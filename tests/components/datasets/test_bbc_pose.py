@@ -17,7 +17,7 @@ from tests.support.readers.bbc_pose import JOINTS, bbc_pose
 def root(tmp_path_factory):
     root = tmp_path_factory.mktemp("bbc")
     folder = bbc_pose(root, range(1, 11))
-    for video in range(4, 11):  # only the first three have pictures
+    for video in range(4, 11):  # only the first three have images
         shutil.rmtree(root / str(video))
     return folder
 
@@ -158,6 +158,6 @@ def test_errors_say_what_to_get(root, tmp_path):
         BBCPose(root=root, split="val")
     with pytest.raises(ValueError, match="split='valid' must be 'train', 'val' or 'test'"):
         BBCPose(root=root, split="valid")
-    ds = BBCPose(root=root)  # pictures are not looked for
+    ds = BBCPose(root=root)  # images are not looked for
     with pytest.raises(FileNotFoundError, match=r"no file '.*4.4\.jpg'.*bbcpose_data_1\.0\.zip"):
         ds.keypoints(15)

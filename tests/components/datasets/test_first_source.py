@@ -1,4 +1,4 @@
-"""datasets/first_source: the frames of other data sets, redrawn from the first of their clip."""
+"""datasets/first_source: the frames of other datasets, redrawn from the first of their clip."""
 
 import cv2
 import numpy as np

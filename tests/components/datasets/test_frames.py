@@ -187,7 +187,7 @@ labeled-data/m1/3.png,5,6,,
 """
 
 
-def test_a_crop_beyond_the_pictures_is_refused(tmp_path):
+def test_a_crop_beyond_the_images_is_refused(tmp_path):
     for i, height in enumerate((40, 40, 30)):
         cv2.imwrite(str(tmp_path / f"{i}.png"), np.zeros((height, 60, 3), np.uint8))
     text = r"datasets/frames: crop=\(0, 0, 70, 40\) .* extends beyond an image of 60 x 40 pixels"

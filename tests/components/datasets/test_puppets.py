@@ -133,7 +133,7 @@ def test_hidden_joints_are_behind_another_limb():
         _, _, points, visible = ds.render(clip, 0)
         for j in np.flatnonzero(visible == 0):
             hidden += 1
-            # Independent of the picture: some other limb's axis passes by, nearer than the
+            # Independent of the image: some other limb's axis passes by, nearer than the
             # widest limb's radius (0.19 x 1.12 x 1.08).
             others = [edge for edge in ds.edges if j not in edge]
             a, b = points[np.array(others).T]

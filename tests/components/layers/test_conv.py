@@ -42,7 +42,7 @@ def with_gradients(function, given):
 
 @pytest.fixture
 def always(monkeypatch):
-    """Shortcuts on every processor, also for narrow layers."""
+    """Shortcuts on every CPU, also for narrow layers."""
     monkeypatch.setattr(conv, "MIN_WORK", 0)
     monkeypatch.setattr(conv, "MIN_CHANNELS", 0)
     with shortcuts(True):

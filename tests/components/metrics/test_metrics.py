@@ -709,7 +709,7 @@ def test_one_evaluation_of_every_protocol():
     }
     assert not any("baseline_notes" in rows[name] for name in ("containment", "mask", "psnr"))
     assert rows["error"]["extra"]["frames fitted on"] == 12
-    # the baselines again, from the data sets alone
+    # the baselines again, from the datasets alone
     fit, test = (build(CONFIG["data"][split], split, "datasets") for split in ("fit", "test"))
     mean = np.mean([fit.keypoints(i) for i in range(12)], axis=0)
     error = np.mean([np.linalg.norm(test.keypoints(i) - mean, axis=1).mean() for i in range(7)])

@@ -350,7 +350,7 @@ def test_evaluation_names_every_baseline(tmp_path):
 
 
 def test_torchvision_s_detector_as_a_judge(tmp_path):
-    """Weights from a file of its format; points of the first person in contract coordinates."""
+    """Weights from a file of its format; points of the first person in normalized coordinates."""
     torch.manual_seed(0)
     there = build({"type": "bottlenecks/keypoint_rcnn", "weights": "random", "input_size": 32})
     torch.save(there.detector.state_dict(), tmp_path / "coco.pth")

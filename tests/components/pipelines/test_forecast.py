@@ -190,7 +190,7 @@ def test_lstm_learns_a_circular_motion_that_constant_velocity_leaves():
     assert errors[0] < errors[1] / 4
 
 
-# data sets of clips
+# datasets of clips
 
 
 def test_clips_are_consecutive_frames_of_one_clip(tmp_path):
@@ -356,7 +356,7 @@ def test_baselines_by_hand(tmp_path):
 
 
 class Counting:
-    """A data set of clips that counts the frames it shows."""
+    """A dataset of clips that counts the frames it shows."""
 
     def __init__(self, clips):
         self.clips, self.length, self.shown = clips.clips, clips.length, 0

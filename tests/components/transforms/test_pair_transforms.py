@@ -250,7 +250,7 @@ def test_hue_alone_keeps_value_and_saturation():
     ],
     ids=lambda transform: type(transform).__name__,
 )
-def test_a_picture_that_is_its_own_pair_is_changed_once(transform):
+def test_an_image_that_is_its_own_pair_is_changed_once(transform):
     """As :func:`to_batch` gives it: the result is that of two copies."""
     pixels = torch.randint(256, (8, 6, 6, 3), generator=torch.Generator().manual_seed(0))
     arrays = {"source": pixels, "target": pixels.clone(), "seed": torch.arange(8)}

@@ -176,7 +176,7 @@ def test_the_folder_of_the_recordings_is_that_of_the_origin_too(key):
     assert origin["data"]["test"]["root"] == cfg["data"]["test"]["frame_dataset"]["root"]
 
 
-def test_an_option_of_the_data_set_inside_another():
+def test_an_option_of_the_dataset_inside_another():
     cfg = load_config("fomm_video", {"data.test.root": "x", "data.test.fit": "pad"})
     assert (
         cfg["data"]["test"]["frame_dataset"] | {"root": "x", "fit": "pad"}

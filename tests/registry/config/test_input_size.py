@@ -1,4 +1,4 @@
-"""One image size: that of data sets and of what draws; two that differ are refused."""
+"""One image size: that of datasets and of what draws; two that differ are refused."""
 
 import pytest
 
@@ -14,7 +14,7 @@ CONFIGS = ROOT / "configs"
 
 
 def config(**places):
-    """As a resolved config is: a rasterizer and two data sets, of 64 unless said otherwise."""
+    """As a resolved config is: a rasterizer and two datasets, of 64 unless said otherwise."""
     size = {"drawn": 64, "train": 64, "test": 64, **places}
     return {
         "image_size": 64,  # decides nothing any more

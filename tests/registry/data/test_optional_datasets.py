@@ -1,4 +1,4 @@
-"""Data sets that not everybody has: what is left out is said, what was asked for is required."""
+"""Datasets that not everybody has: what is left out is said, what was asked for is required."""
 
 from __future__ import annotations
 
@@ -119,7 +119,7 @@ def test_what_a_data_file_names_must_be_there(here):
         Job(cfg, here)
 
 
-def test_no_data_set_in_the_config(here):
+def test_no_dataset_in_the_config(here):
     run = job(here, data__test=None)
     assert run.left_out == ["no scores: the config has no data.test"]
     assert job(here, evaluate={}).left_out == []  # nothing was to be scored

@@ -194,7 +194,7 @@ def test_hostile_numbers_are_refused(usual, tmp_path):
 
 
 def natural(seed, height=96, width=128):
-    """Return a picture with the spectrum of photographs: amplitude 1 / frequency, colours alike."""
+    """Return an image with the spectrum of photographs: amplitude 1 / frequency, colours alike."""
     random = np.random.default_rng(seed)
     y, x = np.fft.fftfreq(height)[:, None], np.fft.fftfreq(width)
     falling = 1 / np.maximum(np.hypot(x, y), 1 / width)

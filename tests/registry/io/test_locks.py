@@ -137,7 +137,7 @@ def test_a_killed_holder_lets_go_although_its_loader_processes_live(tmp_path):
     assert not file.exists()
 
 
-def test_without_locks_it_is_said_once_and_work_goes_on(tmp_path, monkeypatch, capsys):
+def test_without_locks_it_is_said_once_and_work_resumes(tmp_path, monkeypatch, capsys):
     monkeypatch.setattr(locks, "_warned", False)
     monkeypatch.setattr(locks, "lock", lambda *_, **__: None)
     for _ in range(2):
@@ -151,7 +151,7 @@ def test_without_locks_it_is_said_once_and_work_goes_on(tmp_path, monkeypatch, c
 
 
 @posix_only
-def test_of_two_trainings_started_at_once_exactly_one_goes_on(tmp_path, capfd):
+def test_of_two_trainings_started_at_once_exactly_one_resumes(tmp_path, capfd):
     cfg, work = tiny(tmp_path), tmp_path / "runs" / "work"
     children = [forked(lambda: train(cfg, work) and 0) for _ in range(2)]
     assert sorted(code_of(child) for child in children) == [0, 2]

@@ -52,7 +52,7 @@ class Divided(torch.nn.Module):
 
 
 def test_pixel_error_and_undivided_errors_are_shown_and_not_minimised():
-    """Half of the picture is 0.1 off, the other half 0.3: 0.2 on average."""
+    """Half of the image is 0.1 off, the other half 0.3: 0.2 on average."""
     module = TrainModule(Grey(0.6), {"a": Divided()}, [])
     image = torch.full((2, 4, 4, 3), round(0.5 * 255), dtype=torch.uint8)
     image[:, :2] = round(0.3 * 255)
@@ -81,7 +81,7 @@ def test_perceptual_reports_its_error_before_it_is_divided():
     assert fixed.undivided is None  # nothing is divided
 
 
-# the picture
+# the image
 
 
 def test_a_curve_stands_where_the_logarithm_says():
@@ -112,7 +112,7 @@ def test_a_wide_range_of_counts_has_a_logarithmic_axis():
 
 
 @pytest.mark.parametrize("lines", [{}, {"one": [(50, 0.2)]}, {"zero": [(1, 0.0), (2, 0.0)]}])
-def test_a_curve_of_little_is_a_picture(lines):
+def test_a_curve_of_little_is_an_image(lines):
     assert plot_curves(lines, "run").shape == (520, 960, 3)
 
 
@@ -210,7 +210,7 @@ def test_a_resolved_config_needs_a_folder(tmp_path):
 # resuming
 
 
-def test_an_interrupted_run_has_its_curve_and_says_how_to_go_on(tmp_path, monkeypatch):
+def test_an_interrupted_run_has_its_curve_and_says_how_to_resume(tmp_path, monkeypatch):
     cfg = load_config(write_config(tmp_path))
     monkeypatch.setattr(TrainLoop, "_get_stop_signal", lambda loop: loop.iter == 5)
     with pytest.raises(Interrupted) as caught:

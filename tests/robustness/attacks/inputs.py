@@ -1,6 +1,6 @@
 """150 damaged, odd and hostile inputs to predict, animate and a short training.
 
-Animated GIFs, videos, pictures, names, kinds of files, annotations. Frames are counted by what this
+Animated GIFs, videos, images, names, kinds of files, annotations. Frames are counted by what this
 script wrote into a file, and in results without the library's reader: a video counts as processed
 if every frame that was written has its row and its drawing; if not, the command must say so.
 
@@ -78,7 +78,7 @@ def frame(number: int, width: int = 64, height: int = 48, seed: int = 0) -> Any:
 
 
 def picture(path: str | bytes | Path, **options: Any) -> None:
-    """Write a picture; a name that is not UTF-8 is given as bytes."""
+    """Write an image; a name that is not UTF-8 is given as bytes."""
     from PIL import Image
 
     image = Image.fromarray(frame(0))
@@ -252,7 +252,7 @@ def train(
 
 
 def clips(frames: int) -> None:
-    """Write a clip to train on and three labelled pictures with their table."""
+    """Write a clip to train on and three labelled images with their table."""
     Path("data/train/a").mkdir(parents=True)
     Path("data/labelled").mkdir(parents=True)
     for number in range(frames):
@@ -263,7 +263,7 @@ def clips(frames: int) -> None:
 
 
 def table(text: str | bytes) -> None:
-    """Write the table of the labelled pictures."""
+    """Write the table of the labelled images."""
     data = text if isinstance(text, bytes) else text.encode()
     Path("data/labelled.csv").write_bytes(data)
 

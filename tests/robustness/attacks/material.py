@@ -1,4 +1,4 @@
-"""What the attacks work on: tiny configs, a finished run, packages, pictures and videos."""
+"""What the attacks work on: tiny configs, a finished run, packages, images and videos."""
 
 from __future__ import annotations
 
@@ -92,7 +92,7 @@ def video(path: Path, count: int = 12, side: int = 64, *, noise: bool = False) -
 
 
 def pictures(folder: Path, count: int = 4, side: int = 64, *, noise: bool = False) -> Path:
-    """Write pictures of puppets."""
+    """Write images of puppets."""
     from PIL import Image
 
     folder.mkdir(parents=True, exist_ok=True)
@@ -130,7 +130,7 @@ def digest(folder: Path) -> str | None:
 
 
 def decoded(path: Path) -> int:
-    """Return the number of frames of a video, GIF or picture, read to its end.
+    """Return the number of frames of a video, GIF or image, read to its end.
 
     Raises:
         Exception: it is damaged.

@@ -2,7 +2,7 @@
 
 Wrong kinds, huge sizes, limbs, padding, crops, frames, and files of tensors that lie. ``predict``
 and ``verify --deep`` must refuse what cannot be computed with one line, in little memory; what
-loads must give a row for the picture.
+loads must give a row for the image.
 
     python tests/robustness/attacks/packages.py --seed 7 --out packages.json
 """

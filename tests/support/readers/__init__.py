@@ -1,1 +1,1 @@
-"""Tiny data sets in the layout of their official releases: `write(folder)` of each module."""
+"""Tiny datasets in the layout of their official releases: `write(folder)` of each module."""

@@ -1,4 +1,4 @@
-"""Cat Head: pictures with a .cat file each, one of them broken, and the lists of Zhang et al."""
+"""Cat Head: images with a .cat file each, one of them broken, and the lists of Zhang et al."""
 
 import cv2
 import numpy as np
@@ -9,7 +9,7 @@ POINTS = np.array(
 
 
 def write(root):
-    """Write 12 pictures in two folders; points move 1 pixel right in each."""
+    """Write 12 images in two folders; points move 1 pixel right in each."""
     names = []
     for number in range(12):
         folder = root / f"CAT_0{number // 6}"

@@ -1,4 +1,4 @@
-"""COCO keypoints: two persons in one picture, one in each of the others."""
+"""COCO keypoints: two persons in one image, one in each of the others."""
 
 import json
 
@@ -7,7 +7,7 @@ import numpy as np
 
 
 def write(root):
-    """Write 12 pictures and their annotations; person k has its points at 10 k."""
+    """Write 12 images and their annotations; person k has its points at 10 k."""
     root.mkdir(parents=True, exist_ok=True)
     images, objects = [], []
     for number in range(12):

@@ -23,5 +23,5 @@ def deepfashion(root, flat=False, items=6):
 
 
 def write(root):
-    """Write the pictures."""
+    """Write the images."""
     deepfashion(root)

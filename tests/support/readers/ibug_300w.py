@@ -1,4 +1,4 @@
-"""300-W: pictures and .pts files, with the blanks and line endings that occur."""
+"""300-W: images and .pts files, with the blanks and line endings that occur."""
 
 import cv2
 import numpy as np
@@ -13,7 +13,7 @@ def points(row):
 
 
 def write(root):
-    """Write two pictures of each part; one name has a blank."""
+    """Write two images of each part; one name has a blank."""
     for part in PARTS:
         folder = root / part
         folder.mkdir(parents=True)

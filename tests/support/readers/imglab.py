@@ -7,7 +7,7 @@ BOX = "<box top='10' left='10' width='50' height='40'>{}<label>face</label></box
 
 
 def write(root):
-    """Write two pictures with three faces."""
+    """Write two images with three faces."""
     root.mkdir(parents=True, exist_ok=True)
     images = ""
     for number in range(2):

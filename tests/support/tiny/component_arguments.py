@@ -19,7 +19,7 @@ SVG = dict(
     ),
 )
 HOURGLASS = dict(width=4, max_width=8, depth=2)
-# readers of data sets whose official layout tests/support/readers writes
+# readers of datasets whose official layout tests/support/readers writes
 RELEASES = sorted(
     file.stem
     for file in (ROOT / "tests/support/readers").glob("[!_]*.py")

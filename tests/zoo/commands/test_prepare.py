@@ -22,7 +22,7 @@ def run_cli(capsys, *args):
     return code, message.out, message.err
 
 
-def test_a_data_set_is_prepared_and_checked(release, tmp_path, monkeypatch, capsys):
+def test_a_dataset_is_prepared_and_checked(release, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     args = ("prepare", "kth", "--raw", release("kth"), "--size", 32, "--workers", 0)
     code, out, _ = run_cli(capsys, *args)
@@ -75,7 +75,7 @@ def test_data_read_as_released_are_tried_and_linked(release, tmp_path, monkeypat
     assert "Download CelebA's aligned images" in err
 
 
-def test_the_list_has_every_data_set(capsys):
+def test_the_list_has_every_dataset(capsys):
     code, out, _ = run_cli(capsys, "prepare", "--list", "--json")
     assert code == 0
     rows = {row["name"]: row for row in json.loads(out)["sets"]}

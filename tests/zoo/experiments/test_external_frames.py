@@ -66,7 +66,7 @@ def test_the_best_of_several_forecasts(tmp_path):
         score_frames("forecast_puppets", folder, FEW)
 
 
-def test_pictures_in_the_driving_pose(tmp_path):
+def test_images_in_the_driving_pose(tmp_path):
     """The driving image itself is a perfect answer; the source is the baseline."""
     folder = tmp_path / "theirs"
     score_frames("fomm_puppets", folder, FEW)

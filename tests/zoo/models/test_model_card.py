@@ -62,7 +62,7 @@ def test_the_client_reads_the_front_matter():
     assert data.tags == ["keypoint-zoo", "reconstruction", "unsupervised", "landmarks"]
     assert data.metrics == ["regression_error"]
     assert data.model_name == "tiny-puppets"
-    assert data.datasets is None  # puppets are generated: no data set of the Hub
+    assert data.datasets is None  # puppets are generated: no dataset of the Hub
     assert data.base_model is None
 
 

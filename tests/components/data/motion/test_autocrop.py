@@ -48,7 +48,7 @@ def test_the_crop_follows_one_thing():
     assert steps.max() < 8  # it moves at most 5.3 pixels per frame in x
 
 
-def test_the_crop_has_room_for_what_is_too_thin_to_be_seen_in_a_large_picture():
+def test_the_crop_has_room_for_what_is_too_thin_to_be_seen_in_a_large_image():
     scene, frames, tips = floor(4 * WIDTH, 4 * HEIGHT), [], []
     for t in range(60):
         x, y = (round(2 * v) + 240 for v in walk(t / 4))
@@ -336,7 +336,7 @@ def test_a_file_that_is_no_video_is_left_out_and_said(tmp_path, capsys):
     assert "bad: '" in capsys.readouterr().out
 
 
-def test_a_broken_picture_does_not_move_the_crops_of_the_others(tmp_path, capsys):
+def test_a_broken_image_does_not_move_the_crops_of_the_others(tmp_path, capsys):
     (tmp_path / "frames").mkdir()
     for t in range(40):
         cv2.imwrite(str(tmp_path / f"frames/{t:03d}.jpg"), animal(floor(), *walk(t)))

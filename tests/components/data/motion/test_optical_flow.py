@@ -355,7 +355,7 @@ def test_raft_takes_any_size_and_gives_flow_in_contract_units(net, tmp_path):
     with torch.no_grad():
         found, wanted = raft(small, small.flip(-1)), raft(large, large.flip(-1))
     assert found.shape == (1, 2, 40, 70)
-    # the same picture has the same flow, whatever its pixels; means do not depend on resizing
+    # the same image has the same flow, whatever its pixels; means do not depend on resizing
     means = (found.mean(dim=(-2, -1)), wanted.mean(dim=(-2, -1)))
     assert torch.allclose(*means, atol=0.02 * float(wanted.abs().max()))
 
@@ -563,7 +563,7 @@ def test_prepared_flow_is_that_of_the_estimator_and_trains(prepare, tmp_path):
     assert next(job.module.pipeline.encoder.parameters()).grad.abs().max() > 0
 
 
-def test_prepare_goes_on_where_it_was_stopped(prepare, monkeypatch):
+def test_prepare_resumes_where_it_was_stopped(prepare, monkeypatch):
     calls = []
 
     def interrupted(target, source):
@@ -595,7 +595,7 @@ def test_prepare_goes_on_where_it_was_stopped(prepare, monkeypatch):
 
 @posix_only
 @pytest.mark.filterwarnings("ignore:.*multi-threaded.*fork:DeprecationWarning")
-def test_prepare_on_a_full_disk_ends_with_one_line_and_goes_on_later(prepare, tmp_path):
+def test_prepare_on_a_full_disk_ends_with_one_line_and_resumes_later(prepare, tmp_path):
     """A clip of 20 frames needs 41 kB, those of 5 and 3 need less."""
     Path("flow").mkdir()
     Path("flow/.000001.0123abcd.part.npy").write_text("of a killed writer")
