@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from pathlib import Path
 
 from components.data.formats.imglab import read_imglab
-from components.data.sources.instance_crops import instance_clips
+from components.data.sources.instance_crops import find_image_folder, instance_clips
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -19,8 +18,11 @@ class Imglab:
 
     Args:
         raw: the XML file of imglab.
-        images: folder with the images; that of the file if None.
+        images: folder with the images; if None, they are looked for near the file.
         scale: side of the squares, as a multiple of the longer side of the keypoints' box.
+
+    Attributes:
+        notes: warnings about missing or resized images.
 
     Raises:
         FileNotFoundError: the file does not exist.
@@ -37,7 +39,7 @@ class Imglab:
 
     def __init__(self, *, raw: str, images: str | None = None, scale: float = 1.5) -> None:
         self.labels, self.scale = read_imglab(raw), scale
-        self.folder = Path(images) if images else Path(raw).parent
+        self.folder, self.notes = find_image_folder(self.labels, raw, images)
         self.keypoint_names, self.edges = self.labels.names, self.labels.edges
 
     def clips(self) -> Iterator[RawClip]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -19,7 +20,7 @@ from components.data.formats.instances import (
     locate_files,
     with_instances,
 )
-from components.data.formats.sleap import read_frames
+from components.data.formats.sleap import read_frames, source_names
 from components.data.media.files import VIDEO_SUFFIXES, is_video, natural_sort_key
 from components.data.media.frame_iterators import iter_images, iter_video_frames
 from components.data.sources.instance_crops import instance_boxes
@@ -153,14 +154,22 @@ def _from_table(labels: Annotations, videos: Path) -> InstanceAnnotations:
     """Add sources to an exported table, whose rows begin with a video's name or with a track."""
     by_stem = {video.stem: video.name for video in _list_videos(videos)}
     sources: dict[Source, int] = {}
-    instances = []
-    for file in labels.files:
-        frame = file.rpartition("/")[2]
+    instances, files = [], []
+    tracks = labels.individuals if len(set(labels.individuals)) > 1 else [""] * len(labels.files)
+    for file, track in zip(labels.files, tracks):
+        prefix, _, frame = file.rpartition("/")
         if not frame.isdecimal():
             raise ValueError(f"readers/sleap: '{file}' is no frame of a video. Pass a SLEAP file.")
-        source = Source(by_stem.get(file.partition("/")[0], ""))
-        instances.append(Instance(sources.setdefault(source, len(sources)), frame))
-    return with_instances(labels, sources, instances)
+        is_path = Path(prefix).suffix.lower() in VIDEO_SUFFIXES
+        source = Source(prefix if is_path else by_stem.get(file.partition("/")[0], ""))
+        instances.append(Instance(sources.setdefault(source, len(sources)), frame, track))
+        files.append((is_path, prefix, track if track != prefix else "", frame))
+    names = source_names(list(sources))
+    renamed = tuple(
+        "/".join(filter(None, (names[instance.source] if is_path else prefix, *rest)))
+        for instance, (is_path, prefix, *rest) in zip(instances, files)
+    )
+    return with_instances(replace(labels, files=renamed), sources, instances)
 
 
 def _check_size(file: Path, source: Source) -> None:

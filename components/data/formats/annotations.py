@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import os
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -10,6 +11,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 Array = NDArray[Any]
+Locate = Callable[[int, int], str]  # describes the place of values[row, column] in the file
 
 MISSING, OCCLUDED, VISIBLE = 0, 1, 2  # COCO's flags
 
@@ -27,6 +29,7 @@ class Annotations:
         names: names of the J keypoints.
         edges: pairs of keypoint indices that form limbs.
         files: the image of each row, or `video/000012` for frame 12 of a video.
+        individuals: per row, what distinguishes the instances of one image; empty if nothing does.
     """
 
     names: tuple[str, ...]
@@ -36,6 +39,7 @@ class Annotations:
     visible: Array
     sizes: Array
     scores: Array | None = None
+    individuals: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         n, j = len(self.files), len(self.names)
@@ -55,6 +59,7 @@ def make_annotations(
     sizes: Any = None,
     edges: Iterable[tuple[int, int]] = (),
     scores: Any = None,
+    individuals: Iterable[object] = (),
 ) -> Annotations:
     """Build `Annotations` from raw numbers: non-finite points become missing."""
     files, xy = tuple(files), np.asarray(xy, np.float32)
@@ -67,6 +72,7 @@ def make_annotations(
         visible=np.where(present, visible, MISSING).astype(np.uint8),
         sizes=np.zeros((len(files), 2), int) if sizes is None else np.asarray(sizes, int),
         scores=None if scores is None else np.asarray(scores, np.float32),
+        individuals=tuple(map(str, individuals)),
     )
 
 
@@ -81,3 +87,48 @@ def keypoint_indices(names: tuple[str, ...], wanted: Iterable[str | int]) -> tup
         if key not in (names if isinstance(key, str) else range(len(names))):
             raise ValueError(f"no keypoint {key!r} among these {len(names)}: {', '.join(names)}.")
     return tuple(names.index(key) if isinstance(key, str) else key for key in wanted)
+
+
+def gather_points(
+    path: str | os.PathLike[str],
+    values: Array,
+    points: Sequence[tuple[str, dict[str, int]]],
+    locate: Locate,
+) -> Array:
+    """Return xy (N, J, 2), NaN where missing, given each point's columns x, y[, score]."""
+    xy = np.empty((len(values), len(points), 2), np.float32)
+    for k, (name, axes) in enumerate(points):
+        xy[:, k] = values[:, [axes["x"], axes["y"]]]
+        empty = np.isnan(xy[:, k])
+        if (half := empty[:, 0] != empty[:, 1]).any():
+            row = int(half.argmax())
+            given, absent = "yx" if empty[row, 0] else "xy"
+            raise ValueError(
+                f"'{path}', {locate(row, axes[absent])}: {name} has {given} but no {absent}. Fill "
+                "in both, or leave both empty."
+            )
+        if "score" in axes:
+            xy[values[:, axes["score"]] <= 0, k] = np.nan
+    return xy
+
+
+def group_axes(
+    path: str | os.PathLike[str],
+    columns: Sequence[tuple[Any, str, str]],
+    where: Callable[[int], str],
+) -> dict[Any, dict[str, int]]:
+    """Group columns (point's key, point's name, axis) by point; each must have one x and one y."""
+    points: dict[Any, dict[str, int]] = {}
+    for j, (key, name, axis) in enumerate(columns):
+        if points.setdefault(key, {}).setdefault(axis, j) != j:
+            raise ValueError(
+                f"'{path}', {where(j)}: column {name + '_' + axis!r} occurs twice. Remove one."
+            )
+    for axes in points.values():
+        if ("x" in axes) != ("y" in axes):
+            given, absent = "xy" if "x" in axes else "yx"
+            raise ValueError(
+                f"'{path}', {where(axes[given])}: keypoint {columns[axes[given]][1]!r} has a "
+                f"column for {given} but not for {absent}. Add it, or correct its title."
+            )
+    return {key: axes for key, axes in points.items() if "x" in axes}

@@ -77,12 +77,12 @@ def _without_masks(entry: Json) -> Json:
 
 
 def _by_id(entries: list[Json], kind: str) -> dict[str, Json]:
-    found: dict[str, Json] = {}
+    by_id: dict[str, Json] = {}
     for entry in entries:
-        first = found.setdefault(str(entry.get("id")), entry)
+        first = by_id.setdefault(str(entry.get("id")), entry)
         if any(first.get(key) != entry.get(key) for key in ("file_name", "keypoints")):
             raise ValueError(f"two {kind} have the id {entry.get('id')}. Give each its own.")
-    return found
+    return by_id
 
 
 def _convert(path: PathLike, data: Json) -> Annotations:
@@ -124,7 +124,15 @@ def _convert(path: PathLike, data: Json) -> Annotations:
     # Some tools write a confidence in place of the flag.
     flags = merged[..., 2]
     visible = np.where(flags == OCCLUDED, OCCLUDED, np.where(flags > 0, VISIBLE, MISSING))
-    return make_annotations(columns, files, merged[..., :2], visible, sizes, edges.values())
+    return make_annotations(
+        columns,
+        files,
+        merged[..., :2],
+        visible,
+        sizes,
+        edges.values(),
+        individuals=range(len(files)),
+    )
 
 
 def _instance_points(instance: Json, number: int) -> Array | None:

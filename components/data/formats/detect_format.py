@@ -7,8 +7,8 @@ from pathlib import Path
 
 from components.data.formats.annotations import Annotations
 from components.data.formats.coco import read_coco
-from components.data.formats.csv_tables import read_csv
-from components.data.formats.deeplabcut import is_deeplabcut_csv, read_deeplabcut
+from components.data.formats.csv_tables import read_table
+from components.data.formats.deeplabcut import read_deeplabcut
 from components.data.formats.hdf5 import open_hdf5
 from components.data.formats.imglab import read_imglab
 from components.data.formats.penn_300w import read_pts
@@ -43,19 +43,15 @@ def read_annotations(path: str | os.PathLike[str], predictions: bool | None = No
         return read_sleap(path, predictions)
     if suffix in (".h5", ".hdf5"):
         return read_h5(path, predictions)
-    if Path(path).is_file() and is_deeplabcut_csv(path):
-        return _read_labelled_table(path)
-    return read_csv(path)
+    return read_table(path)
 
 
 def read_h5(path: str | os.PathLike[str], predictions: bool | None = None) -> Annotations:
     """Read an HDF5 file of DeepLabCut or SLEAP; arguments and errors as in `read_annotations`."""
     with open_hdf5(path, "HDF5 files") as file:
         is_sleap = is_analysis_file(file) or "videos_json" in file
-    return read_sleap(path, predictions) if is_sleap else _read_labelled_table(path)
-
-
-def _read_labelled_table(path: str | os.PathLike[str]) -> Annotations:
+    if is_sleap:
+        return read_sleap(path, predictions)
     labels = read_deeplabcut(path)
     if not labels.visible.any():
         raise ValueError(f"'{path}': no row has the coordinates of a point. Label some frames.")

@@ -8,7 +8,7 @@ from xml.etree import ElementTree
 import numpy as np
 
 from components.data.formats.annotations import VISIBLE, Annotations, make_annotations
-from components.data.formats.limits import check_shape, check_xml_depth
+from components.data.formats.limits import MAX_POINTS, check_limit, check_shape, check_xml_depth
 from components.data.formats.text import native_name, read_text
 
 
@@ -20,6 +20,8 @@ def read_imglab(path: str | os.PathLike[str]) -> Annotations:
         ValueError: it is not an imglab file, has no box with parts, or exceeds a size limit.
     """
     text = read_text(path)
+    check_shape(path, max(text.count("<box"), text.count("<image ")))
+    check_limit(path, text.count("<part"), MAX_POINTS, "points (instances x keypoints)")
     check_xml_depth(path, text)
     files, instances = [], []
     try:
@@ -41,4 +43,11 @@ def read_imglab(path: str | os.PathLike[str]) -> Annotations:
     xy = np.full((len(instances), len(names), 2), np.nan, np.float32)
     for row, points in enumerate(instances):
         xy[row, [columns[name] for name in points]] = list(points.values())
-    return make_annotations(names, files, xy, np.full(xy.shape[:2], VISIBLE))
+    is_finite = np.isfinite(xy)
+    for row, column in np.argwhere(is_finite[..., 0] != is_finite[..., 1])[:1].tolist():
+        raise ValueError(
+            f"'{path}': part {names[column]!r} of '{files[row]}' has only one of x and y. Fill in "
+            "both, or remove the part."
+        )
+    visible = np.full(xy.shape[:2], VISIBLE)
+    return make_annotations(names, files, xy, visible, individuals=range(len(files)))

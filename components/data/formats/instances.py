@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import operator
 import os
+import unicodedata
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, fields, replace
@@ -119,6 +120,7 @@ def concatenate_individuals(labels: InstanceAnnotations) -> InstanceAnnotations:
         visible=visible.reshape(len(frames), -1),
         sizes=np.zeros((len(frames), 2), int),
         scores=None,
+        individuals=(),
         instances=tuple(frames),
     )
 
@@ -148,6 +150,11 @@ def path_parts(path: str) -> tuple[str, ...]:
     return tuple(part for part in path.replace("\\", "/").split("/") if part not in ("", "."))
 
 
+def _fold(name: str) -> str:
+    """Return a name as Windows and macOS compare it: without case or Unicode composition."""
+    return unicodedata.normalize("NFC", name).casefold()
+
+
 def match_paths(
     stored: Sequence[str], local: Sequence[str], *, ignore_suffix: bool = True
 ) -> dict[int, int]:
@@ -162,13 +169,15 @@ def match_paths(
     by_stem = defaultdict(list)
     for index, path in enumerate(local):
         *folders, name = path_parts(path) or ("",)
-        by_stem[Path(name).stem if ignore_suffix else name].append((index, name, folders[::-1]))
+        by_stem[_fold(Path(name).stem if ignore_suffix else name)].append(
+            (index, name, [*map(_fold, folders[::-1])])
+        )
     pairs: dict[tuple[int, bool], list[tuple[int, int]]] = defaultdict(list)
     for source, path in enumerate(stored):
         *folders, name = path_parts(path) or ("",)
-        key = Path(name).stem if ignore_suffix else name
+        key = _fold(Path(name).stem if ignore_suffix else name)
         for index, local_name, parents in by_stem[key] if name else ():
-            shared = sum(takewhile(bool, map(operator.eq, folders[::-1], parents)))
+            shared = sum(takewhile(bool, map(operator.eq, map(_fold, folders[::-1]), parents)))
             pairs[shared, name == local_name].append((source, index))
     matches: dict[int, int] = {}
     for score in sorted(pairs, reverse=True):
@@ -202,7 +211,7 @@ def locate_files(
     Raises:
         ValueError: a file could be one of several.
     """
-    stems = {Path(path).stem for path in stored}
+    stems = {_fold(Path(path).stem) for path in stored}
     allowed = {*suffixes, *(Path(path).suffix.lower() for path in stored)}
 
     def candidates(root: Path) -> list[Path]:
@@ -210,26 +219,26 @@ def locate_files(
         for folder, subfolders, names in os.walk(root, followlinks=True):
             descend = len(Path(folder).relative_to(root).parts) < SEARCH_DEPTH
             subfolders[:] = [name for name in subfolders if descend and not name.startswith(".")]
-            files += [Path(folder, name) for name in names if Path(name).stem in stems]
+            files += [Path(folder, name) for name in names if _fold(Path(name).stem) in stems]
         return sorted(f.absolute() for f in files if f.suffix.lower() in allowed and f.is_file())
 
-    found: dict[int, Path] = {}
+    located: dict[int, Path] = {}
 
     def add(files: list[Path]) -> None:
-        used = {path.resolve() for path in found.values()}
+        used = {path.resolve() for path in located.values()}
         files = [file for file in dict.fromkeys(files) if file.resolve() not in used]
         # videos that were found compete too, or a copy of one would pass for its missing namesake
         for source, index in match_paths(stored, [file.as_posix() for file in files]).items():
-            found.setdefault(source, files[index])
+            located.setdefault(source, files[index])
 
     if search is not None:
         add(candidates(search))
     for index, path in enumerate(stored):
         for file in (base / path, Path(path)):
             if os.path.isfile(file):
-                found.setdefault(index, file.absolute())
-    if len(found) < len(stored):
+                located.setdefault(index, file.absolute())
+    if len(located) < len(stored):
         parent = base.absolute().parent
         beside = [parent.joinpath(*path_parts(path)[-2:]) for path in stored]
         add([*candidates(base), *filter(os.path.isfile, beside)])
-    return found
+    return located

@@ -18,6 +18,7 @@ from components.data.formats.annotations import (
     Annotations,
     make_annotations,
 )
+from components.data.formats.limits import check_shape
 from components.data.formats.text import read_text
 from components.data.media.files import natural_sort_key
 
@@ -144,11 +145,19 @@ def read_pts_file(file: Path, count: int | None = None) -> NDArray[np.float64]:
         ValueError: it is not a `.pts` file, or does not have `count` points.
     """
     match = re.search(r"n_points:\s*(\d+)\s*\{([^}]*)\}", read_text(file))
-    if not match or len(match[2].split()) != 2 * int(match[1]):
+    check_shape(file, 0, int(match[1][:18]) if match else 0)
+    if not match or len(cells := match[2].split(maxsplit=2 * int(match[1]))) != 2 * int(match[1]):
         raise ValueError(
             f"'{file}' is not a .pts file ('n_points: N', then N lines 'x y' in braces)."
         )
-    points: NDArray[np.float64] = np.array(match[2].split(), np.float64).reshape(-1, 2) - 1
+    try:
+        points: NDArray[np.float64] = np.array(cells, np.float64).reshape(-1, 2) - 1
+    except ValueError as error:
+        raise ValueError(f"'{file}': {error}. Write two numbers for each point.") from error
+    if (half := np.isfinite(points).sum(axis=1) == 1).any():
+        raise ValueError(
+            f"'{file}': point {half.argmax() + 1} has only one of x and y. Correct it."
+        )
     if count not in (None, len(points)):
         raise ValueError(f"'{file}' has {len(points)} points instead of {count}.")
     return points
@@ -165,6 +174,7 @@ def read_pts(path: str | os.PathLike[str]) -> Annotations:
     files = _label_files(path, ".pts")
     root = Path(path) if Path(path).is_dir() else Path(path).parent
     count = len(read_pts_file(files[0]))
+    check_shape(path, len(files), count)
     xy = np.stack([read_pts_file(file, count) for file in files])
     visible = np.full(xy.shape[:2], VISIBLE)
     names = map(str, range(count))
@@ -173,7 +183,7 @@ def read_pts(path: str | os.PathLike[str]) -> Annotations:
 
 def _label_files(path: str | os.PathLike[str], suffix: str) -> list[Path]:
     path = Path(path)
-    files = sorted(path.rglob(f"*{suffix}"), key=natural_sort_key) if path.is_dir() else [path]
+    files = sorted(path.rglob(f"[!.]*{suffix}"), key=natural_sort_key) if path.is_dir() else [path]
     if not files or not files[0].is_file():
         raise FileNotFoundError(f"no {suffix} file at '{path}'. Pass a file or a folder of them.")
     return files

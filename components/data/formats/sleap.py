@@ -22,7 +22,13 @@ from components.data.formats.instances import (
     path_parts,
     with_instances,
 )
-from components.data.formats.limits import LimitError, check_shape
+from components.data.formats.limits import (
+    MAX_POINTS,
+    LimitError,
+    check_json_depth,
+    check_limit,
+    check_shape,
+)
 from components.data.formats.text import native_name
 from components.data.media.files import IMAGE_SUFFIXES
 
@@ -81,6 +87,12 @@ def _load(sio: Any, path: PathLike, file: Any) -> Any:
     from sleap_io.io.slp import read_videos
 
     check_shape(path, max(len(file["instances"]), len(file["frames"])))
+    points = sum(len(file.get(name, ())) for name in ("points", "pred_points"))
+    check_limit(path, points, MAX_POINTS, "points (instances x keypoints)")
+    if description := file["metadata"].attrs.get("json"):
+        check_json_depth(
+            path, description if isinstance(description, str) else description.decode()
+        )
     # videos are read frame by frame, whatever their size
     check_dataset_sizes(path, [n for n in walk(file) if not n.name.endswith("/video")])
     name = str(Path(path).absolute())
@@ -103,6 +115,8 @@ def _load_analysis(sio: Any, path: PathLike, file: Any) -> Any:
         axes.reverse()
     sizes = dict(zip(axes, tracks.shape, strict=True))
     check_shape(path, sizes["frame"], sizes["node"])
+    points = sizes["frame"] * sizes["track"] * sizes["node"]
+    check_limit(path, points, MAX_POINTS, "points (instances x keypoints)")
     check_dataset_sizes(path, walk(file))
     stored = file["video_path"][()].decode() if "video_path" in file else ""
     video = sio.Video(stored, open_backend=False)
@@ -221,12 +235,25 @@ def _convert(
         position = int(frame.frame_idx) if source.container else 0
         instances.append(Instance(sources.setdefault(source, len(sources)), name, track, position))
 
+    is_finite = np.isfinite(xy)
+    for row, column in np.argwhere(is_finite[..., 0] != is_finite[..., 1])[:1].tolist():
+        frame = selected[row][0]
+        raise ValueError(
+            f"'{path}': {names[column]!r} has only one of x and y in frame {frame.frame_idx} of "
+            f"'{list(sources)[instances[row].source].path}'. Place it again, or hide it."
+        )
+
     prefixes = [""] if is_analysis else source_names(list(sources))
-    seen: Counter[Instance] = Counter()
+    counts: Counter[Instance] = Counter()
     files = []
-    for one in instances:
-        seen[one] += 1  # several instances without a track are numbered
-        parts = (prefixes[one.source], one.individual, str(seen[one]) * (seen[one] > 1), one.frame)
+    for entry in instances:
+        counts[entry] += 1  # several instances without a track are numbered
+        parts = (
+            prefixes[entry.source],
+            entry.individual,
+            str(counts[entry]) * (counts[entry] > 1),
+            entry.frame,
+        )
         files.append("/".join(filter(None, parts)))
     visible = np.full(xy.shape[:2], VISIBLE)
     annotations = make_annotations(names, files, xy, visible, edges=dict.fromkeys(edges))

@@ -7,8 +7,11 @@ import os
 import re
 import warnings
 from pathlib import Path
+from typing import Any
 
-from components.data.formats.limits import check_file_size
+import yaml
+
+from components.data.formats.limits import MAX_DEPTH, MAX_YAML_BYTES, check_file_size, check_limit
 
 _BYTE_ORDER_MARKS = (
     (codecs.BOM_UTF32_LE, "utf-32"),  # begins with the mark of UTF-16, so it comes first
@@ -45,6 +48,25 @@ def read_text(path: str | os.PathLike[str]) -> str:
     if not text or text.isspace():
         raise ValueError(f"annotation file '{path}' is empty. Copy or download it again.")
     return text
+
+
+def read_yaml(path: str | os.PathLike[str]) -> Any:
+    """Load YAML with every scalar as a string, so that names such as ``no`` or ``01`` are kept.
+
+    Raises:
+        FileNotFoundError: the file does not exist.
+        ValueError: it is not valid YAML, or exceeds a size limit.
+    """
+    check_limit(path, Path(path).stat().st_size, MAX_YAML_BYTES, "bytes")
+    text, depth = read_text(path), 0
+    try:
+        for event in yaml.parse(text, yaml.BaseLoader):
+            depth += isinstance(event, yaml.CollectionStartEvent)
+            depth -= isinstance(event, yaml.CollectionEndEvent)
+            check_limit(path, depth, MAX_DEPTH, "levels of nesting")
+        return yaml.load(text, yaml.BaseLoader)
+    except yaml.YAMLError as error:
+        raise ValueError(f"'{path}' is not valid YAML: {' '.join(str(error).split())}") from error
 
 
 def decode_text(data: bytes, path: str | os.PathLike[str]) -> str:
@@ -92,6 +114,11 @@ def _decode_windows_1252(data: bytes, path: str | os.PathLike[str]) -> str:
 def native_name(name: str) -> str:
     """Convert a file name read from a text file to the form that `os` uses in this locale."""
     return os.fsdecode(name.encode("utf-8", "surrogateescape"))
+
+
+def local_name(name: str) -> str:
+    """Return the `native_name` of a path from any operating system, with forward slashes."""
+    return native_name(name.replace("\\", "/"))
 
 
 def portable_name(name: str) -> str:

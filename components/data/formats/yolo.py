@@ -13,7 +13,6 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-import yaml
 from PIL import ExifTags, Image
 
 from components.data.formats.annotations import (
@@ -25,13 +24,11 @@ from components.data.formats.annotations import (
     make_annotations,
 )
 from components.data.formats.limits import (
-    MAX_DEPTH,
     MAX_YAML_BYTES,
     check_file_size,
-    check_limit,
     check_shape,
 )
-from components.data.formats.text import decode_text, native_name, read_text
+from components.data.formats.text import decode_text, native_name, read_text, read_yaml
 from components.data.media.files import IMAGE_SUFFIXES, natural_sort_key
 
 PathLike = str | os.PathLike[str]
@@ -125,7 +122,9 @@ def read_yolo_dataset(path: PathLike) -> YoloDataset:
             f"'{_label_path(next(iter(images)))}'."
         )
     merged = np.stack(rows)
-    annotations = make_annotations(names, files, merged[..., :2], merged[..., 2], sizes)
+    annotations = make_annotations(
+        names, files, merged[..., :2], merged[..., 2], sizes, individuals=range(len(files))
+    )
     return YoloDataset(root, annotations, tuple(splits), flip_pairs, tuple(unlabelled))
 
 
@@ -157,17 +156,7 @@ def _find_config(path: Path) -> Path:
 
 
 def _load_yaml(path: Path) -> dict[str, Any]:
-    """Load scalars as strings, so that keypoints named ``no`` or ``01`` keep their names."""
-    check_limit(path, path.stat().st_size, MAX_YAML_BYTES, "bytes")
-    text, depth = read_text(path), 0
-    try:
-        for event in yaml.parse(text, yaml.BaseLoader):
-            depth += isinstance(event, yaml.CollectionStartEvent)
-            depth -= isinstance(event, yaml.CollectionEndEvent)
-            check_limit(path, depth, MAX_DEPTH, "levels of nesting")
-        config = yaml.load(text, yaml.BaseLoader)
-    except yaml.YAMLError as error:
-        raise ValueError(f"'{path}' is not valid YAML: {' '.join(str(error).split())}") from error
+    config = read_yaml(path)
     if not isinstance(config, dict):
         raise ValueError(f"'{path}' is not the YAML file of a YOLO dataset. Pass its data.yaml.")
     return {key: value for key, value in config.items() if value not in ("", "null", "~", [])}
@@ -298,8 +287,8 @@ def _label_path(image: Path) -> Path:
 def _warn_of_orphans(path: Path, expected: set[Path], config: dict[str, Any]) -> None:
     if any(str(config.get(key, "")).endswith(".txt") for key in _SPLITS):
         return  # a list selects some of the images
-    found = {file for folder in {p.parent for p in expected} for file in folder.glob("[!.]*.txt")}
-    if orphans := sorted(file for file in found - expected if file.name != "classes.txt"):
+    labels = {file for folder in {p.parent for p in expected} for file in folder.glob("[!.]*.txt")}
+    if orphans := sorted(file for file in labels - expected if file.name != "classes.txt"):
         warnings.warn(
             f"{len(orphans)} label files of '{path}' have no image, such as '{orphans[0]}'.",
             stacklevel=3,

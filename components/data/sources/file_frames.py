@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import filecmp
+import glob
+import os
 import re
 import warnings
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from fnmatch import fnmatchcase
-from os.path import splitext
 from pathlib import Path
 from typing import Any
 
@@ -18,11 +20,13 @@ from components.data.formats.annotations import MISSING, Annotations, keypoint_i
 from components.data.formats.detect_format import read_annotations
 from components.data.formats.instances import (
     InstanceAnnotations,
+    Source,
     concatenate_individuals,
     match_paths,
     path_parts,
 )
-from components.data.media.files import IMAGE_SUFFIXES, VIDEO_SUFFIXES
+from components.data.media.files import IMAGE_SUFFIXES, VIDEO_SUFFIXES, is_video
+from components.data.media.frame_iterators import iter_video_frames
 from components.data.media.resize import (
     Crop,
     check_crop,
@@ -101,8 +105,6 @@ class FileFrames:
         if annotations:
             self._labels = read_annotations(annotations)
             if isinstance(self._labels, InstanceAnnotations):
-                for note in self._labels.notes:
-                    warnings.warn(f"datasets/frames: {note}", stacklevel=3)
                 # a whole frame is one sample, with one set of keypoints
                 self._labels = concatenate_individuals(self._labels)
             filtered = include or exclude or self.skipped_clips
@@ -228,6 +230,8 @@ def match_annotation_rows(
     Raises:
         ValueError: no row has a frame, a match is ambiguous, or a frame has several instances.
     """
+    for note in labels.notes if isinstance(labels, InstanceAnnotations) else ():
+        warnings.warn(f"{place}: {note}", stacklevel=4)
     matches = match_frames(labels, annotations, paths, roots, place, warn_unmatched=everything)
     for frame, rows in matches.items():
         if len(rows) > 1:
@@ -275,14 +279,12 @@ def match_frames(
     ]
     files = ["/" + _strip_suffixes(file) for file in labels.files]
     instances = labels.instances if isinstance(labels, InstanceAnnotations) else ()
-    matches = None
+    matches, by_track = None, False
     if isinstance(labels, InstanceAnnotations):
         try:
-            matches = _match_sources(labels, paths)
+            matches = _match_sources(labels, paths, roots, Path(annotations).parent)
         except ValueError as error:
-            raise ValueError(
-                f"{context}: in '{annotations}', {error}. Keep the folders that distinguish them."
-            ) from error
+            raise ValueError(f"{context}: in '{annotations}', {error}.") from error
     if matches is None:
         matches = _match_names(files, paths, relative)
         if isinstance(labels, InstanceAnnotations) and not any(s.path for s in labels.sources):
@@ -290,6 +292,10 @@ def match_frames(
                 "/" + _strip_suffixes(instance.frame) for instance in instances
             ]  # without the tracks
             matches = matches or _match_names(frames, paths, relative)
+        prefixes = [file.rpartition("/")[0] for file in labels.files]
+        if not matches and tuple(prefixes) == labels.individuals:  # tracks of a SLEAP table
+            frames = ["/" + file.rpartition("/")[2] for file in files]
+            matches, by_track = _match_names(frames, paths, relative), True
         if matches and isinstance(labels, InstanceAnnotations):
             frame, row = matches[0]
             stored = labels.sources[instances[row].source].path
@@ -301,9 +307,17 @@ def match_frames(
                     stacklevel=6,
                 )
     if not matches:
+        advice = "The names of the images or videos must agree."
+        if isinstance(labels, InstanceAnnotations):
+            source = labels.sources[instances[0].source]
+            if source.path and not source.is_folder:
+                advice = (
+                    f"It labels '{source.path}': pass that video, or give yours that name if it "
+                    "was renamed."
+                )
         raise ValueError(
             f"{context}: '{annotations}' names no frame of {location}: it has "
-            f"'{files[0][1:]}', the dataset '{relative[0][1:]}'."
+            f"'{files[0][1:]}', the dataset '{relative[0][1:]}'. {advice}"
         )
     unmatched = sorted(set(range(len(files))) - {row for _, row in matches})
     if unmatched and warn_unmatched:
@@ -313,11 +327,17 @@ def match_frames(
             stacklevel=6,
         )
     # Instances of one labelled frame share it; repeated rows, and rows of two frames, must not.
-    copies = Counter(zip(files, instances))
-    keys = {
-        (frame, instances[row][:2] if copies and copies[files[row], instances[row]] == 1 else row)
-        for frame, row in matches
-    }
+    identities: Sequence[object] = instances or labels.individuals or [""] * len(files)
+    copies = Counter(zip(files, identities))
+
+    def origin(row: int) -> object:
+        if copies[files[row], identities[row]] > 1:
+            return row
+        if instances:
+            return instances[row][:2]
+        return labels.files[row].rpartition("/")[2] if by_track else labels.files[row]
+
+    keys = {(frame, origin(row)) for frame, row in matches}
     for names, positions in ((relative, [f for f, _ in keys]), (files, [r for _, r in matches])):
         index, count = Counter(positions).most_common(1)[0]
         if count > 1:
@@ -333,26 +353,77 @@ def match_frames(
 
 
 def _match_sources(
-    labels: InstanceAnnotations, paths: Sequence[Path]
+    labels: InstanceAnnotations, paths: Sequence[Path], roots: Sequence[Path], base: Path
 ) -> list[tuple[int, int]] | None:
-    """Return (frame, row) pairs; None if no recording has the name of a source."""
+    """Return (frame, row) pairs; None if no recording has the name of a source.
+
+    Raises:
+        ValueError: a source could be one of several recordings, or is not the one of its name.
+    """
     recordings: dict[Path, dict[str, int]] = defaultdict(dict)
     for frame, path in enumerate(paths):
-        recordings[path.parent][_strip_suffixes(path.name)] = frame
-    stored = [s.path if s.is_folder else splitext(s.path)[0] for s in labels.sources]
+        recordings[path.parent].setdefault(_strip_suffixes(path.name), frame)
+        recordings[path.parent][path.name] = frame  # decides between a.png and a.jpg
+    stored = [s.path if s.is_folder else os.path.splitext(s.path)[0] for s in labels.sources]
     distinct = list(dict.fromkeys(stored))
-    local = [folder.absolute().as_posix() for folder in recordings]
-    pairs = match_paths(distinct, local, ignore_suffix=False)
+    folders = list(recordings)
+    try:
+        pairs = match_paths(
+            distinct, [folder.absolute().as_posix() for folder in folders], ignore_suffix=False
+        )
+    except ValueError as error:
+        raise ValueError(f"{error}. Keep the folders that distinguish them") from error
     if not pairs:
         return None
-    frames = list(recordings.values())
-    by_path = {distinct[source]: frames[recording] for source, recording in pairs.items()}
-    return [
-        (match, row)
-        for row, instance in enumerate(labels.instances)
-        if (match := by_path.get(stored[instance.source], {}).get(_strip_suffixes(instance.frame)))
-        is not None
-    ]
+    by_path = {distinct[source]: folders[recording] for source, recording in pairs.items()}
+    repeated = {path.parent for path, count in Counter(paths).items() if count > 1}
+    frames = {}
+    for index in {instance.source for instance in labels.instances}:
+        source = labels.sources[index]
+        if (folder := by_path.get(stored[index])) is None:
+            continue
+        if not source.is_folder and (videos := _find_videos(folder, roots)):
+            if folder in repeated:
+                names = " or ".join(f"'{video}'" for video in videos)
+                raise ValueError(f"'{source.path}' could be {names}. Pass only one of them")
+            siblings = {s.path for s, stem in zip(labels.sources, stored) if stem == stored[index]}
+            if len(siblings) > 1 and Path(source.path).suffix.lower() != videos[0].suffix.lower():
+                continue
+            _check_video(source, videos[0], base)
+        frames[index] = recordings[folder]
+    matches = []
+    for row, instance in enumerate(labels.instances):
+        by_name = frames.get(instance.source, {})
+        match = by_name.get(instance.frame, by_name.get(_strip_suffixes(instance.frame)))
+        if match is not None:
+            matches.append((match, row))
+    return matches
+
+
+def _find_videos(stem: Path, roots: Sequence[Path]) -> list[Path]:
+    """Return the videos whose frames `Clip.path` puts below `stem`."""
+    given = [root for root in roots if root.is_file() and root.with_suffix("") == stem]
+    candidates = given or sorted(stem.parent.glob(f"{glob.escape(stem.name)}.*"))
+    return [file for file in candidates if file.stem == stem.name and is_video(file)]
+
+
+def _check_video(source: Source, video: Path, base: Path) -> None:
+    """Raise ValueError if `video` has the name of `source`, but is evidently another recording."""
+    original = base / source.path
+    # a copy in another format cannot be compared
+    is_comparable = original.suffix == video.suffix and os.path.isfile(original)
+    if is_comparable and not (original.samefile(video) or filecmp.cmp(original, video)):
+        raise ValueError(
+            f"the labels are those of '{original}', and '{video}' is another file of that name. "
+            "Pass the labelled video, or move it away if yours replaces it"
+        )
+    if source.size:
+        frame = next(iter_video_frames(video, [0]))
+        if not isinstance(frame, Exception) and (size := frame.shape[1::-1]) != source.size:
+            raise ValueError(
+                f"'{source.path}' was labelled at {source.size} pixels, but '{video}' has frames "
+                f"of {size}. Pass the original"
+            )
 
 
 def _match_names(

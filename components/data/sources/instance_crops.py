@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
@@ -13,10 +14,12 @@ from numpy.typing import NDArray
 from components.data.formats.annotations import MISSING, Annotations
 from components.data.media.boxes import equalize_sizes, squares_around
 from components.data.media.frame_iterators import iter_images
+from components.data.media.images import image_size
 from registry.raw import RawClip
 
 BLOCK = 500  # objects in a clip: as much as is lost if the preparation is killed
 TEST_EVERY = 10  # every tenth image is for testing
+SAMPLE_IMAGES = 100  # how many are looked for, to tell whether a folder has the images
 POINT_BOX = 64  # side in pixels of the crop around instances that have no extent
 
 
@@ -30,6 +33,40 @@ def instance_boxes(xy: NDArray[Any], scale: float) -> NDArray[Any]:
     return np.hstack((centres - side / 2, np.full(centres.shape, side)))
 
 
+def find_image_folder(labels: Annotations, file: str, images: str | None) -> tuple[Path, list[str]]:
+    """Return the folder with the images of an annotation file, and warnings about them.
+
+    Args:
+        labels: the content of `file`.
+        file: the annotation file. Its images are looked for beside it, in a folder ``images``, and
+            where COCO and CVAT put those of ``annotations/person_keypoints_<split>.json``.
+        images: the folder, if the user has named it.
+    """
+    base, split = Path(file).parent, Path(file).stem.rpartition("_")[2]
+    folders = [base, base / "images"]
+    if base.absolute().name.lower() == "annotations":
+        parent = base.absolute().parent
+        folders += [parent / split, parent / "images" / split, parent / "images", parent]
+    folders = [Path(images)] if images else folders
+    sample = list(dict(zip(labels.files, labels.sizes.tolist())).items())[:SAMPLE_IMAGES]
+    for folder in folders:
+        if present := [(folder / n, size) for n, size in sample if (folder / n).is_file()]:
+            break
+    else:
+        return folders[0], [
+            f"no image such as '{sample[0][0]}' is in '{folders[0]}', so only the poses are kept. "
+            "Say where the images are with --set images=FOLDER."
+        ]
+    for path, stated in present:
+        with contextlib.suppress(OSError, ValueError):  # reported when the image is read
+            if all(stated) and (size := image_size(path)) != tuple(stated):
+                return folder, [
+                    f"'{path}' has {size} pixels, but '{file}' states {tuple(stated)}. If the "
+                    "images were resized, the keypoints do not fit: use the originals."
+                ]
+    return folder, []
+
+
 def instance_clips(labels: Annotations, folder: Path, scale: float) -> Iterator[RawClip]:
     """Yield ``train/0``, ``test/0`` ...: the objects of an annotation file, in its order.
 
@@ -40,7 +77,7 @@ def instance_clips(labels: Annotations, folder: Path, scale: float) -> Iterator[
     """
     images = list(dict.fromkeys(labels.files))
     test_images = set(images[TEST_EVERY - 1 :: TEST_EVERY])
-    has_images = any((folder / name).is_file() for name in images[:100])
+    has_images = any((folder / name).is_file() for name in images[:SAMPLE_IMAGES])
     for split in ("train", "test"):
         rows = [
             k for k, name in enumerate(labels.files) if (name in test_images) == (split == "test")

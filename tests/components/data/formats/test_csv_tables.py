@@ -12,13 +12,13 @@ import pytest
 
 from components.data.formats.annotations import make_annotations
 from components.data.formats.csv_tables import (
-    deeplabcut_annotations,
     escape_cell,
     read_csv,
     read_rows,
     unescape_cell,
     write_csv,
 )
+from components.data.formats.deeplabcut import deeplabcut_annotations
 
 NOSE_TAIL = [[[1.5, 2.25], [0, 0]], [[3, 4], [5.125, 6]]]  # nose, tail of two images
 FLAGS = [[2, 0], [2, 2]]
@@ -125,7 +125,7 @@ def test_csv_as_spreadsheets_save_it(tmp_path, name, separator):
         ("file,nose_x,nose_y\nx.png,1\n", "row 2, column 3: 'nose' has x but no y"),
         ("file,keypoint,x,y\n\na,nose,,2\n", "row 3, column 3: the point has y but no x"),
         ("bodyparts,a,a\ncoords,x,y\n1.png,1,NA\n", "row 3, column 3: 'a' has x but no y"),
-        ("bodyparts,a,a,a,a\ncoords,x,y,x,y\n", "no rows below the header"),
+        ("bodyparts,a,a,b,b\ncoords,x,y,x,y\n", "no rows below the header"),
         ("bodyparts,a,a,a\ncoords,x,y,x\n0,1,2,3\n", "row 2, column 4: column 'a_x' occurs tw"),
         ("file,a_x,a_y,b_y\nx.png,1,2,3\n", "column 4: keypoint 'b' has a column for y but not"),
         ("file,File,a_x,a_y\nx.png,y.png,1,2\n", "row 1, column 2: column 'File' occurs twice"),
@@ -250,7 +250,7 @@ def test_individuals_are_instances(tmp_path):
     table = pd.DataFrame(np.arange(20.0).reshape(2, 10), ["a.png", "b.png"], columns)
     table.iloc[1, :4] = np.nan
     table.to_csv(tmp_path / "a.csv")
-    with pytest.warns(match="unique body parts corner"):
+    with pytest.warns(match="unique body parts .* corner"):
         from_csv = read_csv(tmp_path / "a.csv")
     table = table.iloc[:, :8].copy()
     for found in (from_csv, deeplabcut_annotations("a.h5", [*table], [*table.index], table.values)):
