@@ -10,6 +10,8 @@ from torch import Tensor
 
 from registry.io.atomic import atomic_write
 
+MAX_ASPECT_RATIO = 16.0  # bounds the size of a panel of line-scan images
+
 
 def to_uint8(image: Tensor) -> np.ndarray:
     """Turn one image (3 or 1, H, W) in [0, 1] into (H, W, 3) uint8 RGB, clipped."""
@@ -19,16 +21,37 @@ def to_uint8(image: Tensor) -> np.ndarray:
     )
 
 
-def enlarge(image: Tensor, scale: int) -> np.ndarray:
-    """Turn one image (3 or 1, H, W) in [0, 1] into uint8 RGB, every pixel a square of ``scale``."""
-    return to_uint8(image).repeat(scale, axis=0).repeat(scale, axis=1)
+def aspect_ratio(sizes: Tensor | None) -> float:
+    """Return the width / height at which the square images of a batch look undistorted.
+
+    Args:
+        sizes: ``Batch.size``, (B, 2) width and height in original pixels. Tiles of a grid share one
+            shape, so the median is used. The ratio is 1 if they are unknown.
+    """
+    if sizes is None:
+        return 1.0
+    return float((sizes[:, 0] / sizes[:, 1]).median().clamp(1 / MAX_ASPECT_RATIO, MAX_ASPECT_RATIO))
 
 
-def add_border(image: Tensor, scale: int, *, new: bool = False) -> np.ndarray:
+def enlarge(image: Tensor, scale: int, aspect: float = 1.0) -> np.ndarray:
+    """Turn one image (3 or 1, H, W) in [0, 1] into uint8 RGB, ``scale`` times as large.
+
+    Pixels are repeated, not interpolated. One side is then lengthened to make them ``aspect`` times
+    as wide as high.
+    """
+    array = to_uint8(image)
+    for axis, stretch in enumerate((max(1 / aspect, 1), max(aspect, 1))):
+        side = array.shape[axis]
+        new_side = round(side * scale * stretch)
+        array = array.take((2 * np.arange(new_side) + 1) * side // (2 * new_side), axis=axis)
+    return array
+
+
+def add_border(image: Tensor, scale: int, *, new: bool = False, aspect: float = 1.0) -> np.ndarray:
     """Return an enlarged image (3, H, W) in a border: grey, or red if ``new`` (predicted)."""
     colour = (220, 40, 40) if new else (90, 90, 90)
     border = (3, 3, 3, 3, cv2.BORDER_CONSTANT)
-    return cv2.copyMakeBorder(enlarge(image, scale), *border, value=colour)
+    return cv2.copyMakeBorder(enlarge(image, scale, aspect), *border, value=colour)
 
 
 def write_png(path: Path, image: np.ndarray) -> None:

@@ -93,10 +93,10 @@ def _write_names(image: np.ndarray, names: Sequence[tuple[str, list[int]]], scal
 
 
 def overlay(
-    image: Tensor, xy: Tensor, edges: Sequence[Sequence[int]], scale: int = 1
+    image: Tensor, xy: Tensor, edges: Sequence[Sequence[int]], scale: int = 1, aspect: float = 1.0
 ) -> np.ndarray:
-    """Draw landmarks in contract coordinates on one image (3, H, W), enlarged ``scale`` times."""
-    canvas = enlarge(image, scale)
+    """Draw landmarks in contract coordinates on one image (3, H, W), enlarged as by `enlarge`."""
+    canvas = enlarge(image, scale, aspect)
     height, width = canvas.shape[:2]
     return draw_landmarks(
         canvas, to_pixels(xy.detach().float().cpu(), height, width).numpy(), edges

@@ -9,7 +9,7 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from components.visualization.images import enlarge
+from components.visualization.images import aspect_ratio, enlarge
 from components.visualization.landmarks import overlay
 from components.visualization.text import title_strip
 from registry.data.loader import SeededDataset, collate, to_batch
@@ -23,7 +23,7 @@ def draw_panel(
 ) -> np.ndarray:
     """Return rows of source, driving, landmarks, intermediate results, and the render.
 
-    Each column has its title above it.
+    Each column has its title above it. Images have the aspect ratio of ``batch.size``.
 
     Args:
         batch: source, driving.
@@ -32,9 +32,9 @@ def draw_panel(
         blank: value of ``outputs.drawn`` for an empty pixel.
     """
     side = batch.driving.shape[-1]
-    scale = max(1, 160 // side)
+    scale, aspect = max(1, 160 // side), aspect_ratio(batch.size)
     pairs = zip(batch.driving, outputs.landmarks.xy)
-    overlays = [overlay(image, xy, edges, scale) for image, xy in pairs]
+    overlays = [overlay(image, xy, edges, scale, aspect) for image, xy in pairs]
     columns: dict[str, Any] = {"source": batch.source, "driving": batch.driving}
     columns["landmarks"] = overlays
     if outputs.pose_image is not None:
@@ -47,10 +47,10 @@ def draw_panel(
         columns |= {"mask": layers.mask, "foreground": layers.foreground}
         columns["background"] = layers.background
     columns["render"] = outputs.render
-    return _stack_columns(columns, scale, side)
+    return _stack_columns(columns, scale, side, aspect)
 
 
-def _stack_columns(columns: Mapping[str, Any], scale: int, side: int) -> np.ndarray:
+def _stack_columns(columns: Mapping[str, Any], scale: int, side: int, aspect: float) -> np.ndarray:
     """Return images (B, 3 or 1, h, w), or lists of arrays, in columns below their titles."""
     strips = []
     for name, images in columns.items():
@@ -58,7 +58,9 @@ def _stack_columns(columns: Mapping[str, Any], scale: int, side: int) -> np.ndar
             continue
         # maps may be drawn smaller than the image
         cells = [
-            enlarge(cell, scale * side // cell.shape[-1]) if isinstance(cell, Tensor) else cell
+            enlarge(cell, scale * side // cell.shape[-1], aspect)
+            if isinstance(cell, Tensor)
+            else cell
             for cell in images
         ]
         strips.append(np.concatenate([title_strip(name, cells[0].shape[1]), *cells], axis=0))
@@ -90,12 +92,12 @@ def draw_training_images(job: Job, rows: int = 6) -> np.ndarray | None:
         if images is not None and not (target_is_driving and name == "target")
     }
     side = batch.driving.shape[-1]
-    scale = max(1, 160 // side)
+    scale, aspect = max(1, 160 // side), aspect_ratio(batch.size)
     if batch.poses is not None:  # shows whether the prior matches the subjects in size and position
         pipeline: Any = job.module.pipeline
         limbs = pipeline.limbs()
         pairs = zip(batch.driving[:rows], batch.poses)
         visible_columns["prior poses"] = [
-            overlay(image, pose, limbs, scale) for image, pose in pairs
+            overlay(image, pose, limbs, scale, aspect) for image, pose in pairs
         ]
-    return _stack_columns(visible_columns, scale, side)
+    return _stack_columns(visible_columns, scale, side, aspect)

@@ -11,7 +11,7 @@ import torch
 from torch import Tensor
 
 from components.ops.pixel_coordinates import to_pixel
-from components.visualization.images import add_border, enlarge
+from components.visualization.images import add_border, aspect_ratio, enlarge
 from components.visualization.landmarks import make_palette, overlay
 from registry.config.sections import parse_section
 from registry.data.loader import evenly_spaced, iter_batches, to_batch
@@ -20,20 +20,20 @@ if TYPE_CHECKING:
     from registry.training.job import Job
 
 
-def forecast_frames(frames: Tensor, predicted: Tensor) -> Iterator[np.ndarray]:
+def forecast_frames(frames: Tensor, predicted: Tensor, aspect: float = 1.0) -> Iterator[np.ndarray]:
     """Yield each true frame of a clip beside the context frame or (red border) the prediction.
+
+    Pixels are shown ``aspect`` times as wide as high.
 
     Shapes:
         (T, 3, H, W), (S, 3, H, W) of the last S frames -> T times (H', 2 W', 3) uint8
     """
     scale, num_context = max(1, 160 // frames.shape[-1]), len(frames) - len(predicted)
     for t, frame in enumerate(frames):
-        right = (
-            add_border(frame, scale)
-            if t < num_context
-            else add_border(predicted[t - num_context], scale, new=True)
-        )
-        yield np.concatenate([add_border(frame, scale), right], axis=1)
+        left = right = add_border(frame, scale, aspect=aspect)
+        if t >= num_context:
+            right = add_border(predicted[t - num_context], scale, new=True, aspect=aspect)
+        yield np.concatenate([left, right], axis=1)
 
 
 def draw_test_errors(job: Job) -> np.ndarray | None:
@@ -58,11 +58,11 @@ def draw_test_errors(job: Job) -> np.ndarray | None:
     groups = [order[:4], order[middle : middle + 4], order[-4:]]
     limit = parse_section(job.cfg, "evaluate").max_items
     indices = np.array(evenly_spaced(len(dataset), limit))[np.concatenate(groups)].tolist()
-    cells = []
-    for arrays in iter_batches(dataset, indices, batch_size=1):
-        image: Any = to_batch(arrays, torch.device("cpu")).driving
-        scale = max(1, 256 // image.shape[-1])
-        cells.append(enlarge(image[0], scale))
+    batch: Any = to_batch(
+        next(iter(iter_batches(dataset, indices, len(indices)))), torch.device("cpu")
+    )
+    scale, aspect = max(1, 256 // batch.driving.shape[-1]), aspect_ratio(batch.size)
+    cells = [enlarge(image, scale, aspect) for image in batch.driving]
     side = np.array(cells[0].shape[1::-1])
     for cell, frame in zip(cells, np.concatenate(groups)):
         pairs = to_pixel(np.stack((points[frame], truth[frame]), axis=1), side)
@@ -91,10 +91,12 @@ def draw_dataset_frames(job: Job, name: str, frames: int = 48) -> Iterator[np.nd
     dataset: Any = job.datasets(name)
     pipeline: Any = job.evaluated()
     device = next(pipeline.parameters()).device
+    aspect = None  # that of the first batch: the frames of a GIF have one size
     if hasattr(pipeline, "forecast"):
         for arrays in iter_batches(dataset, range(min(4, len(dataset))), batch_size=1):
             batch: Any = to_batch(arrays, device)
-            yield from forecast_frames(batch.frames[0], pipeline.infer(batch).frames[0])
+            aspect = aspect or aspect_ratio(batch.size)
+            yield from forecast_frames(batch.frames[0], pipeline.infer(batch).frames[0], aspect)
         return
     last_item: Any = to_batch(
         next(iter(iter_batches(dataset, [len(dataset) - 1], batch_size=1))), device
@@ -102,12 +104,13 @@ def draw_dataset_frames(job: Job, name: str, frames: int = 48) -> Iterator[np.nd
     can_animate = hasattr(pipeline, "animator") and last_item.source is not None
     animate = pipeline.animator(last_item.source[0]) if can_animate else None
     for arrays in iter_batches(dataset, range(min(frames, len(dataset))), batch_size=16):
-        images: Any = to_batch(arrays, device).driving
+        batch = to_batch(arrays, device)
+        images, aspect = batch.driving, aspect or aspect_ratio(batch.size)
         points = pipeline.predict(images).landmarks.xy
         scale = max(1, 256 // images.shape[-1])
-        canvases = [overlay(*pair, pipeline.limbs(), scale) for pair in zip(images, points)]
+        canvases = [overlay(*pair, pipeline.limbs(), scale, aspect) for pair in zip(images, points)]
         if animate is not None:
-            animated = [enlarge(image, scale) for image in animate(images)]
-            source = enlarge(last_item.source[0], scale)
+            animated = [enlarge(image, scale, aspect) for image in animate(images)]
+            source = enlarge(last_item.source[0], scale, aspect)
             canvases = [np.hstack((source, *pair)) for pair in zip(canvases, animated)]
         yield from canvases

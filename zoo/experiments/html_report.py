@@ -8,8 +8,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from registry.config.sections import parse_section
-from registry.data.loader import LazyDatasets
 from registry.data.out_of_distribution import predict_command
 from registry.errors import ConfigError
 from registry.evaluation.results_table import RIDGE_KEY
@@ -38,12 +36,6 @@ IMAGE_CAPTIONS = {
     "test frames",
     "curve.png": "Errors and losses over the iterations",
 }
-# images that are tiled with the model's square inputs -> the splits they show, by preference
-FRAME_IMAGES = {
-    "held_out.gif": ("test", "val"),
-    "training_frames.gif": ("train",),
-    "keypoints.png": ("test",),
-}
 
 
 def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[str]]:
@@ -62,7 +54,6 @@ def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[s
         OSError: the page cannot be written.
     """
     reference = parse_reference(ref)
-    aspect_ratios: dict[Path, float] = {}
     if reference.kind == "run":
         run = open_run(reference.value)
         folder = run.checkpoint.parent
@@ -74,9 +65,6 @@ def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[s
             json.loads(metrics_file.read_text(encoding="utf-8")) if metrics_file.is_file() else []
         )
         images = {folder / name: caption for name, caption in IMAGE_CAPTIONS.items()}
-        for name, splits in FRAME_IMAGES.items():
-            if (folder / name).is_file():
-                aspect_ratios[folder / name] = _frame_aspect_ratio(run.config, splits)
         for panel in sorted((folder / "panels").glob("*.png"))[-1:]:
             images[panel] = "Intermediate outputs of the model"
     else:
@@ -99,8 +87,7 @@ def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[s
             page += [f"<h2>{name}</h2>", html_table(_score_table(rows))]
     for image, caption in images.items():
         if image.is_file():
-            stretch = aspect_ratios.get(image, 1.0)
-            page += [f"<h2>{caption}</h2>", html_image(image, caption, stretch)]
+            page += [f"<h2>{caption}</h2>", html_image(image, caption)]
     page += ["<h2>Usage</h2>", f"<pre>{html.escape(command)}</pre>"]
     path = Path(out) if out is not None else folder / "report.html"
     write_text(path, html_page(title, page))
@@ -144,23 +131,6 @@ def diagnose(scores: Sequence[Row], label_free: Sequence[Row]) -> Iterator[str]:
         yield "Landmarks do not follow when the image is rotated or shifted. Train longer."
     if extra and not any(extra.values()):
         yield "Every landmark moves with the foreground."
-
-
-def _frame_aspect_ratio(cfg: Mapping[str, Any], splits: Sequence[str]) -> float:
-    """Return width / height of the region that a run stretches to its square input.
-
-    It is read from the first frame of the first split that exists, and is 1 if that is unknown.
-    """
-    datasets = LazyDatasets(parse_section(cfg, "data"))
-    try:
-        dataset: Any = next((data for data in map(datasets, splits) if data is not None), None)
-        dataset = getattr(dataset, "frame_dataset", dataset)
-        if not hasattr(dataset, "size"):
-            return 1.0
-        width, height = dataset.size(0)
-    except (ConfigError, OSError):  # the dataset is not on this machine
-        return 1.0
-    return float(width / height)
 
 
 def _describe_training(cfg: Mapping[str, Any]) -> str:

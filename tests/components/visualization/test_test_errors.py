@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from types import SimpleNamespace
 
+import cv2
 import numpy as np
+import pytest
 import torch
 
+from components.datasets.frames import Frames
 from components.datasets.puppets import Puppets
 from components.visualization.landmarks import make_palette
-from components.visualization.predictions import draw_test_errors
+from components.visualization.predictions import draw_test_errors, forecast_frames
 from registry import build
 from registry.contract import Batch, Landmarks, Outputs
 
@@ -46,3 +49,25 @@ def test_without_keypoints_there_is_no_picture():
     job = SimpleNamespace(metrics={"l1": build({"type": "metrics/l1"}, "m", "metrics")})
     job.datasets = lambda name: None
     assert draw_test_errors(job) is None
+
+
+@pytest.mark.parametrize(("width", "height"), [(96, 32), (32, 96)])
+def test_marks_lie_on_undistorted_frames(tmp_path, width, height):
+    frame = np.zeros((height, width, 3), np.uint8)
+    frame[: height // 4, : width // 4] = 255
+    cv2.imwrite(str(tmp_path / "0.png"), frame)
+    dataset = Frames(root=str(tmp_path), image_size=32, pair="same")
+    xy = torch.tensor([[[0.5, 0.5]]])
+    metric = build({"type": "metrics/keypoint_error"}, "m", "metrics")
+    batch = Batch(driving=torch.zeros(1, 3, 8, 8), keypoints=xy, name=("a/0",))
+    metric.update(Outputs(landmarks=Landmarks(xy=xy)), batch)
+    job = SimpleNamespace(metrics={"m": metric}, datasets=lambda name: dataset, cfg={})
+    best = np.split(draw_test_errors(job), 3)[0]
+    assert best.shape == (8 * height, 8 * width, 3)
+    assert (best == 255).all(axis=-1).sum() == 2 * height * 2 * width
+    np.testing.assert_array_equal(best[6 * height, 6 * width], make_palette(1)[0])
+
+
+def test_forecasts_keep_the_aspect_ratio():
+    frames = forecast_frames(torch.zeros(2, 3, 32, 32), torch.zeros(1, 3, 32, 32), aspect=3)
+    assert [frame.shape for frame in frames] == [(160 + 6, 2 * (480 + 6), 3)] * 2

@@ -9,6 +9,7 @@ import numpy as np
 import pytest
 from PIL import Image
 
+from components.data.media.images import image_size
 from tests.support.runs import THREE_POINTS, write_config
 from zoo.cli import main
 from zoo.experiments.html_pages import write_tables
@@ -79,17 +80,16 @@ def test_frames_keep_their_aspect_ratio(tmp_path, monkeypatch, fit, aspect_ratio
         Image.fromarray(frame).save(f"frames/clip/{index}.png")
     sections = f"""
 data = dict(train=dict(type="datasets/frames", root="frames", image_size=32, fit="{fit}"))
-train = dict(iterations=1, batch_size=2, lr=1e-3)
+train = dict(iterations=1, batch_size=2, lr=1e-3, panels_every=1)
 """
     config = write_config(tmp_path, text=THREE_POINTS + sections)
     assert main(["train", str(config), "--work-dir", "run"]) == 0
     page = report("run")[0].read_text()
-    attributes, data = re.search(r'<img([^>]*)src="data:image/gif;base64,([^"]+)"', page).groups()
-    style = re.search(r"aspect-ratio:(\d+)/(\d+)", attributes)
-    gif = Image.open(io.BytesIO(b64decode(data)))
-    width, height = map(int, style.groups()) if style else gif.size
-    num_tiles = gif.width // gif.height
-    assert width / num_tiles / height == aspect_ratio
+    gif = Image.open(io.BytesIO(b64decode(re.search(r"data:image/gif;base64,([^\"]+)", page)[1])))
+    assert gif.size == (3 * 256 * aspect_ratio, 256)  # source, landmarks, animation
+    assert image_size("run/training.png")[0] == 2 * 160 * aspect_ratio  # source, driving
+    (panel,) = Path("run/panels").glob("*.png")
+    assert image_size(panel)[0] == 5 * 160 * aspect_ratio
 
 
 def test_names_stay_text_in_html(tmp_path):
