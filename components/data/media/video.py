@@ -173,6 +173,16 @@ class VideoReader:
         return num_shown if num_shown < count - END_SLACK_FRAMES else int(count)
 
     @property
+    def pixel_aspect_ratio(self) -> float:
+        """Width / height at which players show a pixel, such as 4 / 3 for AVCHD of 1440 x 1080."""
+        capture = self._open()
+        width, height = capture.get(cv2.CAP_PROP_SAR_NUM), capture.get(cv2.CAP_PROP_SAR_DEN)
+        if width <= 0 or height <= 0:
+            return 1.0
+        is_rotated = capture.get(cv2.CAP_PROP_ORIENTATION_META) % 180 == 90
+        return float(height / width if is_rotated else width / height)
+
+    @property
     def is_plain_video(self) -> bool:
         """Whether FFmpeg's default conversion gives these frames; not so for rescaled sources."""
         return isinstance(self._open(), cv2.VideoCapture)

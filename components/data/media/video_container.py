@@ -7,20 +7,24 @@ its video, and frames of varying duration are counted as if the rate were consta
 
 from __future__ import annotations
 
+import os
 import re
 import struct
+import subprocess
+import tempfile
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import BinaryIO
+from typing import Any, BinaryIO
 
 import numpy as np
+from imageio_ffmpeg import get_ffmpeg_exe
 
 from components.data.media.files import read_signature
 from components.data.media.tiff import TIFF_SIGNATURES
 
 END_SLACK_FRAMES = 2  # decoders withhold one or two frames at the end of some files
 END_SLACK_S = 0.002  # containers round their duration to milliseconds
-MAX_GAP_FRAMES = 5.5  # shorter gaps are frames that a busy camera dropped, not damage
+MAX_GAP_FRAMES = 5.5  # shorter gaps are taken for dropped frames without checking the stream
 AUDIO_SLACK_S = 1.0  # by which the audio of a Matroska file may outlast its video
 _UNKNOWN_SIZES = (0, 2**32 - 1)  # in an .avi whose writer could not seek back
 _EBML, _SEGMENT = b"\x1a\x45\xdf\xa3", b"\x18\x53\x80\x67"
@@ -29,6 +33,7 @@ _FIRST_BOX_TYPES = (b"ftyp", b"moov", b"mdat", b"wide", b"free", b"skip")
 # a start code of H.264, H.265 or MPEG video (0xBA begins a program stream, which has times), an AV1
 # temporal delimiter, or concatenated images
 _RAW_STREAM = re.compile(rb"\0{2,}\x01[^\xba]|\x12\0\x0a|\xff\xd8|\x89PNG")
+_TRANSPORT_STREAM = re.compile(rb"(G.{187}){4}|(.{4}G.{187}){4}", re.DOTALL)
 # MP4, AVI, Matroska, ASF, FLV, Ogg Theora, MXF, Y4M, an MPEG start code, MPEG-TS and M2TS
 _VIDEO_SIGNATURE = re.compile(
     rb".{4}(ftyp|moov|mdat)|RIFF.{4}AVI |\x1a\x45\xdf\xa3|\x30\x26\xb2\x75|FLV\x01|OggS.{25}theora"
@@ -98,10 +103,46 @@ def has_missing_frames(path: Path, expected: int, fps: float, times_ms: Sequence
     if expected - decoded <= slack:
         return False
     if max(decoded, max(times_ms) * fps / 1000 + 1) < expected - slack:
-        return True  # it ends early
+        # It ends early. But the duration of these two includes a start offset and the audio.
+        is_complete = header[:4] == _EBML and _segment_end(header) > 0
+        return not ((is_complete or _TRANSPORT_STREAM.match(header)) and _is_intact(path, decoded))
     steps = np.diff(times_ms) * fps / 1000  # in frame periods
     is_regular = np.abs(steps - np.round(steps)) < 0.1
-    return bool(is_regular.mean() > 0.9 and np.max(steps) > MAX_GAP_FRAMES)
+    has_long_gap = is_regular.mean() > 0.9 and np.max(steps) > MAX_GAP_FRAMES
+    return bool(has_long_gap) and not _is_intact(path, decoded)
+
+
+def _is_intact(path: Path, num_decoded: int) -> bool:
+    """Return whether FFmpeg demuxes a video without errors, into the frames that were decoded.
+
+    This tells frames that the camera never recorded from those that were lost in the file. It is
+    False for formats in which FFmpeg skips damage without a word, such as ASF and MPEG-PS.
+    """
+    header = read_signature(path, 1024)
+    if stream := _TRANSPORT_STREAM.match(header):
+        if not _has_sync_bytes(path, 188 if stream[1] else 192):
+            return False
+    elif not header.startswith((_EBML, b"RIFF", b"FLV")) and header[4:8] not in _FIRST_BOX_TYPES:
+        return False
+    command: list[Any] = [get_ffmpeg_exe(), "-nostdin", "-loglevel", "error", "-xerror"]
+    if header.startswith(b"RIFF"):  # follow the index; a scan skips damage silently
+        command += ["-fflags", "+sortdts"]
+    command += ["-i", path.absolute(), "-map", "0:v:0", "-c", "copy", "-f", "framecrc", "pipe:1"]
+    with tempfile.TemporaryFile() as log:
+        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=log) as process:
+            assert process.stdout is not None
+            num_packets = sum(not line.startswith(b"#") for line in process.stdout)
+        has_errors = process.returncode or log.seek(0, os.SEEK_END)
+    return not has_errors and num_packets - num_decoded <= END_SLACK_FRAMES
+
+
+def _has_sync_bytes(path: Path, packet_size: int) -> bool:
+    """Return whether every packet of an MPEG transport stream is whole and has its sync byte."""
+    with path.open("rb") as file:
+        while data := file.read(packet_size * 2**12):
+            if len(data) % packet_size or data[packet_size - 188 :: packet_size].strip(b"G"):
+                return False
+    return True
 
 
 def _riff_end(file: BinaryIO, size: int) -> int:

@@ -25,6 +25,8 @@ def write_video(
     frames: Iterable[Frame],
     fps: float,
     sound: str | os.PathLike[str] | None = None,
+    *,
+    pixel_aspect_ratio: float = 1.0,
 ) -> None:
     """Write RGB frames as H.264, which browsers, phones and presentation software can play.
 
@@ -35,6 +37,7 @@ def write_video(
         frames: (H, W, 3), of one size.
         fps: frames per second.
         sound: a video whose audio track is copied, if it has any.
+        pixel_aspect_ratio: width / height at which players show a pixel.
 
     Raises:
         ValueError: there are no frames, or they differ in size.
@@ -50,7 +53,8 @@ def write_video(
     # Without colour tags, players guess the matrix from the frame size. BT.601 is the one that
     # OpenCV 4 assumes, whatever the tags say.
     color_tags = "color_primaries=bt709:color_trc=bt709:colorspace=smpte170m"
-    command += ["-vf", f"scale=out_color_matrix=bt601,format=yuv420p,setparams={color_tags}"]
+    filters = f"scale=out_color_matrix=bt601,format=yuv420p,setparams={color_tags}"
+    command += ["-vf", f"{filters},setsar={pixel_aspect_ratio}:max=1000"]
     with atomic_write(path) as temporary, tempfile.TemporaryFile() as log:
         command.append(temporary.absolute())
         with subprocess.Popen(command, stdin=subprocess.PIPE, stderr=log) as process:

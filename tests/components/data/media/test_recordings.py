@@ -238,3 +238,32 @@ def test_a_late_frame_of_a_looped_clip_is_reached_by_seeking(tmp_path):
     reader._open = CountingCapture
     np.testing.assert_array_equal(next(reader.pick([650])), expected)
     assert calls.count("grab") + calls.count("read") < 20
+
+
+LONG_GAP = "-vf select=lt(n\\,10)+gt(n\\,19) -fps_mode passthrough"
+
+
+@pytest.mark.parametrize(
+    ("name", "options", "ticks"),
+    [
+        ("gap.avi", f"-c:v mjpeg {LONG_GAP}", [*range(10), *range(20, 40)]),
+        ("gap.mkv", f"{H264} {LONG_GAP}", [*range(10), *range(20, 40)]),
+        ("gap.MTS", f"{H264} {LONG_GAP}", [*range(10), *range(20, 40)]),
+        ("late_start.mkv", f"{H264} -output_ts_offset 5", range(40)),
+    ],
+)
+def test_frames_that_were_never_recorded_are_not_damage(tmp_path, name, options, ticks):
+    reader = VideoReader(encode(tmp_path / name, gray_frames(40), options, fps=25))
+    np.testing.assert_allclose(reader.timestamps(), np.array(ticks) / 25, atol=1e-6)
+    assert reader.missing == 0
+
+
+def test_a_hole_in_a_transport_stream_is_damage(tmp_path):
+    path = encode(tmp_path / "clip.MTS", gray_frames(80), f"{H264} -g 5")
+    content = bytearray(path.read_bytes())
+    start, length = len(content) // 2, len(content) // 5
+    content[start : start + length] = bytes(length)
+    path.write_bytes(content)
+    reader = VideoReader(path, warn=False)
+    assert len(reader) + reader.missing == 80
+    assert reader.missing > 5
