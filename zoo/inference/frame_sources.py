@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import hashlib
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence
 from itertools import islice
@@ -17,8 +18,9 @@ from components.data.media.files import is_image, is_video, natural_sort_key
 from components.data.media.images import image_size, read_frame, read_image
 from components.data.media.resize import DEFAULT_CROP_SCALE, fit_affine
 from components.data.media.video import VideoReader
-from components.data.sources.find_clips import find_clips
+from components.data.sources.find_clips import Clip, describe_skipped, find_clips
 from components.data.store.reader import STORE_FILE, FrameStore, is_prepared
+from registry.io.atomic import atomic_write
 from registry.runtime.progress import track_progress, write_line
 from zoo.inference.tracks import FrameNames, assign_individuals
 from zoo.models.preprocess import Preprocess
@@ -27,6 +29,8 @@ Array = NDArray[Any]
 # (H, W, 3) uint8 RGB. With an affine (2, 3) from pixels of the recording to [-1, 1], the image
 # already has the model's size; with None, it has yet to be preprocessed.
 Frame = tuple[NDArray[np.uint8], Array | None]
+
+FINGERPRINT_FILE = "recordings.sha256"  # beside the crops: identifies the files they were made of
 
 
 class FrameSource(ABC):
@@ -122,8 +126,7 @@ class ImageSource(FrameSource):
         self.path = path
         self.images = _list_images(path) if path.is_dir() else [path]
         if path.is_dir():
-            for video in sorted(filter(is_video, path.iterdir())):
-                write_line(f"{video} is skipped: it is no image. Add it as an input.")
+            _report_skipped_files(path, self.images)
         if not self.images:
             raise FileNotFoundError(f"the folder '{path}' has no images. Give images or a video.")
         self._sizes = np.zeros((len(self.images), 2), int)
@@ -296,7 +299,8 @@ def crop_recording(path: Path, folder: Path, size: int, crop_scale: float | None
 
     Args:
         path: a video, a folder of frames, or a folder of either.
-        folder: of the prepared set. One that was made with the same options is used as it is.
+        folder: of the prepared set. One that was made with the same options is used as it is,
+            unless a recording has changed since.
         size: side of the stored crops.
         crop_scale: side of a crop in lengths of its subject; None for the default.
 
@@ -310,12 +314,54 @@ def crop_recording(path: Path, folder: Path, size: int, crop_scale: float | None
         raise ValueError(f"--crop finds what moves, and '{path}' is one image. Leave it out.")
     options = {"raw": str(path.absolute()), "crop_scale": crop_scale or DEFAULT_CROP_SCALE}
     reader = build({"type": "readers/video", **options}, "readers/video", "readers")
+    # --out may lie inside the input folder
+    reader.recordings = [c for c in reader.recordings if not _is_overlay(c, path, folder.parent)]
+    _discard_outdated_crops(folder, path, reader.recordings)
     with contextlib.suppress(OSError, ValueError):  # missing, or interrupted
         store = FrameStore(folder)
         if (store.about["options"].get("raw"), store.crop_scale) == tuple(options.values()):
             return
     prepare(reader, folder, origin={"reader": "video", "options": options}, image_size=size)
     for note in reader.notes:
+        write_line(note)
+
+
+def _is_overlay(clip: Clip, input_path: Path, out: Path) -> bool:
+    """Return whether a clip that was found in an input folder is a result of an earlier call."""
+    file = clip.paths[0] if clip.one_file else clip.paths[0].parent
+    is_result = file.stem.endswith("_landmarks") and file.resolve().parent == out.resolve()
+    return is_result and file.resolve() != input_path.resolve()
+
+
+def _discard_outdated_crops(folder: Path, input_path: Path, recordings: Sequence[Clip]) -> None:
+    """Delete the crops of an input whose files were changed, added or removed; record its state."""
+    digest = hashlib.sha256()
+    for clip in recordings:
+        for file in clip.paths[:1] if clip.one_file else clip.paths:
+            status = file.stat()
+            digest.update(repr((str(file), status.st_size, status.st_mtime_ns)).encode())
+    prefix = f"{str(input_path.absolute())!a} "
+    fingerprint, fingerprint_file = prefix + digest.hexdigest(), folder / FINGERPRINT_FILE
+    if fingerprint_file.is_file() and (folder / STORE_FILE).is_file():
+        stored = fingerprint_file.read_text(encoding="ascii", errors="replace")
+        if stored == fingerprint or not stored.startswith(prefix):  # `prepare` refuses the latter
+            return
+        write_line(f"{input_path} has changed since it was cropped, so it is cropped again.")
+        for file in folder.glob(f"{STORE_FILE}*"):  # with the journal of an interrupted write
+            file.unlink()
+    with atomic_write(fingerprint_file) as temporary:
+        temporary.write_text(fingerprint, encoding="ascii")
+
+
+def _report_skipped_files(folder: Path, images: Sequence[Path]) -> None:
+    """Name the files of a folder that are not among its images, except hidden ones."""
+    others = []
+    for file in sorted(set(folder.iterdir()).difference(images)):
+        if is_video(file):
+            write_line(f"{file} is skipped: it is no image. Add it as an input.")
+        elif file.is_file() and not file.name.startswith("."):
+            others.append(file)
+    for note in describe_skipped(others):
         write_line(note)
 
 

@@ -102,8 +102,12 @@ class OutputFolder:
         SimBA takes what precedes ``DLC_`` as the video's name. keypoint-MoSeq reads every table in
         a folder, so each format has a folder to itself.
         """
-        tracker = "_el" if tracks.xy.shape[1] > 1 else ""
+        tracker, other_tracker = ("_el", "") if tracks.xy.shape[1] > 1 else ("", "_el")
         suffix = ".csv" if format_name == "dlc" else ".h5"
-        path = self.reserve(f"{format_name}/{name}{DEEPLABCUT_SCORER}{tracker}{suffix}")
+        stem = f"{format_name}/{name}{DEEPLABCUT_SCORER}"
+        path = self.reserve(f"{stem}{tracker}{suffix}")
         write_deeplabcut(tracks, path)
+        outdated = self.root / f"{stem}{other_tracker}{suffix}"
+        if realpath(outdated) not in self._protected:
+            outdated.unlink(missing_ok=True)  # consumers would read it beside, or in place of, this
         return path

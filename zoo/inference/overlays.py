@@ -9,7 +9,7 @@ from pathlib import Path
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.media.video import VideoReader
+from components.data.media.video import DEFAULT_FPS, MAX_PLAYBACK_FPS, VideoReader
 from components.data.media.video_writer import write_video
 from components.visualization.images import write_png
 from components.visualization.landmarks import draw_landmarks
@@ -31,7 +31,10 @@ def write_overlays(
     if source.reader is not None:
         path = folder.reserve(f"{name}_landmarks.mp4")
         # At the mean rate, a recording with a variable rate keeps its duration.
-        write_video(path, _iter_overlays(source.reader, tracks), tracks.fps or source.reader.fps)
+        frames, fps = _iter_overlays(source.reader, tracks), tracks.fps or source.reader.fps
+        if fps >= MAX_PLAYBACK_FPS:  # high-speed recordings are shown in slow motion
+            fps = DEFAULT_FPS
+        write_video(path, frames, fps, pixel_aspect_ratio=source.reader.pixel_aspect_ratio)
         return (path,)
     size, paths = marker_reference_size(tracks), []
     for t, file in enumerate(track_progress(source.images, len(source.images), "drawing")):

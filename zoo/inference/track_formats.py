@@ -26,6 +26,7 @@ from components.data.formats.csv_tables import escape_cell, write_csv
 from components.data.formats.text import portable_name
 from registry.errors import ConfigError
 from registry.io.atomic import atomic_write
+from registry.runtime.progress import write_line
 from zoo.inference.tracks import Tracks
 
 Array = NDArray[Any]
@@ -166,7 +167,10 @@ def _individual_names(tracks: Tracks) -> list[str]:
 
 
 def _write_deeplabcut_csv(path: Path, tracks: Tracks, scorer: str = SCORER) -> None:
-    _deeplabcut_table(tracks, [escape_cell(name) for name in tracks.names], scorer).to_csv(path)
+    table = _deeplabcut_table(tracks, [escape_cell(name) for name in tracks.names], scorer)
+    # pandas reads an empty first row as the name of the index, which would shift all frames by one
+    table.iloc[:1].to_csv(path, na_rep="NaN" if np.isnan(tracks.xy[0]).all() else "")
+    table.iloc[1:].to_csv(path, header=False, mode="a")
 
 
 def _write_deeplabcut_h5(path: Path, tracks: Tracks, scorer: str = SCORER) -> None:
@@ -177,6 +181,12 @@ def _write_deeplabcut_h5(path: Path, tracks: Tracks, scorer: str = SCORER) -> No
 def _absolute_paths(tracks: Tracks) -> list[str]:
     paths = [tracks.source] if isinstance(tracks.source, str) else tracks.source
     return [str(Path(path).absolute()) for path in paths]
+
+
+def _is_sleap_video(path: str) -> bool:
+    from sleap_io.io.video_reading import MediaVideo
+
+    return path.lower().endswith(MediaVideo.EXTS)
 
 
 def _sleap_template(tracks: Tracks, open_video: bool) -> Any:
@@ -191,7 +201,13 @@ def _sleap_template(tracks: Tracks, open_video: bool) -> Any:
     skeleton = sleap_io.Skeleton(list(tracks.names), edges=edges, name="landmarks")
     paths = _absolute_paths(tracks)
     is_video = isinstance(tracks.source, str)
-    video = sleap_io.Video(paths[0] if is_video else paths, open_backend=open_video)
+    if is_video and tracks.sizes is not None and not _is_sleap_video(paths[0]):
+        # sleap-io cannot open these, or would load a whole TIFF stack to guess its axes
+        width, height = map(int, tracks.sizes[0])
+        metadata = {"filename": paths[0], "shape": [len(tracks.xy), height, width, 3]}
+        video = sleap_io.Video(paths[0], backend_metadata=metadata, open_backend=False)
+    else:
+        video = sleap_io.Video(paths[0] if is_video else paths, open_backend=open_video)
     if tracks.fps is not None:
         video.fps = tracks.fps
     individuals = [sleap_io.Track(name) for name in _individual_names(tracks)]
@@ -212,6 +228,11 @@ def _write_slp(path: Path, tracks: Tracks) -> None:
     import h5py
     import sleap_io
 
+    if isinstance(tracks.source, str) and not _is_sleap_video(tracks.source):
+        write_line(
+            f"{tracks.source}: SLEAP may not show the frames of this file type. Convert it to .mp4 "
+            "with all its frames, and replace the video in SLEAP."
+        )
     sleap_io.save_slp(_sleap_template(tracks, open_video=True), str(path), verbose=False)
     present = np.isfinite(tracks.xy[..., 0]).any(axis=-1)
     points = _stack_scores(tracks)[present].reshape(-1, 3)
@@ -282,6 +303,17 @@ def _nwb_timing(tracks: Tracks) -> dict[str, Any]:
     return {"timestamps": np.asarray(tracks.times, np.float64)}
 
 
+def _nwb_names(names: Sequence[str]) -> list[str]:
+    """Return distinct names with ``_`` in place of ``/`` and ``:``, which NWB does not allow."""
+    allowed = list(names)
+    for index, name in enumerate(names):
+        if (candidate := name.replace("/", "_").replace(":", "_")) != name:
+            while candidate in allowed:
+                candidate += "_"
+            allowed[index] = candidate
+    return allowed
+
+
 def _write_nwb(path: Path, tracks: Tracks) -> None:
     """Write Neurodata Without Borders with the extension ndx-pose.
 
@@ -295,7 +327,8 @@ def _write_nwb(path: Path, tracks: Tracks) -> None:
     file = NWBFile(description, str(uuid4()), datetime.now(timezone.utc))
     module = file.create_processing_module("behavior", "landmarks")
     edges = np.array(tracks.edges, np.min_scalar_type(len(tracks.names))).reshape(-1, 2)
-    skeleton = Skeleton(name="landmarks", nodes=list(tracks.names), edges=edges)
+    names = _nwb_names(tracks.names)
+    skeleton = Skeleton(name="landmarks", nodes=names, edges=edges)
     module.add(Skeletons(skeletons=[skeleton]))
     timing = _nwb_timing(tracks)
     # HDF5 strings are UTF-8, which a file name need not be
@@ -326,7 +359,7 @@ def _write_nwb(path: Path, tracks: Tracks) -> None:
                 confidence_definition="0 to 1, not calibrated",
                 **timing,
             )
-            for k, name in enumerate(tracks.names)
+            for k, name in enumerate(names)
         ]
         pose = PoseEstimation(
             name=f"PoseEstimation{index + 1 if num_individuals > 1 else ''}",

@@ -160,3 +160,35 @@ def test_the_released_function_writes_files(package, tmp_path):
     released = import_module("zoo._compat.predict_to_files").predict
     (result,) = released(package, [encode(tmp_path / "a.mp4", 20)], tmp_path / "out", sure=0.0)
     assert (result.table.name, result.frames) == ("a_landmarks.csv", NUM_FRAMES)
+
+
+def test_a_replaced_video_is_cropped_again(package, tmp_path, capsys):
+    (folder := tmp_path / "videos").mkdir()
+    video = encode(folder / "clip.mp4", 20)
+
+    def predict_times():  # into the input folder, where the next call finds the overlay
+        (result,) = predict_to_files(package, [folder], folder / "out", crop=True, formats=["npz"])
+        with np.load(result.files[0]) as arrays:
+            return arrays["times"]
+
+    for _ in range(2):
+        np.testing.assert_allclose(predict_times(), np.arange(NUM_FRAMES) / 20, atol=1e-6)
+    assert "cropped again" not in capsys.readouterr().err
+    encode(tmp_path / "new.mp4", 50).replace(video)
+    np.testing.assert_allclose(predict_times(), np.arange(NUM_FRAMES) / 50, atol=1e-6)
+    assert "cropped again" in capsys.readouterr().err
+
+
+def test_every_skipped_file_of_a_folder_is_named(model, tmp_path, capsys):
+    folder = write_folder(tmp_path / "frames", make_frames()[:2])
+    (folder / "2.dng").write_bytes(b"raw")
+    assert len(predict(model, folder).xy) == 2
+    assert "2.dng" in capsys.readouterr().err
+
+
+def test_overlays_keep_the_pixel_shape_and_slow_down_high_rates(package, tmp_path):
+    video = encode(tmp_path / "clip.mp4", 2000, "-vf", "setsar=4/3")
+    (result,) = predict_to_files(package, [video], tmp_path / "out")
+    header = subprocess.run([get_ffmpeg_exe(), "-i", *result.drawn], capture_output=True).stderr
+    assert b"160x96 [SAR 4:3" in header
+    assert b" 25 fps" in header

@@ -258,3 +258,49 @@ def test_writers_hold_no_objects_per_point(name, tmp_path):
 
     write_tracks(make_tracks(), name, tmp_path / "file")  # imports
     assert (peak_bytes(1100) - peak_bytes(100)) / (1000 * 8) < 100
+
+
+def test_deeplabcut_folder_keeps_no_result_with_other_individuals(tmp_path):
+    tracks = make_tracks(2)
+    for result in (tracks, tracks.individual(0)):
+        OutputFolder(tmp_path, []).write("clip", result, ["dlc"])
+    assert [path.name for path in (tmp_path / "dlc").iterdir()] == ["clipDLC_keypoint-zoo.csv"]
+
+
+def test_nwb_takes_names_with_slashes_and_colons(tmp_path):
+    from pynwb import NWBHDF5IO
+
+    xy = np.arange(12, dtype=np.float32).reshape(2, 1, 3, 2)
+    tracks = Tracks(["a/b", "a_b", "a:b"], [], FrameNames("clip", 2), xy, None, "clip.mp4", fps=30)
+    with NWBHDF5IO(write_file(tmp_path, "nwb", tracks)) as file:
+        series = file.read().processing["behavior"]["PoseEstimation"].pose_estimation_series
+        for k, name in enumerate(["a_b_", "a_b", "a_b__"]):
+            np.testing.assert_array_equal(series[name].data[:], xy[:, 0, k])
+
+
+def test_slp_describes_a_video_that_sleap_cannot_open(tmp_path, capsys):
+    import sleap_io
+
+    xy, sizes = np.ones((2, 1, 1, 2), np.float32), np.array([[64, 48]] * 2)
+    source = str(tmp_path / "clip.MTS")
+    write_video(source, np.zeros((2, 48, 64, 3), np.uint8), 30)
+    tracks = Tracks(["nose"], [], FrameNames("clip", 2), xy, None, source, sizes, fps=30)
+    write_tracks(tracks, "slp", tmp_path / "clip.slp")
+    video = sleap_io.load_slp(tmp_path / "clip.slp").video
+    assert (video.filename, tuple(video.shape)) == (source, (2, 48, 64, 3))
+    assert "Convert it to .mp4" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("individuals", [1, 2])
+def test_pandas_keeps_a_first_frame_without_animals(individuals, tmp_path):
+    import pandas
+
+    from components.data.formats.detect_format import read_annotations
+
+    tracks = make_tracks(individuals)
+    tracks.xy[:2] = np.nan
+    file = write_file(tmp_path, "dlc", tracks)
+    table = pandas.read_csv(file, header=list(range(2 + individuals)), index_col=0)
+    xy = table.to_numpy().reshape(-1, individuals, 2, 3)[..., :2]
+    np.testing.assert_array_equal(xy, tracks.xy)
+    assert np.nanmax(read_annotations(file).xy) == np.nanmax(tracks.xy)
