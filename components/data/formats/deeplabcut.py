@@ -164,6 +164,7 @@ def _load_hdf5(path: PathLike) -> tuple[list[Column], list[str], Array]:
                 raise ValueError(f"it has {len(keys)} tables")
             columns = store.select(keys[0], stop=0).columns
             rows = max(len(node) for node in store.get_node(keys[0]) if node._v_name in _ROW_NODES)
+            check_shape(path, rows, len({column[-2] for column in columns if column[-1] == "x"}))
             points = rows * sum(column[-1] == "x" for column in columns)
             check_limit(path, points, MAX_POINTS, "points (instances x keypoints)")
             table = store[keys[0]]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from xml.etree import ElementTree
 
 import numpy as np
@@ -20,9 +21,7 @@ def read_imglab(path: str | os.PathLike[str]) -> Annotations:
         ValueError: it is not an imglab file, has no box with parts, or exceeds a size limit.
     """
     text = read_text(path)
-    check_shape(path, max(text.count("<box"), text.count("<image ")))
-    check_limit(path, text.count("<part"), MAX_POINTS, "points (instances x keypoints)")
-    check_xml_depth(path, text)
+    _check_limits(path, text)
     files, instances = [], []
     try:
         for image in ElementTree.fromstring(text).iter("image"):
@@ -51,3 +50,15 @@ def read_imglab(path: str | os.PathLike[str]) -> Annotations:
         )
     visible = np.full(xy.shape[:2], VISIBLE)
     return make_annotations(names, files, xy, visible, individuals=range(len(files)))
+
+
+def _check_limits(path: str | os.PathLike[str], text: str) -> None:
+    """Measure the text, because its tree takes many times its size in memory."""
+    check_shape(path, max(text.count("<box"), text.count("<image ")))
+    check_limit(path, text.count("<part"), MAX_POINTS, "points (instances x keypoints)")
+    names: set[str] = set()
+    for match in re.finditer(r"""<part\b[^<>]*?\sname\s*=\s*["']([^"'<]*)""", text):
+        if match[1] not in names:
+            names.add(match[1])
+            check_shape(path, 0, len(names))
+    check_xml_depth(path, text)

@@ -24,6 +24,7 @@ from components.data.formats.instances import (
 )
 from components.data.formats.limits import (
     MAX_POINTS,
+    MAX_ROWS,
     LimitError,
     check_json_depth,
     check_limit,
@@ -118,6 +119,13 @@ def _load_analysis(sio: Any, path: PathLike, file: Any) -> Any:
     points = sizes["frame"] * sizes["track"] * sizes["node"]
     check_limit(path, points, MAX_POINTS, "points (instances x keypoints)")
     check_dataset_sizes(path, walk(file))
+    if sizes["frame"] * sizes["track"] > MAX_ROWS:  # most tracks last only a few frames
+        count = 0
+        for track in range(sizes["track"]):
+            where = tuple({"track": track, "xy": 0}.get(axis, slice(None)) for axis in axes)
+            node_axis = int(axes.index("node") > axes.index("frame"))
+            count += int(np.isfinite(tracks[where]).any(axis=node_axis).sum())
+            check_shape(path, count)
     stored = file["video_path"][()].decode() if "video_path" in file else ""
     video = sio.Video(stored, open_backend=False)
     has_names = len(file.get("track_names", ())) == sizes["track"]

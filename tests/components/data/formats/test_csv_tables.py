@@ -24,12 +24,12 @@ NOSE_TAIL = [[[1.5, 2.25], [0, 0]], [[3, 4], [5.125, 6]]]  # nose, tail of two i
 FLAGS = [[2, 0], [2, 2]]
 
 
-def check(found, files, names=("nose", "tail")):
-    assert found.files == files
-    assert found.names == names
-    assert found.xy.dtype == np.float32
-    np.testing.assert_array_equal(found.xy, NOSE_TAIL)
-    np.testing.assert_array_equal(found.visible, FLAGS)
+def check(labels, files, names=("nose", "tail")):
+    assert labels.files == files
+    assert labels.names == names
+    assert labels.xy.dtype == np.float32
+    np.testing.assert_array_equal(labels.xy, NOSE_TAIL)
+    np.testing.assert_array_equal(labels.visible, FLAGS)
 
 
 CSV = {
@@ -199,10 +199,10 @@ def test_random_tables_saved_by_pandas_and_spreadsheets(tmp_path, layout):
             csv.writer(file, delimiter=separator, lineterminator=newline).writerows(rows)
         guessed = encoding == "cp1252" and "Rücken" in names
         with pytest.warns(match="Windows-1252") if guessed else contextlib.nullcontext():
-            found = read_csv(tmp_path / "a.csv")
-        assert (sorted(found.files), sorted(found.names)) == (files, sorted(names)), seed
-        order = np.ix_([*map(found.files.index, files)], [*map(found.names.index, names)])
-        actual = np.where(found.visible[..., None], found.xy, np.nan)[order]
+            labels = read_csv(tmp_path / "a.csv")
+        assert (sorted(labels.files), sorted(labels.names)) == (files, sorted(names)), seed
+        order = np.ix_([*map(labels.files.index, files)], [*map(labels.names.index, names)])
+        actual = np.where(labels.visible[..., None], labels.xy, np.nan)[order]
         np.testing.assert_array_equal(actual, xy.astype(np.float32), err_msg=f"seed {seed}")
 
 
@@ -253,9 +253,12 @@ def test_individuals_are_instances(tmp_path):
     with pytest.warns(match="unique body parts .* corner"):
         from_csv = read_csv(tmp_path / "a.csv")
     table = table.iloc[:, :8].copy()
-    for found in (from_csv, deeplabcut_annotations("a.h5", [*table], [*table.index], table.values)):
-        assert (found.names, found.files) == (("nose", "tail"), ("a.png", "a.png", "b.png"))
-        assert found.xy.reshape(3, 4).tolist() == [[0, 1, 2, 3], [6, 7, 4, 5], [16, 17, 14, 15]]
+    for labels in (
+        from_csv,
+        deeplabcut_annotations("a.h5", [*table], [*table.index], table.values),
+    ):
+        assert (labels.names, labels.files) == (("nose", "tail"), ("a.png", "a.png", "b.png"))
+        assert labels.xy.reshape(3, 4).tolist() == [[0, 1, 2, 3], [6, 7, 4, 5], [16, 17, 14, 15]]
     table.iloc[1, 5] = np.nan
     with pytest.raises(ValueError, match=r"row 'b\.png', column 'me/bob/tail/y': .* x but no y"):
         deeplabcut_annotations("a.h5", [*table], [*table.index], table.values)
@@ -263,8 +266,8 @@ def test_individuals_are_instances(tmp_path):
 
 def test_individuals_of_a_long_table(tmp_path):
     (tmp_path / "a.csv").write_text("file,individual,keypoint,x,y\na,1,nose,1,2\na,2,nose,3,4\n")
-    found = read_csv(tmp_path / "a.csv")
-    assert (found.files, found.xy.tolist()) == (("a", "a"), [[[1, 2]], [[3, 4]]])
+    labels = read_csv(tmp_path / "a.csv")
+    assert (labels.files, labels.xy.tolist()) == (("a", "a"), [[[1, 2]], [[3, 4]]])
 
 
 def test_names_do_not_become_formulas(tmp_path):
@@ -276,8 +279,8 @@ def test_names_do_not_become_formulas(tmp_path):
         assert cell[0] not in "\t\r"
         assert cell.strip()[0] not in "=+-@"
     np.testing.assert_array_equal(table.iloc[:, 2:], xy.reshape(10, 20))
-    found = read_csv(tmp_path / "a.csv")
-    assert found.names == found.files == names
+    labels = read_csv(tmp_path / "a.csv")
+    assert labels.names == labels.files == names
     assert tuple(row[1] for row in read_rows(tmp_path / "a.csv")[1:]) == names
     assert tuple(unescape_cell(escape_cell(name)) for name in names) == names
 
