@@ -139,9 +139,9 @@ def test_a_second_writer_is_told_who_holds_the_claim(tmp_path, windows):
 
 WRITER = """
 import sys
-from registry import atomic, claim
-claim.WINDOWS = True
-with atomic.replacing(sys.argv[1]) as temporary:
+from registry.io import atomic, locks
+locks.WINDOWS = True
+with atomic.atomic_write(sys.argv[1]) as temporary:
     temporary.write_text("half")
     print("writing", flush=True)
     sys.stdin.read()

@@ -90,7 +90,7 @@ def test_every_text_file_names_its_encoding(package):
 
 def test_a_run_in_a_locale_that_is_not_utf_8(tmp_path):
     """Names and notes of users have letters that the locale does not know."""
-    text = (ROOT / "tests" / "runs.py").read_text(encoding="utf-8")
+    text = (ROOT / "tests/support/runs.py").read_text(encoding="utf-8")
     assert "Tiny KeypointGAN" in text
     config = write_config(tmp_path)
     source = config.read_text(encoding="utf-8").replace("Tiny", "Tiny café, 小さい")

@@ -27,7 +27,7 @@ def cached_commit(storage: Path, revision: str | None) -> str | None:
     if revision and is_commit(revision):
         return revision
     with contextlib.suppress(OSError, ValueError):
-        commit = (storage / "refs" / (revision or "main")).read_text("ascii").strip()
+        commit = (storage / "refs" / (revision or "main")).read_text(encoding="ascii").strip()
         return commit if is_commit(commit) else None
     repo_id = "/".join(storage.name.split("--", 2)[1:])
     snapshot = find_snapshot(repo_id, revision, storage.parent)  # of an abbreviated commit

@@ -35,7 +35,13 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         help="first crop to the moving subjects, for a model that was trained on such crops",
     )
     parser.add_argument(
-        "--format", action="extend", nargs="+", default=[], dest="formats", metavar="FORMAT"
+        "--format",
+        action="extend",
+        nargs="+",
+        default=[],
+        dest="formats",
+        metavar="FORMAT",
+        help="also write these formats, listed above",
     )
     parser.add_argument(
         "--fps",

@@ -8,8 +8,6 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from types import MappingProxyType
 
-from PIL import Image
-
 from registry.io.atomic import atomic_write
 
 Table = list[list[str]]  # the first row is the header
@@ -54,22 +52,16 @@ def html_page(title: str, parts: Sequence[str]) -> str:
     return "\n".join([head, *parts])
 
 
-def html_image(path: Path, alt: str = "", stretch: float = 1.0) -> str:
+def html_image(path: Path, alt: str = "") -> str:
     """Return an ``<img>`` element with the file embedded in it.
 
     Args:
         path: a PNG or GIF file.
         alt: its alternative text.
-        stretch: factor by which its width is scaled, relative to its height, for display.
     """
-    style = ""
-    if stretch != 1:
-        with Image.open(path) as image:
-            width, height = round(image.width * stretch), image.height
-        style = f' style="width:{width}px;aspect-ratio:{width}/{height}"'
     data = base64.b64encode(path.read_bytes()).decode()
     image_format = path.suffix.removeprefix(".")
-    return f'<img alt="{html.escape(alt)}"{style} src="data:image/{image_format};base64,{data}">'
+    return f'<img alt="{html.escape(alt)}" src="data:image/{image_format};base64,{data}">'
 
 
 def html_table(table: Table) -> str:

@@ -28,7 +28,7 @@ from zoo.catalog.missing_weights import no_weights_message
 from zoo.catalog.model_refs import Reference, parse_reference
 from zoo.cli import app as app_module
 from zoo.errors import AmbiguousReferenceError, NoWeightsError, PluginError, UnknownEntryError
-from zoo.hub import lookup
+from zoo.hub import download
 from zoo.models.listing import names
 from zoo.package.schema import get_license, is_repo_id
 
@@ -482,7 +482,7 @@ def test_a_filter_that_is_none_is_named(metric):
 def test_what_needs_no_network_can_be_listed(measured, monkeypatch):
     requested = []
     monkeypatch.setattr(
-        lookup, "is_cached", lambda *pin: bool(requested.append(pin)) or len(requested) > 1
+        download, "is_cached", lambda *pin: bool(requested.append(pin)) or len(requested) > 1
     )
     assert names("test-*", cached=True) == ["test-a", "test-b", "test-c"]
     assert names("test-*", cached=True) == ["test-a", "test-b", "test-c", "test-hub"]

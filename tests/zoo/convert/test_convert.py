@@ -18,6 +18,7 @@ from components.layers.pretrained import vgg
 from components.layers.pretrained.vgg import load_weights
 from components.ops.image.antialias import antialias_downsample
 from registry import build
+from registry.contract import Landmarks
 from registry.errors import ConfigError
 from tests.support.official import imm as of_imm
 from tests.support.official import keypointgan as of_keypointgan
@@ -258,7 +259,7 @@ def test_a_regressor_alone(tmp_path):
     file = folder / "400000_net_regressor.pth"
     out = convert("keypointgan", file, tmp_path / "out", config=config, license="mit")
     found = load_package(out)
-    drawn = found.rasterizer(of_keypointgan.Landmarks(xy=golden["input/prior_points"]))
+    drawn = found.rasterizer(Landmarks(xy=golden["input/prior_points"]))
     golden.check("prior_points_regressed", found.bottleneck(drawn).xy)
 
 

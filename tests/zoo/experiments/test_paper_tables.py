@@ -67,7 +67,7 @@ def test_a_model_stands_below_the_printed_rows():
 
 
 def test_the_page_names_every_table_and_config():
-    text = (ROOT / "docs" / "papers.md").read_text()
+    text = (ROOT / "docs/reference/paper-index.md").read_text("utf-8")
     for name, (_, config, *_) in ROWS:
         assert f"| {name} |" in text
         assert not config or f"`{config}`" in text
