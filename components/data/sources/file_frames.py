@@ -365,17 +365,14 @@ def _match_sources(
         recordings[path.parent].setdefault(_strip_suffixes(path.name), frame)
         recordings[path.parent][path.name] = frame  # decides between a.png and a.jpg
     stored = [s.path if s.is_folder else os.path.splitext(s.path)[0] for s in labels.sources]
-    distinct = list(dict.fromkeys(stored))
-    folders = list(recordings)
-    try:
-        pairs = match_paths(
-            distinct, [folder.absolute().as_posix() for folder in folders], ignore_suffix=False
-        )
-    except ValueError as error:
-        raise ValueError(f"{error}. Keep the folders that distinguish them") from error
-    if not pairs:
+    recordings = _join_parts(recordings) | recordings
+    candidates = list(recordings)
+    if all(source.is_folder for source in labels.sources):  # a video may have its folder's name
+        names = {_strip_suffixes(instance.frame) for instance in labels.instances}
+        candidates = [folder for folder in candidates if not names.isdisjoint(recordings[folder])]
+    by_path = _pair_recordings(list(dict.fromkeys(stored)), candidates, [base, *roots])
+    if not by_path:
         return None
-    by_path = {distinct[source]: folders[recording] for source, recording in pairs.items()}
     repeated = {path.parent for path, count in Counter(paths).items() if count > 1}
     frames = {}
     for index in {instance.source for instance in labels.instances}:
@@ -384,8 +381,8 @@ def _match_sources(
             continue
         if not source.is_folder and (videos := _find_videos(folder, roots)):
             if folder in repeated:
-                names = " or ".join(f"'{video}'" for video in videos)
-                raise ValueError(f"'{source.path}' could be {names}. Pass only one of them")
+                choices = " or ".join(f"'{video}'" for video in videos)
+                raise ValueError(f"'{source.path}' could be {choices}. Pass only one of them")
             siblings = {s.path for s, stem in zip(labels.sources, stored) if stem == stored[index]}
             if len(siblings) > 1 and Path(source.path).suffix.lower() != videos[0].suffix.lower():
                 continue
@@ -398,6 +395,40 @@ def _match_sources(
         if match is not None:
             matches.append((match, row))
     return matches
+
+
+def _join_parts(recordings: dict[Path, dict[str, int]]) -> dict[Path, dict[str, int]]:
+    """Return the recordings that `prepare video` cut into the clips ``name/1``, ``name/2`` ...
+
+    Clips that share frames show several subjects, and are not joined.
+    """
+    parts = defaultdict(list)
+    for folder, frames in recordings.items():
+        if folder.name.isdecimal():
+            parts[folder.parent].append(frames)
+    joined = {}
+    for parent, clips in parts.items():
+        frames = {name: frame for clip in clips for name, frame in clip.items()}
+        if len(clips) > 1 and len(frames) == sum(map(len, clips)):
+            joined[parent] = frames
+    return joined
+
+
+def _pair_recordings(
+    stored: Sequence[str], recordings: Sequence[Path], bases: Sequence[Path]
+) -> dict[str, Path]:
+    """Return the recording of each stored path; one that leads to it from a base comes first."""
+    local = {os.path.abspath(recording): recording for recording in recordings}
+    paths = []
+    for path in stored:
+        resolved = (os.path.abspath(base / path) for base in bases if path)
+        paths.append(next((candidate for candidate in resolved if candidate in local), path))
+    try:
+        pairs = match_paths(paths, list(local), ignore_suffix=False)
+    except ValueError as error:
+        raise ValueError(f"{error}. Keep the folders that distinguish them") from error
+    targets = list(local.values())
+    return {stored[source]: targets[recording] for source, recording in pairs.items()}
 
 
 def _find_videos(stem: Path, roots: Sequence[Path]) -> list[Path]:

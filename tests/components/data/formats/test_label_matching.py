@@ -189,3 +189,23 @@ def test_instances_and_parts_are_counted_before_parsing(tmp_path):
     )
     with pytest.raises(LimitError, match="keypoints"):
         read_annotations(tmp_path / "a.xml")
+
+
+@pytest.mark.parametrize(
+    ("row", "frame"), [("v1/000000", 0), ("day2/v1/000000", 1), ("labeled-data/v1/img0.png", 2)]
+)
+def test_clips_of_one_name_in_a_prepared_set(row, frame, tmp_path):
+    paths = [tmp_path / name for name in ("v1/000000", "day2/v1/000000", "labelled/v1/img0.png")]
+    (file := tmp_path / "points.csv").write_text(f"{HEADER}{row};1;2\n")
+    labels = read_annotations(file)
+    rows = match_annotation_rows(labels, str(file), paths, [tmp_path], "set", everything=True)
+    assert rows == {frame: 0}
+
+
+def test_a_video_that_was_cut_into_clips(tmp_path):
+    file = save(tmp_path / "a.slp", "/lab/m.mp4", "/lab/n.mp4")
+    paths = [tmp_path / name for name in ("m/000000", "n/1/000000", "n/2/000001")]
+    rows = match_annotation_rows(
+        read_annotations(file), file, paths, [tmp_path], "set", everything=True
+    )
+    assert rows == {0: 0, 2: 1}
