@@ -134,7 +134,7 @@ def imported(tree, name, files):
         if isinstance(node, ast.Import):
             found.update(alias.name for alias in node.names)
         elif isinstance(node, ast.ImportFrom):
-            for alias in node.names:  # from zoo import schema: the file, not the package
+            for alias in node.names:  # from zoo import errors: the file, not the package
                 inner = f"{node.module}.{alias.name}"
                 found.add(inner if inner in files else node.module)
         for child in ast.iter_child_nodes(node):

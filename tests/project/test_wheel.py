@@ -34,7 +34,8 @@ import json, sys
 import cv2, numpy as np
 import zoo, registry, components
 from registry import load_config
-from zoo import cli, index
+from zoo import cli
+from zoo.catalog import index
 
 found = {"origin": [module.__file__ for module in (zoo, registry, components)]}
 picture = np.random.default_rng(0).integers(0, 256, (40, 60, 3), np.uint8)
@@ -47,7 +48,7 @@ for name in zoo.names(cached=True):
         xy = ready.to_original(model.predict(ready.images).landmarks.xy)
         found["shapes"][name] = [*xy.shape, model.keypoints["count"]]
 found["parameters"] = sum(p.numel() for p in zoo.build("factorized-bbc").parameters())
-cfg = load_config(index.find("imm-puppets").config)
+cfg = load_config(index.find_entry("imm-puppets").config)
 model = zoo.build("imm-puppets")
 zoo.save(model, "mine", name="mine", license="apache-2.0", cfg=cfg)
 sys.stdout.write(json.dumps(found))

@@ -13,7 +13,8 @@ NAMES = "Größe 点 ё"
 CHILD = """
 import io, json, os, sys
 from contextlib import redirect_stderr, redirect_stdout
-from zoo import cli, index
+from zoo import cli
+from zoo.catalog import index
 answers = []
 index.register_index(sys.argv[2])
 for words in json.load(open(sys.argv[1], encoding="utf-8")):

@@ -72,10 +72,10 @@ def without_posix(name, scope=None, *args, original=builtins.__import__, **kwarg
     return original(name, scope, *args, **kwargs)
 
 builtins.__import__ = without_posix
-from registry import claim
+from registry.io import locks
 from zoo.cli import main
 
-claim.WINDOWS = True
+locks.WINDOWS = True
 for command in sys.argv[1:]:
     assert main(command.split()) == 0, command
 """

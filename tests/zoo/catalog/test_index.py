@@ -28,7 +28,7 @@ from zoo.catalog.missing_weights import no_weights_message
 from zoo.catalog.model_refs import Reference, parse_reference
 from zoo.cli import app as app_module
 from zoo.errors import AmbiguousReferenceError, NoWeightsError, PluginError, UnknownEntryError
-from zoo.hub import download
+from zoo.hub import download, lookup
 from zoo.models.listing import names
 from zoo.package.schema import get_license, is_repo_id
 
