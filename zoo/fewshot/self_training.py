@@ -5,6 +5,7 @@ from __future__ import annotations
 import filecmp
 import json
 import math
+import warnings
 from collections.abc import Mapping, Sequence
 from itertools import product
 from pathlib import Path
@@ -68,6 +69,13 @@ def self_train(cfg: dict[str, Any], run_dir: Path, first_stage: Path | None = No
         _update_checkpoint_paths(first_stage, cfg)
         train(cfg, first_stage, resume="auto")
         _write_pseudo_labels(cfg["data"]["train"], first_stage, pseudo_labels)
+    trained_iterations = load_config(first_stage / "config.json")["train"]["iterations"]
+    if trained_iterations != cfg["train"]["iterations"]:
+        warnings.warn(
+            f"'{first_stage}' stays at its {trained_iterations} iterations, since the second stage "
+            f"has begun. For a fit of {cfg['train']['iterations']} iterations, give another --out.",
+            stacklevel=2,
+        )
     options = {
         "data.train.annotations": str(pseudo_labels.absolute()),
         "data.train.exclude_fold": None,

@@ -351,8 +351,8 @@ def autocrop(
     if not multiple and not any(np.ptp(crop.boxes, axis=0).any() for crop in crops):
         background = inpaint_foreground(background, samples)
         notes.append(
-            "the subject moves on the spot, so the crop is static. To see more around it: "
-            "--set crop_scale=3."
+            "the subject stays within one crop, so the crop is static. To see more around it, "
+            "prepare with --set crop_scale=3."
         )
     crops = [crop._replace(boxes=crop.boxes * scale) for crop in crops]
     return AutocropResult(crops, notes, num_frames, background if is_static else None, threshold)

@@ -619,3 +619,12 @@ def test_other_images_with_the_same_labels_do_not_pass_for_a_move(fitted, prepar
     run = shutil.copytree(fitted.folder, tmp_path / "named")
     with pytest.raises(ConfigError, match=r"different data\.train"):
         zoo.fit(tmp_path / "set", run, options=TINY)
+
+
+def test_a_finished_first_stage_is_not_passed_off_as_a_longer_one(fitted, tmp_path, monkeypatch):
+    run = shutil.copytree(fitted.folder, tmp_path / "named")
+    cfg = load_config(run / "trials/first_all/config.json")
+    trained = cfg["train"]["iterations"]
+    monkeypatch.setattr(self_training, "train_and_evaluate", lambda *_, **__: None)
+    with pytest.warns(UserWarning, match=f"stays at its {trained} iterations.*another --out"):
+        self_training.self_train(load_config(cfg, {"train.iterations": trained + 50}), run)
