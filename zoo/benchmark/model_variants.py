@@ -69,8 +69,7 @@ def train_step_variants(setup: Setup, name: str, batch_size: int) -> Variants:
         rematerializer = Rematerializer()
 
         def step() -> None:
-            is_reference = layout == torch.contiguous_format
-            context = nullcontext() if is_reference else rematerializer.forward(setup.device)
+            context = rematerializer.forward(setup.device) if checkpointing else nullcontext()
             with torch.autocast(setup.device, torch.bfloat16, enabled=amp), context:
                 outputs = pipeline(batch)
             compute_loss(outputs).backward()

@@ -48,7 +48,7 @@ class StepServer:
         )
         self.batches = iter(loader)
         keep_freed_memory(not settings.checkpointing)
-        self.idle = self._memory()
+        self._idle_memory = self._peak_memory()
 
     def info(self) -> dict[str, Any]:
         """Return the number of parameters, batch size, dtype, device, threads and torch version."""
@@ -82,10 +82,12 @@ class StepServer:
 
     def peak(self) -> dict[str, int | None]:
         """Return the peak memory above that before the first step, in bytes; None if unknown."""
-        peak = self._memory()
-        return {"bytes": None if peak is None or self.idle is None else peak - self.idle}
+        peak = self._peak_memory()
+        return {
+            "bytes": None if peak is None or self._idle_memory is None else peak - self._idle_memory
+        }
 
-    def _memory(self) -> int | None:
+    def _peak_memory(self) -> int | None:
         if self.device == "cuda":
             return torch.cuda.max_memory_allocated()
         try:

@@ -223,5 +223,5 @@ def test_peak_memory_is_unknown_without_resource(monkeypatch):
     monkeypatch.setitem(sys.modules, "resource", None)
     steps = StepServer.__new__(StepServer)
     steps.device = "cpu"
-    steps.idle = steps._memory()
+    steps._idle_memory = steps._peak_memory()
     assert steps.peak() == {"bytes": None}
