@@ -17,7 +17,7 @@ from mmengine.registry import Registry
 
 from registry import plugins
 from registry._compat.import_paths import keep_old_names
-from registry._compat.signatures import adapt_component
+from registry._compat.registered_classes import adapt_component
 from registry._compat.tables import COMPONENTS, RETIRED_COMPONENTS
 from registry.errors import ConfigError, did_you_mean
 

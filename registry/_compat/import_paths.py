@@ -17,6 +17,7 @@ from types import FunctionType, ModuleType
 from typing import Any
 
 from registry._compat.moved import MOVED_MODULES, RENAMED
+from registry._compat.signatures import with_released_signature
 
 
 class ImportAliases(Loader):
@@ -56,9 +57,6 @@ class ImportAliases(Loader):
         """
         value = self._resolve(module, name)
         if isinstance(value, (FunctionType, type)):
-            # not at the top: it imports registry.errors, which imports this module
-            from registry._compat.signatures import with_released_signature
-
             return with_released_signature(f"{module}.{name}", value)
         return value
 

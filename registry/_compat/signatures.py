@@ -9,7 +9,6 @@ from dataclasses import is_dataclass
 from typing import Any, TypeVar
 
 from registry._compat import internal_signatures, tables
-from registry._compat.configs import adapted_arguments, translate_component
 
 Target = TypeVar("Target", bound=Callable[..., Any])
 
@@ -32,15 +31,15 @@ def accepts_old_names(target: Target) -> Target:
 
     Without an entry there, ``target`` is returned as it is. Put this above ``@dataclass``.
     """
-    key = _table_key(target)
+    key = table_key(target)
     renamed = tables.KEYWORDS.get(key, {})
     if not isinstance(target, type):
-        return _with_old_keywords(target, renamed) if renamed else target  # type: ignore[return-value]
+        return with_old_keywords(target, renamed) if renamed else target  # type: ignore[return-value]
     cls: Any = target
     if renamed:
-        cls.__init__ = _with_old_keywords(cls.__init__, renamed)
-    _alias_attributes(cls, renamed if is_dataclass(cls) else {})
-    _alias_attributes(cls, tables.ATTRIBUTES.get(key, {}))
+        cls.__init__ = with_old_keywords(cls.__init__, renamed)
+    alias_attributes(cls, renamed if is_dataclass(cls) else {})
+    alias_attributes(cls, tables.ATTRIBUTES.get(key, {}))
     return target
 
 
@@ -52,12 +51,12 @@ def with_released_signature(path: str, target: Any) -> Any:
     """
     if not isinstance(target, type):
         renamed = internal_signatures.PARAMETERS.get(path)
-        return _with_old_keywords(target, renamed) if renamed else target
+        return with_old_keywords(target, renamed) if renamed else target
     for key, renamed in internal_signatures.PARAMETERS.items():
         owner, _, method = key.rpartition(".")
         if owner == path:
-            setattr(target, method, _with_old_keywords(getattr(target, method), renamed))
-    _alias_attributes(target, internal_signatures.ATTRIBUTES.get(path, {}))
+            setattr(target, method, with_old_keywords(getattr(target, method), renamed))
+    alias_attributes(target, internal_signatures.ATTRIBUTES.get(path, {}))
     return target
 
 
@@ -72,49 +71,16 @@ def current_signature(target: Callable[..., Any]) -> inspect.Signature:
     return signature.replace(parameters=parameters)
 
 
-def adapt_component(name: str, cls: Any, lookup: Callable[[str], Any]) -> None:
-    """Adapt a class that is being registered to programs written for earlier releases.
-
-    Args:
-        name: its registered name.
-        cls: the class; changed in place.
-        lookup: returns the class of a registered name of the same role.
-    """
-    if name.startswith("encoders/") and not hasattr(cls, "in_channels"):
-        cls.in_channels = _ChannelsFromTakes()
-    _alias_attributes(cls, tables.ATTRIBUTES.get(_table_key(cls), {}))
-    if renamed := tables.ARGUMENTS.get(name):
-        # pipelines are what zoo.load returns, so programs may inspect their signatures
-        cls.__init__ = _with_old_keywords(cls.__init__, renamed, name.startswith("pipelines/"))
-    if name not in tables.ADAPTERS:
-        return
-    init = cls.__init__
-
-    @functools.wraps(init)
-    def adapted_init(self: Any, **kwargs: Any) -> None:
-        if adapted_arguments(name).isdisjoint(kwargs):
-            return init(self, **kwargs)  # type: ignore[no-any-return]
-        node = translate_component({**kwargs, "type": name})
-        new_name = node.pop("type")
-        (init if new_name == name else lookup(new_name).__init__)(self, **node)
-
-    cls.__init__ = adapted_init
-
-
-class _ChannelsFromTakes:
-    """The default ``in_channels`` of an encoder: 1 if its ``takes`` is ``pose_image``, else 3."""
-
-    def __get__(self, encoder: Any, owner: Any = None) -> int:
-        return 1 if getattr(encoder, "takes", None) == "pose_image" else 3
-
-
-def _table_key(target: Any) -> str:
+def table_key(target: Any) -> str:
+    """Return the key of a function or class in ``tables.KEYWORDS`` and ``ATTRIBUTES``."""
     return f"{target.__module__.partition('.')[0]}.{target.__qualname__}"
 
 
-def _with_old_keywords(
+def with_old_keywords(
     function: Callable[..., Any], renamed: Mapping[str, str], in_signature: bool = True
 ) -> Callable[..., Any]:
+    """Wrap a function so that it takes old keywords; ``in_signature`` also declares them."""
+
     @functools.wraps(function)
     def wrapper(*args: Any, **kwargs: Any) -> Any:
         for old, new in renamed.items():
@@ -145,7 +111,8 @@ def _extended_signature(
     return signature.replace(parameters=sorted(parameters, key=lambda parameter: parameter.kind))
 
 
-def _alias_attributes(cls: Any, renamed: Mapping[str, str]) -> None:
+def alias_attributes(cls: Any, renamed: Mapping[str, str]) -> None:
+    """Give a class's attributes and methods their old names too."""
     for old, new in renamed.items():
         method = getattr(cls, new, None)
         setattr(cls, old, method if inspect.isfunction(method) else _forwarding_property(new))
