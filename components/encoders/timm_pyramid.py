@@ -10,8 +10,8 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.encoders.timm_features import describe_backbone, load_backbone
 from components.layers.conv import Conv2d
+from components.layers.pretrained.backbone import describe_backbone, load_backbone
 from registry.contract import Encoding
 from registry.roles import ENCODERS
 

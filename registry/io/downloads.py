@@ -13,6 +13,7 @@ import torch
 from torch import Tensor
 
 from registry.errors import ConfigError, format_error
+from registry.runtime.progress import write_line
 
 T = TypeVar("T")
 
@@ -52,6 +53,35 @@ def call_with_timeout(function: Callable[[], T], progress: Callable[[], object] 
         if idle_polls == num_polls:
             raise TimeoutError(f"no response for {STALL_SECONDS:g} seconds")
     return future.result()
+
+
+def hub_file(repo_id: str, revision: str | None, filename: str) -> Path:
+    """Return a file of a Hub repository, from the Hub client's cache or by downloading it once.
+
+    A download is announced with its size.
+
+    Raises:
+        MissingWeightsError: the file is not cached, and the Hub is unreachable or does not have it.
+    """
+    import huggingface_hub as hub
+
+    try:
+        cached = hub.try_to_load_from_cache(repo_id, filename, revision=revision)
+        if isinstance(cached, str):
+            return Path(cached)
+        url = hub.hf_hub_url(repo_id, filename, revision=revision)
+        # asked first, because the download retries an unreachable host for minutes
+        size = call_with_timeout(lambda: hub.get_hf_file_metadata(url)).size or 0
+        write_line(f"downloading {filename} of {repo_id} ({size / 1e6:.0f} MB), once")
+        return Path(hub.hf_hub_download(repo_id, filename, revision=revision))
+    except MemoryError:
+        raise
+    except Exception as error:  # of the client's HTTP library, its offline mode, or the disk
+        reason = " ".join(format_error(error).split()).rstrip(".")[:200]
+        raise MissingWeightsError(
+            f"{filename} of the Hub repository '{repo_id}' is not cached and cannot be downloaded: "
+            f"{reason}. Connect once, or download that file elsewhere and pass it as weights=."
+        ) from error
 
 
 def torchvision_state_dict(weights: Any, name: str, argument: str = "weights") -> dict[str, Tensor]:

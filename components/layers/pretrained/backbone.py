@@ -1,0 +1,212 @@
+"""Backbones of timm with pretrained weights: timm's own, a Hub repository's, or a file's."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+
+from registry.errors import ConfigError, did_you_mean
+from registry.io.downloads import MissingWeightsError, call_with_timeout, hub_file
+
+HUB_PREFIX = "hf:"
+HUB_FILENAME = "model.safetensors"
+# as their model cards state them; timm knows those of its own weights
+HUB_LICENSES = {
+    f"facebook/dinov2-{size}": "apache-2.0" for size in ("small", "base", "large", "giant")
+}
+# pattern -> replacement, from the names of transformers' Dinov2Model to those of timm
+DINOV2_NAMES = {
+    r"^embeddings\.cls_token": "cls_token",
+    r"^embeddings\.position_embeddings": "pos_embed",
+    r"^embeddings\.patch_embeddings\.projection": "patch_embed.proj",
+    r"^encoder\.layer": "blocks",
+    r"^layernorm": "norm",
+    r"attention\.attention": "attn",
+    r"attention\.output\.dense": "attn.proj",
+    r"layer_scale(\d)\.lambda1": r"ls\1.gamma",
+}
+
+
+def load_backbone(
+    name: str, weights: str, image_size: int | None = None, layers: Sequence[int] | None = None
+) -> nn.Module:
+    """Return a backbone; called with images, it returns a list of (B, C, h, w), finest first.
+
+    Its ``model`` is timm's network, with timm's parameter names.
+
+    Args:
+        name: model name in timm.
+        weights: ``timm`` for timm's pretrained ones; ``hf:OWNER/REPO[@REVISION]`` for the
+            ``model.safetensors`` of a Hub repository; a file; or ``random``. For the layouts that
+            are read, see :func:`read_backbone_weights`.
+        image_size: side of the images for a transformer; None for a convolutional network.
+        layers: indices of the blocks or stages to return, after the network's final normalisation
+            where that applies; later ones are removed. None: timm's default ones, as they are.
+
+    Raises:
+        ConfigError: the model does not exist, or its weights are unavailable or do not fit.
+    """
+    import timm  # slow to import
+
+    # pretrained names include their tags: vit_small_patch16_224.dino
+    available = timm.list_models(pretrained="." in name)
+    if name not in available:
+        raise ConfigError(
+            f"timm {timm.__version__} has no model '{name}'.{did_you_mean(name, available)}"
+        )
+    options: dict[str, Any] = {} if image_size is None else {"img_size": image_size}
+    if weights == "random":
+        return _create_model(name, layers, options)
+    if weights == "timm":
+        try:
+            _check_hub_reachable(name)
+            return _create_model(name, layers, {**options, "pretrained": True})
+        except ConfigError:
+            raise
+        except Exception as error:  # whatever the download's HTTP library raises
+            raise MissingWeightsError(
+                f"cannot download the weights of timm's '{name}': {type(error).__name__}: {error}. "
+                "Download them elsewhere and pass the file as weights=, or train from scratch "
+                "with weights='random'."
+            ) from error
+    repository = parse_hub_weights(weights)
+    path = hub_file(*repository, HUB_FILENAME) if repository else Path(weights)
+    if not path.is_file():
+        raise MissingWeightsError(
+            f"no weights of timm's '{name}' at '{path}'. Set weights= to 'timm' to download them, "
+            "the path of a .safetensors or .pth file, or 'random' to train from scratch."
+        )
+    state = read_backbone_weights(path)
+    file_keys = set(state)
+    options |= {"pretrained": True, "pretrained_cfg_overlay": {"state_dict": state}}
+    try:
+        backbone: Any = _create_model(name, layers, options)
+    except RuntimeError as error:  # a shape differs
+        raise ConfigError(f"{weights}: not the weights of timm's '{name}': {error}") from error
+    # timm loads features non-strictly: tensors missing from the file would stay random
+    missing = [key for key in backbone.model.state_dict() if key not in file_keys]
+    if missing:
+        raise ConfigError(f"{weights}: not the weights of timm's '{name}': no '{missing[0]}'.")
+    return backbone
+
+
+def parse_hub_weights(weights: str) -> tuple[str, str | None] | None:
+    """Return repository and revision of ``hf:OWNER/REPO[@REVISION]``; None for other weights."""
+    if not weights.startswith(HUB_PREFIX):
+        return None
+    repo_id, _, revision = weights.removeprefix(HUB_PREFIX).partition("@")
+    return repo_id, revision or None
+
+
+def read_backbone_weights(path: Path) -> dict[str, Tensor]:
+    """Return the state dict in a file, with timm's names.
+
+    The file is one of timm, or a DINOv2 of the transformers library (``facebook/dinov2-small``).
+    """
+    import timm
+
+    state: dict[str, Tensor] = timm.models.load_state_dict(str(path))
+    return _rename_dinov2(state) if "encoder.layer.0.layer_scale1.lambda1" in state else state
+
+
+def _rename_dinov2(state: Mapping[str, Tensor]) -> dict[str, Tensor]:
+    renamed = {}
+    for key, tensor in state.items():
+        for pattern, replacement in DINOV2_NAMES.items():
+            key = re.sub(pattern, replacement, key)
+        renamed[key] = tensor
+    renamed.pop("embeddings.mask_token", None)  # only used in pretraining
+    for key in [key for key in renamed if ".query." in key]:
+        parts = [renamed.pop(key.replace("query", part)) for part in ("query", "key", "value")]
+        renamed[key.replace("query", "qkv")] = torch.cat(parts)
+    return renamed
+
+
+def describe_backbone(name: str, weights: str) -> dict[str, Any]:
+    """Return ``name``, ``license`` and ``hub_id`` of a backbone's weights, as far as known.
+
+    A local file can hold any weights of the architecture; it is recorded as ``file``.
+    """
+    import timm
+
+    if repository := parse_hub_weights(weights):
+        repo_id = repository[0]
+        hub_id = weights.removeprefix(HUB_PREFIX)
+        return {"name": repo_id, "license": HUB_LICENSES.get(repo_id), "hub_id": hub_id}
+    cfg: Any = timm.models.get_pretrained_cfg(name)
+    tag = getattr(cfg, "tag", None)
+    return {
+        "name": f"timm/{name.partition('.')[0]}.{tag}" if tag else f"timm/{name}",
+        "license": getattr(cfg, "license", None),
+        "hub_id": getattr(cfg, "hf_hub_id", None) if weights == "timm" else None,
+        "file": None if weights == "timm" else Path(weights).name,
+    }
+
+
+def _check_hub_reachable(name: str) -> None:
+    """Raise the connection error if uncached weights would come from an unreachable Hub.
+
+    timm's own download retries each of several file names, which takes minutes.
+    """
+    import timm
+    from huggingface_hub import get_hf_file_metadata, hf_hub_url, try_to_load_from_cache
+
+    cfg: Any = timm.models.get_pretrained_cfg(name)
+    if cfg is None or not cfg.hf_hub_id or os.environ.get("TIMM_USE_OLD_CACHE", "0") != "0":
+        return
+    repo_id, _, revision = cfg.hf_hub_id.partition("@")
+    files = [cfg.hf_hub_filename or "pytorch_model.bin"]
+    files += ["model.safetensors", "open_clip_model.safetensors"]  # timm prefers these
+    cached = (try_to_load_from_cache(repo_id, file, revision=revision or None) for file in files)
+    if any(isinstance(path, str) for path in cached):
+        return
+    try:
+        call_with_timeout(lambda: get_hf_file_metadata(hf_hub_url(repo_id, "config.json")))
+    except Exception as error:
+        if getattr(error, "response", None) is None:  # an HTTP status is timm's to handle
+            raise
+
+
+def _create_model(name: str, layers: Sequence[int] | None, options: dict[str, Any]) -> nn.Module:
+    import timm
+
+    try:
+        if layers is None:
+            # the getter returns (B, C, h, w) for every architecture and keeps the model's names
+            model: nn.Module = timm.create_model(
+                name, features_only=True, feature_cls="getter", **options
+            )
+            return model
+        model = timm.create_model(name, pretrained_strict=False, **options)
+    except TypeError as error:
+        raise ConfigError(
+            f"timm's '{name}' does not accept these arguments: {error}. Set image_size for "
+            "transformers only."
+        ) from error
+    return _Intermediates(model, layers)
+
+
+class _Intermediates(nn.Module):
+    """Like timm's ``features_only``, which cannot apply the network's final normalisation."""
+
+    def __init__(self, model: Any, layers: Sequence[int]) -> None:
+        super().__init__()
+        self.model, self.pretrained_cfg = model, model.pretrained_cfg
+        if not hasattr(model, "forward_intermediates"):
+            raise ConfigError(f"timm's {type(model).__name__} does not return its layers' outputs.")
+        try:
+            self.layers = model.prune_intermediate_layers(sorted(layers), prune_norm=False)
+        except AssertionError as error:
+            raise ConfigError(f"the backbone has no layers {tuple(layers)}: {error}.") from error
+
+    def forward(self, image: Tensor) -> list[Tensor]:
+        maps: list[Tensor] = self.model.forward_intermediates(
+            image, self.layers, norm=True, stop_early=True, intermediates_only=True
+        )
+        return maps
