@@ -1,7 +1,8 @@
-"""Perceptual reconstruction: compare images by the features of a frozen VGG."""
+"""Perceptual reconstruction: compare images by the features of a frozen VGG or timm backbone."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
@@ -12,6 +13,8 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.conv import conv3x3
+from components.layers.pretrained.backbone import HUB_PREFIX
+from components.layers.pretrained.frozen_backbone import FrozenBackbone
 from components.layers.pretrained.vgg import CONVS, Backbone, load_weights
 from components.ops.grid import at_least_float32
 from components.ops.image.antialias import antialias_downsample
@@ -33,13 +36,21 @@ class Perceptual(nn.Module):
     """weight * sum or mean over taps of w_tap * mean squared or absolute feature difference.
 
     Each is summed over a pyramid of downsampled images, and multiplied by ``batch.weight``, if any.
+    The features are those of a VGG or, with ``name``, of any backbone of timm.
 
     Args:
         weights: ``torchvision`` (downloads once), a file (torchvision's ``.pth`` or
             ``.safetensors``, or MatConvNet's ``imagenet-vgg-verydeep-19.mat``), or ``random``:
-            fixed random filters for runs and tests without a download.
+            fixed random filters for runs and tests without a download. With ``name``: ``timm``,
+            ``hf:OWNER/REPO[@REVISION]`` (both download once), a file, or ``random``.
+        name: a model of timm (``resnet18``) in place of the VGG, so that ``backbone``, ``relu`` and
+            ``width`` have no effect. A config that also has ``width`` returns to that VGG with
+            ``weights`` set to ``random``, or to ``torchvision`` or a file with ``width=64``.
+        feature_scale: multiplies the features of a timm model, but not the tap ``input``.
         backbone: ``vgg19`` or ``vgg16``.
-        taps: ``input`` and convolutions (``conv1_2``) to compare.
+        taps: ``input`` and convolutions (``conv1_2``) to compare. Of a timm model, ``layer0`` is
+            the first stage or block, and so on. ``convN_i`` is the end of its N-th stage, as the
+            ResNet paper counts them: ``conv1_2`` is ``layer0``, the stem.
         relu: apply ReLU after each convolution, also before reading a tap; the official KeypointGAN
             has no ReLU.
         tap_weights: one per tap; None divides each tap by its running mean instead, and averages;
@@ -48,10 +59,11 @@ class Perceptual(nn.Module):
         input_range: input normalization: ``imagenet`` mean and std, ``caffe`` 0..255 minus the
             mean, ``signed`` [-1, 1], ``difference`` [0, 2] (BKinD); ``grey`` the mean of the
             channels minus 114.451 / 255 (the colourisation network of IMM), with ``input`` the
-            colours 0..255.
+            colours 0..255. A timm model gets its own normalization; this one is for ``input``.
         distance: ``l2`` squares the differences, ``l1`` (FOMM) takes absolute values.
         scales: scales of the pyramid; 1 is the image itself, 0.5 half its size.
         input_size: resize images to this side first, 224 in AutoLink; None keeps their size.
+            A transformer sees every scale at this size, or else at that of its pretraining.
         weight: loss weight; 10 in KeypointGAN, 6000 in IMM (its sum of six taps times 1000).
         width: channels of the first convolution, 64 in VGG; others only with random filters.
 
@@ -79,6 +91,8 @@ class Perceptual(nn.Module):
         self,
         *,
         weights: str,
+        name: str | None = None,
+        feature_scale: float = 1.0,
         backbone: Backbone = "vgg19",
         taps: Sequence[str] = ("input", "conv1_2", "conv2_2", "conv3_2", "conv4_2", "conv5_2"),
         relu: bool = False,
@@ -92,32 +106,31 @@ class Perceptual(nn.Module):
         width: int = 64,
     ) -> None:
         super().__init__()
-        convs = list(CONVS[backbone])
-        for name, values in (("tap_weights", tap_weights), ("running_start", running_start)):
+        for key, values in (("tap_weights", tap_weights), ("running_start", running_start)):
             if values is not None and len(values) != len(taps):
-                raise ValueError(f"{len(taps)} taps but {len(values)} {name}; set one per tap.")
-        unknown = set(taps) - {"input", *convs}
-        if unknown:
-            raise ValueError(
-                f"no tap {sorted(unknown)[0]!r} in {backbone.upper()}; use input, "
-                f"{', '.join(convs)}."
-            )
+                raise ValueError(f"{len(taps)} taps but {len(values)} {key}; set one per tap.")
         self.factors = [round(1 / scale) for scale in scales]
         if any(scale * factor != 1 for scale, factor in zip(scales, self.factors)):
             raise ValueError(f"scales must be 1, 1/2, 1/3, 1/4 and so on, not {tuple(scales)}.")
         self.taps, self.distance, self.input_size = list(taps), distance, input_size
         self.relu = relu
         self.weight = weight
-        last = max((convs.index(tap) for tap in taps if tap != "input"), default=-1)
-        self.convs = convs[: last + 1]
         scale, mean, std = _INPUT_NORMALIZATION[input_range]
         self.scale, self.grey = scale, input_range == "grey"
-        path = weights if weights in ("torchvision", "random") else Path(weights)
-        # buffers outside the state dict: never trained, never saved, moved with the module
-        parameters = load_weights(path, self.convs, width, backbone, channels=len(mean))
-        for name, (kernel, bias) in parameters.items():
-            self.register_buffer(f"{name}_kernel", kernel, persistent=False)
-            self.register_buffer(f"{name}_bias", bias, persistent=False)
+        self.feature_taps = [tap for tap in taps if tap != "input"]
+        self.feature_scale = feature_scale
+        self.convs: list[str] = []
+        self.timm_model: FrozenBackbone | None = None
+        if name is None:
+            if weights == "timm" or weights.startswith(HUB_PREFIX) or feature_scale != 1:
+                raise ValueError(
+                    "weights of timm or the Hub, and feature_scale, are for a model of timm; "
+                    "set name, such as 'resnet18'."
+                )
+            self._load_vgg(weights, backbone, width, channels=len(mean))
+        elif self.feature_taps:
+            layers = [_layer_index(tap, name) for tap in self.feature_taps]
+            self.timm_model = FrozenBackbone(name, weights, layers, input_size)
         self.register_buffer("mean", torch.tensor(mean).view(1, -1, 1, 1), persistent=False)
         self.register_buffer("std", torch.tensor(std).view(1, -1, 1, 1), persistent=False)
         fixed_weights = (
@@ -128,6 +141,21 @@ class Perceptual(nn.Module):
             initial = torch.tensor(running_start or [0.0] * len(taps), dtype=torch.float32)
             self.register_buffer("running", initial)
             self.register_buffer("started", torch.tensor(running_start is not None))
+
+    def _load_vgg(self, weights: str, backbone: Backbone, width: int, channels: int) -> None:
+        convs = list(CONVS[backbone])
+        if unknown := set(self.feature_taps) - set(convs):
+            raise ValueError(
+                f"no tap {sorted(unknown)[0]!r} in {backbone.upper()}; use input, "
+                f"{', '.join(convs)}."
+            )
+        self.convs = convs[: max(map(convs.index, self.feature_taps), default=-1) + 1]
+        path = weights if weights in ("torchvision", "random") else Path(weights)
+        # buffers outside the state dict: never trained, never saved, moved with the module
+        parameters = load_weights(path, self.convs, width, backbone, channels)
+        for name, (kernel, bias) in parameters.items():
+            self.register_buffer(f"{name}_kernel", kernel, persistent=False)
+            self.register_buffer(f"{name}_bias", bias, persistent=False)
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         render = need(outputs, "render", "a pipeline with a decoder")
@@ -188,6 +216,9 @@ class Perceptual(nn.Module):
         x = image.mean(dim=1, keepdim=True) if self.grey else image
         x = (self.scale * x - self.mean) / self.std
         activations = {"input": 255 * image if self.grey else x}
+        if self.timm_model is not None:
+            for tap, features in zip(self.feature_taps, self.timm_model(image)):
+                activations[tap] = self.feature_scale * features
         for name in self.convs:
             if name.endswith("_1") and name != "conv1_1":
                 x = F.max_pool2d(x, 2)
@@ -197,6 +228,15 @@ class Perceptual(nn.Module):
             if name in self.taps:
                 activations[name] = x
         return [activations[tap] for tap in self.taps]
+
+
+def _layer_index(tap: str, name: str) -> int:
+    """Return timm's index of the stage or block that a tap names."""
+    if match := re.fullmatch(r"layer(\d+)", tap):
+        return int(match[1])
+    if match := re.fullmatch(r"conv([1-9])_\d", tap):
+        return int(match[1]) - 1
+    raise ValueError(f"no tap {tap!r} in timm's '{name}'; use input, layer0, layer1 and so on.")
 
 
 def mean_error(

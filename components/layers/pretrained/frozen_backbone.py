@@ -1,0 +1,65 @@
+"""A timm backbone as a fixed feature space for losses."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+from torch.nn import functional as F
+
+from components.layers.pretrained.backbone import load_backbone
+
+
+class FrozenBackbone(nn.Module):
+    """Features of a network that is never trained or saved; gradients reach the image.
+
+    Args:
+        name, weights: as in :func:`components.layers.pretrained.backbone.load_backbone`. Random
+            weights are the same in every run and process.
+        layers: indices of the stages or blocks to return, from 0, in any order.
+        image_size: side to which images are resized for a network that takes one size only, as
+            transformers do; None: that of its pretraining. Other networks take any size.
+
+    Shapes:
+        (B, 3, H, W) in [0, 1] -> one (B, C, h, w) per layer
+    Raises:
+        ConfigError: the model or a layer does not exist, or the weights are unavailable.
+    """
+
+    network: Any
+    mean: Tensor
+    std: Tensor
+
+    def __init__(
+        self, name: str, weights: str, layers: Sequence[int], image_size: int | None = None
+    ) -> None:
+        import timm  # slow to import
+
+        super().__init__()
+        known = name in timm.list_models(pretrained="." in name)  # load_backbone reports others
+        cfg: Any = timm.models.get_pretrained_cfg(name) if known else None
+        self.image_size = (
+            (image_size or cfg.input_size[-1]) if cfg and cfg.fixed_input_size else None
+        )
+        distinct = sorted(set(layers))
+        self.order = [distinct.index(layer) for layer in layers]
+        with torch.random.fork_rng(devices=[]):
+            torch.default_generator.manual_seed(0)
+            network: Any = load_backbone(name, weights, self.image_size, distinct)
+        # not a submodule, so that train(), state_dict() and the conversion to SyncBatchNorm skip it
+        object.__setattr__(self, "network", network.eval().requires_grad_(False))
+        for key in ("mean", "std"):
+            values = torch.tensor(network.pretrained_cfg[key]).view(1, -1, 1, 1)
+            self.register_buffer(key, values, persistent=False)
+
+    def _apply(self, fn: Callable[[Tensor], Tensor], recurse: bool = True) -> Any:
+        self.network._apply(fn)  # follows to(), cuda() and double()
+        return super()._apply(fn, recurse)
+
+    def forward(self, image: Tensor) -> list[Tensor]:
+        if self.image_size is not None and image.shape[-2:] != (self.image_size,) * 2:
+            image = F.interpolate(image, self.image_size, mode="bilinear", antialias=True)
+        maps = self.network((image - self.mean) / self.std)
+        return [maps[i] for i in self.order]
