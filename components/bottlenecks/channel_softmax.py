@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-import torch
 from torch import Tensor, nn
 
 from components.ops.confidence import concentration
 from components.ops.gaussians import moments, positive_definite
+from components.ops.isotropic import aspect_ratio, isotropic_covariance, isotropic_variance
 from components.ops.part_pooling import regions
 from registry.contract import Landmarks
 from registry.roles import BOTTLENECKS
@@ -27,8 +27,8 @@ class ChannelSoftmax(nn.Module):
     Shapes:
         maps (B, K + 1, h, w) of logits -> Landmarks with xy, cov, score and prob (B, K, h, w)
     Range:
-        covariances are isotropic, with a standard deviation that is the mean of those along x and
-        y; scores in (0, 1]: how concentrated a map is; not calibrated
+        covariances are round in pixels, with a standard deviation that is the mean of those along x
+        and y; scores in (0, 1]: how concentrated a map is; not calibrated
     Source: zhang sec 3
     Differs: maps are normalised in log space; the official code adds 1e-6 to the
         sums, and loses landmarks that cover almost no area
@@ -44,8 +44,8 @@ class ChannelSoftmax(nn.Module):
         prob = regions(maps)[:, : self.num_landmarks]
         xy, cov = moments(prob)
         variances = cov.diagonal(dim1=-2, dim2=-1)
-        variance = variances.clamp_min(1e-8).sqrt().mean(dim=-1).square()
-        isotropic = variance[..., None, None] * torch.eye(2, dtype=cov.dtype, device=cov.device)
+        aspect = aspect_ratio(prob)
+        isotropic = isotropic_covariance(isotropic_variance(variances, aspect), aspect)
         score = concentration(variances.sum(dim=-1))
         return Landmarks(xy=xy, cov=positive_definite(isotropic), score=score, prob=prob)
 

@@ -7,6 +7,7 @@ import math
 from torch import Tensor, nn
 
 from components.ops.gaussians import moments
+from components.ops.isotropic import aspect_ratio, isotropic_variance
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
@@ -16,7 +17,8 @@ class Concentration(nn.Module):
     """weight * mean over images of the sum over landmarks of 2 pi e s^2.
 
     s is the standard deviation of the landmark's map, the mean of those along x and y, in units of
-    the image's side. 2 pi e s^2 is the exponential of the entropy of a Gaussian of that width.
+    the image's side, sqrt(height * width). 2 pi e s^2 is the exponential of the entropy of a
+    Gaussian of that width.
 
     Args:
         weight: loss weight; 100 in the official code.
@@ -34,8 +36,8 @@ class Concentration(nn.Module):
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         landmarks = need(outputs, "landmarks", "a pipeline with landmarks")
-        _, cov = moments(need(landmarks, "prob", "a bottleneck that reads maps"))
+        prob = need(landmarks, "prob", "a bottleneck that reads maps")
+        _, cov = moments(prob)
         variances = cov.diagonal(dim1=-2, dim2=-1) / 4  # the image is 2 wide
-        # the minimum (a std of 0.01 % of the side) keeps the gradient of sqrt finite
-        variance = variances.clamp_min(1e-8).sqrt().mean(dim=-1).square()
+        variance = isotropic_variance(variances, aspect_ratio(prob))
         return self.weight * 2 * math.pi * math.e * variance.sum(dim=-1).mean()

@@ -5,6 +5,7 @@ from __future__ import annotations
 from torch import Tensor, nn
 
 from components.ops.grid import at_least_float32
+from components.ops.isotropic import aspect_ratio, to_isotropic
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
@@ -14,7 +15,8 @@ class Separation(nn.Module):
     """weight * mean over images of the sum over i != j of exp(-|p_i - p_j|^2 / (2 bandwidth^2)).
 
     Every pair counts twice. Landmarks at exactly the same position get no gradient and stay
-    there, so read them from different maps.
+    there, so read them from different maps. If these maps are not square, a pixel counts the same
+    along x and y, and sqrt(height * width) pixels are 2 units.
 
     Args:
         weight: loss weight; 20 for 10 landmarks in the official code.
@@ -34,7 +36,10 @@ class Separation(nn.Module):
         self.weight, self.bandwidth = weight, bandwidth
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        xy = at_least_float32(need(outputs, "landmarks", "a pipeline with landmarks").xy)
+        landmarks = need(outputs, "landmarks", "a pipeline with landmarks")
+        xy = at_least_float32(landmarks.xy)
+        if landmarks.prob is not None:
+            xy = to_isotropic(xy, aspect_ratio(landmarks.prob))
         sq_distances = (xy[:, :, None] - xy[:, None]).square().sum(dim=-1)  # (B, K, K)
         kernel = (-0.5 * sq_distances / self.bandwidth**2).exp()
         pairs = kernel.sum(dim=(1, 2)) - kernel.diagonal(dim1=1, dim2=2).sum(dim=1)

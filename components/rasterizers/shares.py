@@ -8,8 +8,9 @@ from collections.abc import Sequence
 import torch
 from torch import Tensor, nn
 
-from components.ops.gaussians import circular, mahalanobis
+from components.ops.gaussians import mahalanobis
 from components.ops.grid import at_least_float32
+from components.ops.isotropic import isotropic_covariance
 from registry.contract import Landmarks
 from registry.roles import RASTERIZERS
 
@@ -54,13 +55,15 @@ class Shares(nn.Module):
 def shares(xy: Tensor, variance: float, peak: float, height: int, width: int) -> Tensor:
     """Return g_k / (1 + sum_j g_j), and 1 / (1 + sum_j g_j) for the background.
 
-    g_k is ``peak`` exp(-0.5 |z - xy_k|^2 / variance) at pixel z.
+    g_k is ``peak`` exp(-0.5 |z - xy_k|^2 / variance) at pixel z, in the units of
+    ops/isotropic.py: it is round also if the map is not square.
 
     Shapes:
         (B, K, 2) -> (B, K + 1, height, width)
     Source: zhang sec 3
     """
     xy = at_least_float32(xy)
-    sq_distance = mahalanobis(xy, circular(xy, variance), height, width, "half_pixel")
+    cov = isotropic_covariance(torch.full_like(xy[..., 0], variance), width / height)
+    sq_distance = mahalanobis(xy, cov, height, width, "half_pixel")
     logits = math.log(peak) - 0.5 * sq_distance
     return torch.cat((logits, torch.zeros_like(logits[:, :1])), dim=1).softmax(dim=1)

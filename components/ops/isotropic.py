@@ -1,0 +1,49 @@
+"""Lengths that are the same in every direction, on maps that need not be square.
+
+Normalized coordinates span [-1, 1] on both axes, so a pixel of a wide map is shorter in x than in
+y. As Zhang et al. do, multiply x and divide y by the square root of ``aspect``, width / height:
+pixels are then square, and the map keeps its area. Nothing changes for a square map.
+"""
+
+from __future__ import annotations
+
+import torch
+from torch import Tensor
+
+MIN_VARIANCE = 1e-8  # keeps the gradient of the square root finite
+
+
+def aspect_ratio(maps: Tensor) -> float:
+    """Return width / height of maps or images (..., h, w)."""
+    return maps.shape[-1] / maps.shape[-2]
+
+
+def to_isotropic(xy: Tensor, aspect: float) -> Tensor:
+    """Convert points or lengths along x and y from normalized to isotropic units.
+
+    Shapes:
+        (..., 2) -> (..., 2)
+    Source: zhang sec 3
+    """
+    return torch.stack((xy[..., 0] * aspect**0.5, xy[..., 1] / aspect**0.5), dim=-1)
+
+
+def isotropic_variance(variances: Tensor, aspect: float) -> Tensor:
+    """Return the square of the mean of the standard deviations along x and y, in isotropic units.
+
+    Shapes:
+        (..., 2) in normalized units -> (...)
+    Source: zhang sec 3
+    """
+    return to_isotropic(variances.clamp_min(MIN_VARIANCE).sqrt(), aspect).mean(dim=-1).square()
+
+
+def isotropic_covariance(variance: Tensor, aspect: float) -> Tensor:
+    """Return the covariance, in normalized coordinates, of a Gaussian that is round in pixels.
+
+    Shapes:
+        (...) in isotropic units -> (..., 2, 2)
+    Source: zhang sec 3
+    """
+    variances = torch.stack((variance / aspect, variance * aspect), dim=-1)
+    return variances[..., None] * torch.eye(2, dtype=variance.dtype, device=variance.device)
