@@ -6,8 +6,10 @@ from collections.abc import Sequence
 
 import torch
 from torch import Tensor, nn
+from torch.nn import functional as F
 
-from components.losses.perceptual import Perceptual
+from components.losses.perceptual import Perceptual, mean_error
+from components.ops.grid import at_least_float32
 from registry._compat.import_paths import keep_old_names
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
@@ -17,8 +19,9 @@ from registry.roles import LOSSES
 class BalancedFeatures(nn.Module):
     """Sum over taps of e / (0.99 c + 0.01 e), e the mean squared difference of VGG19's features.
 
-    It is multiplied by ``batch.weight``, if any, before the mean. Gradients also flow through
-    the divisor, so a tap counts less where its error is large.
+    It is multiplied by ``batch.weight``, if any, before the mean; that mask is resized bilinearly
+    to each tap. Gradients also flow through the divisor, so a tap counts less where its error is
+    large.
 
     Args:
         weights: VGG19 weights: ``torchvision`` (downloads once), a file, or ``random`` for runs and
@@ -65,8 +68,21 @@ class BalancedFeatures(nn.Module):
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         render = need(outputs, "render", "a pipeline with a decoder")
         target = need(batch, "target", "the training dataset (data.train)")
-        errors = self.vgg.errors(render, target, batch.weight)
-        return balance_error(errors, self.usual).sum()
+        with torch.no_grad():
+            target_features = self.vgg.features(target)
+        errors = [
+            _masked_error(a, b, batch.weight)
+            for a, b in zip(self.vgg.features(render), target_features)
+        ]
+        return balance_error(torch.stack(errors), self.usual).sum()
+
+
+def _masked_error(a: Tensor, b: Tensor, mask: Tensor | None) -> Tensor:
+    if mask is not None:  # mean_error would take the nearest pixels, as IMM does
+        mask = F.interpolate(
+            at_least_float32(mask), a.shape[-2:], mode="bilinear", align_corners=False
+        )
+    return mean_error(at_least_float32(a), at_least_float32(b), mask, "l2")
 
 
 def balance_error(error: Tensor, scale: Tensor | float) -> Tensor:
