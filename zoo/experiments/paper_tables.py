@@ -8,6 +8,7 @@ config that trains it with its options (empty if there is none), and each column
 from __future__ import annotations
 
 import json
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -62,9 +63,15 @@ def paper_tables(name: str, scores: Mapping[str, Sequence[Mapping[str, Any]]]) -
 
 
 def _scores_by_column(rows: Sequence[Mapping[str, Any]]) -> dict[str, float]:
-    """Return the scores under the names that ``columns`` uses: ``direct``, ``direct/waiting``."""
-    scores = {row["protocol"]: row["value"] for row in rows}
-    for row in rows:
+    """Return the scores under the names that ``columns`` uses: ``direct``, ``direct/waiting``.
+
+    A protocol of another config, ``imm_celeba:mafl``, counts as ``mafl`` if it is the only one.
+    """
+    metrics = [row["protocol"].rpartition(":")[2] for row in rows]
+    counts, scores = Counter(metrics), {}
+    for metric, row in zip(metrics, rows):
+        column = metric if counts[metric] == 1 else row["protocol"]
+        scores[column] = row["value"]
         means = row.get("activities", {})
-        scores |= {f"{row['protocol']}/{name.rstrip('_')}": mean for name, mean in means.items()}
+        scores |= {f"{column}/{name.rstrip('_')}": mean for name, mean in means.items()}
     return scores

@@ -66,6 +66,13 @@ def test_a_model_stands_below_the_printed_rows():
         paper_tables("lee:2", {})
 
 
+def test_a_protocol_of_another_config_fills_its_column_unless_it_is_ambiguous():
+    imm = {"protocol": "imm_celeba:mafl", "value": 3.5}
+    zhang = {"protocol": "zhang_celeba:mafl", "value": 4.5}
+    (table,) = paper_tables("factorized:2", {"one": [imm], "two": [imm, zhang]}).values()
+    assert table[-2:] == [["here: one", "3.5", ""], ["here: two", "", ""]]
+
+
 def test_the_page_names_every_table_and_config():
     text = (ROOT / "docs/reference/paper-index.md").read_text("utf-8")
     for name, (_, config, *_) in ROWS:
