@@ -24,7 +24,7 @@ class MTFL:
 
     "train" is training.txt, whose faces are not cropped as those of AFLW are. "aflw_fit" is the
     first 1,995 rows of testing.txt and "aflw_test" the other 1,000; together they are the test set
-    that the papers call AFLW. Each photograph is a clip of its own, such as
+    of AFLW in Thewlis et al. Each photograph is a clip of its own, such as
     ``AFLW/0001-image20056``, so that intervals and cross-validation treat it as one sample and
     nothing is tracked from one face to the next. Read the set with ``pair="same"``.
 
@@ -40,7 +40,7 @@ class MTFL:
 
     Source: imm sec 4
     Differs: the papers fit on 10,122 other faces of AFLW, which are not part of MTFL, and score all
-        2,995 of testing.txt
+        of testing.txt; Zhang et al. and IMM use other crops of AFLW, those of readers/aflw
     """
 
     about = About(
