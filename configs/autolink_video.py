@@ -2,13 +2,15 @@
 
 Paper: He, Wandt and Rhodin, AutoLink: Self-supervised Learning of Human Skeletons and Object
 Outlines by Linking Keypoints, NeurIPS 2022. It has no results on such videos; here it was measured
-after 1.5 minutes only (docs/results/accuracy.md, choosing without labels).
+after 1.5 minutes only, with random filters (docs/results/accuracy.md, choosing without labels).
 Expects data/video: keypoint-zoo prepare video my.mp4 makes it, cropped to the subject. Every frame
 is an image of its own, so the camera may move. For a score, hand-labelled frames:
 keypoint-zoo prepare video FRAMES --set annotations=points.csv --out data/labelled. A regressor from
 landmarks to your points is fitted on the first half of each clip and scored on the second; without
 them, nothing is scored.
-autolink_celeba.py has the published size. Hardware: 2 CPU cores, about ten minutes by estimate.
+autolink_celeba.py has the published size. Hardware: 2 CPU cores.
+The perceptual loss downloads ResNet-18 once (47 MB); to train without it, on random filters:
+--cfg-options losses.perceptual.weights=random
 """
 
 image_size = 64
@@ -32,13 +34,16 @@ model = dict(
 losses = dict(
     perceptual=dict(
         type="losses/perceptual",
-        weights="random",
-        backbone="vgg16",
-        width=16,
-        relu=True,
+        name="resnet18",
+        weights="hf:timm/resnet18.a1_in1k",
+        feature_scale=0.2,  # errors of the features about as large as those of the pixels
         taps=("input", "conv1_2", "conv2_2", "conv3_3"),
         tap_weights=(1, 1, 1, 1),
         distance="l1",
+        # of the VGG that weights="random" or "torchvision" selects instead
+        backbone="vgg16",
+        width=16,
+        relu=True,
     ),
 )
 data = dict(

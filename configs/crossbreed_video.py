@@ -8,7 +8,9 @@ animals or people of one kind, seen from about the same side by a still camera. 
 data/other_video are reconstructed from their first frames and scored by L1; without them, nothing
 is scored. To make one animal move like another: keypoint-zoo animate.
 If left and right must not be confused, remove transforms/flip_pair.
-Hardware: a CPU; about ten minutes of one core, and as many for the landmarks.
+Hardware: a CPU.
+The perceptual loss downloads ResNet-18 once (47 MB); to train without it, on random filters:
+--cfg-options losses.perceptual.weights=random
 """
 
 image_size = 64
@@ -50,13 +52,16 @@ losses = dict(
     mask=dict(type="losses/motion_mask", weight=5.0),
     perceptual=dict(
         type="losses/perceptual",
-        weights="random",
-        width=16,
-        relu=True,
+        name="resnet18",
+        weights="hf:timm/resnet18.a1_in1k",
+        feature_scale=0.2,  # errors of the features about as large as those of the pixels
         distance="l1",
         taps=("input", "conv1_1", "conv2_1", "conv3_1"),
         tap_weights=(10, 10, 10, 10),
         scales=(1, 0.5, 0.25),
+        # of the VGG that weights="random" or "torchvision" selects instead
+        width=16,
+        relu=True,
     ),
     deformed=dict(type="losses/pixel", output_key="deformed", weight=10.0),
 )

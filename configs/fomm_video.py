@@ -11,9 +11,11 @@ as a table; model.predict(frames).landmarks.affine also describes how the part a
 and stretches. To make one animal move like another: keypoint-zoo animate.
 If left and right must not be confused, remove transforms/flip_pair.
 Images are stretched to squares; fit="pad" or "crop" in both datasets keeps proportions.
-Sharper images, after a download of VGG19:
+The paper's VGG19 in the perceptual loss, slower and after a larger download:
 --cfg-options losses.perceptual.weights=torchvision losses.perceptual.width=64
-Hardware: 2 CPU cores, about half an hour (1.5 seconds of one core per iteration); or a GPU.
+Hardware: 2 CPU cores or a GPU.
+The perceptual loss downloads ResNet-18 once (47 MB); to train without it, on random filters:
+--cfg-options losses.perceptual.weights=random
 """
 
 image_size = 128
@@ -53,13 +55,16 @@ model = dict(
 losses = dict(
     perceptual=dict(
         type="losses/perceptual",
-        weights="random",
-        width=16,
-        relu=True,
+        name="resnet18",
+        weights="hf:timm/resnet18.a1_in1k",
+        feature_scale=0.2,  # errors of the features about as large as those of the pixels
         distance="l1",
         taps=("input", "conv1_1", "conv2_1", "conv3_1"),
         tap_weights=(10, 10, 10, 10),
         scales=(1, 0.5, 0.25),
+        # of the VGG that weights="random" or "torchvision" selects instead
+        width=16,
+        relu=True,
     ),
     deformed=dict(type="losses/pixel", output_key="deformed", weight=10.0),
     equivariance=dict(type="losses/equivariance_points", weight=10.0),

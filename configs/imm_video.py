@@ -8,7 +8,9 @@ prepare video FRAMES --set annotations=points.csv --out data/labelled. A regress
 your points is fitted on the first half of each clip and scored on the second; without them, nothing
 is scored.
 Unlike the paper, both frames of a pair get the same small warp; imm_celeba.py has the published
-size. Hardware: 2 CPU cores, about ten minutes.
+size. Hardware: 2 CPU cores.
+The perceptual loss downloads ResNet-18 once (47 MB); to train without it, on random filters:
+--cfg-options losses.perceptual.weights=random
 """
 
 image_size = 64
@@ -38,13 +40,15 @@ model = dict(
 losses = dict(
     perceptual=dict(
         type="losses/perceptual",
-        weights="random",
-        backbone="vgg16",
-        width=16,
-        relu=True,
+        name="resnet18",
+        weights="hf:timm/resnet18.a1_in1k",
         taps=("input", "conv1_2", "conv2_2", "conv3_2"),
         input_range="grey",
         weight=4000.0,
+        # of the VGG that weights="random" or "torchvision" selects instead
+        backbone="vgg16",
+        width=16,
+        relu=True,
     ),
 )
 data = dict(

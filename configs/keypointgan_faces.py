@@ -4,8 +4,9 @@ Paper: Jakab et al., CVPR 2020 (keypointgan_voxceleb2.py has the published size)
 data/faces/images; data/faces/landmarks.csv (file, identity, video, x0, y0 ... y67), which groups
 the images and scores the result (its points are never used in training); and
 data/faces/prior_landmarks.csv (id, x0 ... y67 in 128-pixel crops). Persons S-Z are held out;
-from the others' points (data.fit), the baselines predict. Halving the
-iterations costs accuracy; for their time, see docs/results/speed.md.
+from the others' points (data.fit), the baselines predict. Halving the iterations costs accuracy.
+The perceptual loss downloads ResNet-18 once (47 MB); to train without it, on random filters:
+--cfg-options losses.perceptual.weights=random
 """
 
 image_size = 64
@@ -61,10 +62,12 @@ model = dict(
 losses = dict(
     perceptual=dict(
         type="losses/perceptual",
-        weights="random",
-        width=16,
+        name="resnet18",
+        weights="hf:timm/resnet18.a1_in1k",
         weight=10.0,
         taps=("input", "conv1_2", "conv2_2", "conv3_2"),
+        # of the VGG that weights="random" or "torchvision" selects instead
+        width=16,
     ),
     adversarial=dict(type="losses/adversarial", weight=10.0),
     critic=dict(type="losses/critic"),

@@ -8,7 +8,9 @@ other people in data/people_prior:
 keypoint-zoo prepare penn_action --raw FOLDER --out data/people_prior --set views=front,
 actions=jumping_jacks,jump_rope,tennis_serve,baseball_pitch,squat,bowl. In its front views, left
 means the left of the image; the same holds here. Landmarks: head, left and right shoulder, elbow,
-wrist, hip, knee, ankle, then neck and pelvis. For its time, see docs/results/speed.md.
+wrist, hip, knee, ankle, then neck and pelvis.
+The perceptual loss downloads ResNet-18 once (47 MB); to train without it, on random filters:
+--cfg-options losses.perceptual.weights=random
 """
 
 image_size = 64
@@ -55,10 +57,12 @@ model = dict(
 losses = dict(
     perceptual=dict(
         type="losses/perceptual",
-        weights="random",
-        width=16,
+        name="resnet18",
+        weights="hf:timm/resnet18.a1_in1k",
         weight=10.0,
         taps=("input", "conv1_2", "conv2_2", "conv3_2"),
+        # of the VGG that weights="random" or "torchvision" selects instead
+        width=16,
     ),
     adversarial=dict(type="losses/adversarial", weight=10.0),
     critic=dict(type="losses/critic"),

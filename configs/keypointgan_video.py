@@ -11,7 +11,9 @@ ear, and base of the tail. A CSV (also DeepLabCut's) does not contain the size o
 --cfg-options data.prior.source=poses.csv data.prior.size=640,480
 If the poses are placed differently in their images than in yours: data.prior.fit=box.
 For a score, frames with these points in data/other_video with test.csv; without them, nothing is
-scored. Hardware: 2 CPU cores, ten minutes, after a minute for the regressor.
+scored. Hardware: 2 CPU cores.
+The perceptual loss downloads ResNet-18 once (47 MB); to train without it, on random filters:
+--cfg-options losses.perceptual.weights=random
 """
 
 image_size = 64
@@ -54,10 +56,12 @@ model = dict(
 losses = dict(
     perceptual=dict(
         type="losses/perceptual",
-        weights="random",
-        width=16,
+        name="resnet18",
+        weights="hf:timm/resnet18.a1_in1k",
         weight=10.0,
         taps=("input", "conv1_2", "conv2_2", "conv3_2"),
+        # of the VGG that weights="random" or "torchvision" selects instead
+        width=16,
     ),
     adversarial=dict(type="losses/adversarial", weight=10.0),
     critic=dict(type="losses/critic"),

@@ -8,6 +8,8 @@ data/other_video are reconstructed from their first frames and scored by L1; wit
 is scored. To make one animal move like another: keypoint-zoo animate. Its landmarks are control
 points of splines, not parts of the animal: for the clustering of behaviour take fomm_video.py.
 Differs from the paper as listed in tpsm_puppets.py. Hardware: 2 CPU cores or a GPU.
+The perceptual loss downloads ResNet-18 once (47 MB); to train without it, on random filters:
+--cfg-options losses.perceptual.weights=random
 """
 
 image_size = 128
@@ -40,13 +42,16 @@ model = dict(
 losses = dict(
     perceptual=dict(
         type="losses/perceptual",
-        weights="random",
-        width=16,
-        relu=True,
+        name="resnet18",
+        weights="hf:timm/resnet18.a1_in1k",
+        feature_scale=0.2,  # errors of the features about as large as those of the pixels
         distance="l1",
         taps=("input", "conv1_1", "conv2_1", "conv3_1"),
         tap_weights=(10, 10, 10, 10),
         scales=(1, 0.5, 0.25),
+        # of the VGG that weights="random" or "torchvision" selects instead
+        width=16,
+        relu=True,
     ),
     deformed=dict(type="losses/pixel", output_key="deformed", weight=10.0),
     equivariance=dict(type="losses/equivariance_points", weight=10.0),

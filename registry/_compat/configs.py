@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -149,6 +150,27 @@ def replaced_config(file: Path) -> tuple[Path, dict[str, Any]] | None:
     # beside its replacement only: any other missing file is the user's mistake
     successor = file.with_name(f"{name}.py")
     return (successor, options) if successor.is_file() else None
+
+
+def former_losses(cfg: Mapping[str, Any]) -> dict[str, Any] | None:
+    """Return the losses of a CPU config with the random VGG that it once had; None for others."""
+    losses = cfg.get("losses")
+    if not isinstance(losses, Mapping):
+        return None
+    replaced = {}
+    for key, node in losses.items():
+        if isinstance(node, Mapping) and {"type", "name"} <= node.keys():
+            former = translate_component({**node, "weights": "random"})
+            if "name" not in former:  # its adapter has returned to the VGG
+                replaced[key] = former
+    return {**losses, **replaced} if replaced else None
+
+
+def with_stored_losses(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return a config with its :func:`former_losses` if a stored run has those; else ``cfg``."""
+    former = former_losses(cfg)
+    ours, theirs = json.loads(json.dumps([former, translate_tree(stored.get("losses"))]))
+    return {**cfg, "losses": former} if former and ours == theirs else cfg
 
 
 def matches_groups(stored: Groups, current: Groups) -> bool:

@@ -150,10 +150,24 @@ def _motion_transfer(node: dict[str, Any]) -> dict[str, Any]:
     return {**node, "through_critic": False} if node["through_critic"] is None else node
 
 
+def _perceptual(node: dict[str, Any]) -> dict[str, Any]:
+    """Drop the timm model if options ask for the VGG that the CPU configs once had in its place.
+
+    These configs keep its arguments. As their ``width`` is 16, a VGG's file always came with 64.
+    """
+    weights = str(node.get("weights"))
+    if weights == "timm" or weights.startswith("hf:") or "width" not in node:
+        return node
+    if weights in ("random", "torchvision") or node["width"] == 64:
+        return {key: value for key, value in node.items() if key not in ("name", "feature_scale")}
+    return node
+
+
 # Changes that are not plain renames: registered name -> the arguments that call for the
 # adapter, and the adapter. It takes a copy of the config node and returns the current node.
 ADAPTERS: dict[str, tuple[set[str], Callable[[dict[str, Any]], dict[str, Any]]]] = {
     "datasets/poses": ({"format", "actions", "views", "stride"}, _poses),
+    "losses/perceptual": ({"name"}, _perceptual),
     "pipelines/motion_transfer": ({"through_critic"}, _motion_transfer),
 }
 

@@ -4,13 +4,19 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import MISSING, fields
 from pathlib import Path
 from typing import Any
 
 import torch
 
-from registry._compat.configs import matches_groups, translate_config
+from registry._compat.configs import (
+    former_losses,
+    matches_groups,
+    translate_config,
+    with_stored_losses,
+)
 from registry.config import init_from
 from registry.config.sections import Train, parse_section
 from registry.errors import ConfigError
@@ -58,6 +64,7 @@ def config_difference(
                 values[f"train.{field.name}"] = settings.get(field.name, default)
         return values
 
+    new = with_stored_losses(new, old)
     old_values, new_values = (
         json.loads(json.dumps(relevant_values(translate_config(cfg)))) for cfg in (old, new)
     )
@@ -95,7 +102,20 @@ def untrained_init_configs(
         if not last.is_file() or (
             checkpoint.load(last).get("iteration") != init_cfg["train"]["iterations"]
         ):
-            yield name, folder, init_cfg
+            yield name, folder, dict(with_stored_losses(init_cfg, saved_cfg))
+
+
+def config_to_resume(cfg: Mapping[str, Any], file: Path) -> Mapping[str, Any]:
+    """Return the config with which a checkpoint continues.
+
+    It is ``cfg`` itself, unless the run began with a random VGG where ``cfg`` has a timm model.
+    """
+    if former_losses(cfg):  # other checkpoints, which may be large, are not read twice
+        state = checkpoint.load(file)
+        # check_resumable reports a config that cannot be read
+        with suppress(TypeError, ValueError, LookupError, AttributeError, RecursionError):
+            return with_stored_losses(cfg, json.loads(state["config"]))
+    return cfg
 
 
 def check_resumable(

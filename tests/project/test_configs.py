@@ -171,7 +171,9 @@ def small(path):
             metric["trunk"] = "random"
     cfg["model"] = without_pretrained(cfg["model"])
     for loss in cfg["losses"].values():
-        if loss["type"] in VGG:
+        if loss["type"] in VGG and "name" in loss and "width" not in loss:  # a timm model only
+            loss["weights"] = "random"
+        elif loss["type"] in VGG:
             loss |= {"weights": "random", "width": 4}
         if loss["type"] == "losses/flow_agreement" and loss.get("weights"):
             loss |= {"weights": "random", "updates": 1}

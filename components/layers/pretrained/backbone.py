@@ -108,10 +108,21 @@ def read_backbone_weights(path: Path) -> dict[str, Tensor]:
     """Return the state dict in a file, with timm's names.
 
     The file is one of timm, or a DINOv2 of the transformers library (``facebook/dinov2-small``).
+
+    Raises:
+        ConfigError: the file is damaged, or holds more than tensors.
     """
     import timm
 
-    state: dict[str, Tensor] = timm.models.load_state_dict(str(path))
+    try:
+        state: dict[str, Tensor] = timm.models.load_state_dict(str(path))
+    except (MemoryError, OSError):
+        raise
+    except Exception as error:  # of safetensors, pickle or torch, whose advice is to load unsafely
+        raise ConfigError(
+            f"cannot read '{path}' ({type(error).__name__}): it is damaged, or holds more than "
+            "tensors. Download it again, as .safetensors if possible."
+        ) from error
     return _rename_dinov2(state) if "encoder.layer.0.layer_scale1.lambda1" in state else state
 
 
