@@ -16,7 +16,8 @@ from zoo.cli.output import (
     format_table,
 )
 from zoo.formatting import format_number, to_json
-from zoo.models.publishing.model_card import RESULT_ORIGINS
+from zoo.models.publishing.model_card import RESULT_ORIGINS, get_backbone_license
+from zoo.package.backbones import get_references
 
 if TYPE_CHECKING:
     from zoo.models.info import ModelInfo
@@ -71,7 +72,10 @@ def _iter_facts(details: ModelInfo) -> Iterator[tuple[str, str]]:
         return
     weights, size = config["weights"]["model.safetensors"], config["preprocess"]["image_size"]
     keypoints = config["keypoints"]
-    yield "parameters", f"{weights['parameters']:,} ({weights['dtype']})"
+    references = get_references(config)
+    stored = f"{weights['parameters']:,} ({weights['dtype']})"
+    total = f"{details.parameters:,}, of which the package holds " if references else ""
+    yield "parameters", total + stored
     resolution = f" at {size} x {size} pixels" if size else ""
     flops = (
         f"{details.flops:,} per prediction{resolution}"
@@ -85,6 +89,9 @@ def _iter_facts(details: ModelInfo) -> Iterator[tuple[str, str]]:
     yield "digest", str(details.digest)
     yield "size", format_size(sum(details.files.values()))
     yield from ((f"  {file}", format_size(size)) for file, size in details.files.items())
+    for ref in references:
+        terms = f"licence {get_backbone_license(config, ref) or 'not stated'}"
+        yield "backbone", f"{ref.source}, {format_size(ref.size)} downloaded once, {terms}"
     distributions = {origin["component"]: origin["distribution"] for origin in config["plugins"]}
     for name in details.missing:
         yield "missing", f"{name}, which is in '{distributions[name]}' according to the entry"

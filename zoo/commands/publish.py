@@ -3,6 +3,7 @@
 Writes WORK_DIR/package, lists its files, and uploads it as one commit to a
 repository that is private unless --public is given. Without OWNER/NAME or with
 --dry-run nothing is sent. With --half or --best the model is scored again.
+A frozen backbone from the Hub is referred to, not copied: loading downloads it.
 
 With --install, the run becomes the weights of an entry on this machine, so that
 its name loads them. Without OWNER/NAME and --out, no licence is needed and no
@@ -40,6 +41,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--install", nargs="?", const=True, metavar="NAME", help=text)
     parser.add_argument("--best", action="store_true", help="use best.pth instead of last.pth")
     parser.add_argument("--half", action="store_true", help="store the weights as float16")
+    text = "copy a frozen backbone into the package, so that loading downloads nothing"
+    parser.add_argument("--embed-backbone", action="store_true", help=text)
     parser.add_argument(
         "--metrics", metavar="FILE", help="scores of these weights; default: metrics.json"
     )
@@ -123,12 +126,16 @@ def run(
             image=image,
             **metadata,
         )
-        files = info(folder).files
+        details = info(folder)
         if name is not None:
             root = installed.install(open_package(folder), name, origin, dry_run=dry_run)
             folder = root if install_only else folder
-    lines = format_table([(file, format_size(size)) for file, size in files.items()])
-    document: dict[str, Any] = {"package": folder, "files": files}
+    lines = format_table([(file, format_size(size)) for file, size in details.files.items()])
+    document: dict[str, Any] = {"package": folder, "files": details.files}
+    if details.backbones:
+        document["backbones"] = details.backbones
+    for file, size in details.backbones.items():
+        lines.append(f"loading downloads {file} ({format_size(size)}); see --embed-backbone")
     if not install_only:
         lines.append(f"{folder} is complete and loads")
     if name is not None:

@@ -49,12 +49,15 @@ def run(ref: str, dry_run: bool, uninstall: bool = False, **options: Any) -> Com
         line = f"{root} would be removed" if dry_run else f"{root} was removed"
         return CommandResult({"path": root, "removed": not dry_run}, [line])
     result = pull(ref, dry_run=dry_run, **options)
-    lines = format_table([(file, format_size(size)) for file, size in result.files.items()])
-    total = format_size(sum(result.files.values()))
+    sizes = result.files | {f"backbone {file}": size for file, size in result.backbones.items()}
+    lines = format_table([(file, format_size(size)) for file, size in sizes.items()])
+    total = format_size(sum(sizes.values()))
     if dry_run:
         commit = f", commit {result.commit}" if result.commit else ""
         return CommandResult(result, [*lines, f"{total}{commit}; nothing was fetched"])
     lines.append(f"{total} checked: {result.path}")
+    if result.backbones and options.get("dest"):
+        lines.append("the backbone is in the Hub cache, not in that folder")
     if result.installed:
         lines.append(installed.installed_message(result.installed))
     return CommandResult(result, lines)

@@ -66,13 +66,22 @@ def missing_files(snapshot: Path, weights: bool = True) -> tuple[list[str], int]
     return [path for path in names if not (snapshot / path).is_file()], len(names)
 
 
+def find_file(
+    repo_id: str, revision: str | None, filename: str, cache_dir: str | Path | None
+) -> Path | None:
+    """Return a cached file of a revision, in the snapshot of its commit; None if there is none."""
+    with contextlib.suppress(OSError, ValueError):  # a damaged cache counts as empty
+        file = hf.try_to_load_from_cache(repo_id, filename, cache_root(cache_dir), revision)
+        if isinstance(file, str) and is_commit(Path(file).parent.name):
+            return Path(file)
+    return None
+
+
 def find_snapshot(repo_id: str, revision: str | None, cache_dir: str | Path | None) -> Path | None:
     """Return the cached snapshot of a revision, which may be incomplete; None if there is none."""
     for filename in ("manifest.json", *REQUIRED_FILES):
-        with contextlib.suppress(OSError, ValueError):  # a damaged cache counts as empty
-            file = hf.try_to_load_from_cache(repo_id, filename, cache_root(cache_dir), revision)
-            if isinstance(file, str) and is_commit(Path(file).parent.name):
-                return Path(file).parent
+        if file := find_file(repo_id, revision, filename, cache_dir):
+            return file.parent
     if revision and re.fullmatch(r"[0-9a-f]{7,39}", revision):  # an abbreviated commit
         snapshots = [path for repo, path in _list_snapshots(cache_dir) if repo.repo_id == repo_id]
         matches = [path for path in snapshots if path.name.startswith(revision)]

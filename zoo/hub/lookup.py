@@ -7,6 +7,7 @@ from functools import partial
 from typing import Any
 
 import huggingface_hub as hf
+from huggingface_hub import utils as hf_utils
 
 from zoo import errors
 from zoo.catalog.entry import Entry
@@ -21,7 +22,9 @@ from zoo.hub.client import (
     with_retries,
 )
 from zoo.package import schema
+from zoo.package.backbones import backbone_sizes
 from zoo.package.reader import PICKLE_PATTERNS
+from zoo.package.strict_json import parse_json
 
 LIBRARY_TAG = "keypoint-zoo"
 TIMEOUT_S = 30.0  # seconds that the Hub may take to look up a revision
@@ -90,6 +93,33 @@ def remote_files(repo_id: str, commit: str, token: str | None = None) -> dict[st
             f"{repo_id} at {commit[:8]} is not a package of keypoint-zoo: it has no manifest.json."
         )
     return {path: file.size for path, file in tree.items() if is_package_file(path)}
+
+
+def remote_backbones(repo_id: str, commit: str, token: str | None = None) -> dict[str, int]:
+    """Return file -> bytes for the backbones that the package at a commit refers to.
+
+    Its config.json is read without writing to the cache.
+
+    Raises:
+        IntegrityError, FormatTooNewError: this version cannot read its config.json.
+    """
+    utils: Any = hf_utils  # Any: it does not declare its exports
+    url = hf.hf_hub_url(repo_id, "config.json", revision=commit)
+    headers = utils.build_hf_headers(token=token)
+
+    def read() -> bytes:
+        response = utils.get_session().get(
+            url, headers=headers, timeout=TIMEOUT_S, follow_redirects=True
+        )
+        utils.hf_raise_for_status(response)
+        return bytes(response.content)
+
+    where = f"'{repo_id}@{commit[:8]}': config.json"
+    with translate_hub_errors(repo_id, commit, token):
+        config = parse_json(with_retries(read), where)
+    schema.check_version(config, where, schema.BACKBONES_FORMAT_VERSION)
+    schema.check_backbones(config, where)
+    return backbone_sizes(config)
 
 
 def list_hub(token: str | None = None) -> list[Entry]:

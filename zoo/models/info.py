@@ -12,6 +12,7 @@ from zoo.catalog.entry import Entry
 from zoo.catalog.model_refs import Access
 from zoo.errors import HubUnreachableError, NotCachedError, NoWeightsError
 from zoo.models.locate import file_sizes, locate, resolve_weights
+from zoo.package.backbones import backbone_sizes, count_parameters
 
 log = logging.getLogger("keypoint_zoo")
 
@@ -24,12 +25,14 @@ class ModelInfo:
     # config.json; None if no weights are published
     config: dict[str, Any] | None = dataclasses.field(default=None, repr=False)
     files: dict[str, int] = dataclasses.field(default_factory=dict)  # file -> bytes
-    parameters: int | None = None
+    parameters: int | None = None  # including those of referenced backbones
     flops: int | None = None  # of one prediction; a multiply-add counts as two
     digest: str | None = None
     path: Path | None = None
     commit: str | None = None
     missing: tuple[str, ...] = ()  # components that it needs and that are not installed
+    # file on the Hub -> bytes, of the backbones that loading downloads besides ``files``
+    backbones: dict[str, int] = dataclasses.field(default_factory=dict)
 
 
 def info(ref: str | Path, **access: Any) -> ModelInfo:
@@ -61,12 +64,13 @@ def info(ref: str | Path, **access: Any) -> ModelInfo:
         entry=located.entry,
         config=config,
         files=file_sizes(package),
-        parameters=weights["parameters"],
+        parameters=count_parameters(config),
         flops=weights["flops"],
         digest=package.digest,
         path=package.root,
         commit=located.commit,
         missing=missing_components(config),
+        backbones=backbone_sizes(config),
     )
 
 

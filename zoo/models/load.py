@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any, overload
 
 import torch
-from torch import nn
+from torch import Tensor, nn
 
 from registry.config.loader import load_config
 from registry.data.out_of_distribution import load_ood_detector
@@ -25,11 +25,14 @@ from zoo.models.preprocess import Preprocess
 from zoo.models.publishing import metadata
 from zoo.models.resource_limits import ResourceLimits
 from zoo.models.runs import open_run
-from zoo.models.weights import drop_training_only, load_weights
+from zoo.models.weights import drop_training_only, load_weights, read_backbones
 from zoo.package.golden_outputs import probe_landmarks
 from zoo.package.reader import Package
 from zoo.package.safetensors_io import read_tensors
 from zoo.package.schema import check_conditions
+
+# A backbone is built whole before the layers after those in use are removed; a ViT-B fits.
+MAX_PRUNED_ELEMENTS = 1 << 27
 
 
 @overload
@@ -76,6 +79,9 @@ def load(
 ) -> Model | nn.ModuleDict:
     """Return a trained model, built from its package or run, with checked weights.
 
+    A backbone that the package refers to is downloaded once, after a line that names it and its
+    size, and its sha256 is checked at every load.
+
     Args:
         ref: ``name[@revision]``, ``hf:owner/repo[@revision]``, or a path (``dir:path`` if an entry
             has that name): of a package, of the folder of a run (its config.json with last.pth,
@@ -108,7 +114,7 @@ def load(
     else:
         located = locate(ref, options)
         model = load_package(
-            located.package, entry=located.entry, overrides=overrides, strict=strict
+            located.package, entry=located.entry, overrides=overrides, strict=strict, access=options
         )
     model = model.to(device=device, dtype=dtype or torch.float32).train(train)
     if model.preprocess is not None:
@@ -144,7 +150,9 @@ def build(ref: str | Path, *, overrides: Mapping[str, Any] | None = None, **acce
         model = _build_from_config(load_config(entry.config, entry.options), entry, overrides)
     else:
         located = locate(ref, options)
-        model = _build_from_package(located.package, located.entry, overrides)
+        # the real size of its backbones, not the stated one, limits what a package may allocate
+        num_elements = _count_elements(located.package, read_backbones(located.package, options))
+        model = _build_from_package(located.package, located.entry, overrides, num_elements)
     return model.eval()
 
 
@@ -154,6 +162,7 @@ def load_package(
     entry: Entry | None = None,
     overrides: Mapping[str, Any] | None = None,
     strict: bool = True,
+    access: Access | None = None,
 ) -> Model:
     """Build the model of a checked package and load its weights.
 
@@ -161,18 +170,25 @@ def load_package(
         package: opened with its weights.
         entry: its row of the index; None derives one from the package.
         overrides, strict: as for :func:`load`.
+        access: how to fetch the backbones that it refers to.
 
     Raises:
         MissingArchitectureError, PluginError: a component is not installed, or is broken.
         WeightsMismatchError: names or shapes differ; nothing was loaded.
-        IntegrityError: the architecture cannot be built.
+        IntegrityError: the architecture cannot be built, or a backbone has another sha256.
+        NotCachedError, HubUnreachableError: a backbone is not cached and cannot be downloaded.
     """
-    entry = entry or entry_from_package(package, "folder")
+    entry, access = entry or entry_from_package(package, "folder"), access or Access()
+    pretrained = read_backbones(package, access)
+    num_elements = _count_elements(package, pretrained)
     with torch.random.fork_rng(devices=[]):  # do not change the caller's random state
-        model = _build_from_package(package, entry, overrides)
+        model = _build_from_package(package, entry, overrides, num_elements)
+    model.cache_dir = access.cache_dir
+    # a backbone's file also has layers that the model lacks, such as a classifier
+    referenced = {key: pretrained[key] for key in model.state_dict() if key in pretrained}
     load_weights(
         model,
-        read_tensors(package.weights, package.tensors),
+        referenced | read_tensors(package.weights, package.tensors),
         architecture=package.config["architecture"],
         name=package.config["name"],
         overrides=overrides,
@@ -181,7 +197,7 @@ def load_package(
     model.ood_detector = load_ood_detector(package.config.get("usual"))
     _prepare_for_inference(model)
     if strict and not overrides:  # otherwise it is the caller's model, not the package's
-        _check_inference(model, package)
+        _check_inference(model, package, num_elements)
     return model
 
 
@@ -225,14 +241,16 @@ def _build_from_config(
 
 
 def _build_from_package(
-    package: Package, entry: Entry, overrides: Mapping[str, Any] | None
+    package: Package, entry: Entry, overrides: Mapping[str, Any] | None, num_elements: int
 ) -> Model:
-    """Return the untrained model of a package."""
+    """Return the untrained model of a package whose weights have ``num_elements`` values."""
     architecture = apply_overrides(package.config["architecture"], overrides)
     config = {**package.config, "architecture": architecture}
     name = config["name"]
     message = f"'{name}': its architecture is much larger than its weights. Do not use it."
-    max_elements = 4 * _count_elements(package) + (1 << 22)
+    max_elements = 4 * num_elements + (1 << 22)
+    if _has_pruned_backbone(architecture["args"]):
+        max_elements += MAX_PRUNED_ELEMENTS
     with ResourceLimits(message, max_elements, max_elements, trial=False):
         pipeline = build_architecture(architecture, name, config["plugins"])
     return Model.from_pipeline(
@@ -256,11 +274,21 @@ def _prepare_for_inference(model: Model) -> None:
     model.eval().to(memory_format=torch.channels_last)
 
 
-def _count_elements(package: Package) -> int:
-    return sum(math.prod(tensor.shape) for tensor in package.tensors.values())
+def _count_elements(package: Package, pretrained: Mapping[str, Tensor]) -> int:
+    tensors: list[Any] = [*package.tensors.values(), *pretrained.values()]
+    return sum(math.prod(tensor.shape) for tensor in tensors)
 
 
-def _check_inference(model: Model, package: Package) -> None:
+def _has_pruned_backbone(node: Any) -> bool:
+    """Return whether an architecture uses only some ``layers`` of a pretrained backbone."""
+    if isinstance(node, Mapping):
+        if "weights" in node and node.get("layers") is not None:
+            return True
+        node = list(node.values())
+    return isinstance(node, list) and any(map(_has_pruned_backbone, node))
+
+
+def _check_inference(model: Model, package: Package, num_elements: int) -> None:
     """Run a model on one image, within resource limits derived from its size and the image's.
 
     Neither the model nor the random state changes.
@@ -271,7 +299,7 @@ def _check_inference(model: Model, package: Package) -> None:
     config = package.config
     name, size = f"'{config['name']}'", config["preprocess"]["image_size"]
     max_activations = min(4096 * (size or 64) ** 2, 1 << 27) + (1 << 22)
-    max_elements = max_activations + 4 * _count_elements(package)
+    max_elements = max_activations + 4 * num_elements
     message = (
         f"{name}: one image would take far more memory or time than its size suggests. Do not "
         "use it."

@@ -15,6 +15,7 @@ from zoo.errors import IntegrityError, NotAPackageError, NoWeightsError, Unknown
 from zoo.models.installed import matching, store
 from zoo.package import reader as package_reader
 from zoo.package import schema, strict_json
+from zoo.package.backbones import BackboneReference, get_references
 from zoo.package.reader import Package
 
 
@@ -114,6 +115,19 @@ def locate(
             f"the index states {str(entry.digest)[:8]}. Do not use it."
         )
     return LocatedPackage(entry, package, repo_id, commit)
+
+
+def locate_backbones(package: Package, access: Access) -> dict[BackboneReference, Path]:
+    """Fetch and check the backbones that a package refers to, and return their cached files.
+
+    Raises:
+        ZooError: see :func:`zoo.hub.backbones.fetch_backbones`.
+    """
+    if not get_references(package.config):  # such a package needs no Hub client
+        return {}
+    from zoo.hub.backbones import fetch_backbones
+
+    return fetch_backbones(package.config, access)
 
 
 def _run_folder(path: str) -> Path:

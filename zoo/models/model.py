@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import cache
+from pathlib import Path
 from types import new_class
 from typing import TYPE_CHECKING, Any, ClassVar, SupportsIndex, cast
 
@@ -35,6 +36,7 @@ class Model(nn.Module):
         preprocess: resizes images for it; None if its config states no image size.
         package: the package that it was loaded from, without the weights' bytes; None for a run or
             a config.
+        cache_dir: the Hub cache that has the backbones of its package; None for the default one.
         ood_detector: statistics of the training images, with which ``predict`` recognises
             out-of-distribution input; None if they are unknown. Set it to None to skip that check.
         pipeline_class: the registered class of the pipeline.
@@ -50,6 +52,7 @@ class Model(nn.Module):
     keypoints: dict[str, Any]
     preprocess: Preprocess | None = None
     package: Package | None = None
+    cache_dir: str | Path | None = None
     ood_detector: OodDetector | None = None
     pipeline_class: ClassVar[type[nn.Module]]
     task: ClassVar[str]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -14,10 +14,12 @@ from zoo.models.locate import (
     LocatedPackage,
     file_sizes,
     locate,
+    locate_backbones,
     resolve_hub_source,
     resolve_weights,
 )
 from zoo.package import writer as package_writer
+from zoo.package.backbones import backbone_sizes
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,6 +31,8 @@ class PullResult:
     digest: str | None  # of the package; None after a dry run
     files: dict[str, int]  # file -> bytes
     installed: str | None = None  # the name under which it was installed
+    # file on the Hub -> bytes, of the backbones that it refers to; they stay in the Hub cache
+    backbones: dict[str, int] = field(default_factory=dict)
 
 
 def pull(
@@ -40,6 +44,8 @@ def pull(
     **access: Any,
 ) -> PullResult:
     """Fetch an entry completely and check it; optionally copy or install it.
+
+    Backbones that it refers to are fetched into the Hub cache, so that it then loads offline.
 
     Args:
         ref: as for ``zoo.load``.
@@ -62,23 +68,26 @@ def pull(
 
         repo_id, options = resolve_hub_source(reference, entry, options)
         commit = lookup.resolve_commit(repo_id, options)
-        return PullResult(None, commit, None, lookup.remote_files(repo_id, commit, options.token))
+        sizes = lookup.remote_files(repo_id, commit, options.token)
+        backbones = lookup.remote_backbones(repo_id, commit, options.token)
+        return PullResult(None, commit, None, sizes, backbones=backbones)
     located = locate(ref, options)
+    sizes, backbones = file_sizes(located.package), backbone_sizes(located.package.config)
     if dry_run:
-        return PullResult(None, located.commit, None, file_sizes(located.package))
+        return PullResult(None, located.commit, None, sizes, backbones=backbones)
+    locate_backbones(located.package, options)
     root, name = located.package.root, None
     if install:
         name = index.find_entry(
             install if isinstance(install, str) else _infer_entry_name(located)
         ).name
-        root = installer.install(located.package, name, _describe_origin(located))
+        fetched = replace(options, force=False)
+        root = installer.install(located.package, name, _describe_origin(located), access=fetched)
     if dest is not None:
         files = {path: root / path for path in located.package.manifest["files"]}
         package_writer.write_package(dest, files, overwrite=True, expected=located.package.digest)
         root = Path(dest)
-    return PullResult(
-        root, located.commit, located.package.digest, file_sizes(located.package), name
-    )
+    return PullResult(root, located.commit, located.package.digest, sizes, name, backbones)
 
 
 def _infer_entry_name(located: LocatedPackage) -> str:

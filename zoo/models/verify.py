@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
 from zoo.catalog.model_refs import Access
 from zoo.errors import IntegrityError, ZooError
 from zoo.models.load import load_package
-from zoo.models.locate import locate
+from zoo.models.locate import locate, locate_backbones
 from zoo.package.golden_outputs import compare_golden, read_golden
 
 
@@ -20,7 +20,7 @@ class VerifyResult:
     ok: bool  # no problems
     digest: str  # of the package; empty if it could not be opened
     problems: list[str]  # one line each
-    checked: int  # number of files
+    checked: int  # number of files, those of referenced backbones included
     differences: dict[str, float]  # with ``deep``: stage -> maximum difference from stored values
 
 
@@ -28,6 +28,8 @@ def verify(
     ref: str | Path, *, against: str = "manifest", deep: bool = False, **access: Any
 ) -> VerifyResult:
     """Check every byte of an entry, and with ``deep`` that its outputs have not changed.
+
+    Backbones that it refers to are fetched and checked too.
 
     Args:
         ref: as for ``zoo.load``.
@@ -57,10 +59,17 @@ def verify(
             problems += verify_remote(
                 located.repo_id, located.commit, located.package, options.token
             )
+    checked = len(located.package.manifest["files"]) + 1
+    try:
+        checked += len(set(locate_backbones(located.package, options).values()))
+    except IntegrityError as error:
+        return VerifyResult(False, located.package.digest, [*problems, str(error)], checked, {})
     if deep:
         try:
             golden, tolerance = read_golden(located.package.golden)
-            differences = compare_golden(load_package(located.package, entry=located.entry), golden)
+            fetched = replace(options, force=False)
+            model = load_package(located.package, entry=located.entry, access=fetched)
+            differences = compare_golden(model, golden)
             if differences.keys() <= {"preprocess"}:
                 problems.append("golden.safetensors has no outputs to compare with.")
         except ZooError as error:
@@ -74,5 +83,4 @@ def verify(
                 for stage, value in differences.items()
                 if not value <= tolerance
             ]
-    checked = len(located.package.manifest["files"]) + 1
     return VerifyResult(not problems, located.package.digest, problems, checked, differences)

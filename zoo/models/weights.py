@@ -8,7 +8,10 @@ from typing import Any
 
 from torch import Tensor, nn
 
-from zoo.errors import WeightsMismatchError
+from zoo.catalog.model_refs import Access
+from zoo.errors import IntegrityError, WeightsMismatchError
+from zoo.models.locate import locate_backbones
+from zoo.package.reader import Package
 
 MAX_LISTED_KEYS = 3  # per type of mismatch, in a message
 
@@ -55,6 +58,29 @@ def load_weights(
         if key in expected and expected[key].shape == tensor.shape
     }
     pipeline.load_state_dict(matching, strict=strict)
+
+
+def read_backbones(package: Package, access: Access) -> dict[str, Tensor]:
+    """Fetch the backbones that a package refers to; return all their tensors, by the model's keys.
+
+    Raises:
+        ZooError: see :func:`zoo.hub.backbones.fetch_backbones`; or a file holds no weights.
+    """
+    state: dict[str, Tensor] = {}
+    for reference, file in locate_backbones(package, access).items():
+        from components.layers.pretrained.backbone import read_backbone_weights
+
+        try:
+            tensors = read_backbone_weights(file)
+        except MemoryError:
+            raise
+        except Exception as error:  # the package chose the file, so it may hold anything
+            raise IntegrityError(
+                f"'{package.config['name']}': {reference.source} does not hold the weights of a "
+                f"backbone: {type(error).__name__}: {error}. Do not use the package."
+            ) from error
+        state |= {reference.prefix + key: tensor for key, tensor in tensors.items()}
+    return state
 
 
 def drop_training_only(pipeline: nn.Module, state: Mapping[str, Tensor]) -> dict[str, Tensor]:

@@ -3,6 +3,7 @@
 ``config.json`` describes the architecture, ``model.safetensors`` has the weights,
 ``evaluation.json`` the scores, ``golden.safetensors`` an input with its outputs, and ``README.md``
 is the model card. ``manifest.json``, written last, has the size and sha256 of all the others.
+The weights of a frozen backbone may stay on the Hub; see :mod:`zoo.package.backbones`.
 Nothing is executed or unpickled, or trusted before it is verified. This module needs no torch.
 """
 
@@ -119,7 +120,7 @@ def _read_package(
         if path != edited and (weights or path != "model.safetensors"):
             contents[path] = _read_verified(root / path, record, where)
     config = parse_json(bytes(contents["config.json"]), f"{where}: config.json")
-    schema.check_version(config, where)
+    schema.check_version(config, where, schema.BACKBONES_FORMAT_VERSION)
     validate_schema(config, schema.CONFIG_SCHEMA, f"{where}: config.json")
     schema.check_config(config, where)
     if config["name"] != manifest["name"]:

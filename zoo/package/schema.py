@@ -13,11 +13,15 @@ from zoo.package.strict_json import NULL, NUMBER, TEXT, validate_schema
 LIBRARY_VERSION = "0.3.0"  # the version in pyproject.toml
 FORMAT = "keypoint-zoo"
 FORMAT_VERSION = 1
+# of a config.json with ``backbones``; other packages stay readable for libraries without them
+BACKBONES_FORMAT_VERSION = 2
 
 MAX_INTEGER = 1 << 14  # for integers in an architecture: channels, landmarks, levels
 MAX_IMAGE_SIZE = 4096  # pixels, of a model's input
 MAX_CROP = 8192  # pixels, of a crop of the original image
 MAX_KEYPOINTS = 4096
+MAX_BACKBONES = 8
+MAX_BACKBONE_BYTES = 1 << 35
 MAX_IMAGE_STATISTIC = 1000  # for statistics of the training images, which are typically below 2
 
 TASKS = ("keypoint-detection", "motion-transfer", "forecasting", "pose-regression")
@@ -40,6 +44,10 @@ COORDINATES = {
 }
 
 # The schemas; see validate_schema for the notation.
+BACKBONE_SCHEMA = {
+    **dict.fromkeys(("part", "prefix", "repo_id", "revision", "filename", "sha256"), TEXT),
+    **dict.fromkeys(("parameters", "size"), int),
+}
 CONFIG_SCHEMA = {
     **dict.fromkeys(("format", "min_library", "name", "task"), TEXT),
     "format_version": int,
@@ -72,6 +80,7 @@ CONFIG_SCHEMA = {
             "flops": (int, NULL),
         }
     },
+    "backbones?": [BACKBONE_SCHEMA],
     "training": {"*": object},
 }
 RESULT_SCHEMA = {
@@ -96,20 +105,21 @@ ORIGINS = ("ours", "reported-by-paper", "third-party")
 UPGRADE_HINT = "Run pip install . in a newer checkout of keypoint-zoo, or pin an older revision."
 
 
-def check_version(document: Any, where: str) -> None:
-    """Refuse files of a later format, and files without a format."""
+def check_version(document: Any, where: str, latest: int = FORMAT_VERSION) -> None:
+    """Refuse files of a later format than ``latest``, and files without a format."""
     version = document.get("format_version") if isinstance(document, dict) else None
-    if isinstance(version, int) and version > FORMAT_VERSION:
+    if isinstance(version, int) and version > latest:
         min_library = document.get("min_library")
         is_version = isinstance(min_library, str) and _parse_version(min_library)
         requirement = f", and it needs >= {min_library}" if is_version else ""
         raise FormatTooNewError(
             f"{where} has format {version}; this version ({LIBRARY_VERSION}) "
-            f"reads up to {FORMAT_VERSION}"
+            f"reads up to {latest}"
             f"{requirement}. {UPGRADE_HINT}"
         )
-    if version != FORMAT_VERSION:
-        raise IntegrityError(f"{where}: format_version must be {FORMAT_VERSION}, not {version!r}.")
+    if version not in (known := range(FORMAT_VERSION, latest + 1)):
+        expected = " or ".join(map(str, known))
+        raise IntegrityError(f"{where}: format_version must be {expected}, not {version!r}.")
 
 
 def check_config(config: Mapping[str, Any], where: str) -> None:
@@ -153,6 +163,38 @@ def check_config(config: Mapping[str, Any], where: str) -> None:
     check_conditions(f"{where}: preprocess", conditions)
     check_keypoints(config["keypoints"], where)
     _check_image_statistics(config.get("usual", {"images": 1, "quantiles": {}}), where)
+    check_backbones(config, where)
+
+
+def check_backbones(config: Mapping[str, Any], where: str) -> None:
+    """Check a config.json's references to backbones, which become URLs and paths in the cache."""
+    rows, where = config.get("backbones", []), f"{where}: backbones"
+    validate_schema(rows, [BACKBONE_SCHEMA], where)
+    has_format = config["format_version"] == BACKBONES_FORMAT_VERSION
+    conditions = {
+        f"format {BACKBONES_FORMAT_VERSION} must have them, and no other": bool(rows) == has_format,
+        f"there must be at most {MAX_BACKBONES}": len(rows) <= MAX_BACKBONES,
+        "two have the same prefix": len({row["prefix"] for row in rows}) == len(rows),
+    }
+    check_conditions(where, conditions)
+    patterns = {
+        "part": (r"[\w.]{1,200}", "a dotted path"),
+        "prefix": (r"[\w.]{1,200}\.", "a dotted path that ends with a dot"),
+        "revision": (r"[0-9a-f]{40}", "a full commit"),
+        "filename": (r"\w[\w-]{0,99}\.safetensors", "NAME.safetensors"),
+        "sha256": (r"[0-9a-f]{64}", "64 hexadecimal digits"),
+    }
+    for i, row in enumerate(rows):
+        conditions = {
+            f"{key} must be {form}": re.fullmatch(pattern, row[key], re.ASCII) is not None
+            for key, (pattern, form) in patterns.items()
+        }
+        conditions |= {
+            "repo_id must be owner/name": is_repo_id(row["repo_id"]),
+            f"size must be in 1 ... {MAX_BACKBONE_BYTES}": 0 < row["size"] <= MAX_BACKBONE_BYTES,
+            "parameters must be in 0 ... size": 0 <= row["parameters"] <= row["size"],
+        }
+        check_conditions(f"{where}[{i}]", conditions)
 
 
 def _check_image_statistics(stats: Mapping[str, Any], where: str) -> None:

@@ -14,6 +14,7 @@ from zoo.models.installed.matching import NOTHING_INSTALLED, check_package
 from zoo.models.installed.store import home, names, origin_file, package_folder, read_digest
 
 if TYPE_CHECKING:
+    from zoo.catalog.model_refs import Access
     from zoo.package.reader import Package
 
 UNKNOWN_LICENSE = "unknown"  # the Hub's identifier, for weights that stay on this machine
@@ -35,7 +36,9 @@ def find_installable_entry(name: str) -> Entry:
     return entry
 
 
-def install(package: Package, name: str, origin: str, *, dry_run: bool = False) -> Path:
+def install(
+    package: Package, name: str, origin: str, *, dry_run: bool = False, access: Access | None = None
+) -> Path:
     """Install a package under the name of an entry, atomically, in place of earlier weights.
 
     Args:
@@ -43,6 +46,7 @@ def install(package: Package, name: str, origin: str, *, dry_run: bool = False) 
         name: the name of an entry without bundled or published weights.
         origin: where the weights came from, as ``list`` and ``info`` show it.
         dry_run: only check that it could be installed.
+        access: how to fetch the backbones that it refers to.
 
     Returns:
         The folder of the installed package.
@@ -57,7 +61,7 @@ def install(package: Package, name: str, origin: str, *, dry_run: bool = False) 
     from zoo.package.writer import write_package
 
     check_package(package, entry, origin, NOTHING_INSTALLED)
-    load_package(package, entry=entry)
+    load_package(package, entry=entry, access=access)
     root = package_folder(entry.name)
     if dry_run:
         return root

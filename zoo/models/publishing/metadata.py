@@ -13,6 +13,7 @@ from registry.errors import ConfigError
 from registry.plugins import find_plugin
 from registry.protocols import Pipeline, get_role
 from registry.typecheck import get_arguments
+from zoo.package.backbones import get_references
 from zoo.package.golden_outputs import probe_landmarks
 from zoo.package.reader import Package
 from zoo.package.schema import COORDINATES, PREPROCESS
@@ -78,11 +79,16 @@ def nested_backbones(
     rows: Any = (
         package.config["training"].get("pretrained") if package else pretrained_backbones(cfg)
     )
+    # the cache knows a referenced backbone by its commit only
+    references = get_references(package.config) if package else []
+    pinned = {ref.part: f"{ref.repo_id}@{ref.revision}" for ref in references}
     backbones = []
     for row in rows if isinstance(rows, list) else ():  # a package's ``training`` may hold anything
         if isinstance(row, Mapping):
             inner = row.get("part", "pipeline")
             info = {key: str(row[key]) for key in BACKBONE_KEYS if row.get(key)}
+            if str(inner) in pinned:
+                info["hub_id"] = pinned[inner]
             backbones.append({"part": part if inner == "pipeline" else f"{part}.{inner}", **info})
     return backbones
 

@@ -16,6 +16,7 @@ from typing import Any
 from zoo.catalog.index import all_entries
 from zoo.errors import PublishRefusedError
 from zoo.formatting import format_number
+from zoo.package.backbones import BackboneReference, get_references
 from zoo.package.schema import check_evaluation, check_license
 
 NOTES_BEGIN, NOTES_END = "<!-- notes -->", "<!-- /notes -->"
@@ -294,7 +295,18 @@ def _render_description(config: Mapping[str, Any]) -> str:
         f"{_inline_code(config['architecture']['type'])} with {keypoints['count']} landmarks "
         f"({_escape(keypoints['semantics'])})."
     )
-    text += "\n\n" + _render_table(["file", "for", "parameters", "stored as", "FLOPs"], [row])
+    backbone_rows = [
+        [
+            _inline_code(ref.source),
+            f"backbone of {_inline_code(ref.part)}",
+            f"{ref.parameters:,}",
+            "on the Hub",
+            "",
+        ]
+        for ref in get_references(config)
+    ]
+    header = ["file", "for", "parameters", "stored as", "FLOPs"]
+    text += "\n\n" + _render_table(header, [row, *backbone_rows])
     return text + (
         "\n\n" + _render_table(["part", "component", "parameters"], parts) if parts else ""
     )
@@ -312,8 +324,17 @@ def _render_usage(config: Mapping[str, Any], reference: str) -> str:
         "separately."
         for plugin in config["plugins"]
     )
+    downloads = "".join(
+        f"\n\nThe backbone of {_inline_code(ref.part)} is not in this package. Loading downloads "
+        f"it once: {_inline_code(ref.filename)} of {_inline_code(ref.repo_id)} "
+        f"({ref.size / 1e6:.1f} MB, licence: "
+        f"{_escape(get_backbone_license(config, ref)) or 'not stated'}) at commit "
+        f"{_inline_code(ref.revision)}, and checks its sha256, {_inline_code(ref.sha256)}."
+        for ref in get_references(config)
+    )
     comment = "  # the folder of this card; or its path" if reference == "dir:." else ""
-    return f"```python\n{imports}\n\nmodel = zoo.load({quoted}){comment}\n{code}```{plugins}"
+    example = f"```python\n{imports}\n\nmodel = zoo.load({quoted}){comment}\n{code}```"
+    return example + plugins + downloads
 
 
 def _render_results(results: Sequence[Mapping[str, Any]]) -> str:
@@ -383,6 +404,12 @@ def _get_backbones(config: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     """Return the pretrained backbones of a package; the schema allows any value in ``training``."""
     rows = config["training"].get("pretrained")
     return [row for row in rows if isinstance(row, Mapping)] if isinstance(rows, list) else []
+
+
+def get_backbone_license(config: Mapping[str, Any], reference: BackboneReference) -> str | None:
+    """Return the licence that a package states for a backbone that it refers to, if any."""
+    rows = (row for row in _get_backbones(config) if row.get("part") == reference.part)
+    return next((_single_line(row["license"]) for row in rows if row.get("license")), None)
 
 
 def _render_backbone_licences(config: Mapping[str, Any]) -> str:

@@ -31,6 +31,7 @@ from registry.training.work_dir import load_pipeline
 from zoo.catalog import index
 from zoo.catalog.index_file import ZOO_DIR
 from zoo.models.publishing import save as save_module
+from zoo.models.publishing.backbones import find_references
 from zoo.package import schema
 from zoo.package import writer as package_writer
 
@@ -46,6 +47,7 @@ def package_run(
     name: str | None = None,
     checkpoint_name: str = "last.pth",
     dtype: torch.dtype | None = None,
+    embed_backbone: bool = False,
     metrics: str | Path | None = None,
     image: str | Path | None = None,
     hardware: str | None = None,
@@ -70,7 +72,7 @@ def package_run(
             since photographs may not be free to publish.
         hardware, commit: what it was trained on, and the library's commit; default: the current
             ones.
-        repo_id, overwrite, **save_options: as for ``zoo.save``.
+        embed_backbone, repo_id, overwrite, **save_options: as for ``zoo.save``.
 
     Raises:
         ConfigError: the run is not finished, or its scores cannot be read.
@@ -98,9 +100,13 @@ def package_run(
             "FILE."
         )
     model = load_pipeline(cfg, checkpoint_file)
-    for value in model.state_dict().values():
-        if dtype is not None and value.is_floating_point():  # score the weights as stored
-            value.copy_(value.to(dtype))
+    if dtype is not None:  # score the weights as stored
+        state, referenced = model.state_dict(), set[str]()
+        if not embed_backbone:
+            _, referenced = find_references(model, cfg, state, warn=False)
+        for key, value in state.items():
+            if value.is_floating_point() and key not in referenced:
+                value.copy_(value.to(dtype))
     rows, date = _get_scores(
         model,
         cfg,
@@ -155,6 +161,7 @@ def package_run(
         training={key: value for key, value in training.items() if value not in (None, {})},
         ood_detector=out_of_distribution.load_ood_detector(work_dir / "usual.json"),
         dtype=dtype,
+        embed_backbone=embed_backbone,
         images=_make_preview(work_dir, image, cfg),
         repo_id=repo_id,
         overwrite=overwrite,

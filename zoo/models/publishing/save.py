@@ -6,7 +6,7 @@ import copy
 import hashlib
 import json
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import asdict
 from pathlib import Path
 from typing import Any, cast
@@ -17,11 +17,13 @@ from torch import Tensor, nn
 from registry._compat.signatures import accepts_old_names
 from registry.data.out_of_distribution import OodDetector
 from registry.protocols import Pipeline
+from zoo.catalog.model_refs import Access
 from zoo.errors import IntegrityError, PublishRefusedError, WeightsMismatchError
 from zoo.models.architecture import build_architecture, get_architecture
 from zoo.models.load import load_package
 from zoo.models.publishing import metadata as metadata_module
 from zoo.models.publishing import model_card
+from zoo.models.publishing.backbones import find_references
 from zoo.package import reader as package_reader
 from zoo.package import schema, strict_json
 from zoo.package import writer as package_writer
@@ -42,6 +44,7 @@ def save(
     training: Mapping[str, Any] | None = None,
     ood_detector: OodDetector | None = None,
     dtype: torch.dtype | None = None,
+    embed_backbone: bool = False,
     images: Mapping[str, bytes] | None = None,
     notes: str = "",
     repo_id: str | None = None,
@@ -63,7 +66,12 @@ def save(
         ood_detector: statistics of the training images, from ``fit_ood_detector``; default: that of
             a model from :func:`load`.
         dtype: the stored weights are rounded to it (``torch.float16`` halves the file); None keeps
-            them. The golden outputs are those of the rounded model.
+            them. The golden outputs are those of the rounded model. A referenced backbone is not
+            rounded.
+        embed_backbone: copy all weights into the package, so that loading downloads nothing. By
+            default, a pretrained backbone that still equals its file in the Hub cache is referred
+            to by repository, commit and sha256. A model from :func:`load` without ``cfg`` refers
+            only to what its package did.
         images: file name -> PNG, shown on the card.
         notes: text for the notes of the card.
         repo_id: where it will be published: the card then says how to load it from there.
@@ -81,9 +89,14 @@ def save(
     architecture, preprocess, keypoints = _describe_model(model, cfg, name)
     with torch.random.fork_rng(devices=[]):
         rebuilt = build_architecture(architecture, name)
-    state = _export_state_dict(model.state_dict(), rebuilt.state_dict(), dtype, name)
+    expected = rebuilt.state_dict()
+    references, referenced = (
+        ([], set()) if embed_backbone else find_references(model, cfg, expected)
+    )
+    state = _export_state_dict(model.state_dict(), expected, dtype, name, referenced)
+    stored = {key: value for key, value in state.items() if key not in referenced}
     float_dtypes = {
-        str(v.dtype).removeprefix("torch.") for v in state.values() if v.is_floating_point()
+        str(v.dtype).removeprefix("torch.") for v in stored.values() if v.is_floating_point()
     }
     rebuilt.load_state_dict(state)
     rebuilt = rebuilt.eval().to(memory_format=torch.channels_last)
@@ -106,14 +119,14 @@ def save(
 
     weights_info = {
         "role": "inference",
-        "tensors": len(state),
-        "parameters": sum(parameter_counts.values()),
+        "tensors": len(stored),
+        "parameters": sum(n for key, n in parameter_counts.items() if key in stored),
         "dtype": "+".join(sorted(float_dtypes)),
         "flops": flops,
     }
     config = {
         "format": schema.FORMAT,
-        "format_version": schema.FORMAT_VERSION,
+        "format_version": schema.BACKBONES_FORMAT_VERSION if references else schema.FORMAT_VERSION,
         "min_library": schema.LIBRARY_VERSION,
         "name": name,
         "task": model.task,
@@ -126,6 +139,7 @@ def save(
         "keypoints": keypoints,
         "coordinates": metadata_module.describe_coordinates(landmarks),
         "weights": {"model.safetensors": weights_info},
+        **({"backbones": [asdict(reference) for reference in references]} if references else {}),
         "training": {
             **_describe_backbones(model, cfg),
             **(training or {}),
@@ -159,13 +173,13 @@ def save(
         "config.json": config_json,
         "evaluation.json": strict_json.pretty_json(evaluation_json),
         "README.md": card.encode(),
-        "model.safetensors": to_bytes(state, metadata),
+        "model.safetensors": to_bytes(stored, metadata),
         "golden.safetensors": to_bytes(golden, {"tolerance": str(TOLERANCE)}),
         **assets,
     }
     if license_text:
         files["LICENSE"] = license_text.encode()
-    _check_round_trip(files, name)
+    _check_round_trip(files, name, getattr(model, "cache_dir", None))
     package_writer.write_package(dest, files, overwrite=overwrite)
     return dest
 
@@ -180,14 +194,17 @@ def _check_outputs(
             )
 
 
-def _check_round_trip(files: Mapping[str, bytes], name: str) -> None:
+def _check_round_trip(
+    files: Mapping[str, bytes], name: str, cache_dir: str | Path | None = None
+) -> None:
     """Load the package from its files as users will, and compare every stage bit for bit."""
     with tempfile.TemporaryDirectory() as folder:
         package_writer.write_package(Path(folder) / name, files)
         package = package_reader.open_package(Path(folder) / name)
         package_reader.check_publishable(package)
         golden, _ = read_golden(package.golden)
-        _check_outputs(load_package(package), golden, 0, f"'{name}' does not load back unchanged")
+        model = load_package(package, access=Access(offline=True, cache_dir=cache_dir))
+        _check_outputs(model, golden, 0, f"'{name}' does not load back unchanged")
 
 
 def _describe_model(
@@ -219,8 +236,9 @@ def _export_state_dict(
     expected: Mapping[str, Tensor],
     dtype: torch.dtype | None,
     name: str,
+    exact: Collection[str] = (),
 ) -> dict[str, Tensor]:
-    """Return the tensors needed for inference, rounded to ``dtype``, each with its own memory."""
+    """Return copies of the tensors needed for inference, rounded to ``dtype`` unless ``exact``."""
     state = {}
     for key, target in expected.items():
         if key not in source or source[key].shape != target.shape:
@@ -232,7 +250,7 @@ def _export_state_dict(
         if value.is_floating_point():
             if not bool(value.isfinite().all()):
                 raise PublishRefusedError(f"'{name}': the weights of '{key}' are not all finite.")
-            value = value.to(dtype or value.dtype)
+            value = value if key in exact else value.to(dtype or value.dtype)
             if not bool(value.isfinite().all()):
                 raise PublishRefusedError(f"'{name}': '{key}' is too large for {dtype}.")
         state[key] = value.contiguous().clone()
