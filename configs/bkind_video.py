@@ -7,7 +7,10 @@ stand still, since every difference between two frames is to be explained. For a
 hand-labelled frames: keypoint-zoo prepare video FRAMES --set annotations=points.csv --set
 autocrop=false --out data/labelled. A regressor from landmarks to your points is fitted on the first
 half of each clip and scored on the second; without them, nothing is scored.
-Unlike the paper: as listed in bkind_puppets.py. Hardware: 2 CPU cores, about ten minutes.
+Unlike the paper: a small backbone that is not pretrained, half-pixel coordinates, and ResNet-18 in
+the loss, which is downloaded once (47 MB); to train without it, on random filters:
+--cfg-options losses.features.weights=random
+Hardware: 2 CPU cores.
 """
 
 image_size = 64
@@ -37,10 +40,12 @@ model = dict(
 losses = dict(
     features=dict(
         type="losses/balanced_features",
-        weights="random",
-        width=16,
+        name="resnet18",
+        weights="hf:timm/resnet18.a1_in1k",
+        feature_scale=0.15,  # errors of the features about as large as those of the pixels
         taps=("input", "conv1_2", "conv2_2", "conv3_2"),
         layer_scales=(0.8, 2.0, 1.2, 2.0),
+        width=16,  # of the VGG that weights="random" or "torchvision" selects instead
     ),
     turned=dict(
         type="losses/delayed",

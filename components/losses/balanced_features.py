@@ -26,6 +26,7 @@ class BalancedFeatures(nn.Module):
     Args:
         weights: VGG19 weights: ``torchvision`` (downloads once), a file, or ``random`` for runs and
             tests without a download, as in ``losses/perceptual``.
+        name, feature_scale: a model of timm in place of the VGG, as in ``losses/perceptual``.
         taps: ``input`` and convolutions, after their ReLU.
         layer_scales: c, the typical error of each tap.
         width: channels of the first convolution, 64 in VGG; others only with random filters.
@@ -50,6 +51,8 @@ class BalancedFeatures(nn.Module):
         self,
         *,
         weights: str,
+        name: str | None = None,
+        feature_scale: float = 1.0,
         taps: Sequence[str] = ("input", "conv1_2", "conv2_2", "conv3_2", "conv4_2", "conv5_2"),
         layer_scales: Sequence[float] = (100.0, 1.6, 2.3, 1.8, 2.8, 100.0),
         width: int = 64,
@@ -57,6 +60,8 @@ class BalancedFeatures(nn.Module):
         super().__init__()
         self.vgg = Perceptual(
             weights=weights,
+            name=name,
+            feature_scale=feature_scale,
             taps=taps,
             relu=True,
             tap_weights=[1.0] * len(taps),

@@ -167,6 +167,7 @@ def _perceptual(node: dict[str, Any]) -> dict[str, Any]:
 # adapter, and the adapter. It takes a copy of the config node and returns the current node.
 ADAPTERS: dict[str, tuple[set[str], Callable[[dict[str, Any]], dict[str, Any]]]] = {
     "datasets/poses": ({"format", "actions", "views", "stride"}, _poses),
+    "losses/balanced_features": ({"name"}, _perceptual),
     "losses/perceptual": ({"name"}, _perceptual),
     "pipelines/motion_transfer": ({"through_critic"}, _motion_transfer),
 }

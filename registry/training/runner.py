@@ -43,7 +43,7 @@ from registry.training.dry_run import dry_run
 from registry.training.job import Job, log_rank_zero
 from registry.training.loop import Interrupted, TrainLoop
 from registry.training.preflight import check_inputs
-from registry.training.resume_checks import untrained_init_configs
+from registry.training.resume_checks import config_to_resume, untrained_init_configs
 from registry.training.step import build_optim_wrapper, build_optimizer
 from registry.training.work_dir import (
     default_work_dir,
@@ -192,6 +192,9 @@ def _train(
     log_every, folder = parse_section(cfg, "train").log_every, str(work_dir)
     progress = build({"type": "hooks/progress", "every": log_every, "folder": folder}, "train")
     messages = []
+    if resume_file is not None and (former := config_to_resume(cfg, resume_file)) is not cfg:
+        cfg = former
+        log_rank_zero("losses: this run began with a random VGG, and keeps it")
     check_inputs(cfg, work_dir, resuming=resume_file is not None, init_root=init_root)
     if resume_file is None:
         for name, init_dir, init_cfg in untrained_init_configs(cfg, work_dir, init_root):

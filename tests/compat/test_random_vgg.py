@@ -3,11 +3,14 @@
 import gzip
 import json
 
+import numpy as np
 import pytest
 
+from components.data.media.video_writer import write_video
 from registry import ConfigError, load_config
 from registry.io import checkpoint
 from registry.training.resume_checks import config_difference, untrained_init_configs
+from registry.training.runner import train
 from tests.support.paths import ROOT
 from tests.support.pretrained import RESNET18
 
@@ -76,3 +79,23 @@ def test_a_released_run_serves_train_init(tmp_path, monkeypatch):
     )
     with pytest.raises(ConfigError, match="trained with a different losses"):
         untrained()
+
+
+def test_bkind_with_random_weights_has_the_released_loss():
+    released = load_config(RELEASED["bkind_video"])
+    current = load_config("bkind_video", {"losses.features.weights": "random"})
+    assert json.loads(json.dumps(current["losses"])) == released["losses"]
+
+
+def test_a_run_resumes_with_its_random_vgg(tmp_path, capsys):
+    frames = np.random.default_rng(0).integers(0, 255, (6, 32, 32, 3), np.uint8)
+    write_video(tmp_path / "clip.mp4", frames, fps=10)
+    options = {"image_size": 32, "width": 4, "data.train.root": str(tmp_path / "clip.mp4")}
+    options |= {"train.batch_size": 2, "train.iterations": 1, "data.workers": 0}
+    first = load_config("imm_video", options | {"losses.perceptual.weights": "random"})
+    train(first, tmp_path / "run")
+    current = load_config("imm_video", options | {"train.iterations": 2})
+    job = train(current, tmp_path / "run", resume="auto")
+    assert job.cfg["losses"] == first["losses"]
+    assert checkpoint.load(tmp_path / "run/last.pth")["iteration"] == 2
+    assert "began with a random VGG, and keeps it" in capsys.readouterr().err
