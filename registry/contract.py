@@ -28,6 +28,7 @@ FROM_DATASET = "the dataset (data.train, data.test)"
 FROM_SECOND_VIEW = "transforms/second_view"
 FROM_PRIOR = "a pipeline given data.prior"
 FROM_FORECAST = "pipelines/forecast"
+FROM_FEATURES = "pipelines/feature_reconstruction"
 FROM_STOCHASTIC_PREDICTOR = "a stochastic predictor, such as predictors/learned_prior"
 
 
@@ -293,6 +294,9 @@ class Encoding:
         "features for the appearance encoder.",
         "encoders/unet, encoders/residual_hourglass or encoders/timm_features",
     )
+    foreground: Tensor | None = tensor(
+        "B 1 i j", "probability that a feature shows the object.", "encoders/feature_head"
+    )
     codes: Tensor | None = tensor("B K D", "one appearance vector per part.", "an encoder of parts")
     earlier: tuple[Tensor, ...] | None = field(
         default=None,
@@ -529,6 +533,20 @@ class Outputs:
         metadata={
             "about": "the same features of ``driving``, without gradients.",
             "by": "pipelines/motion_transfer with match_features=True",
+        },
+    )
+    features: Tensor | None = tensor(
+        "B D i j", "pretrained features of ``driving``, to be reconstructed.", FROM_FEATURES
+    )
+    decoded_features: Tensor | None = tensor("B D i j", "their reconstruction.", FROM_FEATURES)
+    foreground: Tensor | None = tensor(
+        "B 1 i j", "probability that a feature shows the object.", FROM_FEATURES
+    )
+    teacher_landmarks: Landmarks | None = field(
+        default=None,
+        metadata={
+            "about": "where a teacher puts ``landmarks``, in the same view.",
+            "by": "pipelines/distillation",
         },
     )
     prior_landmarks: Landmarks | None = field(

@@ -30,6 +30,7 @@ LIMITS: dict[str, tuple[float, float]] = {
     **dict.fromkeys(("num_down_blocks", "down_widths", "scales", "group_blocks"), (0, 999)),
     "workers": (0, 999),
     **dict.fromkeys(("iterations", "clips", "prior_size", "max_items", "fit_items"), (1, 10**9)),
+    **dict.fromkeys(("train_size", "views"), (1, 10**9)),
     "betas": (0, 0.999999),
     **dict.fromkeys(("temperature", "variance"), (1e-6, MAX_NUMBER)),
     "ema": (0, 1),

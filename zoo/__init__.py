@@ -46,6 +46,7 @@ from zoo.models.listing import list_entries as list  # noqa: E402
 from zoo.models.listing import names as names  # noqa: E402
 
 if TYPE_CHECKING:
+    from zoo.experiments.distill import distill as distill
     from zoo.fewshot.fit import fit as fit
     from zoo.hub.upload import push as push
     from zoo.inference.predict import predict as predict
@@ -66,6 +67,7 @@ _LAZY_IMPORTS = {
     "Model": "zoo.models.model",
     "architectures": "zoo.models.architecture",
     "build": "zoo.models.load",
+    "distill": "zoo.experiments.distill",
     "doctor": "zoo.models.doctor",
     "export": "zoo.models.export",
     "features": "zoo.models.features",

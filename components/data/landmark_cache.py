@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -72,21 +72,23 @@ def compute_states(
     key = f"{model_fingerprint} {data_fingerprint}"
     states = load_states(file, key)
     if states is None:
-        states = _predict_states(clips, predict, device, cache)
+        indices = [index for _, frames in clips.clips for index in frames]
+        states = predict_items(_SingleFrames(clips.frame_dataset), indices, predict, device, cache)
         save_states(file, states, key)
     return StateClips(states, clip_lengths, clips.length)
 
 
-def _predict_states(
-    clips: Any, predict: Callable[[Tensor], Tensor], device: torch.device, cache: RunCache
+def predict_items(
+    dataset: Any,
+    indices: Sequence[int],
+    predict: Callable[[Tensor], Tensor],
+    device: torch.device,
+    cache: RunCache,
 ) -> Array:
-    """Return the states (F, K, S) of all frames of all clips, one after the other."""
-    frame_indices = [index for _, frames in clips.clips for index in frames]
-    total, end = len(frame_indices), 0
+    """Return the states (F, K, S) of some items of a dataset, and report the progress."""
+    total, end = len(indices), 0
     states = np.empty((0,), np.float32)
-    for arrays in iter_batches(
-        _SingleFrames(clips.frame_dataset), frame_indices, BATCH_SIZE, cache.workers
-    ):
+    for arrays in iter_batches(dataset, indices, BATCH_SIZE, cache.workers):
         batch_states = predict(need(to_batch(arrays, device), "driving")).float().cpu().numpy()
         if not end:  # K is now known
             states = np.empty((total, *batch_states.shape[1:]), np.float32)

@@ -29,7 +29,7 @@ class LandmarkFeatures(nn.Module):
         sharpness: the exponent of that power.
 
     Shapes:
-        image (B, 3, H, W), its Pose with features and drawn of one size -> Encoding with codes
+        image (B, 3, H, W), its Pose with features and drawn -> Encoding with codes
         (B, K, D)
     Source: none; a light alternative to ``encoders/part_appearance``, without a network
     """
@@ -46,7 +46,10 @@ class LandmarkFeatures(nn.Module):
 
     def forward(self, image: Tensor, pose: Pose) -> Encoding:
         features = need(pose.encoding, "features", "encoders/light_unet")
-        resized = F.interpolate(image, features.shape[-2:], mode="area")
+        size = pose.drawn.shape[-2:]
+        if features.shape[-2:] != size:  # those of a backbone are coarser
+            features = F.interpolate(features, size, mode="bilinear")
+        resized = F.interpolate(image, size, mode="area")
         projected = self.project(torch.cat((features, 2 * resized - 1), dim=1))
         weight = pose.drawn**self.sharpness
         weight = weight / weight.sum(dim=(-2, -1), keepdim=True)

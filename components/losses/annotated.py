@@ -47,31 +47,34 @@ class Annotated(nn.Module):
                 f"losses/annotated: {maps[0].shape[1]} landmarks, but {xy.shape[1]} annotated "
                 f"keypoints. Set num_landmarks={xy.shape[1]}."
             )
-        # the Gaussian is separable in x and y; only the window around it is read from the map
-        height, width = maps[0].shape[-2:]
-        x, y = xy.to(maps[0]).nan_to_num().unbind(-1)
-        (columns, along_x), (rows, along_y) = (
-            self._gaussian_1d(x, width),
-            self._gaussian_1d(y, height),
-        )
-        window = (rows[..., None] * width + columns[..., None, :]).flatten(2)
-        target = (along_y[..., None] * along_x[..., None, :]).flatten(2)
         total = maps[0].new_zeros(())
         for prob in maps:
-            cross_entropy = -(target * prob.flatten(2).gather(2, window).clamp_min(1e-9).log()).sum(
-                dim=-1
-            )
+            cross_entropy = heatmap_cross_entropy(prob, xy, self.deviation)
             total = total + (cross_entropy * visible).sum() / visible.sum().clamp_min(1)
         return self.weight * total
 
-    def _gaussian_1d(self, centers: Tensor, size: int) -> tuple[Tensor, Tensor]:
-        """Return the pixels (B, K, n) of an axis around centers (B, K), and weights of sum 1."""
-        nearest = to_pixel(centers, size).round().clamp(0, size - 1).long()
-        pixels = around(
-            nearest, min(math.ceil(WINDOW_RADIUS_STD * self.deviation * size / 2), size - 1)
-        )
-        z_scores = (from_pixel(pixels.to(centers), size) - centers[..., None]) / self.deviation
-        clamped = pixels.clamp(0, size - 1)
-        return clamped, torch.where(pixels == clamped, -z_scores.square() / 2, -torch.inf).softmax(
-            dim=-1
-        )
+
+def heatmap_cross_entropy(prob: Tensor, xy: Tensor, deviation: float) -> Tensor:
+    """Return the cross-entropy of each map with a Gaussian at a point; NaN counts as 0.
+
+    Shapes:
+        prob (B, K, h, w), xy (B, K, 2) -> (B, K)
+    """
+    # the Gaussian is separable in x and y; only the window around it is read from the map
+    height, width = prob.shape[-2:]
+    x, y = xy.to(prob).nan_to_num().unbind(-1)
+    columns, along_x = _gaussian_1d(x, width, deviation)
+    rows, along_y = _gaussian_1d(y, height, deviation)
+    window = (rows[..., None] * width + columns[..., None, :]).flatten(2)
+    target = (along_y[..., None] * along_x[..., None, :]).flatten(2)
+    return -(target * prob.flatten(2).gather(2, window).clamp_min(1e-9).log()).sum(dim=-1)
+
+
+def _gaussian_1d(centers: Tensor, size: int, deviation: float) -> tuple[Tensor, Tensor]:
+    """Return the pixels (B, K, n) of an axis around centers (B, K), and weights of sum 1."""
+    nearest = to_pixel(centers, size).round().clamp(0, size - 1).long()
+    pixels = around(nearest, min(math.ceil(WINDOW_RADIUS_STD * deviation * size / 2), size - 1))
+    z_scores = (from_pixel(pixels.to(centers), size) - centers[..., None]) / deviation
+    clamped = pixels.clamp(0, size - 1)
+    logits = torch.where(pixels == clamped, -z_scores.square() / 2, -torch.inf)
+    return clamped, logits.softmax(dim=-1)

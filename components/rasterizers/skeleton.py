@@ -21,13 +21,14 @@ class Skeleton(nn.Module):
     Args:
         edges: limbs, pairs of landmark indices; (k, k) draws point k alone.
         image_size: height and width of the image.
+        stride: downsampling factor of the drawing.
         sigma: fall-off; a limb's value is exp(-d^2 / sigma^2), or exp(-d / sigma^2) if not squared.
         squared: use the squared distance (paper) or the distance (official code).
         reduction: how limbs are combined; ``max`` is exact, with memory independent of the edges.
         grid: coordinate convention of the image; ``corners`` in the official code.
 
     Shapes:
-        Landmarks with xy (B, K, 2) -> (B, 1, H, W)
+        Landmarks with xy (B, K, 2) -> (B, 1, H / stride, W / stride)
     Range:
         [-1, 1] for max, mean and softmax; ``sum`` may exceed 1
     Source: keypointgan eq 2
@@ -42,6 +43,7 @@ class Skeleton(nn.Module):
         *,
         edges: Sequence[Sequence[int]],
         image_size: int,
+        stride: int = 1,
         sigma: float = 0.2,
         squared: bool = False,
         reduction: Literal["max", "mean", "sum", "softmax"] = "max",
@@ -51,14 +53,14 @@ class Skeleton(nn.Module):
         if not edges:
             raise ValueError("edges is empty; set at least one limb, for example edges=((0, 1),).")
         self.limbs = [tuple(edge) for edge in edges]
-        self.image_size = image_size
+        self.image_size, self.stride = image_size, stride
         self.sigma = sigma
         self.squared = squared
         self.reduction = reduction
         self.grid = grid
 
     def forward(self, landmarks: Landmarks) -> Tensor:
-        size, xy = self.image_size, landmarks.xy
+        size, xy = self.image_size // self.stride, landmarks.xy
         if max(map(max, self.limbs)) >= xy.shape[1]:
             raise ValueError(
                 f"edges name landmark {max(map(max, self.limbs))}, but there are only "

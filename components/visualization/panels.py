@@ -12,7 +12,7 @@ from torch import Tensor
 from components.visualization.images import aspect_ratio, enlarge
 from components.visualization.landmarks import overlay
 from components.visualization.text import title_strip
-from registry.data.loader import SeededDataset, collate, to_batch
+from registry.data.loader import collate, to_batch, training_items
 
 if TYPE_CHECKING:
     from registry.training.job import Job
@@ -41,6 +41,7 @@ def draw_panel(
         columns["pose image"] = (outputs.pose_image + 1) / 2
     if (drawn := outputs.drawn) is not None:
         columns["drawn pose"] = (drawn.amax(dim=1, keepdim=True) - blank) / (1 - blank)
+    columns["object"] = outputs.foreground
     if outputs.motion is not None:
         columns |= {"visibility": outputs.motion.visibility, "deformed": outputs.deformed}
     if (layers := outputs.layers) is not None:
@@ -75,11 +76,8 @@ def draw_training_images(job: Job, rows: int = 6) -> np.ndarray | None:
     """
     if job.datasets("train") is None:
         return None
-    data, device = job.data, next(job.module.pipeline.parameters()).device
-    prior = job.datasets("prior")
-    items = SeededDataset(
-        job.datasets("train"), prior, data.prior_size, job.settings.seed, annotated=data.annotated
-    )
+    device = next(job.module.pipeline.parameters()).device
+    items = training_items(job.datasets, job.settings.seed)
     batch = to_batch(collate([items[i] for i in range(rows)]), device, job.module.transforms)
     if batch.driving is None:
         return None

@@ -16,9 +16,10 @@ Its ``data`` section replaces that of the method's config, and so does ``evaluat
 The file may be the config of another method (``--data keypointgan_h36m``). The rules are:
 
 - A variable that both files assign (``image_size``) has the value of the method's config.
-- What belongs to the method stays: ``transforms``, unless a file without ``model`` has its own;
-  the prior, unless the file has one; and a dataset that is built on another one, its
-  ``frame_dataset`` (clips for a forecast): the file's dataset becomes the inner one.
+- What belongs to the method stays: ``transforms``, ``train_size`` and ``views``, unless a file
+  without ``model`` has its own; the prior, unless the file has one; and a dataset that is built on
+  another one, its ``frame_dataset`` (clips for a forecast): the file's dataset becomes the inner
+  one.
 - ``train`` and ``prior`` are used only by methods that learn from them; a file for evaluation
   needs neither.
 - Configs that ``train.init`` names are trained on the same data and are not scored.
@@ -85,6 +86,11 @@ def replace_data(
     for key in ("prior", "prior_size"):
         if key in method_data and "prior" not in new_data:
             new_data[key] = method_data[key]
+    for key in ("train_size", "views"):
+        if "model" in data_cfg:  # another method's
+            new_data.pop(key, None)
+        if key in method_data:
+            new_data.setdefault(key, method_data[key])
     if "transforms" in method_data and ("model" in data_cfg or "transforms" not in new_data):
         new_data["transforms"] = method_data["transforms"]
     merged = dict(cfg) | {"data": new_data}

@@ -18,6 +18,10 @@ class Data:
 
     Attributes:
         train: dataset of training pairs; absent when only the prior is trained on.
+        train_size: use at most this many of its items, evenly spaced; None for all.
+        views: draw each item's source frame and augmentation only this many times, and repeat
+            these draws, so that a frozen backbone's features can be cached. None draws anew every
+            time, and training does not use the feature cache.
         prior: dataset whose ``keypoints(index)`` are the unpaired poses.
         prior_size: use only this many prior poses, drawn with ``train.seed``; None for all.
         annotated: pass the labels of ``train`` to the losses; otherwise they never see them.
@@ -35,6 +39,8 @@ class Data:
     """
 
     train: Part | None = None
+    train_size: int | None = None
+    views: int | None = None
     prior: Part | None = None
     prior_size: int | None = None
     annotated: bool = False

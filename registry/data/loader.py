@@ -38,12 +38,16 @@ class RunCache:
         source: identifies data and model; decides whether cached files are still valid.
         workers: number of data loader workers.
         say: called with the progress, as text and as a fraction of 1.
+        train_size: ``data.train_size``.
+        prior: the dataset ``data.prior``, if any.
     """
 
     folder: Path
     source: str
     workers: int
     say: Callable[[str, float], None]
+    train_size: int | None = None
+    prior: Any = None
 
 
 ANNOTATION_KEYS = ("keypoints", "visible", "mask")
@@ -61,6 +65,9 @@ class SeededDataset(Dataset[dict[str, Any]]):
         prior_size: number of prior poses used, or None for all.
         seed: for order, augmentation and prior.
         annotated: keep the annotations.
+        train_size: number of items of ``images`` used, evenly spaced, or None for all.
+        views: number of different random draws (source frame, augmentation) of each item, which
+            then do not depend on ``seed``; None for a new one every time.
     """
 
     def __init__(
@@ -71,13 +78,20 @@ class SeededDataset(Dataset[dict[str, Any]]):
         seed: int,
         *,
         annotated: bool = False,
+        train_size: int | None = None,
+        views: int | None = None,
     ) -> None:
         if images is None and prior is None:
             raise ConfigError("data: there is nothing to train on. Add 'train', 'prior' or both.")
         self.images, self.prior, self.seed = images, prior, seed
-        self.dropped_keys = () if annotated else ANNOTATION_KEYS
+        keeps_labels = annotated or getattr(images, "pseudo_labelled", False)
+        self.dropped_keys = () if keeps_labels else ANNOTATION_KEYS
         if images is not None and len(images) == 0:
             raise ConfigError("data.train: the dataset has no items.")
+        self.views = views
+        self.item_indices: Sequence[int] = range(0 if images is None else len(images))
+        if train_size is not None:
+            self.item_indices = evenly_spaced(len(self.item_indices), train_size)
         if prior is not None:
             if len(prior) == 0:
                 raise ConfigError("data.prior: the dataset has no poses.")
@@ -95,10 +109,14 @@ class SeededDataset(Dataset[dict[str, Any]]):
         rng = np.random.default_rng((self.seed, 0, index))
         item: dict[str, Any] = {"seed": int(rng.integers(2**62))}
         if self.images is not None:
-            epoch, position = divmod(index, len(self.images))
-            pair = self.images.sample(
-                int(_epoch_permutation(self.seed, epoch, len(self.images))[position]), rng
-            )
+            length = len(self.item_indices)
+            epoch, position = divmod(index, length)
+            item_index = self.item_indices[_epoch_permutation(self.seed, epoch, length)[position]]
+            view_rng = rng
+            if self.views is not None:
+                view_rng = np.random.default_rng((3, item_index, epoch % self.views))
+                item["seed"] = int(view_rng.integers(2**62))
+            pair = self.images.sample(item_index, view_rng)
             item |= {key: value for key, value in pair.items() if key not in self.dropped_keys}
         if self.prior is not None:
             item["poses"] = self._sample_pose(rng)
@@ -258,19 +276,27 @@ class Loader(DataLoader[dict[str, Any]]):
             iterator._shutdown_workers()
 
 
+def training_items(datasets: LazyDatasets, seed: int) -> SeededDataset:
+    """Return the training items that the ``data`` section describes."""
+    data = datasets.data
+    return SeededDataset(
+        datasets("train"),
+        datasets("prior"),
+        data.prior_size,
+        seed,
+        annotated=data.annotated,
+        train_size=data.train_size,
+        views=data.views,
+    )
+
+
 def train_loader(
     datasets: LazyDatasets, *, iterations: int, batch_size: int, seed: int, rank: int, ranks: int
 ) -> Loader:
     """Return the loader of a whole training run."""
     data = datasets.data
     return Loader(
-        SeededDataset(
-            datasets("train"),
-            datasets("prior"),
-            data.prior_size,
-            seed,
-            annotated=data.annotated,
-        ),
+        training_items(datasets, seed),
         batch_size=batch_size,
         sampler=RankSampler(iterations, batch_size, rank, ranks),
         num_workers=data.workers,
@@ -319,6 +345,11 @@ def _worker_excepthook(
         sys.__excepthook__(error_type, error, traceback)
 
 
+def sample_fixed(dataset: Any, index: int) -> dict[str, Any]:
+    """Return an item as :func:`iter_batches` does: the same at every call."""
+    return dict(dataset.sample(index, np.random.default_rng((7, index))))
+
+
 class _SeededSubset(Dataset[dict[str, Any]]):
     """Items of a dataset, each with a random generator seeded by its index."""
 
@@ -326,8 +357,7 @@ class _SeededSubset(Dataset[dict[str, Any]]):
         self.dataset, self.indices = dataset, indices
 
     def __getitem__(self, position: int) -> dict[str, Any]:
-        index = self.indices[position]
-        return dict(self.dataset.sample(index, np.random.default_rng((7, index))))
+        return sample_fixed(self.dataset, self.indices[position])
 
     def __len__(self) -> int:
         return len(self.indices)
@@ -344,6 +374,12 @@ def iter_batches(dataset: Any, indices: Sequence[int], batch_size: int, workers:
         # its own generator: validation must not advance the one that training uses
         generator=torch.Generator().manual_seed(0),
     )
+
+
+def training_subset(length: int, train_size: int | None, limit: int) -> list[int]:
+    """Return at most ``limit`` evenly spaced indices among those that training uses."""
+    indices = evenly_spaced(length, train_size)
+    return [indices[i] for i in evenly_spaced(len(indices), limit)]
 
 
 def evenly_spaced(length: int, limit: int | None) -> list[int]:

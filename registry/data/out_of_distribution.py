@@ -20,7 +20,7 @@ from torch import Tensor
 from registry.build import build
 from registry.config.sections import parse_section
 from registry.contract import Batch, Outputs, need
-from registry.data.loader import evenly_spaced, iter_batches, to_batch
+from registry.data.loader import iter_batches, to_batch, training_subset
 from registry.io.atomic import atomic_write
 from registry.runtime import shell
 
@@ -150,11 +150,10 @@ def fit_ood_detector(
     dataset = build(data.train, "data.train", "datasets")
     device, was_training = next(pipeline.parameters()).device, pipeline.training
     statistics: dict[str, list[Tensor]] = {}
+    indices = training_subset(len(dataset), data.train_size, images)
     pipeline.eval()
     try:
-        for arrays in iter_batches(
-            dataset, evenly_spaced(len(dataset), images), NUM_CHECKED_IMAGES
-        ):
+        for arrays in iter_batches(dataset, indices, NUM_CHECKED_IMAGES):
             batch = to_batch(arrays, device)
             frames = need(batch, "driving") if batch.frames is None else batch.frames[:, 0]
             for name, values in image_statistics(pipeline, frames).items():
@@ -167,7 +166,7 @@ def fit_ood_detector(
         return None
     rounded = {k: [float(f"{value:.5g}") for value in row] for k, row in quantiles.items()}
     crop_scale = getattr(dataset, "crop_scale", None)
-    return OodDetector(min(images, len(dataset)), rounded, crop_scale) if rounded else None
+    return OodDetector(len(indices), rounded, crop_scale) if rounded else None
 
 
 def save_ood_detector(detector: OodDetector | None, work_dir: Path) -> None:

@@ -25,6 +25,7 @@ from torch import nn
 from registry.build import build, build_model
 from registry.config.sections import parse_section
 from registry.contract import Batch, map_tensors
+from registry.data.feature_cache import FeatureCache, active_feature_cache, use_feature_cache
 from registry.data.loader import LazyDatasets, evenly_spaced, iter_batches, to_batch
 from registry.errors import ConfigError
 from registry.evaluation.leakage import LeakageDetector
@@ -242,17 +243,19 @@ def evaluate(
     keypoint_baselines = {cls: cls() for cls in baseline_types}
     leakage = LeakageDetector(cfg, datasets)
     guesses: Metrics = {}
-    scored = score_predictors(
-        {**predictors, **pipeline_baselines},
-        metrics,
-        datasets,
-        "test",
-        cfg,
-        device,
-        guesses=guesses,
-        observers=[*keypoint_baselines.values(), leakage],
-        mapper=partial(_map_across_processes, device) if together else map_local,
-    )
+    cache = active_feature_cache() or FeatureCache(partial(count_scored_images, cfg, datasets))
+    with use_feature_cache(cache):
+        scored = score_predictors(
+            {**predictors, **pipeline_baselines},
+            metrics,
+            datasets,
+            "test",
+            cfg,
+            device,
+            guesses=guesses,
+            observers=[*keypoint_baselines.values(), leakage],
+            mapper=partial(_map_across_processes, device) if together else map_local,
+        )
     if together and torch.distributed.get_rank():
         return []
 
@@ -287,6 +290,13 @@ def evaluate(
         row["of"] = _describe_protocol(name, metric, cfg, leakage)
         rows.append(row | {"crop": parse_section(cfg, "evaluate").crop, "selection": selection})
     return rows
+
+
+def count_scored_images(cfg: Mapping[str, Any], datasets: LazyDatasets) -> int:
+    """Return the number of items of ``data.fit`` and ``data.test`` that an evaluation reads."""
+    settings = parse_section(cfg, "evaluate")
+    limits = {"fit": settings.fit_items, "test": settings.max_items}
+    return sum(len(evenly_spaced(len(datasets(name) or ()), limits[name])) for name in limits)
 
 
 def _check_cacheable(metrics: Metrics) -> None:

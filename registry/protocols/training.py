@@ -26,10 +26,13 @@ class Pipeline(Network, Protocol):
         fills: fields of Outputs that ``forward`` fills, dotted if nested.
         infers: the same for ``infer``, which metrics read; empty if it has no ``infer``.
         blank: value of empty pixels in its rasterizer's output.
+        training_only: arguments that are None in a loaded or published model, as critics and
+            priors always are.
     """
 
     task: ClassVar[str] = "keypoint-detection"
     version: ClassVar[int] = 1
+    training_only: ClassVar[tuple[str, ...]] = ()
     frames: int = 1
     fills: frozenset[str] = frozenset()
     infers: frozenset[str] = frozenset()

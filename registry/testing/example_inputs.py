@@ -42,6 +42,9 @@ class LinearWarp:
     def slope(self, xy: Tensor) -> Tensor:
         return self.matrix[:, None].expand(*xy.shape, 2)
 
+    def invert(self, xy: Tensor) -> Tensor:
+        return LinearWarp(torch.linalg.inv(self.matrix))(xy)
+
     def grid(self, height: int, width: int) -> Tensor:
         y, x = torch.linspace(-0.9, 0.9, height), torch.linspace(-0.9, 0.9, width)
         xy = torch.stack(torch.meshgrid(x, y, indexing="xy"), dim=-1).to(self.matrix)
@@ -196,6 +199,10 @@ class Example:
                 background=self.image(),
                 mask=0.05 + 0.9 * self.uniform(1, self.height, self.width),
             ),
+            features=self.maps(5),
+            decoded_features=self.maps(5),
+            foreground=self.maps(1).abs(),
+            teacher_landmarks=self.points(),
             **pose,
             **scores,
         )

@@ -18,7 +18,7 @@ from registry.build import build, build_model, without_pretrained
 from registry.config.input_size import get_image_size
 from registry.config.sections import Data, Train, parse_section
 from registry.contract import MissingFieldError
-from registry.data.loader import LazyDatasets, SeededDataset, collate, iter_batches, to_batch
+from registry.data.loader import LazyDatasets, collate, iter_batches, to_batch, training_items
 from registry.errors import ConfigError, did_you_mean, format_error
 from registry.evaluation.evaluator import (
     applicable_metrics,
@@ -60,13 +60,7 @@ def dry_run(
     data: Data = parse_section(cfg, "data")
     settings: Train = parse_section(cfg, "train")
     datasets = datasets or LazyDatasets(data)
-    train_items = SeededDataset(
-        datasets("train"),
-        datasets("prior"),
-        data.prior_size,
-        settings.seed,
-        annotated=data.annotated,
-    )
+    train_items = training_items(datasets, settings.seed)
     if metrics is None and cfg.get("evaluate"):
         metrics, _ = applicable_metrics(build_metrics(cfg), datasets)
     components = {f"data.{name}": dataset for name, dataset in datasets.built.items()}

@@ -18,9 +18,16 @@ from torch.optim.swa_utils import AveragedModel
 from registry.build import build, build_model
 from registry.config.input_size import get_image_size
 from registry.config.sections import Data, Train, parse_section
-from registry.data.loader import LazyDatasets
+from registry.data.feature_cache import FeatureCache, use_feature_cache
+from registry.data.loader import LazyDatasets, collate, to_batch, training_items
 from registry.errors import ConfigError
-from registry.evaluation.evaluator import applicable_metrics, build_metrics, evaluate, write_metrics
+from registry.evaluation.evaluator import (
+    applicable_metrics,
+    build_metrics,
+    count_scored_images,
+    evaluate,
+    write_metrics,
+)
 from registry.field_checks import check_losses, check_metrics, training_fields
 from registry.io import checkpoint
 from registry.runtime import progress
@@ -44,6 +51,7 @@ class Job:
         sharded: whether the module's parameters are divided between the processes.
         settings, data: the sections ``train`` and ``data`` of the config.
         datasets: the datasets of the config, built once.
+        feature_cache: for the outputs of frozen backbones.
         left_out: one line for each score that is skipped for lack of data, with the reason.
         scored: whether any metric has data to be computed on.
         lr_change_note: a line on how resuming changes the learning rate, if it does.
@@ -80,6 +88,7 @@ class Job:
             self.lr_change_note = check_resumable(self.state, resume, cfg, work_dir)
             self._keep_global_batch_size(self.state, resume)
         self.datasets = LazyDatasets(self.data)
+        self.feature_cache = FeatureCache(self._count_images, log_rank_zero)
         get_image_size(cfg)  # raises if the config has conflicting sizes
         metrics: dict[str, Any] = {}
         self.left_out: list[str] = []
@@ -115,6 +124,21 @@ class Job:
     def trainee(self) -> TrainModule:
         """Alias of ``module``, for the hooks of plugins written against earlier releases."""
         return self.module
+
+    def _count_images(self) -> int:
+        """Return how many different images the run passes to a frozen backbone."""
+        count = count_scored_images(self.cfg, self.datasets) if self.scored else 0
+        if self.datasets("train") is None:
+            return count
+        items = training_items(self.datasets, self.settings.seed)
+        batch = to_batch(collate([items[0]]), torch.device("cpu"), self.module.transforms)
+        views = [x for x in (batch.source, batch.driving, batch.warped) if x is not None]
+        per_item = 1  # without data.views, only unchanged images are cached
+        if views and self.data.views is not None:
+            per_item = self.data.views * len(torch.cat(views).unique(dim=0))
+        if self.scored and self.data.fit == self.data.train and not self.module.transforms:
+            per_item -= 1  # already counted
+        return count + len(items.item_indices) * per_item
 
     def _load_init_weights(self, pipeline: nn.Module) -> None:
         """Load the parts that start from the trained weights of another config."""
@@ -167,7 +191,8 @@ class Job:
         """
         if get_rank() != 0 or not self.scored:
             return []
-        rows = evaluate(self.evaluated(), self.cfg, "last", self.datasets, self.metrics)
+        with use_feature_cache(self.feature_cache):
+            rows = evaluate(self.evaluated(), self.cfg, "last", self.datasets, self.metrics)
         write_metrics(rows, self.work_dir / "metrics.json")
         return rows
 

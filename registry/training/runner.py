@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import contextlib
 import itertools
-import json
 import os
 import tempfile
 import warnings
@@ -24,24 +23,24 @@ from mmengine.dist import get_dist_info
 from mmengine.hooks import Hook
 from mmengine.model import MMDistributedDataParallel
 from mmengine.runner import Runner
-from torch import distributed as dist
 from torch.optim.swa_utils import AveragedModel, get_ema_multi_avg_fn
 
-from registry._compat.configs import with_first_names
 from registry.build import build
 from registry.config import init_from
 from registry.config.loader import load_config
 from registry.config.sections import parse_section
 from registry.data import out_of_distribution
-from registry.data.loader import RunCache, train_loader
+from registry.data.feature_cache import use_feature_cache
+from registry.data.loader import train_loader
 from registry.errors import ConfigError
-from registry.io import atomic, checkpoint
+from registry.io import atomic
 from registry.runtime.device import select_device, use_device
 from registry.runtime.distributed import init_distributed
 from registry.training.activation_checkpoint import enable_checkpointing
 from registry.training.dry_run import dry_run
 from registry.training.job import Job, log_rank_zero
 from registry.training.loop import Interrupted, TrainLoop
+from registry.training.precompute import fill_feature_cache, prepare_training_data
 from registry.training.preflight import check_inputs
 from registry.training.resume_checks import config_to_resume, untrained_init_configs
 from registry.training.step import build_optim_wrapper, build_optimizer
@@ -134,7 +133,8 @@ def train_and_evaluate(
         summary = build({"type": "hooks/summary"}, "train")
         job.rows = job.score()
         if get_dist_info()[0] == 0:
-            job.summary = summary.conclude(job)
+            with use_feature_cache(job.feature_cache):
+                job.summary = summary.conclude(job)
     return job
 
 
@@ -230,7 +230,10 @@ def _train(
             atomic.find_stale_files(run_dir, remove=True)
         for message in messages:
             progress.log(message)
-    prepare_training_data(job, rank, world_size)
+    train_dataset = job.datasets("train")
+    with use_feature_cache(job.feature_cache):
+        prepare_training_data(job, rank, world_size)
+        fill_feature_cache(job, rank, world_size)
     if settings.fsdp and world_size > 1:
         job.shard()
         optimizer = build_optimizer(job.module.pipeline, settings)
@@ -247,28 +250,16 @@ def _train(
     runner = make_runner(job, optimizer, loader, hooks, world_size)
     if rank == 0:
         save_config(cfg, work_dir)
-    runner.train()
+    # images that are augmented anew every time would only fill the disk
+    with use_feature_cache(job.feature_cache if job.data.views else None):
+        runner.train()
+    job.datasets.replace("train", train_dataset)  # its images are checked for leaks, and drawn
     job.evaluated().eval()  # images are drawn in evaluation mode, also without scores
     if rank == 0:
-        out_of_distribution.save_ood_detector(
-            out_of_distribution.fit_ood_detector(job.evaluated(), cfg), work_dir
-        )
+        with use_feature_cache(job.feature_cache):
+            detector = out_of_distribution.fit_ood_detector(job.evaluated(), cfg)
+        out_of_distribution.save_ood_detector(detector, work_dir)
     return job
-
-
-def prepare_training_data(job: Job, rank: int, world_size: int) -> None:
-    """Let the pipeline derive its training data from ``data.train``, cached in the run's folder."""
-    pipeline: Any = job.module.pipeline
-    if job.state is not None:  # the loop restores everything later; the weights are needed now
-        checkpoint.load_submodule(pipeline, job.state, "pipeline", str(job.resume))
-    # the model config is part of the key: the weights do not determine the landmarks alone
-    source = json.dumps(with_first_names([job.data.train, job.cfg["model"]]), sort_keys=True)
-    cache = RunCache(job.work_dir, source, job.data.workers, lambda text, _: job.progress.say(text))
-    for turn in range(min(world_size, 2)):  # the first process writes the file, the others read it
-        if turn == min(rank, 1):
-            job.datasets.replace("train", pipeline.prepare(job.datasets("train"), cache))
-        if world_size > 1:
-            dist.barrier()
 
 
 def make_runner(

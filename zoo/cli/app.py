@@ -28,7 +28,7 @@ from zoo.errors import FAILED, OK, USAGE, NoWeightsError, ZooError, escape_contr
 from zoo.formatting import to_json
 
 COMMANDS = {
-    "train": ("prepare", "check-data", "train", "compare", "evaluate", "leaderboard"),
+    "train": ("prepare", "check-data", "train", "distill", "compare", "evaluate", "leaderboard"),
     "use": ("annotate", "fit", "predict", "animate", "edit", "swap", "forecast"),
     "share": ("publish", "push", "pull", "convert", "export", "card"),
     "inspect": ("report", "list", "info", "components", "where"),

@@ -22,10 +22,8 @@ from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.io.atomic import atomic_write
 from zoo.fewshot.labels import locate_frames
-from zoo.models.architecture import get_architecture
+from zoo.models.as_part import describe_as_part
 from zoo.models.load import best_device, load
-from zoo.models.publishing.metadata import nested_backbones
-from zoo.models.runs import open_run
 
 Array = NDArray[Any]
 
@@ -107,16 +105,13 @@ class LinearProbe:
             temporary.write_text(text + "\n", encoding="utf-8")
 
     def _build_config(self) -> dict[str, Any]:
-        package = self.model.package
-        run_cfg = {} if package else open_run(str(self.ref).removeprefix("dir:")).config
-        architecture = package.config["architecture"] if package else get_architecture(run_cfg)
+        node, outer = describe_as_part(self.ref, self.model.package, "image_pipeline")
         return {
-            "plugins": run_cfg.get("plugins", []),
+            **outer,
             "keypoint_names": self.names,
-            "pretrained_backbones": nested_backbones("image_pipeline", package, run_cfg),
             "model": {
                 "type": "pipelines/regression",
-                "image_pipeline": {"type": architecture["type"], **architecture["args"]},
+                "image_pipeline": node,
                 "num_landmarks": self.landmarks.shape[1],
                 "num_keypoints": len(self.names),
             },

@@ -211,10 +211,12 @@ class _Intermediates(nn.Module):
         self.model, self.pretrained_cfg = model, model.pretrained_cfg
         if not hasattr(model, "forward_intermediates"):
             raise ConfigError(f"timm's {type(model).__name__} does not return its layers' outputs.")
+        feature_channels = [stage["num_chs"] for stage in model.feature_info]
         try:
             self.layers = model.prune_intermediate_layers(sorted(layers), prune_norm=False)
         except AssertionError as error:
             raise ConfigError(f"the backbone has no layers {tuple(layers)}: {error}.") from error
+        self.out_channels = sum(feature_channels[index] for index in self.layers)
 
     def forward(self, image: Tensor) -> list[Tensor]:
         maps: list[Tensor] = self.model.forward_intermediates(

@@ -139,9 +139,8 @@ def _find_declared_backbones(
 def training_only_arguments(cls: Any) -> list[str]:
     """Return the arguments of a class whose parts only training uses."""
     slots = get_slots(cls).items()
-    return [
-        key for key, parts in slots if {get_role(part) for part in parts} <= TRAINING_ONLY_ROLES
-    ]
+    by_role = [key for key, parts in slots if set(map(get_role, parts)) <= TRAINING_ONLY_ROLES]
+    return [*by_role, *getattr(cls, "training_only", ())]
 
 
 def find_plugins(model: Any) -> list[dict[str, str]]:
@@ -224,15 +223,18 @@ def describe_keypoints(model: Pipeline, cfg: Mapping[str, Any], count: int) -> d
     groups = {"foreground": list(range(count))} if masked and not annotated_cfg else {}
     metrics = cfg.get("evaluate", {}).get("metrics", {}).values()
     candidates = [cfg["model"].get("flip_pairs"), *(metric.get("flip_pairs") for metric in metrics)]
-    flip_pairs = next(
-        (pairs for pairs in candidates if pairs), getattr(annotated_dataset, "flip_pairs", ())
+    candidates.append(
+        annotated_dataset.flip_pairs
+        if hasattr(annotated_dataset, "flip_pairs")
+        else cfg.get("flip_pairs")
     )
+    flip_pairs = next((pairs for pairs in candidates if pairs), ())
     if len(names) != count:
         names = tuple(f"{'fg' if groups else 'kp'}{k:02d}" for k in range(count))
     return {
         "count": count,
         "names": list(names),
-        "semantics": "annotated" if annotated_cfg else "discovered",
+        "semantics": "annotated" if annotated_cfg or cfg.get("keypoint_names") else "discovered",
         "groups": groups,
         "edges": [list(edge) for edge in model.limbs()],
         "flip_pairs": [list(pair) for pair in flip_pairs],

@@ -1,0 +1,73 @@
+"""Images of a dataset, labelled once by a teacher model."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable
+from typing import Any
+
+import numpy as np
+import torch
+from numpy.typing import NDArray
+from torch import Tensor
+from torch.nn import functional as F
+
+from components.data.landmark_cache import load_states, predict_items, save_states
+from registry.data.loader import RunCache, evenly_spaced, sample_fixed
+
+
+class PseudoLabelled:
+    """The training images with a teacher's landmarks as their ``keypoints``.
+
+    The landmarks are cached in the run's folder.
+
+    Args:
+        dataset: of images; ``cache.train_size`` of them are used.
+        teacher: function from images (B, 3, H, W) to points (B, K, 2).
+        teacher_fingerprint: identifies its weights; part of the cache key.
+        device: on which it runs.
+        cache: of the run.
+        size: side to which the images are reduced after they have been labelled.
+
+    Attributes:
+        pseudo_labelled: tells the loader that its keypoints are no annotations to be withheld.
+    """
+
+    pseudo_labelled = True
+
+    def __init__(
+        self,
+        dataset: Any,
+        teacher: Callable[[Tensor], Tensor],
+        teacher_fingerprint: str,
+        device: torch.device,
+        cache: RunCache,
+        size: int,
+    ) -> None:
+        self.dataset, self.size = dataset, size
+        self.indices = evenly_spaced(len(dataset), cache.train_size)
+        source = f"{teacher_fingerprint} {cache.source} {len(dataset)} {len(self.indices)}"
+        key, file = (
+            hashlib.sha256(source.encode()).hexdigest(),
+            cache.folder / "teacher.safetensors",
+        )
+        xy = load_states(file, key)
+        if xy is None:
+            xy = predict_items(dataset, self.indices, teacher, device, cache)
+            save_states(file, xy, key)
+        self.xy: NDArray[np.float32] = xy
+
+    def __len__(self) -> int:
+        return len(self.indices)
+
+    def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
+        """Return target and source, the same (size, size, 3) uint8 image, and keypoints (K, 2)."""
+        pixels = torch.tensor(sample_fixed(self.dataset, self.indices[index])["target"])
+        image = shrink(pixels.movedim(-1, 0)[None].float(), self.size)[0].movedim(0, -1)
+        image = image.round().byte().numpy()
+        return {"target": image, "source": image, "keypoints": self.xy[index]}
+
+
+def shrink(images: Tensor, size: int) -> Tensor:
+    """Resize images (B, 3, H, W) to (B, 3, size, size) by averaging."""
+    return images if images.shape[-2:] == (size, size) else F.adaptive_avg_pool2d(images, size)

@@ -1,0 +1,42 @@
+"""A decoder of pretrained features instead of pixels."""
+
+from __future__ import annotations
+
+from torch import Tensor, nn
+
+from components.layers.blocks import conv_norm_relu
+from registry.contract import Appearance, need
+from registry.roles import DECODERS
+
+
+@DECODERS.register_module("decoders/features")
+class Features(nn.Module):
+    """Three convolutions of the drawn landmarks, plus the appearance's mean over its map.
+
+    The appearance is one vector that is only added, so everything that varies within the image has
+    to come from the landmarks.
+
+    Args:
+        num_landmarks: K.
+        appearance_channels: D, also the number of output channels.
+        width: channels of the hidden layers.
+
+    Shapes:
+        (B, K, h, w), Appearance with image (B, D, i, j) -> (B, D, h, w)
+    Source: none
+    """
+
+    def __init__(self, *, num_landmarks: int, appearance_channels: int, width: int = 64) -> None:
+        super().__init__()
+        self.out_channels = appearance_channels
+        self.net = nn.Sequential(
+            nn.Conv2d(num_landmarks, width, 1),
+            nn.ReLU(inplace=True),
+            *conv_norm_relu(width, width),
+            nn.Conv2d(width, appearance_channels, 1),
+        )
+
+    def forward(self, drawn: Tensor, appearance: Appearance | None) -> Tensor:
+        mean = need(appearance, "image", "pipelines/feature_reconstruction").mean((2, 3), True)
+        features: Tensor = self.net(drawn) + mean
+        return features

@@ -1,0 +1,130 @@
+"""A small head that finds landmarks in pretrained features, on the object that images share."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+import torch
+from torch import Tensor, nn
+from torch.nn import functional as F
+
+from components.layers.blocks import conv_norm_relu
+from components.layers.conv import Conv2d
+from components.ops.stats.patch_features import (
+    foreground_classifier,
+    part_prototypes,
+    principal_components,
+)
+from components.ops.warp import warp
+from registry.contract import Encoding, as_encoding, need
+from registry.protocols import Encoder
+from registry.roles import ENCODERS
+
+MIN_FOREGROUND = 1e-3  # so that an image without the object still has landmarks
+PROTOTYPE_SCALE = 10.0  # initial logit of a patch of average length that equals a prototype
+
+
+@ENCODERS.register_module("encoders/feature_head")
+class FeatureHead(nn.Module):
+    """Project features, estimate the foreground, and compute one map per landmark within it.
+
+    The maps are the sum of a linear layer, two convolutions, and the foreground's logarithm.
+    ``pipelines/feature_reconstruction`` fits projection, foreground and linear layer to the
+    training images before the first step (:meth:`learn_images`); other pipelines take them from
+    such a run with ``train.init``. Otherwise the projection is random, and all is foreground.
+
+    Args:
+        encoder: returns the features as its maps, such as ``encoders/pretrained``.
+        num_landmarks: K.
+        features: D, the number of principal components that are kept.
+        width: channels of the hidden layer.
+        dropout: probability of dropping a component in training.
+
+    Shapes:
+        (B, 3, H, W) -> Encoding with maps (B, K, h, w), features (B, D, h, w), foreground
+        (B, 1, h, w)
+    Range:
+        input as the encoder; maps are logits; features have unit variance on the foreground
+    Source: none
+    """
+
+    fills = ("maps", "features", "foreground")
+
+    weight: Tensor
+    bias: Tensor
+    fitted: Tensor
+
+    def __init__(
+        self,
+        *,
+        encoder: Encoder,
+        num_landmarks: int,
+        features: int = 128,
+        width: int = 64,
+        dropout: float = 0.2,
+    ) -> None:
+        super().__init__()
+        channels = encoder.out_channels
+        if channels is None or channels < features:
+            raise ValueError(
+                f"features={features} needs an encoder with at least as many out_channels, not "
+                f"{channels}. Lower features, or use encoders/pretrained with more layers."
+            )
+        self.encoder = encoder
+        # the last output is the foreground's logit
+        weight = F.pad(torch.randn(features, channels) / channels**0.5, (0, 0, 0, 1))
+        self.register_buffer("weight", weight)
+        self.register_buffer("bias", torch.zeros(features + 1))
+        self.register_buffer("fitted", torch.tensor(False))
+        self.dropout = nn.Dropout2d(dropout)
+        self.linear = nn.Conv2d(features, num_landmarks, 1)
+        self.hidden = nn.Sequential(*conv_norm_relu(features, width, kernel=1))
+        self.last = Conv2d(width, num_landmarks, 3, padding=1)
+
+    def forward(self, image: Tensor) -> Encoding:
+        projected = F.linear(self._patches(image), self.weight, self.bias).movedim(-1, 1)
+        features, foreground = projected[:, :-1], projected[:, -1:].sigmoid()
+        x = self.dropout(features.contiguous(memory_format=torch.channels_last))
+        maps = self.linear(x) + self.last(self.hidden(x)) + (foreground + MIN_FOREGROUND).log()
+        return Encoding(maps=maps, features=features, foreground=foreground)
+
+    def _patches(self, image: Tensor) -> Tensor:
+        maps: Tensor = need(as_encoding(self.encoder(image)), "maps")
+        return maps.movedim(1, -1)
+
+    @torch.no_grad()
+    def learn_images(self, batches: Iterable[Tensor], mean_pose: Tensor | None = None) -> None:
+        """Fit foreground and projection, and start each landmark at a cluster of features.
+
+        A head that is already fitted, such as that of a resumed run, stays as it is.
+
+        Args:
+            batches: images (B, 3, H, W); about a hundred in all are enough.
+            mean_pose: (K, 2); landmark k then starts at the mean feature at its point k instead.
+
+        Raises:
+            ValueError: the images show no object.
+        """
+        if self.fitted:
+            return
+        patches = torch.cat([self._patches(images) for images in batches])
+        count = len(self.bias) - 1
+        weight, bias = principal_components(patches.flatten(0, 2), count)
+        direction, offset = foreground_classifier(F.linear(patches, weight, bias))
+        self.weight[-1], self.bias[-1] = direction @ weight, direction @ bias + offset
+        mask = patches @ self.weight[-1] + self.bias[-1] > 0
+        self.weight[:-1], self.bias[:-1] = principal_components(patches[mask], count)
+
+        # without each image's mean, clusters are parts rather than colours or individuals
+        features = F.linear(patches, self.weight[:-1], self.bias[:-1])
+        weights = mask[..., None] / mask.sum(dim=(1, 2)).clamp_min(1)[:, None, None, None]
+        centred = features - (weights * features).sum(dim=(1, 2), keepdim=True)
+        if mean_pose is None:
+            prototypes = part_prototypes(centred[mask], self.linear.out_channels)
+        else:
+            mean_map = centred.mean(dim=0).movedim(-1, 0)[None]
+            at_points = warp(mean_map, mean_pose.to(mean_map)[None, None], "border")
+            prototypes = F.normalize(at_points[0, :, 0].T, dim=-1)
+        self.linear.weight.copy_(PROTOTYPE_SCALE / count**0.5 * prototypes[..., None, None])
+        self.last.weight.mul_(0.1)
+        self.fitted.fill_(True)

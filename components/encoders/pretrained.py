@@ -1,0 +1,114 @@
+"""The feature maps of a pretrained vision transformer or ConvNet of timm."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+from torch.nn import functional as F
+
+from components.data.landmark_cache import fingerprint
+from components.layers.pretrained.backbone import describe_backbone, load_backbone
+from registry.contract import Encoding
+from registry.data.feature_cache import active_feature_cache
+from registry.roles import ENCODERS
+
+DINOV2_SMALL = "hf:facebook/dinov2-small@ed25f3a31f01632728cabb09d1542f84ab7b0056"
+
+
+@ENCODERS.register_module("encoders/pretrained")
+class Pretrained(nn.Module):
+    """Resize, run a backbone, and concatenate some of its layers at the size of the first.
+
+    The default is DINOv2-small: its features match parts across objects without any training, it
+    is small enough for a CPU, and its licence is Apache-2.0. Frozen, it runs once per image in
+    training and evaluation; see :mod:`registry.data.feature_cache`.
+
+    Args:
+        name: model name in timm, such as ``resnet18`` or ``convnext_tiny``.
+        weights: as in ``encoders/timm_features``.
+        layers: indices of a transformer's blocks, or of a ConvNet's stages.
+        input_size: side to which images are resized; a multiple of the patch size or stride.
+        frozen: never train the backbone or update its batch statistics.
+
+    Shapes:
+        (B, 3, H, W) -> Encoding with maps (B, C, h, w); (B, 1152, 16, 16) by default
+    Range:
+        input [0, 1], normalised by the model's own mean and std inside
+    Raises:
+        ConfigError: the model or weights do not exist; random weights are never a fallback.
+    Source: none
+    """
+
+    fetches_weights = True
+
+    mean: Tensor
+    std: Tensor
+
+    def __init__(
+        self,
+        *,
+        name: str = "vit_small_patch14_dinov2",
+        weights: str = DINOV2_SMALL,
+        layers: Sequence[int] = (7, 9, 11),
+        input_size: int = 224,
+        frozen: bool = True,
+    ) -> None:
+        import timm  # slow to import
+
+        super().__init__()
+        if not layers:
+            raise ValueError("layers is empty; name at least one, such as layers=(-1,).")
+        # such a model has a position grid, which is resampled once, when it is built
+        fixed_size = getattr(timm.models.get_pretrained_cfg(name), "fixed_input_size", False)
+        backbone: Any = load_backbone(name, weights, input_size if fixed_size else None, layers)
+        self.backbone = backbone.requires_grad_(not frozen)
+        self.input_size, self.frozen = input_size, frozen
+        for key in ("mean", "std"):
+            value = torch.tensor(backbone.pretrained_cfg[key]).view(1, 3, 1, 1)
+            self.register_buffer(key, value, persistent=False)
+        self.out_channels = backbone.out_channels
+        self._settings = f"{name} {backbone.layers} {input_size} {self.mean} {self.std}"
+        self._key_memo: tuple[Any, str] = (None, "")
+        self.train()
+
+    @staticmethod
+    def describe_weights(arguments: Mapping[str, Any]) -> dict[str, Any]:
+        """Return name and licence of the pretrained backbone; see :func:`describe_backbone`."""
+        return describe_backbone(arguments["name"], arguments["weights"])
+
+    def train(self, mode: bool = True) -> Pretrained:
+        """Set the mode; a frozen backbone stays in evaluation mode."""
+        super().train(mode)
+        if self.frozen:
+            self.backbone.eval()
+        return self
+
+    def forward(self, image: Tensor) -> Encoding:
+        if self.frozen and not image.requires_grad and not torch.compiler.is_exporting():
+            return Encoding(maps=self._cached_features(image))
+        return Encoding(maps=self._features(image))
+
+    def _features(self, image: Tensor) -> Tensor:
+        size = (self.input_size, self.input_size)
+        if image.shape[-2:] != size:
+            shrinks = min(image.shape[-2:]) > self.input_size
+            image = F.interpolate(image, size, mode="bilinear", antialias=shrinks)
+        first, *others = self.backbone((image - self.mean) / self.std)
+        resized = (F.interpolate(maps, first.shape[-2:], mode="bilinear") for maps in others)
+        return torch.cat((first, *resized), dim=1)
+
+    @torch.compiler.disable  # type: ignore[untyped-decorator]
+    def _cached_features(self, image: Tensor) -> Tensor:
+        cache = active_feature_cache()
+        return self._features(image) if cache is None else cache(self._features, self._key(), image)
+
+    def _key(self) -> str:
+        """Return the hash of weights and settings; it is computed again if a tensor has changed."""
+        state = self.backbone.state_dict()
+        versions = [(tensor.data_ptr(), tensor._version) for tensor in state.values()]
+        if versions != self._key_memo[0]:
+            self._key_memo = versions, fingerprint(state, self._settings)
+        return self._key_memo[1]

@@ -1,0 +1,159 @@
+"""Discover landmarks in single images by reconstructing pretrained features from them."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+
+from components.steps.select_limbs import select_limbs
+from registry.contract import Appearance, Batch, Landmarks, Outputs, as_encoding, need
+from registry.data.loader import RunCache, evenly_spaced, iter_batches, to_batch, training_subset
+from registry.errors import ConfigError
+from registry.protocols import Bottleneck, Decoder, Encoder, Prior, Rasterizer
+from registry.roles import PIPELINES
+
+NUM_FIT_IMAGES = 128  # passed to `encoder.learn_images`
+NUM_FIT_POSES = 1000  # of the prior, whose mean is passed to it too
+
+
+@PIPELINES.register_module("pipelines/feature_reconstruction")
+class FeatureReconstruction(nn.Module):
+    """encoder -> bottleneck -> rasterizer -> decoder of the encoder's own features.
+
+    Pretrained features say which part a patch shows, whatever its colour, so that no second image
+    has to supply the appearance: the object's mean feature does. The background's features are
+    replaced by that mean, which leaves the landmarks nothing to explain there.
+
+    Args:
+        encoder: returns maps, frozen features and foreground, as ``encoders/feature_head``.
+        bottleneck: maps the maps to landmarks.
+        rasterizer: draws them at the size of the features.
+        decoder: maps the drawn landmarks and the mean feature to features.
+        prior: scores the landmarks' skeletons against those of unpaired poses, which gives the
+            landmarks the meaning of the prior's keypoints. They start from its mean pose, so the
+            prior must place its poses as the images do.
+        prior_rasterizer: draws these skeletons.
+
+    Source: imm sec 3; keypointgan eq 5
+    Differs: features instead of pixels, from one image instead of a pair; the critic sees the
+        skeleton drawn from the landmarks, not a pose image that precedes them
+    """
+
+    def __init__(
+        self,
+        *,
+        encoder: Encoder,
+        bottleneck: Bottleneck,
+        rasterizer: Rasterizer,
+        decoder: Decoder,
+        prior: Prior | None = None,
+        prior_rasterizer: Rasterizer | None = None,
+    ) -> None:
+        super().__init__()
+        if not {"features", "foreground"} <= set(encoder.fills):
+            raise ValueError("the encoder needs features and a foreground: encoders/feature_head.")
+        if prior is not None and prior_rasterizer is None:
+            raise ValueError("a prior needs a prior_rasterizer, such as rasterizers/skeleton.")
+        self.encoder, self.bottleneck = encoder, bottleneck
+        self.rasterizer, self.decoder = rasterizer, decoder
+        self.prior, self.prior_rasterizer = prior, prior_rasterizer
+        landmark_fields = (f"landmarks.{name}" for name in bottleneck.fills)
+        self.infers = frozenset({"landmarks", *landmark_fields, "foreground"})
+        self.fills = self.infers | {"drawn", "features", "decoded_features", "warped_landmarks"}
+        if prior is not None:
+            self.fills |= {"pose_critic"}
+
+    def forward(self, batch: Batch) -> Outputs:
+        """Reconstruct the features of the driving image from its landmarks."""
+        driving = need(batch, "driving", "the training dataset (data.train)")
+        encoding = as_encoding(self.encoder(driving))
+        landmarks = self.bottleneck(need(encoding, "maps"))
+        drawn = self.rasterizer(landmarks)
+
+        features, foreground = (need(encoding, key).detach() for key in ("features", "foreground"))
+        if drawn.shape[-2:] != features.shape[-2:]:
+            raise ValueError(
+                f"the rasterizer draws {drawn.shape[-1]} pixels, but the features have "
+                f"{features.shape[-1]}; change its stride"
+            )
+        area = foreground.sum(dim=(2, 3), keepdim=True).clamp_min(1e-6)
+        mean = (features * foreground).sum(dim=(2, 3), keepdim=True) / area
+
+        pose_critic = None
+        if self.prior is not None and self.prior_rasterizer is not None and batch.poses is not None:
+            if batch.poses.shape != landmarks.xy.shape:
+                raise ValueError(f"the prior's poses need num_landmarks={batch.poses.shape[1]}")
+            draw = self.prior_rasterizer
+            pose_critic = self.prior(draw(landmarks), draw(Landmarks(xy=batch.poses)))
+        return Outputs(
+            landmarks=landmarks,
+            warped_landmarks=None if batch.warped is None else self._detect(batch.warped).landmarks,
+            drawn=drawn,
+            foreground=foreground,
+            features=mean + foreground * (features - mean),
+            decoded_features=self.decoder(drawn, Appearance(image=mean)),
+            pose_critic=pose_critic,
+        )
+
+    def _detect(self, images: Tensor) -> Outputs:
+        encoding = as_encoding(self.encoder(images))
+        landmarks = self.bottleneck(need(encoding, "maps"))
+        return Outputs(landmarks=landmarks, foreground=encoding.foreground)
+
+    def prepare(self, dataset: Any, cache: RunCache) -> Any:
+        """Pass images of ``data.train`` to the encoder, if it has ``learn_images``.
+
+        Raises:
+            ConfigError: they show no object.
+        """
+        if (learn_images := getattr(self.encoder, "learn_images", None)) is not None:
+            device = next(self.parameters()).device
+            indices = training_subset(len(dataset), cache.train_size, NUM_FIT_IMAGES)
+            batches = iter_batches(dataset, indices, 16)
+            images = (need(to_batch(arrays, device), "driving") for arrays in batches)
+            try:
+                learn_images(images, None if self.prior is None else _mean_pose(cache.prior))
+            except ValueError as error:
+                raise ConfigError(
+                    f"data.train: {error}. Use images with some background around the subject."
+                ) from error
+        return dataset
+
+    def parameter_groups(self) -> dict[str, list[nn.Parameter]]:
+        """Return the trained parameters; the prior's critic is a group of its own."""
+        groups: dict[str, list[nn.Parameter]] = {}
+        for name, parameter in self.named_parameters():
+            if parameter.requires_grad:
+                group = "prior" if name.startswith("prior.") else "generator"
+                groups.setdefault(group, []).append(parameter)
+        return groups
+
+    def limbs(self) -> list[tuple[int, int]]:
+        """Return the limbs of the prior's skeleton, if any."""
+        return select_limbs((self.prior_rasterizer or self.rasterizer).edges())
+
+    @torch.no_grad()
+    def predict(self, images: Tensor) -> Outputs:
+        """Detect the landmarks of images.
+
+        Shapes:
+            (B, 3, H, W) in [0, 1] -> Outputs with landmarks and foreground
+        """
+        return self._detect(images)
+
+    def infer(self, batch: Batch) -> Outputs:
+        """Return the outputs for evaluation: the landmarks of the driving image.
+
+        Shapes:
+            Batch with driving (B, 3, H, W) -> Outputs with landmarks and foreground
+        """
+        return self.predict(need(batch, "driving"))
+
+
+def _mean_pose(prior: Any) -> Tensor | None:
+    """Return the mean (K, 2) of a dataset's complete poses; None if it has none."""
+    poses = (prior.keypoints(i) for i in evenly_spaced(len(prior or ()), NUM_FIT_POSES))
+    complete = [torch.from_numpy(pose) for pose in poses if pose is not None]
+    return torch.stack(complete).mean(dim=0) if complete else None

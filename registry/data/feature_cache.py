@@ -1,0 +1,139 @@
+"""A disk cache for the outputs of frozen networks, shared by runs and processes.
+
+An entry is one file, ``FOLDER/NETWORK/xx/IMAGE.npy`` in float16, named by the hashes of the
+network's weights and of the image as the network receives it, after any augmentation. It is
+therefore valid for every dataset and config, and an interrupted run keeps what it has computed. The
+folder is ``KEYPOINT_ZOO_FEATURE_CACHE``, by default ``~/.cache/keypoint-zoo/features``; it can be
+deleted at any time.
+
+Training and evaluation activate a cache, since they see the same images repeatedly. Prediction does
+not.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import shutil
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from pathlib import Path
+
+import numpy as np
+import torch
+from torch import Tensor
+
+from registry.errors import format_error
+from registry.io.atomic import atomic_write
+from registry.runtime.progress import write_line
+
+MIN_FREE_BYTES = 2**30  # the cache leaves this much of the disk to checkpoints
+
+_active: ContextVar[FeatureCache | None] = ContextVar("feature_cache", default=None)
+
+
+def cache_folder() -> Path:
+    """Return the folder of the feature cache; it need not exist."""
+    base = Path(os.environ.get("XDG_CACHE_HOME") or "~/.cache", "keypoint-zoo", "features")
+    return Path(os.environ.get("KEYPOINT_ZOO_FEATURE_CACHE") or base).expanduser()
+
+
+def active_feature_cache() -> FeatureCache | None:
+    """Return the cache of the enclosing :func:`use_feature_cache`, if any."""
+    return _active.get()
+
+
+@contextmanager
+def use_feature_cache(cache: FeatureCache | None) -> Iterator[None]:
+    """Let frozen networks use this cache, or none, within the block."""
+    token = _active.set(cache)
+    try:
+        yield
+    finally:
+        _active.reset(token)
+
+
+class FeatureCache:
+    """Reads features from the disk, and computes and writes those that are missing.
+
+    If the folder is full or cannot be written to, one line says so and the features are computed
+    at every use, with the same results.
+
+    Args:
+        count_images: returns how many different images the caller will pass. It is
+            called before the first entry is written, to announce the size of the cache.
+        say: prints a line.
+    """
+
+    def __init__(
+        self, count_images: Callable[[], int], say: Callable[[str], None] = write_line
+    ) -> None:
+        self.folder = cache_folder()
+        self.count_images, self.say = count_images, say
+        self.announced, self.writable = False, True
+
+    def __call__(self, network: Callable[[Tensor], Tensor], key: str, images: Tensor) -> Tensor:
+        """Return ``network(images)``, rounded to float16 whether it was cached or not.
+
+        Args:
+            network: frozen and in evaluation mode.
+            key: hexadecimal hash of its weights and settings.
+            images: on the network's device.
+
+        Shapes:
+            (B, 3, H, W) -> (B, C, h, w), channels last, in the dtype of the images
+        """
+        pixels = images.detach().movedim(1, -1).float().contiguous().cpu().numpy()
+        files = [self._file(key, image) for image in pixels]
+        features = {file: _read(file) for file in files}
+        missing = [files.index(file) for file, value in features.items() if value is None]
+        # on a CPU, single images are as fast, and their results cannot depend on the batch
+        step = 1 if images.is_cpu else len(images)
+        for start in range(0, len(missing), step):
+            indices = missing[start : start + step]
+            with torch.no_grad(), torch.autocast(images.device.type, enabled=False):
+                computed = network(images[indices]).movedim(1, -1)
+            limit = torch.finfo(torch.float16).max
+            for index, value in zip(indices, computed.clamp(-limit, limit).half().cpu()):
+                features[files[index]] = value
+                self._write(files[index], value.contiguous())
+        stacked = torch.stack([value for file in files if (value := features[file]) is not None])
+        return stacked.to(images.device).to(images.dtype).movedim(-1, 1)
+
+    def _file(self, key: str, image: np.ndarray) -> Path:
+        digest = hashlib.sha256(str(image.shape).encode())
+        digest.update(image.data)
+        name = digest.hexdigest()[:32]
+        return self.folder / key[:16] / name[:2] / f"{name}.npy"
+
+    def _write(self, file: Path, features: Tensor) -> None:
+        if not self.writable:
+            return
+        if not self.announced:
+            self.announced, count = True, self.count_images()
+            self.say(
+                f"caching the backbone's features in {self.folder}: about {count} images, "
+                f"{count * features.nbytes / 1e6:.0f} MB"
+            )
+        try:
+            self.folder.mkdir(parents=True, exist_ok=True)
+            if shutil.disk_usage(self.folder).free < MIN_FREE_BYTES:
+                raise OSError("its disk is almost full")
+            with atomic_write(file) as temporary:
+                np.save(temporary, features.numpy())
+        except OSError as error:
+            self.writable = False
+            reason = format_error(error).rstrip(".")
+            self.say(
+                f"cannot add to the feature cache {self.folder}: {reason}. "
+                "Continuing more slowly; KEYPOINT_ZOO_FEATURE_CACHE names another folder."
+            )
+
+
+def _read(file: Path) -> Tensor | None:
+    """Return the features (h, w, C) in a file; None if it is missing or cut off."""
+    try:
+        return torch.from_numpy(np.load(file))
+    except (OSError, ValueError, EOFError):
+        return None

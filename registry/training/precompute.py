@@ -1,0 +1,63 @@
+"""What a run computes once, before its first step: derived training data and frozen features."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+import torch
+from torch import distributed as dist
+
+from registry._compat.configs import with_first_names
+from registry.data.loader import RunCache, collate, to_batch, training_items
+from registry.io import checkpoint
+from registry.runtime.progress import progress_bar
+from registry.training.job import Job
+
+
+def prepare_training_data(job: Job, rank: int, world_size: int) -> None:
+    """Let the pipeline derive its training data from ``data.train``, cached in the run's folder."""
+    pipeline: Any = job.module.pipeline
+    if job.state is not None:  # the loop restores everything later; the weights are needed now
+        checkpoint.load_submodule(pipeline, job.state, "pipeline", str(job.resume))
+    # the model config is part of the key: the weights do not determine the landmarks alone
+    source = json.dumps(with_first_names([job.data.train, job.cfg["model"]]), sort_keys=True)
+    cache = RunCache(
+        job.work_dir,
+        source,
+        job.data.workers,
+        lambda text, _: job.progress.say(text),
+        job.data.train_size,
+        job.datasets("prior"),
+    )
+    for turn in range(min(world_size, 2)):  # the first process writes the file, the others read it
+        if turn == min(rank, 1):
+            job.datasets.replace("train", pipeline.prepare(job.datasets("train"), cache))
+        if world_size > 1:
+            dist.barrier()
+
+
+def fill_feature_cache(job: Job, rank: int, world_size: int) -> None:
+    """Pass every view of the training images (``data.views``) through the pipeline once.
+
+    Training would fill the cache by itself, but could not tell how long it will take. Each process
+    takes its share of the images.
+    """
+    pipeline: Any = job.module.pipeline
+    if job.data.views is None or job.datasets("train") is None or not hasattr(pipeline, "predict"):
+        return
+    items, batch_size = training_items(job.datasets, job.settings.seed), job.settings.batch_size
+    num_used = job.settings.iterations * batch_size * world_size
+    indices = range(rank, min(len(items.item_indices) * job.data.views, num_used), world_size)
+    device, was_training = next(pipeline.parameters()).device, pipeline.training
+    pipeline.eval()
+    with progress_bar(len(indices), "features of data.train", "items") as progress, torch.no_grad():
+        for start in range(0, len(indices), batch_size):
+            chunk = indices[start : start + batch_size]
+            batch = to_batch(collate([items[i] for i in chunk]), device, job.module.transforms)
+            views = {id(x): x for x in (batch.source, batch.driving, batch.warped) if x is not None}
+            for images in views.values():
+                pipeline.predict(images)
+            if rank == 0:
+                progress.update(len(chunk))
+    pipeline.train(was_training)

@@ -1,0 +1,51 @@
+"""Distil a trained model into a small, fast network that needs no backbone.
+
+  keypoint-zoo train discovery_frames --cfg-options data.train.root=photos
+  keypoint-zoo distill work_dirs/discovery_frames photos --out work_dirs/small
+  keypoint-zoo predict work_dirs/small clip.mp4 --out results
+
+Trains the config distilled_frames on the teacher's landmarks in unlabelled
+images. Images are rotated by up to 15 degrees; if the teacher follows a subject
+that faces any direction, add --cfg-options rotation=180. Repeat the command to
+resume after an interruption.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+from collections.abc import Sequence
+
+from zoo.cli.output import CFG_OPTIONS, DEVICE_OPTION, CommandResult, notice
+
+
+def arguments(parser: argparse.ArgumentParser) -> None:
+    """Add the command's arguments."""
+    parser.add_argument("teacher", metavar="REF", help="the model that teaches")
+    parser.add_argument(
+        "data", metavar="DATA", help="folder of images, video, or dataset made by `prepare`"
+    )
+    parser.add_argument(
+        "--out",
+        metavar="DIR",
+        default="work_dirs/distilled",
+        help="output folder (default: %(default)s)",
+    )
+    parser.add_argument("--cfg-options", **CFG_OPTIONS)
+    parser.add_argument("--device", **DEVICE_OPTION)
+
+
+def run(
+    teacher: str, data: str, out: str, cfg_options: Sequence[str], device: str | None = None
+) -> CommandResult:
+    """Run the command."""
+    notice("importing torch ...", passing=True)
+    from registry.training.runner import Interrupted
+    from zoo.experiments.distill import distill
+
+    try:
+        job = distill(teacher, data, out, options=cfg_options, device=device)
+    except Interrupted as stop:
+        document = {"checkpoint": os.path.normpath(stop.checkpoint)}
+        return CommandResult(document, ["Stopped. The same command continues."], 128 + stop.signal)
+    return CommandResult({"work_dir": job.work_dir, "results": job.rows}, job.summary.splitlines())
