@@ -25,6 +25,7 @@ cv2.setNumThreads(0)
 ZOO_HOME = tempfile.TemporaryDirectory(prefix="keypoint-zoo-home-")
 os.environ["KEYPOINT_ZOO_HOME"] = ZOO_HOME.name
 os.environ["KEYPOINT_ZOO_NAMESPACE"] = ""
+os.environ["KEYPOINT_ZOO_FEATURE_CACHE"] = str(Path(ZOO_HOME.name, ".features"))
 
 
 def pytest_unconfigure():

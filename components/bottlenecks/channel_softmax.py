@@ -8,7 +8,7 @@ from torch import Tensor, nn
 
 from components.ops.confidence import concentration
 from components.ops.gaussians import moments, positive_definite
-from components.ops.isotropic import aspect_ratio, isotropic_covariance, isotropic_variance
+from components.ops.image.isotropic import aspect_ratio, isotropic_covariance, isotropic_variance
 from components.ops.part_pooling import regions
 from registry.contract import Landmarks
 from registry.roles import BOTTLENECKS

@@ -122,7 +122,7 @@ class FeatureHead(nn.Module):
         if mean_pose is None:
             prototypes = part_prototypes(centred[mask], self.linear.out_channels)
         else:
-            mean_map = centred.mean(dim=0).movedim(-1, 0)[None]
+            mean_map = (centred * mask[..., None]).mean(dim=0).movedim(-1, 0)[None]
             at_points = warp(mean_map, mean_pose.to(mean_map)[None, None], "border")
             prototypes = F.normalize(at_points[0, :, 0].T, dim=-1)
         self.linear.weight.copy_(PROTOTYPE_SCALE / count**0.5 * prototypes[..., None, None])

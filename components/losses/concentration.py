@@ -7,7 +7,7 @@ import math
 from torch import Tensor, nn
 
 from components.ops.gaussians import moments
-from components.ops.isotropic import aspect_ratio, isotropic_variance
+from components.ops.image.isotropic import aspect_ratio, isotropic_variance
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 

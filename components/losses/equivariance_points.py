@@ -7,6 +7,7 @@ from typing import Literal
 from torch import Tensor, nn
 
 from components.ops.grid import at_least_float32
+from components.ops.image.isotropic import aspect_ratio, to_isotropic
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
@@ -38,4 +39,6 @@ class EquivariancePoints(nn.Module):
         landmarks = need(outputs, "landmarks", "a pipeline with landmarks")
         mapped = warp(at_least_float32(view.xy))
         error = at_least_float32(landmarks.xy) - mapped
+        if self.distance == "l2" and landmarks.prob is not None:  # Zhang et al.'s square pixels
+            error = to_isotropic(error, aspect_ratio(landmarks.prob))
         return self.weight * (error.abs() if self.distance == "l1" else error.square()).mean()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from torch import Tensor, nn
 
 from components.ops.grid import at_least_float32
-from components.ops.isotropic import aspect_ratio, to_isotropic
+from components.ops.image.isotropic import aspect_ratio, to_isotropic
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 

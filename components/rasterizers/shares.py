@@ -10,7 +10,7 @@ from torch import Tensor, nn
 
 from components.ops.gaussians import mahalanobis
 from components.ops.grid import at_least_float32
-from components.ops.isotropic import isotropic_covariance
+from components.ops.image.isotropic import isotropic_covariance
 from registry.contract import Landmarks
 from registry.roles import RASTERIZERS
 
@@ -56,7 +56,7 @@ def shares(xy: Tensor, variance: float, peak: float, height: int, width: int) ->
     """Return g_k / (1 + sum_j g_j), and 1 / (1 + sum_j g_j) for the background.
 
     g_k is ``peak`` exp(-0.5 |z - xy_k|^2 / variance) at pixel z, in the units of
-    ops/isotropic.py: it is round also if the map is not square.
+    ops/image/isotropic.py: it is round also if the map is not square.
 
     Shapes:
         (B, K, 2) -> (B, K + 1, height, width)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import textwrap
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future, wait
@@ -77,7 +78,7 @@ def hub_file(repo_id: str, revision: str | None, filename: str) -> Path:
     except MemoryError:
         raise
     except Exception as error:  # of the client's HTTP library, its offline mode, or the disk
-        reason = " ".join(format_error(error).split()).rstrip(".")[:200]
+        reason = textwrap.shorten(format_error(error), 200, placeholder=" [...]").rstrip(".")
         raise MissingWeightsError(
             f"{filename} of the Hub repository '{repo_id}' is not cached and cannot be downloaded: "
             f"{reason}. Connect once, or download that file elsewhere and pass it as weights=."

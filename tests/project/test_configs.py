@@ -170,6 +170,9 @@ def small(path):
         if metric["type"] == "metrics/lpips":
             metric["trunk"] = "random"
     cfg["model"] = without_pretrained(cfg["model"])
+    for _, node in nodes(cfg["model"]):
+        if node["type"] == "encoders/pretrained":  # as many patches and features, in a tiny network
+            node |= {"name": "test_vit", "layers": [0, 1], "input_size": 256}
     for loss in cfg["losses"].values():
         if loss["type"] in VGG and "name" in loss and "width" not in loss:  # a timm model only
             loss["weights"] = "random"

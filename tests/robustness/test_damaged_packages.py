@@ -316,12 +316,13 @@ def test_a_package_of_format_1_loads_for_ever():
 @pytest.mark.parametrize("where", ["config.json", "manifest.json", "evaluation.json", "both"])
 def test_a_later_format_is_refused_with_what_to_do(where, folder):
     if where in ("config.json", "both"):
-        write_config(folder, {**read_config(folder), "format_version": 2, "min_library": "0.6"})
+        write_config(folder, {**read_config(folder), "format_version": 3, "min_library": "0.6"})
     if where == "evaluation.json":
-        (folder / where).write_text(json.dumps({"format_version": 2, "results": {}}))
-    seal(folder, **({"format_version": 2} if where in ("manifest.json", "both") else {}))
+        (folder / where).write_text(json.dumps({"format_version": 3, "results": {}}))
+    seal(folder, **({"format_version": 3} if where in ("manifest.json", "both") else {}))
     text = refuses(folder, FormatTooNewError)
-    assert "has format 2; this version (0.3.0) reads up to 1" in text
+    newest = 2 if where == "config.json" else 1
+    assert f"has format 3; this version (0.3.0) reads up to {newest}" in text
     assert "newer checkout of keypoint-zoo, or pin an older revision" in text
     if where == "config.json":
         assert "it needs >= 0.6" in text

@@ -18,6 +18,14 @@ SVG = dict(
         type="decoders/embedding", pose_channels=6, appearance_channels=0, image_size=32, width=2
     ),
 )
+BACKBONE = dict(name="test_vit", weights="random", layers=(0, 1), input_size=64)
+HEAD = dict(
+    encoder=dict(type="encoders/pretrained", **BACKBONE), num_landmarks=4, features=5, width=4
+)
+STUDENT = dict(
+    encoder=dict(type="encoders/light_unet", num_landmarks=3, width=4),
+    bottleneck=dict(type="bottlenecks/gaussian"),
+)
 HOURGLASS = dict(width=4, max_width=8, depth=2)
 # readers of datasets whose official layout tests/support/readers writes
 RELEASES = sorted(
@@ -77,6 +85,7 @@ EXAMPLES = {
     "datasets/simple_h36m": dict(root="human_images", image_size=32),
     "datasets/standin": dict(image_size=16, num_keypoints=4, edges=EDGES, flip_pairs=((2, 3),)),
     "decoders/conditional": dict(pose_encoder=POSE, appearance_channels=8, width=4),
+    "decoders/features": dict(num_landmarks=3, appearance_channels=5, width=4),
     "decoders/imm": dict(num_landmarks=3, appearance_channels=8, width=4),
     "decoders/inpainting_unet": dict(width=4),
     "decoders/inpainting": dict(width=4, max_width=8, num_down_blocks=2),
@@ -99,6 +108,7 @@ EXAMPLES = {
     "encoders/adapted": dict(core=dict(type="encoders/thewlis", num_landmarks=3, widths=(4, 5))),
     "encoders/embedding": dict(out_channels=6, image_size=32, width=2),
     "encoders/faded_image": {},
+    "encoders/feature_head": HEAD,
     "encoders/hourglass_appearance": dict(num_landmarks=3, features=8, out_channels=5),
     "encoders/image_to_skeleton": dict(width=4),
     "encoders/imm": dict(num_landmarks=3, width=4),
@@ -108,6 +118,7 @@ EXAMPLES = {
     "encoders/monkeynet": dict(num_landmarks=3, width=4, max_width=8, depth=2, stride=2),
     "encoders/part_appearance": dict(num_landmarks=3, features=6, out_channels=5, widths=(4,)),
     "encoders/pose_features": {},
+    "encoders/pretrained": BACKBONE,
     "encoders/resnet": dict(width=4),
     "encoders/residual_hourglass": dict(num_landmarks=3, stride=4, width=8),
     "encoders/stacked_hourglass": dict(num_landmarks=3, stacks=2, width=8, depth=2),
@@ -133,6 +144,7 @@ EXAMPLES = {
     "losses/concentration": {},
     "losses/background_cycle": {},
     "losses/critic": {},
+    "losses/distillation": {},
     "losses/divergence": {},
     "losses/diversity": {},
     "losses/frames": {},
@@ -147,6 +159,7 @@ EXAMPLES = {
     "losses/same_appearance": {},
     "losses/vector_exchange": {},
     "losses/feature_matching": dict(weights=(10.0, 1.0)),
+    "losses/feature_reconstruction": {},
     "losses/flow_agreement": {},
     "losses/flow_points": {},
     "losses/flow_strength": {},
@@ -190,6 +203,17 @@ EXAMPLES = {
     "pipelines/detector": dict(
         encoder=dict(type="encoders/unet", num_landmarks=3, stem_width=2, widths=(8, 8, 4)),
         bottleneck=dict(type="bottlenecks/gaussian"),
+    ),
+    "pipelines/distillation": dict(
+        **STUDENT, input_size=32, teacher=dict(type="pipelines/detector", **STUDENT)
+    ),
+    "pipelines/feature_reconstruction": dict(
+        encoder=dict(type="encoders/feature_head", **HEAD),
+        bottleneck=dict(type="bottlenecks/gaussian"),
+        rasterizer=dict(type="rasterizers/gaussian", image_size=32, stride=8),
+        decoder=dict(type="decoders/features", num_landmarks=4, appearance_channels=5, width=4),
+        prior=dict(type="priors/unpaired_poses", critic=PATCH, image_size=32, history=0),
+        prior_rasterizer=SKELETON,
     ),
     "pipelines/forecast": dict(
         image_pipeline=dict(

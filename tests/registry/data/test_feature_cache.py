@@ -1,0 +1,83 @@
+"""The feature cache against the network itself: what is reused, and what never is."""
+
+import shutil
+from types import SimpleNamespace
+
+import pytest
+import torch
+
+from registry.build import build
+from registry.data.feature_cache import FeatureCache, use_feature_cache
+from tests.support.tiny.discovery import BACKBONE
+
+IMAGES = torch.rand(3, 3, 8, 8, generator=torch.Generator().manual_seed(0))
+KEY = "0" * 64
+
+
+@pytest.fixture(autouse=True)
+def folder(tmp_path, monkeypatch):
+    monkeypatch.setenv("KEYPOINT_ZOO_FEATURE_CACHE", str(tmp_path / "cache"))
+    return tmp_path / "cache"
+
+
+def run(images, key=KEY):
+    """Pass images through a new cache; return features, images computed, and lines said."""
+    seen, lines = [], []
+
+    def network(batch):
+        seen.extend(batch)
+        return batch / 3
+
+    return FeatureCache(lambda: 100_000, lines.append)(network, key, images), len(seen), lines
+
+
+def test_another_run_computes_only_new_images_each_once():
+    assert run(IMAGES[:2])[1] == 2
+    features, computed, _ = run(IMAGES[[2, 0, 2, 1]])
+    assert computed == 1
+    assert torch.equal(features, (IMAGES[[2, 0, 2, 1]] / 3).half().float())
+
+
+def test_the_size_is_announced_only_if_something_is_written(folder):
+    # 3 x 8 x 8 values of two bytes
+    assert run(IMAGES)[2] == [
+        f"caching the backbone's features in {folder}: about 100000 images, 38 MB"
+    ]
+    assert run(IMAGES)[2] == []
+
+
+@pytest.mark.parametrize("length", [0, 40, 200])
+def test_a_cut_off_entry_is_computed_again(folder, length):
+    expected = run(IMAGES)[0]
+    file = next(folder.rglob("*.npy"))
+    file.write_bytes(file.read_bytes()[:length])
+    features, computed, _ = run(IMAGES)
+    assert computed == 1
+    assert torch.equal(features, expected)
+    assert run(IMAGES)[1] == 0
+
+
+@pytest.mark.parametrize("problem", ["full", "file"])
+def test_an_unusable_folder_costs_one_line_and_changes_no_result(folder, monkeypatch, problem):
+    if problem == "full":
+        monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(free=1000))
+    else:
+        folder.write_text("")
+    features, _, lines = run(IMAGES)
+    assert torch.equal(features, (IMAGES / 3).half().float())
+    assert len(lines) == 2
+    assert lines[1].startswith(f"cannot add to the feature cache {folder}: ")
+
+
+def test_entries_belong_to_the_weights_and_to_frozen_backbones(folder):
+    torch.manual_seed(0)
+    encoder, other = build(BACKBONE), build(BACKBONE)
+    expected = [encoder(IMAGES).maps, other(IMAGES).maps]
+    assert not folder.exists()  # as in prediction
+    assert not torch.allclose(*expected, atol=0.1)
+    with use_feature_cache(FeatureCache(lambda: 3, lambda _: None)):
+        torch.testing.assert_close(encoder(IMAGES).maps, expected[0], atol=1e-3, rtol=1e-3)
+        encoder.load_state_dict(other.state_dict())
+        torch.testing.assert_close(encoder(IMAGES).maps, expected[1], atol=1e-3, rtol=1e-3)
+        assert build({**BACKBONE, "frozen": False})(IMAGES).maps.requires_grad
+    assert len(list(folder.rglob("*.npy"))) == 6
