@@ -34,7 +34,7 @@ model = dict(
         rasterizer=dict(
             type="rasterizers/gaussian",
             image_size=image_size,
-            stride=image_size // 16,  # the backbone has 16 x 16 patches
+            map_size=16,  # as many as the backbone has patches
             kernel="exponential",
             scale=2.0,
         ),

@@ -34,6 +34,7 @@ LIMITS: dict[str, tuple[float, float]] = {
     "betas": (0, 0.999999),
     **dict.fromkeys(("temperature", "variance"), (1e-6, MAX_NUMBER)),
     "ema": (0, 1),
+    **dict.fromkeys(("map_size", "input_size"), (1, 8192)),
     "image_size": (1, 8192),  # larger images fail in OpenCV or run out of memory
 }
 

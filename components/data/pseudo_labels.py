@@ -63,8 +63,8 @@ class PseudoLabelled:
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return target and source, the same (size, size, 3) uint8 image, and keypoints (K, 2)."""
         pixels = torch.tensor(sample_fixed(self.dataset, self.indices[index])["target"])
-        image = shrink(pixels.movedim(-1, 0)[None].float(), self.size)[0].movedim(0, -1)
-        image = image.round().byte().numpy()
+        small = shrink(pixels.movedim(-1, 0)[None].float(), self.size)[0].movedim(0, -1)
+        image = small.round().byte().numpy()
         return {"target": image, "source": image, "keypoints": self.xy[index]}
 
 

@@ -76,6 +76,7 @@ class Distillation(nn.Module):
         return self.bottleneck(need(encoding, "maps"))
 
     def _teach(self, images: Tensor) -> Tensor:
+        assert self.teacher is not None
         xy: Tensor = need(self.teacher.predict(images), "landmarks").xy
         return xy
 

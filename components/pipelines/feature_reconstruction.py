@@ -76,7 +76,7 @@ class FeatureReconstruction(nn.Module):
         if drawn.shape[-2:] != features.shape[-2:]:
             raise ValueError(
                 f"the rasterizer draws {drawn.shape[-1]} pixels, but the features have "
-                f"{features.shape[-1]}; change its stride"
+                f"{features.shape[-1]}; set its map_size to that"
             )
         area = foreground.sum(dim=(2, 3), keepdim=True).clamp_min(1e-6)
         mean = (features * foreground).sum(dim=(2, 3), keepdim=True) / area

@@ -19,6 +19,7 @@ class Gaussian(nn.Module):
     Args:
         image_size: height and width of the image.
         stride: downsampling factor of the maps; 8 in IMM.
+        map_size: side of the maps, whatever the image's; None for ``image_size // stride``.
         kernel: ``rational`` 1 / (1 + m) (factorized, Lorenz) or ``exponential`` exp(-m), with m the
             squared Mahalanobis distance.
         variance: variance of landmarks without a covariance, in every direction.
@@ -39,6 +40,7 @@ class Gaussian(nn.Module):
         *,
         image_size: int,
         stride: int = 1,
+        map_size: int | None = None,
         kernel: Literal["rational", "exponential"] = "rational",
         variance: float = 0.01,
         scale: float = 1.0,
@@ -46,7 +48,7 @@ class Gaussian(nn.Module):
         normaliser: float | Literal["sum"] = 1.0,
     ) -> None:
         super().__init__()
-        self.size, self.kernel = image_size // stride, kernel
+        self.size, self.kernel = map_size or image_size // stride, kernel
         self.variance, self.scale, self.grid = variance, scale, grid
         self.normaliser = normaliser
 

@@ -135,7 +135,7 @@ class Job:
         views = [x for x in (batch.source, batch.driving, batch.warped) if x is not None]
         per_item = 1  # without data.views, only unchanged images are cached
         if views and self.data.views is not None:
-            per_item = self.data.views * len(torch.cat(views).unique(dim=0))
+            per_item = self.data.views * len({view.numpy().tobytes() for view in views})
         if self.scored and self.data.fit == self.data.train and not self.module.transforms:
             per_item -= 1  # already counted
         return count + len(items.item_indices) * per_item

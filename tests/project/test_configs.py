@@ -245,7 +245,8 @@ def test_what_it_starts_from_fits(path):
             own = reduce(getitem, part.split("."), cfg["model"])
             assert first["model"][source or part] == own
             drawn = [model.get("rasterizer") for model in (first["model"], cfg["model"])]
-            assert drawn[0] == drawn[1] or None in drawn
+            # an encoder reads images, not drawings
+            assert drawn[0] == drawn[1] or None in drawn or part == "encoder"
 
 
 @every_config

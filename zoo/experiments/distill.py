@@ -16,9 +16,9 @@ from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.training.job import Job
 from registry.training.runner import train_and_evaluate
-from zoo.models.as_part import describe_as_part
 from zoo.models.load import load
 from zoo.models.model import Model
+from zoo.models.publishing.as_part import describe_as_part
 
 BASE_CONFIG = "distilled_frames"
 TEACHER_DIR = "teacher"  # in the run's folder; holds the teacher's weights for train.init

@@ -22,8 +22,8 @@ from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.io.atomic import atomic_write
 from zoo.fewshot.labels import locate_frames
-from zoo.models.as_part import describe_as_part
 from zoo.models.load import best_device, load
+from zoo.models.publishing.as_part import describe_as_part
 
 Array = NDArray[Any]
 

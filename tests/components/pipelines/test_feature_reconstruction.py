@@ -111,7 +111,7 @@ def test_images_without_an_object_are_refused(tmp_path):
     for file in folder.glob("*.png"):
         cv2.imwrite(str(file), np.zeros((64, 64, 3), np.uint8))
     backbone = {**discovery.BACKBONE, "name": "test_resnet", "layers": (4,), "input_size": 64}
-    more = {"model.encoder.encoder": backbone, "model.rasterizer.stride": 32, "evaluate": {}}
+    more = {"model.encoder.encoder": backbone, "model.rasterizer.map_size": 2, "evaluate": {}}
     with pytest.raises(ConfigError, match=r"data\.train: nothing in the images differs"):
         train(load_config("discovery_frames", discovery.options(folder, **more)), tmp_path / "run")
 

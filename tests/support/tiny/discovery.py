@@ -53,7 +53,7 @@ def options(train, test=None, **more):
         "model.encoder.encoder": BACKBONE,
         "model.encoder.features": 8,
         "model.decoder.appearance_channels": 8,
-        "model.rasterizer.stride": 8,
+        "model.rasterizer.map_size": 8,
         "data.train": dataset(train),
         "data.fit": dataset(train),
         "data.test": test and dataset(test),
