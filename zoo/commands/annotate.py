@@ -2,16 +2,20 @@
 
   keypoint-zoo annotate data/mouse --points nose,left_ear,right_ear,tail
 
-The page proposes diverse frames. After every click, the points are saved to
-DATA/points.csv, in DeepLabCut's layout and in pixels of the recording. Near a
-labelled frame, points are suggested by tracking; with --model, by a model from
-`keypoint-zoo fit`. A model trained without labels shows its landmarks, to click
-on. Nothing leaves this machine. Press Ctrl-C when you have finished.
+The page proposes diverse frames, of recordings without labels first. After every
+click, the points are saved to DATA/points.csv, in DeepLabCut's layout and in
+pixels of the recording. After the first frame, points are suggested by matching
+features of DINOv2-small, which is downloaded once (88 MB); with --model, by a
+model from `keypoint-zoo fit`. A model trained without labels shows its
+landmarks, to click on. Points can be added, renamed and removed in the page. No
+image or label leaves this machine. Press Ctrl-C when you have finished.
 """
 
 from __future__ import annotations
 
 import argparse
+from contextlib import closing
+from functools import partial
 
 from zoo.cli.output import DEVICE_OPTION, CommandResult
 
@@ -61,11 +65,19 @@ def run(
     from registry.runtime.device import use_device
     from zoo.cli.web_server import create_server, run_server
     from zoo.fewshot.annotate import PAGE, AnnotationSession
+    from zoo.fewshot.suggestions import load_pretrained_features
+    from zoo.models.load import best_device
 
     names = [name.strip() for name in points.split(",") if name.strip()]
     with use_device(device):
-        session = AnnotationSession(data, names, frames, model, labels)
-    run_server(create_server(PAGE, session.handle_request, port), browser=not no_browser)
+        load_features = partial(load_pretrained_features, best_device())
+        session = AnnotationSession(data, names, frames, model, labels, load_features)
+    with closing(session):
+        run_server(create_server(PAGE, session.handle_request, port), browser=not no_browser)
     count = len(session.points)
-    lines = [f"{session.file}: {count} frames have points", f"next: keypoint-zoo fit {data}"]
+    lines = [
+        f"{session.file}: {count} frames have points",
+        *(f"{file}: the labels of a removed point" for file in session.backups),
+        f"next: keypoint-zoo fit {data}",
+    ]
     return CommandResult({"file": session.file, "frames": count, "points": session.names}, lines)

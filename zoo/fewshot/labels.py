@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import csv
 import io
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -18,6 +19,7 @@ from registry.errors import ConfigError
 from registry.io.atomic import atomic_write
 
 LABELS_FILE = "points.csv"  # in the folder of a dataset
+REMOVED_FILE = "removed-point-{}.csv"  # beside it; numbered from 1
 SCORER = "annotated"  # first header row of DeepLabCut's layout
 MIN_LABELLED_FRAMES = 4
 
@@ -103,6 +105,28 @@ def write_label_table(file: Path, text: str) -> None:
     """Write a table atomically; it may contain file names that are not UTF-8."""
     with atomic_write(file) as temporary:
         temporary.write_text(text, encoding="utf-8", errors="surrogateescape")
+
+
+def back_up_point(data: FrameStore, name: str, points: Mapping[FrameId, Array]) -> Path:
+    """Write the labels (1, 2) of one keypoint to a new table in the dataset; return its file."""
+    file = data.root / REMOVED_FILE.format(max(_backups(data), default=0) + 1)
+    write_label_table(file, format_label_table(data, [name], points))
+    return file
+
+
+def find_backup(data: FrameStore, name: str) -> Path | None:
+    """Return the latest file that :func:`back_up_point` has written for a keypoint, if any."""
+    for _, file in sorted(_backups(data).items(), reverse=True):
+        rows = csv.reader(io.StringIO(file.read_text("utf-8", "surrogateescape")))
+        if ["bodyparts", *[escape_cell(name)] * 2] in rows:
+            return file
+    return None
+
+
+def _backups(data: FrameStore) -> dict[int, Path]:
+    pattern = re.escape(REMOVED_FILE).replace(re.escape("{}"), r"(\d+)")
+    matches = (re.fullmatch(pattern, file.name) for file in data.root.iterdir())
+    return {int(match[1]): data.root / match[0] for match in matches if match}
 
 
 def matches_label_table(file: Path, text: str) -> bool:

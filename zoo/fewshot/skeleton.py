@@ -1,0 +1,39 @@
+"""The lines that the annotation page draws between keypoints, and their file."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+
+from registry.io.atomic import atomic_write
+
+SKELETON_FILE = "skeleton.json"  # in the folder of a dataset
+
+Skeleton = list[tuple[str, str]]  # by name, so that it outlasts a change of the keypoints
+
+
+def named_edges(names: Sequence[str], edges: Iterable[Sequence[int]]) -> Skeleton:
+    """Return edges between indices as pairs of names."""
+    return [(names[a], names[b]) for a, b in edges]
+
+
+def read_skeleton(file: Path) -> Skeleton:
+    """Read a JSON list of pairs of names.
+
+    Raises:
+        ValueError: the file holds something else.
+    """
+    try:
+        return [(str(a), str(b)) for a, b in json.loads(file.read_text("utf-8"))]
+    except (TypeError, ValueError) as error:
+        raise ValueError(
+            f"'{file}' is not a list of pairs of names, such as "
+            '[["nose", "tail"]]. Correct or delete it.'
+        ) from error
+
+
+def write_skeleton(file: Path, skeleton: Skeleton) -> None:
+    """Write a skeleton atomically."""
+    with atomic_write(file) as temporary:
+        temporary.write_text(json.dumps(skeleton) + "\n", "utf-8")
