@@ -11,7 +11,7 @@ BACKBONE = dict(
 
 
 def photograph(index):
-    """Return three bright discs in a row on a dark background, and their centres (3, 2) in pixels."""
+    """Return a row of three bright discs on a dark ground, and their centres (3, 2) in pixels."""
     rng = np.random.default_rng(index)
     image = (rng.uniform(20, 50) + rng.normal(0, 3, (SIZE, SIZE, 3))).astype(np.uint8)
     angle = rng.uniform(-0.6, 0.6)
