@@ -18,7 +18,14 @@ from registry import build, check, load_config
 from zoo.commands.where import ROOT, find_citations
 
 CONFIGS = {path.stem: path for path in (Path(ROOT) / "configs").glob("*.py")}
-OURS = {"puppets", "video", "faces", "people", "frames"}  # data that no paper has
+OURS = {
+    "puppets",
+    "video",
+    "faces",
+    "people",
+    "frames",
+    "aflw",
+}  # data that no paper trains on alone
 PUBLISHED = sorted(name for name in CONFIGS if not OURS & set(name.split("_")))
 STATEMENT = re.compile(r"^(Text differs|As the text)\b(.*)\Z", re.MULTILINE | re.DOTALL)
 

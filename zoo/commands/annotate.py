@@ -2,8 +2,8 @@
 
   keypoint-zoo annotate data/mouse --points nose,left_ear,right_ear,tail
 
-The page proposes diverse frames, of recordings without labels first. After every
-click, the points are saved to DATA/points.csv, in DeepLabCut's layout and in
+The page proposes diverse frames, of recordings without labels first. Every
+click saves the points to DATA/points.csv, in DeepLabCut's layout and in
 pixels of the recording. After the first frame, points are suggested by matching
 features of DINOv2-small, which is downloaded once (88 MB); with --model, by a
 model from `keypoint-zoo fit`. A model trained without labels shows its

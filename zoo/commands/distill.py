@@ -1,4 +1,4 @@
-"""Distil a trained model into a small, fast network that needs no backbone.
+"""Distil a trained model into a small, fast network.
 
   keypoint-zoo train discovery_frames --cfg-options data.train.root=photos
   keypoint-zoo distill work_dirs/discovery_frames photos --out work_dirs/small

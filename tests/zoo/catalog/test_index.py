@@ -292,6 +292,8 @@ def test_a_row_says_what_its_config_says(path):
     tasks = {
         "reconstruction": "keypoint-detection",
         "detector": "keypoint-detection",
+        "distillation": "keypoint-detection",
+        "feature_reconstruction": "keypoint-detection",
         "motion_transfer": "motion-transfer",
         "forecast": "forecasting",
         "next_frames": "forecasting",

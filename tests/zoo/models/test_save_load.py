@@ -27,6 +27,7 @@ CONFIGS = ROOT / "configs"
 SMALL = ("keypointgan", "factorized", "fomm", "monkeynet", "imm", "lorenz", "forecast", "i2v")
 SMALL += ("zhang", "thewlis", "svg")
 SAVED = [f"{name}_puppets" for name in SMALL] + ["keypointgan_puppets_regressor", "ridge"]
+SAVED += ["discovery_frames", "distilled_frames"]
 
 
 def config(name):
@@ -35,6 +36,11 @@ def config(name):
         sizes = {"num_landmarks": inner["num_landmarks"], "num_keypoints": 3}
         named = {"type": "pipelines/regression", "image_pipeline": inner["model"], **sizes}
         return {"model": named, "data": inner["data"], "train": inner["train"]}
+    if name in ("discovery_frames", "distilled_frames"):
+        cfg = load_config(name, {"image_size": 64})
+        head = cfg["model"].get("teacher", cfg["model"])["encoder"]
+        head["encoder"] |= {"name": "test_vit", "layers": [0, 1], "input_size": 256}
+        return {**cfg, "origins": {}}
     return load_config(CONFIGS / f"{name}.py")
 
 
@@ -81,7 +87,7 @@ def test_a_package_rebuilds_the_trained_model_bit_for_bit(name, tmp_path):
     own = trained.state_dict()
     assert all(torch.equal(value, own[key]) for key, value in again.state_dict().items())
     left_out = {key.split(".")[0] for key in own if key not in again.state_dict()}
-    assert left_out <= {"prior", "prior_image_critic", "image_critic"}
+    assert left_out <= {"prior", "prior_image_critic", "image_critic", "teacher"}
     report = zoo.verify(folder, deep=True)
     assert report.ok, report.problems
     assert max(report.differences.values()) == 0
@@ -100,7 +106,7 @@ def test_every_config_can_be_built_from_json_without_memory():
             whole = build_model(cfg, to_fill=True).state_dict()
             rebuilt = build_architecture(json.loads(text), file.stem).state_dict()
         training_only = {key for key in whole if key not in rebuilt}
-        assert all("prior" in key or "critic" in key for key in training_only), file.stem
+        assert all(re.search("prior|critic|teacher", key) for key in training_only), file.stem
         assert all(rebuilt[key].shape == whole[key].shape for key in rebuilt), file.stem
         assert all(value.device.type == "meta" for value in rebuilt.values()), file.stem
 
