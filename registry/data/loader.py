@@ -273,6 +273,11 @@ class Loader(DataLoader[dict[str, Any]]):
         """End the loader processes."""
         if (iterator := getattr(self, "_iterator", None)) is not None:
             self._iterator = None
+            if not all(worker.is_alive() for worker in iterator._workers):
+                # a killed process may hold the lock of the shared event, which would block forever
+                iterator._workers_done_event = threading.Event()
+                for worker in iterator._workers:
+                    worker.terminate()
             iterator._shutdown_workers()
 
 
