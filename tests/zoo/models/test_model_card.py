@@ -3,6 +3,7 @@
 import copy
 import json
 import re
+import shlex
 
 import pytest
 import yaml
@@ -12,6 +13,7 @@ from huggingface_hub.repocard_data import model_index_to_eval_results
 import zoo
 from tests.support.zoo_packages import config, evaluation, loadable_package
 from zoo.catalog.index import all_entries
+from zoo.cli.app import _parsed
 from zoo.errors import IntegrityError, PublishRefusedError
 from zoo.models.publishing import model_card
 
@@ -324,6 +326,18 @@ def test_the_code_on_the_card_runs(name, task, monkeypatch):
             assert str(actual) == f"({shape[1].replace('S', size)})"
             checked += 1
     assert checked >= 1
+
+
+def test_a_model_that_was_trained_on_crops_asks_for_them():
+    statistics = {"images": 9, "quantiles": {}}
+    text = render(config(usual=statistics | {"room": 1.5}), repo_id="lab/tiny")
+    usage = text.split("## Use")[1].split("##")[0]
+    assert "1.5 times as wide as the subject is long" in usage
+    options = _parsed(shlex.split(re.search(r"```bash\n(.*?)```", usage, re.DOTALL)[1])[1:])
+    assert (options["ref"], options["crop"]) == ("hf:lab/tiny", True)
+    assert model_card.get_repo_id(text) == "lab/tiny"
+    for whole_frames in (config(), config(usual=statistics | {"room": None})):
+        assert "--crop" not in render(whole_frames)
 
 
 def test_what_the_card_tells():

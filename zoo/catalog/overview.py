@@ -1,0 +1,53 @@
+"""What a user chooses a model by: what it finds, what it needs, and its best baseline."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Any
+
+from zoo.catalog.entry import Entry
+from zoo.errors import ZooError
+from zoo.formatting import format_number
+from zoo.package import schema, strict_json
+
+# what the models of a task do besides finding landmarks
+TASK_VERBS = {"motion-transfer": "animates", "forecasting": "forecasts"}
+
+
+def read_package_config(entry: Entry) -> dict[str, Any] | None:
+    """Return ``config.json`` of an entry's folder; None if there is none, or it is not valid."""
+    if entry.folder is not None:
+        with suppress(OSError, RuntimeError, ZooError):  # loading reports what is damaged
+            file = entry.folder / "config.json"
+            config: dict[str, Any] = strict_json.read_json(file, entry.name, inside=entry.folder)
+            strict_json.validate_schema(config, schema.CONFIG_SCHEMA, entry.name)
+            return config
+    return None
+
+
+def describe_outputs(config: Mapping[str, Any]) -> str:
+    """Return what a package finds: ``17 named keypoints``, or ``10 landmarks, animates``."""
+    keypoints = config["keypoints"]
+    kind = "named keypoints" if keypoints["semantics"] == "annotated" else "landmarks"
+    verb = TASK_VERBS.get(config["task"])
+    return f"{keypoints['count']} {kind}" + (f", {verb}" if verb else "")
+
+
+def get_crop_scale(config: Mapping[str, Any]) -> float | None:
+    """Return the side of a package's training crops in subject lengths; None for whole frames."""
+    return config.get("usual", {}).get("room") or None
+
+
+def describe_metric(result: Mapping[str, Any]) -> str:
+    """Return the metric of a result with its unit: ``keypoint error, % of image``."""
+    return ", ".join(filter(None, (result["metric"].replace("_", " "), result["unit"])))
+
+
+def describe_best_baseline(result: Mapping[str, Any]) -> str:
+    """Return the best baseline of a result, ``6.711 (ridge pixels)``; '' if none can be ranked."""
+    values = {name: v for name, v in result.get("baselines", {}).items() if v is not None}
+    if not values or result["higher_is_better"] is None:
+        return ""
+    name = (max if result["higher_is_better"] else min)(values, key=values.__getitem__)
+    return f"{format_number(values[name])} ({name.replace('_', ' ')})"

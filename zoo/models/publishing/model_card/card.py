@@ -1,0 +1,150 @@
+"""Assembling a card from its sections, and reading back what a new card keeps of an old one."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from zoo.catalog.index import all_entries
+from zoo.errors import PublishRefusedError
+from zoo.models.publishing.model_card.backbones import (
+    render_backbone_licences,
+)
+from zoo.models.publishing.model_card.description import (
+    render_coordinates,
+    render_description,
+    render_landmarks,
+    render_limits,
+    render_training,
+)
+from zoo.models.publishing.model_card.front_matter import render_front_matter
+from zoo.models.publishing.model_card.markdown import (
+    escape,
+    render_image,
+    single_line,
+)
+from zoo.models.publishing.model_card.results import render_results
+from zoo.models.publishing.model_card.usage import render_usage
+from zoo.package.schema import check_evaluation, check_license
+
+NOTES_BEGIN, NOTES_END = "<!-- notes -->", "<!-- /notes -->"
+INTEGRITY_SECTION = """\
+`manifest.json` lists size and sha256 of every other file; its own sha256 identifies the package. \
+Loading checks all files, that the weights belong to this `config.json`, and that every tensor \
+fits. Nothing is unpickled or executed.
+
+```python
+# deep: also compares the outputs with golden.safetensors
+zoo.verify({reference}, deep=True)
+```"""
+
+
+def render_card(
+    config: Mapping[str, Any],
+    evaluation: Mapping[str, Any],
+    *,
+    license: str,
+    repo_id: str | None = None,
+    notes: str = "",
+    images: Sequence[str] = (),
+    summary: str = "",
+    folder: Path | None = None,
+) -> str:
+    """Return the text of a package's card.
+
+    Args:
+        config: content of ``config.json``.
+        evaluation: content of ``evaluation.json``.
+        license: the Hub's identifier of the weights' licence; never guessed. For ``other``, the
+            text is the package's LICENSE.
+        repo_id: where the package will be published: the card then loads it from there, otherwise
+            from its folder.
+        notes: the text between the markers; see :func:`get_user_notes`.
+        images: files below ``assets/``.
+        summary: one sentence; default: that of the zoo entry of this name.
+        folder: the package's folder; if it is the zoo entry's, the card loads it by name.
+
+    Raises:
+        PublishRefusedError: there is no licence, or ``notes`` contains a marker.
+        IntegrityError: the results are not valid.
+    """
+    name = str(config["name"])
+    check_license(license, True, f"'{name}'")
+    license_fields = {"license": license}
+    if license == "other":
+        license_fields |= {"license_name": f"{name} licence", "license_link": "LICENSE"}
+    check_evaluation(evaluation, f"'{name}'")
+    results = evaluation["results"]
+    if NOTES_BEGIN in notes or NOTES_END in notes:
+        raise PublishRefusedError(
+            f"the notes contain {NOTES_BEGIN} or {NOTES_END}. Remove these lines."
+        )
+    entries, config_name = (
+        all_entries(),
+        str(config["training"].get("config") or "").removesuffix(".py"),
+    )
+    entry = entries.get(name)
+    entry_folder = entry.folder if entry is not None else None
+    reference = f"hf:{repo_id}" if repo_id else "dir:."
+    if (
+        folder is not None
+        and entry_folder is not None
+        and folder.resolve() == entry_folder.resolve()
+    ):
+        reference = name
+    entry = entry or entries.get(config_name.replace("_", "-"))
+    keys = ("summary", "paper", "data_licence")
+    about = {key: getattr(entry, key, "") or "" for key in keys}
+    weights_terms = escape(license_fields.get("license_name") or license)
+    weights_terms += ", see `LICENSE`." if license == "other" else "."
+    data_terms = (
+        f" The training data: {escape(about['data_licence'])}" if about["data_licence"] else ""
+    )
+    backbone_terms = render_backbone_licences(config)
+    sections = [
+        f"# {escape(name)}",
+        *(render_image(file) for file in images),
+        escape(summary or about["summary"]),
+        render_description(config),
+        "## Use\n\n" + render_usage(config, reference),
+        "<!-- The text between the next two lines is kept when this card is generated again. -->",
+        f"{NOTES_BEGIN}\n{notes.strip()}\n{NOTES_END}",
+        "## Results\n\n" + render_results(results),
+        "## Training\n\n" + render_training(config),
+        "## Landmarks\n\n" + render_landmarks(config["keypoints"]),
+        "## Images and coordinates\n\n" + render_coordinates(config),
+        "## Limits\n\n" + render_limits(config, results),
+        f"## Licence\n\nThe weights: {weights_terms}{data_terms}{backbone_terms}",
+        "## Integrity\n\n" + INTEGRITY_SECTION.format(reference=json.dumps(single_line(reference))),
+    ]
+    if about["paper"]:
+        sections.append(f"## Citation\n\nPlease cite the method:\n\n> {escape(about['paper'])}")
+    body = "\n\n".join(section for section in sections if section)
+    return f"---\n{render_front_matter(config, results, license_fields)}---\n\n{body}\n"
+
+
+def get_repo_id(text: str) -> str | None:
+    """Return the Hub repository from which a card loads its package, if any."""
+    match = re.search(r'^model = zoo\.load\("hf:([^"@]+)"\)', text, re.MULTILINE)
+    return match[1] if match else None
+
+
+def get_user_notes(text: str) -> str:
+    """Return the text between the two marker lines of a card; '' if it has no markers.
+
+    Raises:
+        PublishRefusedError: a marker is missing or repeated, so a new card would lose the notes.
+    """
+    lines = text.splitlines()
+    begins = [i for i, line in enumerate(lines) if line.strip() == NOTES_BEGIN]
+    ends = [i for i, line in enumerate(lines) if line.strip() == NOTES_END]
+    if not begins and not ends:
+        return ""
+    if len(begins) != 1 or len(ends) != 1 or ends[0] < begins[0]:
+        raise PublishRefusedError(
+            f"README.md: the notes must be between one line {NOTES_BEGIN} and one line {NOTES_END}."
+        )
+    return "\n".join(lines[begins[0] + 1 : ends[0]]).strip()

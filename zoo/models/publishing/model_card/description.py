@@ -1,0 +1,144 @@
+"""The sections of a card that describe the model: parts, training, landmarks, input and limits."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from zoo.formatting import format_number
+from zoo.models.publishing.model_card.markdown import (
+    escape,
+    inline_code,
+    render_list,
+    render_table,
+)
+from zoo.package.backbones import get_references
+
+
+def render_description(config: Mapping[str, Any]) -> str:
+    """Return a sentence on the model, and tables of its files and its parts."""
+    keypoints, ((file, weights),) = config["keypoints"], config["weights"].items()
+    flops = format_number(weights["flops"] and f"{weights['flops']:,}")
+    row = [
+        inline_code(file),
+        escape(weights["role"]),
+        f"{weights['parameters']:,}",
+        inline_code(weights["dtype"]),
+        flops,
+    ]
+    parts = [
+        [escape(role), inline_code(part["type"]), f"{part['parameters']:,}"]
+        for role, part in config["components"].items()
+    ]
+    text = (
+        f"A model for {escape(config['task'])} of the library keypoint-zoo: "
+        f"{inline_code(config['architecture']['type'])} with {keypoints['count']} landmarks "
+        f"({escape(keypoints['semantics'])})."
+    )
+    backbone_rows = [
+        [
+            inline_code(ref.source),
+            f"backbone of {inline_code(ref.part)}",
+            f"{ref.parameters:,}",
+            "on the Hub",
+            "",
+        ]
+        for ref in get_references(config)
+    ]
+    header = ["file", "for", "parameters", "stored as", "FLOPs"]
+    text += "\n\n" + render_table(header, [row, *backbone_rows])
+    return text + (
+        "\n\n" + render_table(["part", "component", "parameters"], parts) if parts else ""
+    )
+
+
+def render_training(config: Mapping[str, Any]) -> str:
+    """Return a list of what the package records about its training."""
+    training = config["training"]
+    seconds, overrides = training.get("seconds"), training.get("overrides")
+    items = {
+        "data": escape(training.get("dataset")),
+        "split": escape(training.get("split")),
+        "steps": format_number(training.get("steps")),
+        "checkpoint": escape(training.get("selection")),
+        "seed": format_number(training.get("seed")),
+        "hardware": escape(training.get("hardware")),
+        "time": f"{round(seconds / 60)} min" if isinstance(seconds, (int, float)) else "",
+        "config": inline_code(training.get("config")),
+        "overrides": inline_code(json.dumps(overrides)) if overrides else "",
+        "started from": inline_code(training.get("base")),
+        "library": escape(training.get("library")),
+        "commit": inline_code(training.get("commit")),
+        "note": escape(training.get("note")),
+    }
+    return render_list(items) or "Not recorded."
+
+
+def render_landmarks(keypoints: Mapping[str, Any]) -> str:
+    """Return the meaning, names, edges and groups of the landmarks."""
+    meaning = (
+        "The names are those of the annotated keypoints that the model was trained to predict."
+        if keypoints["semantics"] == "annotated"
+        else "Discovered landmarks have no anatomical meaning: their names are numbers, and "
+        "training decided which are left and right."
+    )
+    items = {
+        "names, in order": ", ".join(inline_code(name) for name in keypoints["names"]),
+        "edges": ", ".join(f"{a}-{b}" for a, b in keypoints["edges"]),
+        "swapped by mirroring": ", ".join(f"{a}-{b}" for a, b in keypoints["flip_pairs"]),
+    }
+    for name, members in keypoints["groups"].items():
+        items[f"group {escape(name)}"] = ", ".join(map(str, members))
+    return f"{meaning}\n\n{render_list(items)}"
+
+
+def render_coordinates(config: Mapping[str, Any]) -> str:
+    """Return how images are prepared, and the coordinates of the points."""
+    images, points = config["preprocess"], config["coordinates"]
+    size = images["image_size"]
+    items = {
+        "network input": f"{size} x {size} pixels" if size else "any size",
+        "images are fitted by": inline_code(images["fit"]),
+        "resizing": escape(images["resize"]) + (", antialiased" if images["antialias"] else ""),
+        "values": f"{escape(images['color'])} in {escape(images['range'])}",
+        "points": f"{escape(points['frame'])} to [-1, 1], order {inline_code(points['order'])}",
+        "centre of pixel i of S": inline_code(points["pixel_centre"]),
+        "other outputs": ", ".join(inline_code(extra) for extra in points["extras"]),
+    }
+    hint = "\n\n`model.preprocess` does all this; `to_original` maps points back to the image."
+    return render_list(items) + (hint if size else "")
+
+
+def render_limits(config: Mapping[str, Any], results: Sequence[Mapping[str, Any]]) -> str:
+    """Return a list of what the model cannot do, or was not tested on."""
+    data, seed = config["training"].get("dataset"), config["training"].get("seed")
+    lines = [f"Trained on {escape(data)} only; other images were not tried." if data else ""]
+    if seed is not None:
+        lines.append("One training run; another seed leads to other numbers and other landmarks.")
+    if not any(row["origin"] == "ours" for row in results):
+        lines.append("No number above was measured with these weights.")
+    if config["preprocess"]["fit"] == "stretch":
+        lines.append(
+            "Images are stretched to a square, which distorts those that are very wide or tall."
+        )
+    lines.append(
+        "Every image gets all landmarks, even if it shows something else."
+        + _render_training_statistics(config)
+    )
+    return "\n".join(f"- {line}" for line in lines if line)
+
+
+def _render_training_statistics(config: Mapping[str, Any]) -> str:
+    """Return a sentence on what the training images look like, if the package says so."""
+    if (statistics := config.get("usual")) is None:
+        return ""
+    ranges = []
+    for name, quantiles in statistics["quantiles"].items():
+        low, high = (format_number(float(quantiles[i])) for i in (1, 3))  # 1 % and 99 %
+        ranges.append(f"{escape(name.replace('_', ' '))} {low} to {high}")
+    return (
+        f" `predict` warns about photographs unlike the training images: 98 % of "
+        f"{statistics['images']} of these have {', '.join(ranges)} (values in [0, 1]; the image "
+        "is 2 wide)."
+    )

@@ -1,0 +1,90 @@
+"""The section of a card that shows how to load and apply the model."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Mapping
+from typing import Any
+
+from zoo.catalog.overview import get_crop_scale
+from zoo.formatting import format_number
+from zoo.models.publishing.model_card.backbones import (
+    get_backbone_license,
+)
+from zoo.models.publishing.model_card.markdown import (
+    escape,
+    inline_code,
+    single_line,
+)
+from zoo.package.backbones import get_references
+
+USAGE_EXAMPLES = {
+    "keypoint-detection": """\
+image = np.zeros((120, 160, 3), np.uint8)  # yours: RGB, any size; or a list of images
+ready = model.preprocess(image)
+outputs = model.predict(ready)  # or predict(image), if you do not need pixels
+outputs.landmarks.xy  # (1, {count}, 2): (x, y) in [-1, 1] of the network's input
+ready.to_original(outputs.landmarks.xy)  # the same in pixels of the image
+""",
+    "motion-transfer": """\
+picture = np.zeros((120, 160, 3), np.uint8)  # yours: RGB, any size
+frames = [picture] * 5  # yours: the video whose motion animates the picture
+source, driving = model.preprocess(picture).images[0], model.preprocess(frames).images
+model.transfer(source, driving)  # (5, 3, S, S) in [0, 1]
+model.predict(driving).landmarks.xy  # (5, {count}, 2): (x, y) in [-1, 1]
+""",
+    "forecasting": """\
+frames = [np.zeros((120, 160, 3), np.uint8)] * {frames}  # yours: consecutive, RGB, any size
+seen = model.preprocess(frames).images[None]
+model.forecast(seen, 10)  # (1, 10, 3, S, S) in [0, 1]
+""",
+    "pose-regression": """\
+drawn = model.rasterizer(Landmarks(xy=torch.zeros(1, {count}, 2)))  # yours: (x, y) in [-1, 1]
+model.bottleneck(drawn).xy  # read back from the drawing: (1, {count}, 2)
+""",
+}
+USAGE_IMPORTS = {
+    "pose-regression": "import torch\n\nimport zoo\nfrom registry.contract import Landmarks"
+}
+
+
+def render_usage(config: Mapping[str, Any], reference: str) -> str:
+    """Return an example that loads ``reference``, and what else the model needs."""
+    task, num_frames = config["task"], max(2, config["preprocess"]["frames"])
+    quoted = json.dumps(single_line(reference), ensure_ascii=False)
+    code = USAGE_EXAMPLES.get(task, "").format(
+        frames=num_frames, count=config["keypoints"]["count"]
+    )
+    imports = USAGE_IMPORTS.get(task, "import numpy as np\n\nimport zoo")
+    plugins = "".join(
+        f"\n\nThis needs the plugin {inline_code(plugin['distribution'])}, which is installed "
+        "separately."
+        for plugin in config["plugins"]
+    )
+    downloads = "".join(
+        f"\n\nThe backbone of {inline_code(ref.part)} is not in this package. Loading downloads "
+        f"it once: {inline_code(ref.filename)} of {inline_code(ref.repo_id)} "
+        f"({ref.size / 1e6:.1f} MB, licence: "
+        f"{escape(get_backbone_license(config, ref)) or 'not stated'}) at commit "
+        f"{inline_code(ref.revision)}, and checks its sha256, {inline_code(ref.sha256)}."
+        for ref in get_references(config)
+    )
+    comment = "  # the folder of this card; or its path" if reference == "dir:." else ""
+    example = f"```python\n{imports}\n\nmodel = zoo.load({quoted}){comment}\n{code}```"
+    return _render_crop_advice(config, reference) + example + plugins + downloads
+
+
+def _render_crop_advice(config: Mapping[str, Any], reference: str) -> str:
+    """Return the paragraphs on ``--crop``; '' for a model that was trained on whole frames."""
+    if (crop_scale := get_crop_scale(config)) is None:
+        return ""
+    return (
+        "This model was trained on square crops around the subject, "
+        f"{format_number(crop_scale)} times as wide as the subject is long. On a recording of "
+        "whole frames, `predict` needs `--crop` (`crop=True` in `zoo.predict`), which follows "
+        "what moves in front of a static camera:\n\n"
+        f"```bash\nkeypoint-zoo predict {shlex.quote(single_line(reference))} clip.mp4 --crop "
+        "--out results\n```\n\n"
+        "`model.predict` does not look for the subject, so give it such crops:\n\n"
+    )
