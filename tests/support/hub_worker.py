@@ -14,6 +14,7 @@ import subprocess
 import sys
 import time
 import traceback
+from collections.abc import Sequence
 from importlib import import_module
 from pathlib import Path
 
@@ -177,6 +178,31 @@ def locate(ref: str, *, weights: bool = True, **access):
     from zoo.models import locate as locate_module
 
     return locate_module.locate(ref, model_refs.Access(**access), weights=weights)
+
+
+def drop_bundled_weights(keep: Sequence[str] = ()) -> None:
+    """Make the other bundled entries rows without weights, and forbid opening their files."""
+    from zoo.catalog import index
+
+    entries = index._builtin_index().entries
+    dropped = [entry for entry in entries.values() if entry.folder and entry.name not in keep]
+    folders = tuple(f"{entry.folder}{os.sep}" for entry in dropped)
+    for entry in dropped:
+        entries[entry.name] = entry._replace(weights="none", folder=None, license=None, results=())
+
+    def forbid(event: str, args: tuple) -> None:
+        if event == "open" and str(args[0]).startswith(folders):
+            raise AssertionError(f"{args[0]} is bundled")
+
+    sys.addaudithook(forbid)
+
+
+def load(name: str, **access) -> dict[str, str]:
+    """Load a model by name, and return where its weights came from."""
+    import zoo
+
+    model = zoo.load(name, **access)
+    return {"origin": model.entry.origin, "root": str(model.package.root)}
 
 
 def verify_remote(repo_id: str, commit: str, folder: str, token: str) -> list[str]:

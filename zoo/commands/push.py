@@ -1,17 +1,30 @@
-"""Publish a package on the Hub as one commit."""
+"""Publish a package on the Hub as one commit, or the whole zoo.
+
+`push --all OWNER` publishes each entry with bundled or installed weights as
+OWNER/NAME, except those whose licence is unknown. It skips what is unchanged,
+so repeat it after an interruption. It never replaces other weights: it reports
+them, publishes the rest and exits with 1. `push DIR OWNER/NAME` replaces them.
+With KEYPOINT_ZOO_NAMESPACE=OWNER, a name without weights then loads from there.
+"""
 
 from __future__ import annotations
 
 import argparse
+from collections import Counter
 from typing import Any
 
-from zoo.cli.output import CommandResult, format_size, format_table, notice
+from zoo.cli.output import CommandResult, UsageError, format_size, format_table, notice
+from zoo.errors import FAILED, OK
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("folder", metavar="DIR", help="the package")
-    parser.add_argument("repo", metavar="OWNER/NAME", help="Hub repository; created if missing")
+    parser.add_argument("folder", nargs="?", metavar="DIR", help="the package")
+    parser.add_argument(
+        "repo", nargs="?", metavar="OWNER/NAME", help="Hub repository; created if missing"
+    )
+    text = "instead, publish every entry with weights to this Hub user or organisation"
+    parser.add_argument("--all", dest="owner", metavar="OWNER", help=text)
     visibility = parser.add_mutually_exclusive_group()
     text = "keep the repository private (default for a new one)"
     visibility.add_argument("--private", action="store_true", default=None, help=text)
@@ -28,8 +41,14 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--dry-run", action="store_true", help="only show what would be sent")
 
 
-def run(folder: str, repo: str, dry_run: bool, **options: Any) -> CommandResult:
+def run(
+    folder: str | None, repo: str | None, dry_run: bool, owner: str | None = None, **options: Any
+) -> CommandResult:
     """Run the command."""
+    if owner is not None and folder is None:
+        return _push_all(owner, dry_run, **options)
+    if owner is not None or folder is None or repo is None:
+        raise UsageError("give either DIR and OWNER/NAME, or --all OWNER for the whole zoo.")
     from zoo.hub.upload import push
 
     repo_id = repo.removeprefix("hf:")
@@ -38,3 +57,23 @@ def run(folder: str, repo: str, dry_run: bool, **options: Any) -> CommandResult:
     action = "would be published" if dry_run else "published"
     state = action if result.changed else "already up to date; nothing to send"
     return CommandResult(result, [*lines, f"{result.url} ({result.visibility}): {state}"])
+
+
+def _push_all(
+    owner: str, dry_run: bool, branch: str | None, create_pr: bool, **options: Any
+) -> CommandResult:
+    from zoo.hub.upload_entries import push_entries
+    from zoo.models.installed import hub_namespace
+    from zoo.models.listing import list_entries
+
+    if branch is not None or create_pr:
+        raise UsageError("--all publishes to main, where names load. Leave out --branch and --pr.")
+    if hub_namespace(owner) is None:
+        raise UsageError("--all needs a Hub user or organisation, such as --all my-lab.")
+    entries = list_entries(namespace="")
+    results = push_entries(entries, owner, dry_run=dry_run, announce=notice, **options)
+    rows = [(r.repo_id, r.status, r.reason or r.visibility) for r in results]
+    counts = Counter(result.status for result in results)
+    total = ", ".join(f"{count} {status}" for status, count in counts.items())
+    lines = [*format_table(rows, cut=False), total]
+    return CommandResult(results, lines, FAILED if "refused" in counts else OK)

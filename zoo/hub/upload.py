@@ -34,6 +34,10 @@ from zoo.package.strict_json import canonical_json
 RATE_LIMIT_STATUSES = (429,)  # the only status after which a commit or a tag was certainly not made
 
 
+class RepositoryTakenError(PublishConflictError):
+    """The repository holds other weights, which must not be replaced."""
+
+
 def verify_remote(
     repo_id: str, commit: str, package: Package, token: str | None = None
 ) -> list[str]:
@@ -85,6 +89,7 @@ def push(
     create_pr: bool = False,
     parent: str | None = None,
     message: str | None = None,
+    replace: bool = True,
     dry_run: bool = False,
     token: str | None = None,
     announce: Callable[[str], None] | None = None,
@@ -104,6 +109,7 @@ def push(
         create_pr: open a pull request instead.
         parent: the commit that you started from, if not the current head.
         message: first line of the commit message.
+        replace: False publishes only to a repository that is empty or has the same weights.
         dry_run: only return what would be sent; the whole package, if the Hub cannot be reached.
         token: instead of the stored one.
         announce: called with one line, visibility and URL, before anything is sent; and with
@@ -111,7 +117,8 @@ def push(
 
     Raises:
         PublishRefusedError: the package cannot be published, or the Hub refuses it.
-        PublishConflictError: the repository has changed in the meantime, or the tag exists.
+        PublishConflictError: the repository has changed in the meantime, the tag exists, or
+            ``replace`` is False and it holds something else.
         AccessError, HubUnreachableError: the Hub refuses the account, or does not respond.
     """
     cache.check_names(repo_id, branch)
@@ -133,6 +140,8 @@ def push(
         if announce is not None:
             announce(f"{error} So it is unknown whether {repo_url} exists, and what it contains.")
     _check_visibility(head, private)
+    if not replace:
+        _check_same_weights(head, content)
     if parent is not None and not head.commit:
         raise PublishConflictError(f"{repo_id} does not exist, so it has no commit {parent[:8]}.")
     if parent is not None and not (len(parent) >= 7 and head.commit.startswith(parent)):
@@ -167,6 +176,8 @@ def push(
         if not head.commit:
             raise HubUnreachableError(f"{repo_url} was created but is not visible yet. Push again.")
         _check_visibility(head, is_private)  # somebody else may just have created it
+        if not replace:
+            _check_same_weights(head, content)
         files, deleted = _diff_files(content, head)
     commit, url = head.commit, f"{repo_url}/commit/{head.commit}"
     if files or deleted:
@@ -231,6 +242,17 @@ def _check_visibility(head: _BranchHead, private: bool | None) -> None:
             f"{head.repo_id} exists and is {'private' if head.private else 'public'}, which "
             f"publishing does not change. Change it at {constants.ENDPOINT}/{head.repo_id}/"
             "settings, or leave out the visibility."
+        )
+
+
+def _check_same_weights(head: _BranchHead, content: Mapping[str, bytes]) -> None:
+    """Refuse a repository that holds anything but a package with these weights."""
+    weights = head.tree.get(cache.WEIGHTS_FILE)
+    is_empty = head.tree.keys() <= {".gitattributes"}  # which the Hub puts in a new repository
+    if not is_empty and not (weights and has_content(weights, content[cache.WEIGHTS_FILE])):
+        raise RepositoryTakenError(
+            f"{head.repo_id} holds other {'weights' if weights else 'files'}, at "
+            f"{head.commit[:8]}; they were not replaced."
         )
 
 
