@@ -63,6 +63,7 @@ nav:
       - Configs, tables and equations: reference/paper-index.md
       - Glossary: reference/glossary.md
   - Results:
+      - Bundled models: results/models.md
       - Accuracy: results/accuracy.md
       - Speed and memory: results/speed.md
       - Reliability: results/reliability.md

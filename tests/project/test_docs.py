@@ -36,8 +36,11 @@ from zoo.cli.app import _parsed
 README = ROOT / "README.md"
 DOCS = ROOT / "docs"
 GENERATED = [
-    DOCS / f"reference/{name}.md"
-    for name in ("api", "cli", "components", "config-options", "paper-index")
+    *(
+        DOCS / f"reference/{name}.md"
+        for name in ("api", "cli", "components", "config-options", "paper-index")
+    ),
+    DOCS / "results/models.md",
 ]
 PAGES = [  # written by hand
     *sorted(ROOT.glob("*.md")),

@@ -108,7 +108,7 @@ def told(tmp_path_factory):
 
     pip(python, "uninstall", "--yes", "keypoint-zoo-example", "kp-broken")
     removed = json.loads(run(python, "-c", LIST + LACK, cwd=home))
-    command = run(python, "-m", "zoo", "list", cwd=home)
+    command = run(python, "-m", "zoo", "list", "*", cwd=home)
     return {
         "wheel": wheel.name,
         "tested": tested,

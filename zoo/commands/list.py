@@ -1,15 +1,26 @@
-"""List the entries of the zoo; patterns and filters select some.
+"""List the models of the zoo; patterns and filters select entries.
 
-Those with weights come first. The others are configs of papers, to be trained.
+Without arguments, it shows the models that have weights, each with its score
+and its best baseline, and sums up the recipes: the entries still to be trained.
+A pattern or a filter gives one row per entry, models first; "*" gives all.
+--json always gives every matching entry.
 """
 
 from __future__ import annotations
 
 import argparse
+import textwrap
+from collections import Counter
 from collections.abc import Sequence
 from typing import Any
 
+from zoo.catalog import overview
+from zoo.catalog.entry import Entry
+from zoo.catalog.missing_weights import convert_command
 from zoo.cli.output import NAMESPACE_OPTION, CommandResult, format_score, format_table, notice
+from zoo.formatting import format_number
+
+TEXT_WIDTH = 80
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -40,14 +51,78 @@ def run(pattern: Sequence[str], exclude: Sequence[str] | None, **filters: Any) -
     if not entries:
         notice("no entry matches")
         return CommandResult([], ())
-    origin = "origin" if any(entry.origin for entry in entries) else ""
-    header = ("name", "task", "dataset", "weights", "licence", "result", origin)
-    rows: list[Sequence[str]] = [header]
-    for entry in sorted(entries, key=lambda entry: entry.weights == "none"):
-        headline = [f"{row['protocol']} {format_score(row)}" for row in entry.results[:1]]
-        cells = (entry.name, entry.task, entry.dataset, entry.weights, entry.license or "")
-        rows.append((*cells, *(headline or [""]), entry.origin))
     namespace = hub_namespace(filters.get("namespace"))
     if namespace and any(entry.weights == "none" for entry in entries):
         notice(f"{namespace} may have more weights: keypoint-zoo list --hub '{namespace}/*'")
-    return CommandResult(entries, format_table(rows))
+    given = {key for key, value in filters.items() if value is not None} - {"namespace", "source"}
+    if pattern or exclude or given or filters.get("source") == "hub":
+        return CommandResult(entries, _format_entries(entries))
+    models = [entry for entry in entries if entry.weights != "none"]
+    recipes = [entry for entry in entries if entry.weights == "none"]
+    return CommandResult(entries, [*_format_models(models), *_summarize_recipes(recipes)])
+
+
+def _format_entries(entries: Sequence[Entry]) -> list[str]:
+    """Return a table with one row per entry, those with weights first."""
+    rows: list[Sequence[str]] = []
+    for entry in sorted(entries, key=lambda entry: entry.weights == "none"):
+        score = baseline = ""
+        for result in entry.results[:1]:
+            score = f"{result['protocol']} {format_score(result)}"
+            baseline = overview.describe_best_baseline(result)
+        cells = (entry.name, entry.task, entry.dataset, entry.weights, entry.license or "")
+        rows.append((*cells, score, baseline, entry.origin))
+    header = ("name", "task", "dataset", "weights", "licence", "result", "best baseline", "origin")
+    return _format_columns(header, rows, optional=("best baseline", "origin"))
+
+
+def _format_models(models: Sequence[Entry]) -> list[str]:
+    """Return a table to choose a model by; a narrow terminal cuts what matters least."""
+    if not models:
+        return []
+    rows: list[Sequence[str]] = []
+    cropped = []
+    for entry in models:
+        config = overview.read_package_config(entry)
+        if config and overview.get_crop_scale(config):
+            cropped.append(entry.name)
+        finds = overview.describe_outputs(config) if config else entry.task
+        score = baseline = metric = ""
+        for result in entry.results[:1]:
+            score, metric = format_number(result["value"]), overview.describe_metric(result)
+            baseline = overview.describe_best_baseline(result)
+        cells = (entry.name, finds, entry.dataset, score, baseline, metric)
+        rows.append((*cells, entry.license or "", entry.origin))
+    header = ("name", "finds", "trained on", "score", "best baseline", "metric", "licence")
+    lines = _format_columns((*header, "origin"), rows, optional=("origin",))
+    if cropped:
+        lines += ["", *_wrap(f"Trained on crops, so predict needs --crop: {', '.join(cropped)}.")]
+    return [*lines, ""]
+
+
+def _summarize_recipes(recipes: Sequence[Entry]) -> list[str]:
+    """Return a few lines on the entries without weights, and the commands that tell more."""
+    hints = [("keypoint-zoo info NAME", "all scores of a model, or how to get weights")]
+    lines = []
+    if recipes:
+        methods = Counter(entry.name.partition("-")[0] for entry in recipes)
+        counts = ", ".join(f"{name} ({count})" for name, count in methods.most_common())
+        text = f"{len(recipes)} more entries are recipes, without weights: {counts}."
+        if convertible := sum(bool(convert_command(entry)) for entry in recipes):
+            text += f" For {convertible} of them, the authors' checkpoint can be converted."
+        lines = _wrap(text)
+        example = f'"{methods.most_common(1)[0][0]}*"'
+        hints.insert(0, ('keypoint-zoo list "*"', f"every entry; or a pattern, such as {example}"))
+    return [*lines, *(f"  {line}" for line in format_table(hints, indent=2))]
+
+
+def _format_columns(
+    header: Sequence[str], rows: Sequence[Sequence[str]], optional: Sequence[str]
+) -> list[str]:
+    """Return a table without those of the ``optional`` columns that are empty."""
+    columns = [cells for cells in zip(header, *rows) if cells[0] not in optional or any(cells[1:])]
+    return format_table(list(zip(*columns)))
+
+
+def _wrap(text: str) -> list[str]:
+    return textwrap.wrap(text, TEXT_WIDTH, break_on_hyphens=False, break_long_words=False)

@@ -102,7 +102,7 @@ def test_list_is_the_index(ask, answer):
 
 
 def test_what_has_weights_is_listed_first(ask):
-    _, out, _ = ask("list")
+    _, out, _ = ask("list", "*")
     rows = [re.split(r"  +", line) for line in out.splitlines()[1:]]
     own = zoo.names(cached=True)
     assert [row[0] for row in rows] == [*own, *(name for name in zoo.names() if name not in own)]
@@ -128,7 +128,7 @@ def test_results_are_listed(ask, demo, monkeypatch):
         results=({"protocol": "regression", "value": 3.4567, "unit": "% of image"},),
     )  # fmt: skip
     monkeypatch.setattr(listing, "list_entries", lambda *args, **options: [entry])
-    _, out, _ = ask("list")
+    _, out, _ = ask("list", "x-*")
     cells = re.split(r"  +", out.splitlines()[1])
     assert cells[0] == "x- [31mred"  # nothing that a terminal would obey
     assert cells[3:] == ["bundled", "mit", "regression 3.457 % of image"]
