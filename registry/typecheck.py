@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import is_dataclass
+from functools import lru_cache
 from inspect import Parameter
 from types import NoneType, UnionType
 from typing import Annotated, Any, Literal, TypeAlias, Union, get_args, get_origin, get_type_hints
@@ -42,9 +43,14 @@ LIMITS: dict[str, tuple[float, float]] = {
 def get_constructor_hints(cls: Any) -> dict[str, Any]:
     """Return the constructor's annotations; empty if some name exists for type checkers only."""
     try:
-        return get_type_hints(cls.__init__, include_extras=True)
+        return dict(_evaluate_hints(cls.__init__))
     except (NameError, TypeError, AttributeError, SyntaxError):
         return {}
+
+
+@lru_cache(maxsize=1024)
+def _evaluate_hints(function: Any) -> dict[str, Any]:
+    return get_type_hints(function, include_extras=True)
 
 
 def get_arguments(cls: Any) -> dict[str, Parameter] | None:

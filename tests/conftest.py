@@ -3,6 +3,7 @@
 Datasets in their official layout, and prepared from it, are made once for all tests.
 """
 
+import gc
 import os
 import sys
 import tempfile
@@ -26,6 +27,18 @@ ZOO_HOME = tempfile.TemporaryDirectory(prefix="keypoint-zoo-home-")
 os.environ["KEYPOINT_ZOO_HOME"] = ZOO_HOME.name
 os.environ["KEYPOINT_ZOO_NAMESPACE"] = ""
 os.environ["KEYPOINT_ZOO_FEATURE_CACHE"] = str(Path(ZOO_HOME.name, ".features"))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection():
+    """Spare the garbage collector the libraries and the tests, which stay until the end."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.collect()
+        gc.freeze()
+        gc.enable()
 
 
 def pytest_unconfigure():

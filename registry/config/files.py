@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import json
 from collections.abc import Mapping
+from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
@@ -95,8 +96,10 @@ def read_config(source: Path | Mapping[str, Any], variables: dict[str, Any]) -> 
             cfg = json.loads(_read_text(source), object_pairs_hook=_reject_duplicate_keys)
         else:
             text = _substitute_variables(source, variables)
+            # shipped configs are literal, but for mmengine's {{$VARIABLE}} in an option
+            is_constant = source.parent == SHIPPED_CONFIG_DIR and "{{" not in text
             with plugins.plugin_context(label):  # a config is a program: anything can fail in it
-                cfg = Config.fromstring(text, ".py").to_dict()
+                cfg = (_execute_once if is_constant else _execute)(text)
     except ConfigError:
         raise
     except (OSError, ValueError, SyntaxError, RecursionError, MemoryError) as error:
@@ -116,6 +119,13 @@ def read_config(source: Path | Mapping[str, Any], variables: dict[str, Any]) -> 
         json.dumps(cfg)
     )  # tuples become lists, as in config.json
     return compat.translate_config(normalized)
+
+
+def _execute(text: str) -> Any:
+    return Config.fromstring(text, ".py").to_dict()
+
+
+_execute_once = lru_cache(maxsize=512)(_execute)  # read_config returns a copy
 
 
 def _read_replacement(

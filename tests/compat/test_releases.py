@@ -5,7 +5,6 @@ import inspect
 import json
 import os
 import shutil
-import subprocess
 import sys
 from functools import cache
 from importlib import import_module
@@ -23,6 +22,7 @@ from registry._compat.configs import adapted_arguments, translate_component
 from registry.build import resolve
 from registry.typecheck import check_arguments, get_arguments
 from tests.compat.freeze_release import images, landmarks
+from tests.support import processes
 
 RELEASES = Path(__file__).parent / "releases"
 VERSIONS = sorted(folder.name for folder in RELEASES.iterdir())
@@ -140,12 +140,10 @@ def test_the_example_plugins_pass_their_own_tests(tmp_path):
         plugin = tmp_path / version
         shutil.unpack_archive(RELEASES / version / "plugin.zip", plugin)
         paths = (tmp_path, plugin, Path(zoo.__file__).parents[1])
-        done = subprocess.run(
+        done = processes.run(
             [sys.executable, "-m", "pytest", "-q", "tests", "-k", "not few_iterations"],
             cwd=plugin,
             env={**os.environ, "PYTHONPATH": os.pathsep.join(map(str, paths))},
-            capture_output=True,
-            text=True,
         )
         assert done.returncode == 0, done.stdout[-3000:]
 

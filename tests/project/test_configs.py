@@ -173,6 +173,8 @@ def small(path):
     for _, node in nodes(cfg["model"]):
         if node["type"] == "encoders/pretrained":  # as many patches and features, in a tiny network
             node |= {"name": "test_vit", "layers": [0, 1], "input_size": 256}
+        if node["type"] == "encoders/thewlis":  # its configs have no variable for the width
+            node["widths"] = [4] * len(node.get("widths", range(5)))
     for loss in cfg["losses"].values():
         if loss["type"] in VGG and "name" in loss and "width" not in loss:  # a timm model only
             loss["weights"] = "random"
@@ -184,7 +186,8 @@ def small(path):
     cfg["train"] |= {"init": {}, "iterations": 1, "batch_size": 2}
     if cfg.get("evaluate"):
         each = "activities" in path.read_text()  # of which none may be missing
-        cfg["evaluate"] |= {"fit_items": 12, "max_items": 1 if clips else 40 if each else 12}
+        few = 12 if "metrics/jitter" in text else 6  # it needs consecutive frames
+        cfg["evaluate"] |= {"fit_items": 6, "max_items": 1 if clips else 40 if each else few}
     return json.loads(json.dumps(cfg))
 
 

@@ -19,6 +19,7 @@ from components.data.media.video_writer import write_video
 from registry import load_config
 from registry.io import checkpoint
 from registry.training.work_dir import load_pipeline
+from tests.support import processes
 from tests.support.command_checks import assert_refused, inside
 from tests.support.platforms import posix_only
 from tests.support.runs import CONFIG, ROOT, environment, on_terminal, train_command, write_config
@@ -57,7 +58,7 @@ def command(tool, *words):
 
 def call(*words):
     """Run a command; its output is no terminal."""
-    return subprocess.run(words, env=environment(), capture_output=True, text=True)
+    return processes.run(words, env=environment())
 
 
 @pytest.fixture(scope="module")
@@ -69,7 +70,9 @@ def run(tmp_path_factory):
     folder = tmp_path_factory.mktemp("tools")
     write_config(folder, "tiny_regressor.py", REGRESSOR)
     config, work = write_config(folder, text=CHAINED), folder / "runs/tiny"
-    done = call(*train_command(config, work))
+    # a new interpreter: the first command must work from its first import on
+    words = train_command(config, work)
+    done = subprocess.run(words, env=environment(), capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
     return config, work, done.stderr + done.stdout
 
@@ -275,7 +278,7 @@ def test_a_loss_that_is_not_finite(tmp_path):
     text = CONFIG.replace(points, f"{points} {broken}") + 'plugins = ["my_broken_loss"]\n'
     config, work = write_config(tmp_path, text=text), tmp_path / "work"
     env = {**environment(), "PYTHONPATH": str(tmp_path)}
-    done = subprocess.run(train_command(config, work), env=env, capture_output=True, text=True)
+    done = processes.run(train_command(config, work), env=env)
     assert_refused(done, "loss_broken is not finite. The last checkpoint is from before this step")
     assert "[4/16]" in done.stderr
     assert "[5/16]" not in done.stderr

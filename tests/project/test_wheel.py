@@ -201,6 +201,14 @@ ready = model.preprocess(frames)
 xy = ready.to_original(model.predict(ready).landmarks.xy)
 print(job.rows[0]["protocol"], xy.shape, model.preprocess.image_size)
 """
+COMMANDS = """
+import sys
+from zoo.cli.app import main
+
+for command in sys.argv[1:]:
+    assert main(command.split()) == 0, command
+    sys.stdout.write(chr(0))
+"""
 
 
 def test_a_run_from_start_to_end_in_an_empty_folder(python, tmp_path, monkeypatch):
@@ -213,13 +221,15 @@ def test_a_run_from_start_to_end_in_an_empty_folder(python, tmp_path, monkeypatc
     said = run(python, "-c", SCRIPT.replace("SMALL", options), cwd=tmp_path)
     assert said.splitlines()[-1] == "regression (4, 16, 2) 64"
 
-    def command(*words):
-        script = python.with_name("keypoint-zoo")
-        done = subprocess.run([script, *words], cwd=tmp_path, capture_output=True, text=True)
-        assert done.returncode == 0, done.stderr
-        return done.stdout
-
-    said = command("train", "factorized_puppets", "--cfg-options", *SMALL)
+    commands = [
+        " ".join(("train factorized_puppets --cfg-options", *SMALL)),
+        "evaluate runs/script --json",
+        "predict runs/script/last.pth clip.mp4 --out results",
+        "animate runs/script face.png clip.mp4 --out moved.gif",
+        "publish runs/script me/mine --license apache-2.0 --dry-run",
+    ]
+    answers = run(python, "-c", COMMANDS, *commands, cwd=tmp_path).split("\0")
+    said, scores, _, _, plan, _ = answers
     assert "keypoint-zoo predict work_dirs/factorized_puppets YOUR_VIDEO" in said
     for file in ("last.pth", "metrics.json", "curve.png", "held_out.gif", "config.json"):
         assert (tmp_path / "work_dirs/factorized_puppets" / file).is_file()
@@ -228,11 +238,8 @@ def test_a_run_from_start_to_end_in_an_empty_folder(python, tmp_path, monkeypatc
         for folder in ("runs/script", "work_dirs/factorized_puppets")
     )
     assert by_script == by_command
-    assert json.loads(command("evaluate", "runs/script", "--json")) == by_command
-    command("predict", "runs/script/last.pth", "clip.mp4", "--out", "results")
+    assert json.loads(scores) == by_command
     assert len((tmp_path / "results/clip_landmarks.csv").read_text().splitlines()) == 5
     assert (tmp_path / "results/clip_landmarks.mp4").is_file()
-    command("animate", "runs/script", "face.png", "clip.mp4", "--out", "moved.gif")
     assert (tmp_path / "moved.gif").is_file()
-    words = ("runs/script", "me/mine", "--license", "apache-2.0", "--dry-run")
-    assert command("publish", *words).endswith("/me/mine: nothing was sent\n")
+    assert plan.endswith("/me/mine: nothing was sent\n")

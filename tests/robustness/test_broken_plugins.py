@@ -2,7 +2,6 @@
 
 import json
 import os
-import subprocess
 import sys
 import warnings
 
@@ -12,6 +11,7 @@ import registry
 from registry import ConfigError, plugins
 from registry.docstrings import read_component_doc
 from registry.plugins import plugin_context
+from tests.support import processes
 from tests.support.runs import ROOT
 
 GOOD = """
@@ -191,13 +191,10 @@ sys.exit(main(sys.argv[1:]))
 
 
 def command(*words, cwd, env=()):
-    return subprocess.run(
+    return processes.run(
         [sys.executable, "-c", COMMAND, *map(str, words)],
         cwd=cwd,
         env={**os.environ, "PYTHONPATH": f"{cwd}{os.pathsep}{ROOT}", **dict(env)},
-        capture_output=True,
-        text=True,
-        encoding="utf-8",
     )
 
 

@@ -8,6 +8,7 @@ import sys
 
 import pytest
 
+from tests.support import processes
 from tests.support.runs import ROOT, write_config
 
 DEFINITIONS = """
@@ -49,8 +50,9 @@ def python(*words, cwd, **env):
 
 
 def test_describe_metrics_and_help_do_not_depend_on_the_interpreter_keeping_docstrings(tmp_path):
-    for level in ("0", "2"):
-        python("-c", DEFINITIONS, level, cwd=tmp_path, PYTHONOPTIMIZE=level)
+    done = processes.run([sys.executable, "-c", DEFINITIONS, "0"], cwd=tmp_path)
+    assert done.returncode == 0, done.stderr
+    python("-c", DEFINITIONS, "2", cwd=tmp_path, PYTHONOPTIMIZE="2")
     kept, removed = ((tmp_path / level).read_text(encoding="utf-8") for level in ("0", "2"))
     assert '"optimize": 2' in removed
     assert kept == removed.replace('"optimize": 2', '"optimize": 0')

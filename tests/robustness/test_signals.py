@@ -10,11 +10,13 @@ import signal
 import subprocess
 import sys
 import textwrap
+from functools import partial
 
 import cv2
 import numpy as np
 import pytest
 
+from tests.support import processes
 from tests.support.platforms import posix_only
 from tests.support.runs import ROOT, environment
 from tests.support.tiny.interruptible_run import CONFIG
@@ -128,13 +130,12 @@ def test_an_interrupt_that_python_cannot_raise_comes_again(monkeypatch, capsys):
     assert "ignored" not in capsys.readouterr().err
 
 
-def shell(code: str, *words: object) -> subprocess.CompletedProcess[str]:
+def shell(code: str, *words: object, fresh: bool = True) -> subprocess.CompletedProcess[str]:
     code = f"import signal, sys\n{textwrap.dedent(code)}\nfrom zoo import cli\n"
     code += "signal.signal(signal.SIGINT, signal.default_int_handler)\n"
     code += f"sys.exit(cli.main({[str(word) for word in words]}))"
-    return subprocess.run(
-        [sys.executable, "-c", code], cwd=ROOT, env=environment(), capture_output=True, text=True
-    )
+    run = partial(subprocess.run, capture_output=True, text=True) if fresh else processes.run
+    return run([sys.executable, "-c", code], cwd=ROOT, env=environment())
 
 
 def test_sigterm_is_one_line_and_status_143():
@@ -210,7 +211,7 @@ def test_training_stopped(place, tmp_path):
     (tmp_path / "tiny.py").write_text(f'"""Tiny."""\n{config}')
     work = tmp_path / "work"
     words = ("train", tmp_path / "tiny.py", "--work-dir", work, "--cfg-options", "data.workers=2")
-    done = shell(TRAIN[place], *words)
+    done = shell(TRAIN[place], *words, fresh=place == "import")
     ended = place in ("sigterm", "preempted")
     assert done.returncode == (143 if ended else 130), done.stderr
     assert "Traceback" not in done.stderr
@@ -239,7 +240,5 @@ def test_a_loader_process_whose_training_has_gone_says_nothing():
         for error in (ConnectionResetError("gone"), EOFError("gone"), ValueError("kept")):
             sys.excepthook(type(error), error, None)
         """
-    done = subprocess.run(
-        [sys.executable, "-c", textwrap.dedent(text)], capture_output=True, text=True
-    )
+    done = processes.run([sys.executable, "-c", textwrap.dedent(text)])
     assert (done.returncode, done.stderr) == (0, "ValueError: kept\n")

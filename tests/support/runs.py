@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import os
+import socket
 import struct
-import subprocess
 import sys
 from pathlib import Path
 
+from tests.support import processes
 from tests.support.paths import ROOT
 
 CONFIG = '''"""Tiny KeypointGAN on puppets."""
@@ -98,6 +99,18 @@ def environment() -> dict[str, str]:
     return {**os.environ, "OMP_NUM_THREADS": "1", "CUDA_VISIBLE_DEVICES": ""}
 
 
+def start_two_ranks(words: list, **variables: str) -> list:
+    """Start a command twice, with the variables by which the two find each other."""
+    with socket.socket() as free:
+        free.bind(("127.0.0.1", 0))
+        port = str(free.getsockname()[1])
+    env = {**environment(), "WORLD_SIZE": "2", "MASTER_ADDR": "127.0.0.1", "MASTER_PORT": port}
+    return [
+        processes.start(words, env={**env, "RANK": rank, "LOCAL_RANK": rank, **variables}, cwd=ROOT)
+        for rank in "01"
+    ]
+
+
 def on_terminal(words: list[str], columns: int = 80) -> tuple[int, str]:
     """Run a command whose output is a terminal of that width; return status and what it showed."""
     import fcntl  # not on Windows; callers are marked posix_only
@@ -109,7 +122,7 @@ def on_terminal(words: list[str], columns: int = 80) -> tuple[int, str]:
         theirs, termios.TIOCSWINSZ, struct.pack("HHHH", 24 if columns else 0, columns, 0, 0)
     )
     env = {k: v for k, v in environment().items() if k not in ("COLUMNS", "LINES")}
-    process = subprocess.Popen(words, env=env, stdout=theirs, stderr=theirs)
+    process = processes.start(words, env=env, stdout=theirs, stderr=theirs)
     os.close(theirs)
     shown = b""
     try:

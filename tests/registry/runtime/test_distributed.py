@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import subprocess
 import sys
 
 import pytest
@@ -12,6 +11,7 @@ import torch
 from registry.evaluation.evaluator import evaluate
 from registry.io import checkpoint
 from registry.training.work_dir import load_pipeline
+from tests.support import processes
 from tests.support.runs import CONFIG, ROOT, environment, train_command, write_config
 
 TORCHRUN = ("-m", "torch.distributed.run", "--standalone", "--nproc_per_node=2")
@@ -63,7 +63,7 @@ def trainer(tmp_path, text):
         options += ("train.lr_factors=()",)  # they would follow the number of iterations
         words = train_command(config, tmp_path / name, "--resume", "--cfg-options", *options)
         words = [sys.executable, *start, *words[1:]]
-        done = subprocess.run(words, env=env, cwd=ROOT, capture_output=True, text=True)
+        done = processes.run(words, env=env, cwd=ROOT)
         assert done.returncode == 0, done.stdout + done.stderr
         return done
 

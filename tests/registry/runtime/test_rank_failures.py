@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import re
 import signal
-import socket
 import subprocess
 import sys
 import time
@@ -15,7 +14,7 @@ import pytest
 
 from registry.io import checkpoint
 from tests.support.platforms import posix_only
-from tests.support.runs import ROOT, environment, train_command
+from tests.support.runs import ROOT, environment, start_two_ranks, train_command
 from tests.support.tiny.interruptible_run import CONFIG
 
 # what process 1 does at the beginning of iteration 3 (BEFORE) or in its forward pass (FORWARD)
@@ -23,6 +22,8 @@ PLUGIN = """
 import os, signal, sys, time
 from pathlib import Path
 from registry import HOOKS
+from registry.runtime import heartbeat
+from registry.runtime.distributed import get_heartbeat
 from mmengine.hooks import Hook
 
 HERE = Path(__file__).parent
@@ -44,9 +45,13 @@ def act(what):
 class Mishap(Hook):
     def __init__(self, *, what, seconds=0.0):
         self.what, self.seconds = what, seconds
+        if what in ("stop", "loop"):  # no connection error will come that is worth waiting for
+            heartbeat.GRACE_PERIOD_S = 1.0
 
     def before_train_iter(self, runner, batch_idx, data_batch=None):
         if batch_idx == 2 and runner.rank == 1:
+            while 1 not in get_heartbeat().peers:  # the others know of it from its first heartbeat
+                time.sleep(0.01)
             act(self.what)
 
     def after_train_iter(self, runner, batch_idx, data_batch=None, outputs=None):
@@ -67,23 +72,7 @@ def command(folder: Path, *options: str) -> list[str]:
     return [*words, *(["--cfg-options", *options] if options else [])]
 
 
-def two(folder: Path, *options: str) -> list[subprocess.Popen[str]]:
-    """Start two processes directly, without torchrun."""
-    with socket.socket() as free:
-        free.bind(("127.0.0.1", 0))
-        port = str(free.getsockname()[1])
-    started = []
-    for rank in "01":
-        env = {**environment(), "PYTHONPATH": str(folder), "RANK": rank, "LOCAL_RANK": rank}
-        env |= {"WORLD_SIZE": "2", "MASTER_ADDR": "127.0.0.1", "MASTER_PORT": port}
-        words = command(folder, *options)
-        started.append(
-            subprocess.Popen(words, env=env, cwd=ROOT, stderr=subprocess.PIPE, text=True)
-        )
-    return started
-
-
-def last_line(process: subprocess.Popen[str]) -> str:
+def last_line(process) -> str:
     _, said = process.communicate(timeout=120)
     assert process.returncode == 1, said
     assert "Traceback" not in said
@@ -96,7 +85,7 @@ def test_the_other_process_names_the_one_that_is_lost(what, folder):
     """Not the first one, whose validation takes longer than the timeout of 4 s."""
     seconds = 6.0 if what == "kill" else 0.0
     mishap = f"[{{'type': 'hooks/test/mishap', 'what': '{what}', 'seconds': {seconds}}}]"
-    zero, one = two(folder, f"train.hooks={mishap}")
+    zero, one = start_two_ranks(command(folder, f"train.hooks={mishap}"), PYTHONPATH=str(folder))
     try:
         line = last_line(zero)
     finally:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import sqlite3
-import subprocess
 import sys
 from contextlib import closing
 
@@ -12,8 +11,9 @@ import pytest
 
 from components.data.media.video_writer import write_video
 from components.data.store.reader import STORE_FILE
+from tests.support import processes
 from tests.support.recordings import animal, floor, walk
-from tests.support.runs import ROOT, environment, write_config
+from tests.support.runs import ROOT, environment, start_two_ranks, write_config
 from tests.support.zoo_packages import loadable_package
 from zoo.cli import main
 
@@ -21,8 +21,20 @@ from zoo.cli import main
 def torchrun(*words):
     start = [sys.executable, "-m", "torch.distributed.run", "--standalone", "--nproc_per_node=2"]
     words = [*start, "-m", "zoo", *map(str, words)]
-    done = subprocess.run(words, env=environment(), cwd=ROOT, capture_output=True, text=True)
+    done = processes.run(words, env=environment(), cwd=ROOT)
     assert done.returncode == 0, done.stderr
+
+
+def as_under_torchrun(*words):
+    """Set torchrun's variables without starting it, whose processes would each import torch."""
+    ranks = start_two_ranks([sys.executable, "-m", "zoo", *words], TORCHELASTIC_RUN_ID="test")
+    try:
+        for process in ranks:
+            _, said = process.communicate(timeout=300)
+            assert process.returncode == 0, said
+    finally:
+        for process in ranks:
+            process.kill()
 
 
 @pytest.fixture
@@ -37,7 +49,7 @@ def videos(tmp_path):
 def test_evaluate(tmp_path):
     words = ["evaluate", "factorized-puppets", "--cfg-options", "evaluate.max_items=10"]
     words += ["evaluate.fit_items=50", "evaluate.batch_size=4", "--json"]
-    torchrun(*words, tmp_path / "two.json")
+    as_under_torchrun(*words, tmp_path / "two.json")
     assert main([*words, str(tmp_path / "one.json")]) == 0
     one, two = (json.loads((tmp_path / f"{n}.json").read_text()) for n in ("one", "two"))
     for alone, shared in zip(one, two, strict=True):
@@ -86,6 +98,8 @@ def test_predict(videos, tmp_path, as_task, options):
 
 def test_compare(tmp_path):
     out = tmp_path / "out"
-    torchrun("compare", write_config(tmp_path), "--seeds=2", "--minutes=0.005", "--out", out)
+    as_under_torchrun(
+        "compare", write_config(tmp_path), "--seeds=2", "--minutes=0.005", "--out", out
+    )
     runs = json.loads((out / "compare.json").read_text())["runs"]
     assert [run["name"] for run in runs if run["scores"]] == ["tiny_seed=0", "tiny_seed=1"]

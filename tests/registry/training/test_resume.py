@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import random
 import signal
-import subprocess
 import time
 from pathlib import Path
 
@@ -15,6 +14,7 @@ import torch
 from registry import load_config
 from registry.io import checkpoint
 from registry.training.runner import train
+from tests.support import processes
 from tests.support.platforms import posix_only
 from tests.support.runs import environment, train_command, write_config
 from tests.support.tiny.compare_checkpoints import assert_same
@@ -40,7 +40,7 @@ def compare(state: dict, reference: dict) -> None:
         assert_same(state[key], reference[key], key)
 
 
-def wait_for_iteration(process: subprocess.Popen, scalars: Path, iteration: int) -> None:
+def wait_for_iteration(process, scalars: Path, iteration: int) -> None:
     """Return once the run has recorded ``iteration``."""
     for _ in range(6000):
         if scalars.is_file() and any(
@@ -59,9 +59,7 @@ def test_resume_after_sigkill_is_exact(tmp_path, uninterrupted, workers):
     at = random.Random(workers).randrange(4, 14)
     options = ["--cfg-options", f"data.workers={workers}"]
     command = train_command(config, work, *options)
-    process = subprocess.Popen(
-        command, env=environment(), stdout=subprocess.PIPE, stderr=subprocess.STDOUT
-    )
+    process = processes.start(command, env=environment())
     wait_for_iteration(process, work / "scalars.jsonl", at)
     process.send_signal(signal.SIGKILL)
     process.communicate()
@@ -79,13 +77,7 @@ def test_resume_after_sigkill_is_exact(tmp_path, uninterrupted, workers):
 @posix_only
 def test_interrupt_writes_a_checkpoint_that_resumes_exactly(tmp_path, uninterrupted):
     config, work = write_config(tmp_path), tmp_path / "work"
-    process = subprocess.Popen(
-        train_command(config, work),
-        env=environment(),
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-    )
+    process = processes.start(train_command(config, work), env=environment())
     wait_for_iteration(process, work / "scalars.jsonl", 5)
     process.send_signal(signal.SIGINT)
     output, _ = process.communicate()

@@ -1,11 +1,11 @@
 """tools/where.py: from a paper's equation to the code, without importing any of it."""
 
 import re
-import subprocess
-import sys
+from functools import cache, partial
 
 import pytest
 
+from tests.support.command_checks import inside
 from tests.support.paths import ROOT
 from zoo.commands.where import CodeCitation, find_citations
 
@@ -16,10 +16,13 @@ PAPERS = (
 ENTRY = rf"({PAPERS}) (eq|sec|fig|table) [\w.]+"
 
 
-def where(*args):
-    return subprocess.run(
-        [sys.executable, ROOT / "tools" / "where.py", *args], capture_output=True, text=True
-    )
+read_once = cache(find_citations)  # it parses every source file
+
+
+@pytest.fixture
+def where(monkeypatch, capsys):
+    monkeypatch.setattr("zoo.commands.where.find_citations", read_once)
+    return partial(inside, "where", monkeypatch=monkeypatch, capsys=capsys)
 
 
 def code_at(line):
@@ -38,14 +41,14 @@ def code_at(line):
         (["table", "1"], "components/metrics/keypoint_error.py", "class KeypointError"),
     ],
 )
-def test_a_place_of_the_paper_leads_to_its_code(place, file, definition):
+def test_a_place_of_the_paper_leads_to_its_code(where, place, file, definition):
     result = where("keypointgan", *place)
     assert result.returncode == 0
     lines = [line for line in result.stdout.splitlines() if f" {file}:" in line]
     assert any(code_at(line).startswith(definition) for line in lines), result.stdout
 
 
-def test_a_section_includes_its_subsections_and_nothing_else():
+def test_a_section_includes_its_subsections_and_nothing_else(where):
     kinds = {line.split()[0] for line in where("keypointgan", "sec", "5").stdout.splitlines()}
     numbers = {line.split()[1] for line in where("keypointgan", "sec", "5").stdout.splitlines()}
     assert kinds == {"sec"}
@@ -53,7 +56,7 @@ def test_a_section_includes_its_subsections_and_nothing_else():
     assert all(number.split(".")[0] == "5" for number in numbers)
 
 
-def test_without_a_place_everything_comes_in_the_order_of_the_paper():
+def test_without_a_place_everything_comes_in_the_order_of_the_paper(where):
     lines = where("keypointgan").stdout.splitlines()
     found = [tuple(line.split()[:2]) for line in lines]
     assert found.index(("eq", "2")) < found.index(("eq", "7")) < found.index(("sec", "3.2"))
@@ -61,7 +64,7 @@ def test_without_a_place_everything_comes_in_the_order_of_the_paper():
     assert found.index(("fig", "2")) < found.index(("fig", "12")) < found.index(("table", "1"))
 
 
-def test_an_unknown_paper_is_an_error_that_lists_the_papers():
+def test_an_unknown_paper_is_an_error_that_lists_the_papers(where):
     result = where("keypointgun", "2")
     assert result.returncode == 2
     assert not result.stdout
@@ -69,7 +72,7 @@ def test_an_unknown_paper_is_an_error_that_lists_the_papers():
     assert "keypointgan" in result.stderr
 
 
-def test_an_unknown_place_is_an_error_that_lists_the_places():
+def test_an_unknown_place_is_an_error_that_lists_the_places(where):
     result = where("keypointgan", "99")
     assert result.returncode == 2
     assert "no docstring names keypointgan 99. Known: eq 1, eq 2" in result.stderr
@@ -103,4 +106,4 @@ def test_every_source_line_of_the_project_can_be_found():
     assert len(entries) > 50
     for path, entry in entries:
         assert re.fullmatch(rf" {ENTRY}", entry), f"{path}: Source:{entry}"
-    assert len(find_citations(ROOT)) == len(entries)
+    assert len(read_once(ROOT)) == len(entries)

@@ -634,7 +634,7 @@ def test_the_lowest_client_that_is_allowed(hub, tmp_path):
     project = (ROOT / "pyproject.toml").read_text()
     assert f'"huggingface-hub>={LOWEST.removesuffix(".0")}"' in project
     target = tmp_path / "client"
-    pip = [sys.executable, "-m", "pip", "install", "-qq", "--target", str(target)]
+    pip = [sys.executable, "-m", "pip", "install", "-qq", "--no-compile", "--target", str(target)]
     subprocess.run([*pip, f"huggingface_hub=={LOWEST}"], check=True)
     old, new = (make_package(tmp_path / f"{v}", value=float(v)) for v in (1, 2))
     with Worker(hub.url, tmp_path / "home", (target,)) as client:

@@ -4,7 +4,6 @@ import json
 import os
 import signal
 import sqlite3
-import subprocess
 import sys
 import time
 from functools import partial
@@ -21,6 +20,7 @@ from components.datasets.frames import Frames
 from components.datasets.poses import Poses
 from registry.errors import ConfigError
 from registry.raw import About, RawClip
+from tests.support import processes
 from tests.support.platforms import posix_only
 
 ABOUT = About(title="test", origin="here", licence="none", layout="nothing")
@@ -195,7 +195,7 @@ def test_every_format_is_readable_by_others(made):
 
 
 SLOW = """
-import sys, time
+import os, sys, time
 from dataclasses import replace
 from pathlib import Path
 from components.data.store import writer
@@ -210,6 +210,7 @@ class Slow(Reader):
 
 writer.CLIPS_PER_TRANSACTION = 4
 reader = Slow(Path(sys.argv[1]))
+os.setsid()  # to be killed with its workers
 print("ready", flush=True)
 writer.prepare(reader, sys.argv[2], origin={}, workers=int(sys.argv[3]))
 """
@@ -221,7 +222,7 @@ def test_killed_at_any_time_it_ends_in_the_same_bytes(tmp_path):
 
     def start(folder, workers):
         command = [sys.executable, "-c", SLOW, str(tmp_path / "raw"), str(folder), str(workers)]
-        return subprocess.Popen(command, stdout=subprocess.PIPE, start_new_session=True)
+        return processes.start(command)
 
     start(tmp_path / "whole", 1).communicate(timeout=60)
     rng, incomplete = np.random.default_rng(0), 0
