@@ -36,7 +36,7 @@ def start(words, *, env=None, cwd=None, stdout=PIPE, stderr=PIPE):
     """Start ``[sys.executable, ...]`` with a script, ``-m`` or ``-c``, like ``Popen`` with text."""
     words = list(map(str, words))
     assert words[0] == sys.executable
-    # the libraries import the Hub's client, which reads them once: a fork would ask the real Hub
+    # should a library import the Hub's client after all, a fork would ask the real Hub
     for variables in (os.environ, os.environ if env is None else env):
         assert _hub_variables(variables) == HUB_VARIABLES, "use subprocess for another Hub"
     if sys.platform != "linux":  # forking is missing or unsafe there
