@@ -65,7 +65,7 @@ def run(
     from registry.runtime.device import use_device
     from zoo.cli.web_server import create_server, run_server
     from zoo.fewshot.annotate import PAGE, AnnotationSession
-    from zoo.fewshot.suggestions import load_pretrained_features
+    from zoo.fewshot.annotate.suggestions import load_pretrained_features
     from zoo.models.load import best_device
 
     names = [name.strip() for name in points.split(",") if name.strip()]

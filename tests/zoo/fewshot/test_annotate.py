@@ -19,10 +19,10 @@ from tests.support.recordings import animal, floor, walk
 from zoo.cli import main
 from zoo.cli.web_server import create_server
 from zoo.fewshot.annotate import PAGE, AnnotationSession
-from zoo.fewshot.feature_matching import VIEWS, match_keypoints
-from zoo.fewshot.frame_selection import find_blank_frames
+from zoo.fewshot.annotate.feature_matching import VIEWS, match_keypoints
+from zoo.fewshot.annotate.frame_selection import find_blank_frames
+from zoo.fewshot.annotate.suggestions import load_pretrained_features
 from zoo.fewshot.labels import open_labelled
-from zoo.fewshot.suggestions import load_pretrained_features
 
 NAMES = ("nose", "left_ear", "right_ear", "tail")
 POSE = np.array([[0, -0.5], [-0.25, -0.15], [0.25, -0.15], [0, 0.5]])

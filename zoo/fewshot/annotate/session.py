@@ -1,0 +1,218 @@
+"""The server side of page.html, the page on which a person places keypoints on frames."""
+
+from __future__ import annotations
+
+import re
+import threading
+from collections.abc import Callable, Sequence
+from itertools import pairwise
+from pathlib import Path
+from typing import Any
+
+import cv2
+import numpy as np
+
+from components.data.motion.point_tracking import track_or_hold
+from components.data.store.reader import FrameStore
+from zoo.fewshot.annotate.frame_selection import select_frames
+from zoo.fewshot.annotate.project import PREVIEW_SIZE_PX, LabelProject
+from zoo.fewshot.annotate.skeleton import named_edges
+from zoo.fewshot.annotate.suggestions import FeatureFunction, Suggester, Suggestion
+from zoo.fewshot.batch_predict import predict_keypoints
+from zoo.fewshot.labels import Array
+from zoo.models.load import best_device, load
+from zoo.models.model import Model
+
+PAGE = Path(__file__).with_name("page.html")
+MAX_TRACKING_FRAMES = 60  # over which placed keypoints are propagated
+PREFER_TRACKING_FRAMES = 3  # this near to a labelled frame, feature matching does not replace it
+
+# [x, y] per keypoint, as fractions of the frame's width and height; None where it is missing
+PagePoints = list[list[float] | None]
+
+
+class AnnotationSession(LabelProject):
+    """A project that is open in the page: proposes frames, guesses points and answers requests.
+
+    Args:
+        data: the dataset.
+        names: of the keypoints; empty for those of the label file, or of the dataset.
+        num_frames: how many frames to propose for labelling.
+        model: as for ``zoo.load``. If it predicts these keypoints, its predictions are shown, and
+            among similar frames the least confident one is proposed. If it has discovered
+            landmarks, they are shown to click on, and the proposed frames differ in them.
+        labels: a keypoint file to import, for the frames that have no keypoints yet.
+        load_features: returns the features by which points are suggested without a model, such as
+            ``suggestions.load_pretrained_features``; None for no feature matching. It is called
+            in the background when the page first asks. Call :meth:`close` at the end.
+
+    Attributes:
+        proposed: the frames to label, including those already labelled.
+
+    Raises:
+        OSError, ValueError: the dataset or the file cannot be read, or their keypoints differ.
+        ZooError, ConfigError: the model does not exist.
+    """
+
+    def __init__(
+        self,
+        data: str | Path,
+        names: Sequence[str] = (),
+        num_frames: int = 10,
+        model: str | None = None,
+        labels: str | None = None,
+        load_features: Callable[[], FeatureFunction] | None = None,
+    ) -> None:
+        super().__init__(data, names, labels)
+        # Decoding a full-resolution frame can take seconds: one at a time, and only the latest.
+        self._detail_lock = threading.Lock()
+        self._latest_detail = (0, 0)
+        self.model: Model | None = None
+        self.discovered = False  # whether the model's landmarks have no names
+        if model is not None:
+            self.model = load(model, device=best_device())
+            self.discovered = self.model.keypoints["semantics"] == "discovered"
+            if not self.discovered and tuple(self.model.keypoints["names"]) != self.names:
+                raise ValueError(f"{model} finds other points than {', '.join(self.names)}.")
+            if not self.discovered and not self.skeleton and not self._skeleton_file.is_file():
+                self.skeleton = named_edges(self.names, self.model.keypoints["edges"])
+        if labels:
+            self.save_imported()
+        selected = select_frames(self.data, num_frames, self.points, self.model)
+        self.proposed = sorted({*self.points, *selected})
+        self._suggester = None
+        if load_features is not None and self.model is None:
+            self._suggester = Suggester(data, load_features)
+
+    def close(self) -> None:
+        """Stop the work in the background."""
+        if self._suggester is not None:
+            self._suggester.close()
+
+    def handle_request(self, path: str, body: Any) -> Any:
+        """Answer the page; see zoo/cli/web_server.py.
+
+        The paths are ``/state``, ``/{image,detail,points,suggestions}/CLIP/T`` and
+        ``/keypoints/{add,rename,remove,connect}``. A body sent to ``/points`` replaces that frame's
+        keypoints: their list, or ``points`` with the ``names`` that the sender knows. One sent to
+        ``/keypoints`` lists the arguments, and gets the new state with a ``message``.
+        """
+        if path == "/state":
+            return self.state
+        if path.startswith("/keypoints/") and body is not None:
+            edits: dict[str, Callable[..., str]] = {
+                "add": self.add_point,
+                "rename": self.rename_point,
+                "remove": self.remove_point,
+                "connect": self.toggle_edge,
+            }
+            edit = edits[path.removeprefix("/keypoints/")]
+            if not isinstance(body, list) or not all(isinstance(name, str) for name in body):
+                raise ValueError("expected a list of names")
+            return {"message": edit(*body), **self.state}
+        match = re.fullmatch(r"/(image|detail|points|suggestions)/(\d+)/(\d+)", path)
+        if not match:
+            raise LookupError(path)
+        resource, frame = match[1], (int(match[2]), int(match[3]))
+        if resource == "suggestions":
+            return self.get_suggestions(*frame)
+        if resource == "points":
+            if isinstance(body, dict):
+                with self._store_lock:
+                    if body.get("names") != list(self.names):
+                        raise ValueError("the points were changed elsewhere. Reload the page.")
+                    return {"frames": self.set_points(*frame, body.get("points", ()))}
+            if body is not None:
+                return {"frames": self.set_points(*frame, body)}
+            self._check_frame(*frame)
+            with self._store_lock:
+                size = self.data.size(*frame).tolist()  # images are served as squares
+            landmarks = self._predict(*frame) if self.discovered else []
+            return {**self.get_points(*frame), "landmarks": landmarks, "size": size}
+        if resource == "detail":
+            self._latest_detail = frame
+            with self._detail_lock:
+                if self._latest_detail == frame:
+                    store = FrameStore(self.data.root, PREVIEW_SIZE_PX)  # with its own connection
+                    return _encode_jpeg(store.detailed(*frame))
+        with self._store_lock:
+            return _encode_jpeg(self.data.image(*frame))
+
+    @property
+    def state(self) -> dict[str, Any]:
+        """The keypoint names, skeleton, clips and frames that the page starts with."""
+        with self._store_lock:
+            return {
+                "names": self.names,
+                "edges": [[self.names.index(name) for name in edge] for edge in self.skeleton],
+                "clips": [
+                    {"name": name, "frames": int(length)}
+                    for name, length in zip(self.data.names(), self.data.lengths)
+                ],
+                "proposed": sorted({*self.proposed, *self._incomplete}),
+                "labelled": sorted(self.points),
+                "incomplete": sorted(self._incomplete),
+                "model": self.model is not None,
+                "matching": self._suggester is not None,
+            }
+
+    def get_points(self, clip: int, t: int) -> dict[str, Any]:
+        """Return a frame's ``points``, and whether they are a ``guess`` rather than labels.
+
+        The guess is the model's prediction or, without a model, tracked by optical flow from the
+        nearest labelled frame.
+        """
+        if (clip, t) in self.points:
+            return {"points": _to_page_points(self.points[clip, t]), "guess": False}
+        if self.model is not None and not self.discovered:
+            return {"points": self._predict(clip, t), "guess": True}
+        nearby = [i for c, i in self.points if c == clip and abs(i - t) <= MAX_TRACKING_FRAMES]
+        if not nearby:
+            return {"points": [None] * len(self.names), "guess": False}
+        start = min(nearby, key=lambda i: abs(i - t))
+        step = 1 if t > start else -1
+        with self._store_lock:
+            images = [self.data.image(clip, i) for i in range(start, t + step, step)]
+        points = self.points[clip, start]
+        grey = [cv2.cvtColor(image, cv2.COLOR_RGB2GRAY) for image in images]
+        for previous, current in pairwise(grey):
+            points = track_or_hold(previous, current, points)
+        return {"points": _to_page_points(points), "guess": True}
+
+    def get_suggestions(self, clip: int, t: int) -> dict[str, Any]:
+        """Return at once the ``points`` that feature matching suggests, or None; nothing is saved.
+
+        While ``pending`` is true, asking again gives more. ``note`` is a line for the user.
+        """
+        self._check_frame(clip, t)
+        answer = Suggestion()
+        with self._store_lock:
+            labels = {
+                frame: self.points[frame] for frame in self._edit_order if frame in self.points
+            }
+            if self._suggester is not None:
+                done = labels.keys() - self._incomplete
+                upcoming = [f for f in self.proposed if f > (clip, t) and f not in done][:2]
+                answer = self._suggester.suggest((clip, t), self.names, labels, upcoming)
+        is_tracked = (clip, t) not in labels and any(
+            c == clip and abs(i - t) <= PREFER_TRACKING_FRAMES for c, i in labels
+        )
+        points = None if answer.points is None or is_tracked else _to_page_points(answer.points)
+        return {"points": points, "pending": answer.pending, "note": answer.note}
+
+    def _check_editable(self) -> None:
+        if self.model is not None and not self.discovered:
+            raise ValueError("these are the model's points. To change them, leave out --model.")
+
+    def _predict(self, clip: int, t: int) -> PagePoints:
+        with self._store_lock:
+            image = self.data.image(clip, t)
+        return _to_page_points(predict_keypoints(self.model, [image])[0][0])
+
+
+def _encode_jpeg(image: Array) -> bytes:
+    return cv2.imencode(".jpg", image[..., ::-1], [cv2.IMWRITE_JPEG_QUALITY, 92])[1].tobytes()
+
+
+def _to_page_points(xy: Array) -> PagePoints:
+    return [None if np.isnan(point).any() else ((point + 1) / 2).tolist() for point in xy]
