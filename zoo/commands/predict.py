@@ -3,6 +3,7 @@
 Results are NAME_landmarks.csv, with a row per frame in pixels of the original,
 and overlays. Repeat the command after an interruption: a video resumes where it
 stopped. Times are the recording's own; give --fps for inputs that have none.
+A model from `keypoint-zoo fit` says which recordings need labels.
 Formats of other programs, several at a time:
 
   tidy       CSV with a row per point        dlc      DeepLabCut's CSV

@@ -14,7 +14,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.media.downscale import iter_downscaled
-from components.data.media.files import is_image, is_video, natural_sort_key
+from components.data.media.files import VIDEO_SUFFIXES, is_image, is_video, natural_sort_key
 from components.data.media.images import image_size, read_frame, read_image
 from components.data.media.resize import DEFAULT_CROP_SCALE, fit_affine
 from components.data.media.video import VideoReader
@@ -59,6 +59,10 @@ class FrameSource(ABC):
     @abstractmethod
     def frame_sizes(self, num_frames: int) -> Array | None:
         """Return width and height (T, 2) once all frames have been read; None if unknown."""
+
+    def is_from_video(self) -> bool:
+        """Return whether the frames come from a video; images may be unrelated photographs."""
+        return self.reader is not None
 
     def merge_clips(self, points: Sequence[Array]) -> Array:
         """Merge the points of each clip, (length, K, 3), into (T, N, K, 3) of N individuals."""
@@ -171,6 +175,12 @@ class PreparedSource(FrameSource):
         indices = range(start, int(self.store.lengths[clip]))
         for t in track_progress(indices, len(indices), self.store.name(clip)):
             yield self.store.image(clip, t), fit_affine((0, 0), crop=self.store.window(clip, t))
+
+    def is_from_video(self) -> bool:
+        """Return whether the set was made of a video, which may be gone."""
+        if self.path.suffix.lower() in VIDEO_SUFFIXES and not self.path.is_dir():
+            return True
+        return super().is_from_video() or self.store.recording_timestamps(self.clips[0]) is not None
 
     def merge_clips(self, points: Sequence[Array]) -> Array:
         """Assign the clips to individuals; NaN where an individual is absent."""

@@ -48,6 +48,7 @@ class PredictionResult:
     smoothed: float | None = None  # mean distance in pixels by which smoothing moved a point
     checked: int = 0  # frames that were compared with the training images
     unusual: int = 0  # how many of those were out of distribution
+    needs_labels: bool = False  # its mean score is below the least that the model expects
 
 
 def predict(
@@ -64,7 +65,8 @@ def predict(
     """Find the landmarks in every frame of a recording. No result is written to disk.
 
     Frames are streamed, so only the points stay in memory. Of a damaged video, the readable frames
-    are used, with a warning.
+    are used, with a warning. A model from ``fit`` may decode a video over time, which undoes short
+    swaps between limbs, and says on stderr if the recording needs labels.
 
     Args:
         model: from ``zoo.load``, or a reference as it takes them.
@@ -73,7 +75,7 @@ def predict(
         crop: first crop to the moving subjects, for a model that was trained on such crops. The
             crops go to a temporary folder; points are in pixels of the whole frame.
         fps: frame rate of a source without timestamps, such as a folder or a raw stream. A
-            recording's own timestamps take precedence.
+            recording's own timestamps take precedence. Images are decoded over time only with it.
         min_score: points with a lower confidence become NaN.
         smooth: length in frames of a running median. A folder is smoothed only with ``fps``.
         device: ``cpu``, ``cuda``, ``cuda:N`` or ``mps``. By default a loaded model runs where it
@@ -270,4 +272,5 @@ def _write_results(
         smoothed=prediction.smoothing_distance,
         checked=len(prediction.ood_remarks),
         unusual=sum(map(bool, prediction.ood_remarks)),
+        needs_labels=prediction.needs_labels,
     )

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from functools import cached_property, partial
 from itertools import islice
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any, TypeVar
 
 import numpy as np
@@ -20,11 +21,13 @@ from numpy.typing import NDArray
 from torch import Tensor
 
 from components.data.media.resize import to_pixels
+from registry.contract import Landmarks, Outputs
 from registry.data.loader import evenly_spaced
 from registry.data.out_of_distribution import NUM_CHECKED_IMAGES, warn_out_of_distribution
 from registry.errors import ConfigError
 from registry.io.atomic import translate_disk_errors
 from registry.io.locks import exclusive_lock
+from registry.runtime import shell
 from registry.runtime.progress import write_line
 from zoo.inference.frame_sources import (
     Frame,
@@ -34,6 +37,7 @@ from zoo.inference.frame_sources import (
     VideoSource,
     is_single_image,
 )
+from zoo.inference.temporal_decoding import NUM_PEAKS, choose_peaks, find_peaks
 from zoo.inference.tracks import Tracks
 from zoo.models.model import Model
 
@@ -53,13 +57,16 @@ class Prediction:
     num_absent: int  # frames without any point
     smoothing_distance: float | None  # mean, in pixels; None if the tracks were not smoothed
     ood_remarks: list[str]  # per frame that was checked: why it is out of distribution, or ""
+    needs_labels: bool = False  # the mean score is below the model's `min_mean_score`
 
 
 class Predictor:
     """Runs a model on sources of frames.
 
     Args:
-        model: a loaded model; it runs on the device that it is on.
+        model: a loaded model; it runs on the device that it is on. If its pipeline sets
+            ``decode_over_time``, the points of a video are chosen among the peaks of its heatmaps.
+            If it sets ``min_mean_score``, a recording that scores less is said to need labels.
         name: of the model, for messages.
         batch_size, fps, min_score, smooth: see :func:`zoo.inference.predict.predict`.
         amp: autocast to bfloat16.
@@ -91,6 +98,8 @@ class Predictor:
         self.model, self.preprocess = model, preprocess
         self.batch_size, self.amp = max(batch_size, 1), amp
         self.fps, self.min_score, self.smooth = fps, min_score, smooth
+        self.num_peaks = NUM_PEAKS if getattr(model, "decode_over_time", False) else 1
+        self.min_mean_score: float = getattr(model, "min_mean_score", 0.0)
 
     @property
     def crop_scale(self) -> float | None:
@@ -113,14 +122,18 @@ class Predictor:
             ConfigError: ``min_score`` is set, but the model has no scores.
         """
         remarks: list[str] = []
-        clip_points = []
+        clip_points, scores = [], []
+        decode = self.num_peaks > 1 and (self.fps is not None or source.is_from_video())
         for clip in source.clips:
-            iter_points = partial(self._iter_points, source, clip, remarks)
+            iter_peaks = partial(self._iter_peaks, source, clip, remarks)
             if resume_files and clip in resume_files:
-                key, num_landmarks = self._resume_key(source, clip), self.model.keypoints["count"]
-                points = _collect_resumably(resume_files[clip], key, num_landmarks, iter_points)
+                key = self._resume_key(source, clip)
+                shape = self.model.keypoints["count"], self.num_peaks, 3
+                peaks = _collect_resumably(resume_files[clip], key, shape, iter_peaks)
             else:
-                points = np.concatenate(list(iter_points(0)))
+                peaks = np.concatenate(list(iter_peaks(0)))
+            scores.append(peaks[:, :, 0, 2].mean(axis=1))
+            points = choose_peaks(peaks) if decode else peaks[:, :, 0]
             points[points[..., 2] < self.min_score, :2] = np.nan
             clip_points.append(points)
         tracks = self._make_tracks(source, name, source.merge_clips(clip_points))
@@ -132,28 +145,50 @@ class Predictor:
             tracks, distance = tracks.smoothed(self.smooth)
         can_crop = self.crop_scale and not is_single_image(source.path)
         hint = "Add --crop: it was trained on crops around the moving subject." if can_crop else ""
-        warn_out_of_distribution(remarks, str(source.path), hint)
-        return Prediction(tracks, num_absent, distance, remarks)
+        needs_labels = self._report_low_score(source, np.concatenate(scores))
+        if hint or not needs_labels:
+            warn_out_of_distribution(remarks, str(source.path), hint)
+        return Prediction(tracks, num_absent, distance, remarks, needs_labels)
 
-    def _iter_points(
+    def _report_low_score(self, source: FrameSource, scores: Array) -> bool:
+        """Say whether, by the mean scores of its frames, a recording needs labels."""
+        scores = scores[np.isfinite(scores)]
+        if not len(scores) or not self.min_mean_score or scores.mean() >= self.min_mean_score:
+            return False
+        write_line(
+            f"{source.path} needs labels: its mean score is {scores.mean():.3f}, and this model "
+            f"expects at least {self.min_mean_score:.3f}. Add it to the model's dataset with "
+            f"`keypoint-zoo prepare video {shell.quote(str(source.path))} --out DATA`, label the "
+            "frames that `keypoint-zoo annotate DATA --model MODEL` proposes, then run "
+            "`keypoint-zoo fit DATA --init MODEL`."
+        )
+        return True
+
+    def _iter_peaks(
         self, source: FrameSource, clip: int, remarks: list[str], start: int
     ) -> Iterator[Array]:
-        """Yield points (B, K, 3) from frame ``start`` on; add the OOD check to ``remarks``."""
+        """Yield peaks (B, K, P, 3) from frame ``start`` on; add the OOD check to ``remarks``."""
         detector = self.model.ood_detector
         to_check = _frames_to_check(source)
         frames = source.iter_frames(clip, start)
         batches = iter(lambda: list(islice(frames, self.batch_size)), [])
-        for images, points in thread_map(self._predict_batch, batches):
-            if self.min_score and np.isnan(points[..., 2]).all():
+        for images, landmarks, peaks in thread_map(self._predict_batch, batches):
+            if self.min_score and np.isnan(peaks[..., 2]).all():
                 raise ConfigError("this model has no confidence scores. Leave out --min-score.")
-            yield points
+            yield peaks
             rows = [row for row in range(len(images)) if start + row in to_check]
             if detector is not None and rows:
-                remarks.extend(detector.remarks(self.model, images[rows]))
+                # These models can be slow, and render nothing that the check would need.
+                is_known = self.num_peaks > 1 or self.min_mean_score > 0
+                model = _replay(landmarks, rows) if is_known else self.model
+                remarks.extend(detector.remarks(model, images[rows]))
             start += len(images)
 
-    def _predict_batch(self, frames: list[Frame]) -> tuple[Tensor, Array]:
-        """Return the model's input, and x, y in pixels and score (B, K, 3), NaN without scores."""
+    def _predict_batch(self, frames: list[Frame]) -> tuple[Tensor, Landmarks, Array]:
+        """Return the model's input and output, and the peaks (B, K, P, 3).
+
+        A peak is x, y in pixels and a score, NaN without scores. The first is the model's point.
+        """
         resized = [
             self.preprocess.fitted(image) if affine is None else (image, affine)
             for image, affine in frames
@@ -166,12 +201,18 @@ class Predictor:
                 stack.enter_context(torch.autocast(images.device.type, torch.bfloat16))
             landmarks = self.model.predict(images).landmarks
         assert landmarks is not None
-        normalized = landmarks.xy.detach().float().cpu().numpy()
-        points = np.full((*normalized.shape[:2], 3), np.nan, np.float32)
-        points[..., :2] = [to_pixels(xy, affine) for xy, (_, affine) in zip(normalized, resized)]
+        xy = _to_numpy(landmarks.xy)
+        peaks = np.full((*xy.shape[:2], self.num_peaks, 3), np.nan, np.float32)
+        peaks[:, :, 0, :2] = xy
         if landmarks.score is not None:
-            points[..., 2] = landmarks.score.detach().float().cpu().numpy()
-        return images, points
+            peaks[:, :, 0, 2] = score = _to_numpy(landmarks.score)
+            if self.num_peaks > 1 and landmarks.prob is not None:
+                peaks = find_peaks(xy, score, _to_numpy(landmarks.prob))
+        for frame, (_, affine) in zip(peaks, resized):
+            frame[..., :2] = to_pixels(frame[..., :2].reshape(-1, 2), affine).reshape(
+                len(frame), -1, 2
+            )
+        return images, landmarks, peaks
 
     def _make_tracks(self, source: FrameSource, name: str, points: Array) -> Tracks:
         num_frames = len(points)
@@ -209,7 +250,20 @@ class Predictor:
         file = source.database if isinstance(source, PreparedSource) else source.path
         status = file.stat()
         key = f"{self._weights_digest} {file.absolute()} {status.st_size} {status.st_mtime_ns}"
+        if self.num_peaks > 1:
+            key += f" {self.num_peaks} peaks"
         return f"{key} {clip}" if isinstance(source, PreparedSource) else key
+
+
+def _to_numpy(tensor: Tensor) -> Array:
+    return tensor.detach().float().cpu().numpy()
+
+
+def _replay(landmarks: Landmarks, rows: list[int]) -> SimpleNamespace:
+    """Return a stand-in for a pipeline, which predicts these rows of a batch without computing."""
+    score = None if landmarks.score is None else landmarks.score[rows]
+    outputs = Outputs(landmarks=Landmarks(xy=landmarks.xy[rows], score=score))
+    return SimpleNamespace(infers=(), predict=lambda _: outputs)
 
 
 def _frames_to_check(source: FrameSource) -> set[int]:
@@ -236,20 +290,20 @@ def _frame_rate(times: Array, declared_fps: float | None) -> float | None:
 
 
 def _collect_resumably(
-    file: Path, key: str, num_landmarks: int, iter_points: Callable[[int], Iterable[Array]]
+    file: Path, key: str, shape: tuple[int, ...], iter_points: Callable[[int], Iterable[Array]]
 ) -> Array:
-    """Return the points (T, K, 3) of a clip, appending each batch to a file as it is found.
+    """Return the points (T, *shape) of a clip, appending each batch to a file as it is found.
 
     The file holds the SHA-256 of the key, then the points as little-endian float32.
 
     Args:
         file: where an earlier call may have left points.
         key: what the points depend on; a file with another key is started anew.
-        num_landmarks: K.
+        shape: of the points of one frame.
         iter_points: given a frame index, yields the points from there on.
     """
     header = hashlib.sha256(key.encode("utf-8", "replace")).digest()
-    frame_bytes = 3 * num_landmarks * 4
+    frame_bytes = 4 * math.prod(shape)
     lock = file.with_name(f".{file.name}.claim")
     busy_message = f"'{file}' is being written by {{}}. Wait for it, or choose another --out."
     with exclusive_lock(lock, busy_message), translate_disk_errors(file):
@@ -270,7 +324,7 @@ def _collect_resumably(
                 data += chunk
                 writer.write(chunk)
                 writer.flush()
-    return np.frombuffer(data, "<f4").reshape(-1, num_landmarks, 3).astype(np.float32, copy=False)
+    return np.frombuffer(data, "<f4").reshape(-1, *shape).astype(np.float32, copy=False)
 
 
 def thread_map(function: Callable[[Item], Result], items: Iterable[Item]) -> Iterator[Result]:

@@ -140,7 +140,8 @@ def test_points_are_drawn_on_their_own_frame(model, tmp_path, monkeypatch):
         at = np.arange(seen[0], seen[0] + len(images))
         seen[0] += len(images)
         xy = np.stack((4.0 * at + 15.5, np.full(len(at), 43.5), np.ones(len(at))), -1)
-        return torch.zeros(len(at), 3, SIDE, SIDE), np.repeat(xy[:, None], count, 1).astype("f4")
+        peaks = np.repeat(xy[:, None, None], count, 1).astype("f4")
+        return torch.zeros(len(at), 3, SIDE, SIDE), None, peaks
 
     monkeypatch.setattr(Predictor, "_predict_batch", predict_batch)
     [result] = predict_to_files(model, [tmp_path / "square.avi"], tmp_path / "out", batch_size=7)

@@ -1,0 +1,147 @@
+"""Decode keypoints over time: keep a few peaks of each heatmap, and choose among them by Viterbi.
+
+This undoes short swaps, as when a leg is taken for another leg. Points are chosen, never averaged.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+import cv2
+import numpy as np
+from numpy.lib.stride_tricks import sliding_window_view
+from numpy.typing import NDArray
+from scipy.ndimage import median_filter
+
+Array = NDArray[Any]
+
+NUM_PEAKS = 3
+PEAK_RADIUS = 0.05  # of the map's side; what lies within it is one mode
+MIN_RELATIVE_SCORE = 0.05  # of the first peak's; a weaker peak never replaces it
+MIN_STEP_PX = 1.0  # floor of the typical step, for a point at rest
+SPEED_WINDOW_FRAMES = 3  # motion that fills most of it is real, however fast
+FREE_STEPS = 2.0  # a move of up to so many typical steps is free, or still peaks would be preferred
+TAIL_EXPONENT = 3.0  # the probability of a longer move falls with this power of its length
+MAX_MOVE_COST = 5.0  # in nats; after a cut or an occlusion, a point can be anywhere
+MIN_POSE_POINTS = 3  # whose median tells how the whole pose has moved
+CHUNK_FRAMES = 1024  # whose moves are in memory at a time
+
+
+def find_peaks(xy: Array, score: Array, prob: Array) -> Array:
+    """Return each keypoint as the model found it, then the next separate modes of its heatmap.
+
+    A mode's score is the keypoint's, times its mass relative to the mass around the keypoint. As
+    only one of them can be right, it is at most 1 - score; so a keypoint with a score above 0.96
+    has no rival.
+
+    Args:
+        xy: (B, K, 2) in [-1, 1].
+        score: (B, K), the probability that ``xy`` is right.
+        prob: (B, K, h, w), each map summing to 1.
+
+    Returns:
+        (B, K, NUM_PEAKS, 3) float32: x, y in [-1, 1] and score; NaN for absent or weak modes.
+    """
+    height, width = prob.shape[-2:]
+    size = np.array([width, height])
+    radius = max(round(PEAK_RADIUS * max(height, width)), 1)
+    maps = np.zeros((score.size, height + 2 * radius, width + 2 * radius), np.float32)
+    maps[:, radius:-radius, radius:-radius] = prob.reshape(-1, height, width)
+    modes = _local_maxima(maps)
+    index, offsets = np.arange(len(maps)), np.arange(-radius, radius + 1, dtype=np.float32)
+    map_windows, mode_windows = (
+        sliding_window_view(each, (len(offsets),) * 2, (1, 2), writeable=True)
+        for each in (maps, modes)
+    )
+    peaks = np.full((len(maps), NUM_PEAKS, 3), np.nan, np.float32)
+    peaks[:, 0, :2], peaks[:, 0, 2] = xy.reshape(-1, 2), score.ravel()
+
+    def take(cell: Array) -> tuple[Array, Array]:
+        """Remove the windows around cells (M, 2); return their mass, and centroid in [-1, 1]."""
+        cell = np.clip(cell, 0, size - 1).astype(int)
+        where = index, cell[:, 1], cell[:, 0]
+        patch = map_windows[where]
+        map_windows[where] = mode_windows[where] = 0
+        columns, rows = np.einsum("myx->mx", patch), np.einsum("myx->my", patch)
+        mass = np.maximum(rows.sum(axis=1), 1e-12)
+        shift = np.stack((columns @ offsets, rows @ offsets), axis=-1) / mass[:, None]
+        return mass, (2 * (cell + shift) + 1) / size - 1
+
+    first_mass, _ = take(np.nan_to_num(peaks[:, 0, :2] + 1) * size / 2)
+    first_score = peaks[:, 0, 2]
+    for rank in range(1, NUM_PEAKS):
+        row, column = np.divmod(modes.reshape(len(maps), -1).argmax(axis=1), maps.shape[2])
+        exists = modes[index, row, column] > 0
+        mass, centroid = take(np.stack((column, row), axis=-1) - radius)
+        scaled = np.minimum(first_score * np.minimum(mass / first_mass, 1), 1 - first_score)
+        keep = exists & (scaled > MIN_RELATIVE_SCORE * first_score)
+        peaks[keep, rank] = np.column_stack((centroid, scaled))[keep]
+    return peaks.reshape(*score.shape, NUM_PEAKS, 3)
+
+
+def choose_peaks(peaks: Array) -> Array:
+    """Return each keypoint's most probable path through its peaks in consecutive frames.
+
+    A path costs the negative logarithms of its scores, plus a heavy-tailed cost of each move. Moves
+    are measured in typical steps of that keypoint, which are estimated from the peaks themselves.
+
+    Shapes:
+        (T, K, P, 3), as from :func:`find_peaks` but in pixels -> (T, K, 3)
+    """
+    num_frames, num_points, num_peaks, _ = peaks.shape
+    if num_frames < 2:
+        return np.array(peaks[:, :, 0])
+    with np.errstate(divide="ignore", invalid="ignore"):
+        peak_costs = np.log(peaks[:, :, :1, 2] / peaks[..., 2])
+    peak_costs[np.isnan(peak_costs)] = np.inf
+    peak_costs[..., 0] = 0
+    total = peak_costs[0].astype(np.float64)
+    previous = np.zeros((num_frames, num_points, num_peaks), np.uint8)
+    for t, move_costs in enumerate(_iter_move_costs(peaks[..., :2]), start=1):
+        costs = total[:, None] + move_costs
+        previous[t] = costs.argmin(axis=-1)
+        total = costs.min(axis=-1) + peak_costs[t]
+    chosen = np.empty((num_frames, num_points, 3), peaks.dtype)
+    points, rank = np.arange(num_points), total.argmin(axis=-1)
+    for t in reversed(range(num_frames)):
+        chosen[t], rank = peaks[t, points, rank], previous[t, points, rank]
+    return chosen
+
+
+def _local_maxima(maps: Array) -> Array:
+    """Return maps (M, h, w) that have a border of zeros, with all but their local maxima zeroed."""
+    stacked = maps.reshape(-1, maps.shape[-1])  # the borders keep them apart
+    highest = cv2.dilate(stacked, np.ones((3, 3), np.uint8))  # far faster than max pooling
+    np.copyto(highest, 0, where=stacked < highest)
+    return highest.reshape(maps.shape)
+
+
+def _iter_move_costs(xy: Array) -> Iterator[Array]:
+    """Yield the costs (K, to, from) of the T - 1 moves between peaks (T, K, P, 2)."""
+    pose_moves = np.zeros((len(xy) - 1, 2), xy.dtype)
+    if xy.shape[1] >= MIN_POSE_POINTS:
+        pose_moves = _sustained(np.median(np.nan_to_num(np.diff(xy[:, :, 0], axis=0)), axis=1))
+    chunks = [slice(t, t + CHUNK_FRAMES) for t in range(0, len(pose_moves), CHUNK_FRAMES)]
+
+    def lengths(chunk: slice) -> Array:
+        moves = xy[1:][chunk, :, :, None] - xy[:-1][chunk, :, None]
+        relative = moves - pose_moves[chunk, None, None, None]
+        # A point may move with the body, or stand still as a foot does.
+        shorter: Array = np.minimum(*(np.hypot(m[..., 0], m[..., 1]) for m in (moves, relative)))
+        return shorter
+
+    # From the nearest earlier peak: a swap between two peaks is no motion.
+    nearest = [np.fmin.reduce(lengths(chunk)[:, :, 0], axis=-1) for chunk in chunks]
+    steps = np.nan_to_num(np.concatenate(nearest))
+    typical = np.maximum(np.median(steps, axis=0), MIN_STEP_PX)
+    free = FREE_STEPS * np.maximum(typical, _sustained(steps))
+    for chunk in chunks:
+        excess = np.maximum(lengths(chunk) / free[chunk, :, None, None], 1)
+        yield from np.fmin(TAIL_EXPONENT * np.log(excess), MAX_MOVE_COST)
+
+
+def _sustained(motion: Array) -> Array:
+    """Return the running median of (T, N), which drops jumps and keeps motion that goes on."""
+    median: Array = median_filter(motion, (SPEED_WINDOW_FRAMES, 1), mode="mirror")
+    return median
