@@ -6,9 +6,11 @@ The page proposes diverse frames, of recordings without labels first. Every
 click saves the points to DATA/points.csv, in DeepLabCut's layout and in
 pixels of the recording. After the first frame, points are suggested by matching
 features of DINOv2-small, which is downloaded once (88 MB); with --model, by a
-model from `keypoint-zoo fit`. A model trained without labels shows its
-landmarks, to click on. Points can be added, renamed and removed in the page. No
-image or label leaves this machine. Press Ctrl-C when you have finished.
+model from `keypoint-zoo fit`, and the recordings in which it scores too low
+come first. A model trained without labels shows its landmarks, to click on.
+Points can be added, renamed and removed in the page. A point left empty in a
+labelled frame is learned as hidden. No image or label leaves this machine.
+Press Ctrl-C when you have finished.
 """
 
 from __future__ import annotations
@@ -78,6 +80,12 @@ def run(
     lines = [
         f"{session.file}: {count} frames have points",
         *(f"{file}: the labels of a removed point" for file in session.backups),
-        f"next: keypoint-zoo fit {data}",
     ]
+    if session.unchecked:
+        lacking = ", ".join(sorted(set().union(*session.unchecked.values())))
+        lines.append(
+            f"{len(session.unchecked)} labelled frames lack {lacking}, which fit would learn as "
+            "hidden there. Run annotate again to place it."
+        )
+    lines.append(f"next: keypoint-zoo fit {data}")
     return CommandResult({"file": session.file, "frames": count, "points": session.names}, lines)

@@ -6,6 +6,7 @@ import shutil
 import threading
 import time
 from contextlib import closing
+from types import SimpleNamespace
 
 import cv2
 import numpy as np
@@ -14,13 +15,14 @@ import torch
 
 from components.data.formats.detect_format import read_annotations
 from components.data.media.video_writer import write_video
+from components.data.store.reader import FrameStore
 from tests.support.browser import opened
 from tests.support.recordings import animal, floor, walk
 from zoo.cli import main
 from zoo.cli.web_server import create_server
 from zoo.fewshot.annotate import PAGE, AnnotationSession
 from zoo.fewshot.annotate.feature_matching import VIEWS, match_keypoints
-from zoo.fewshot.annotate.frame_selection import find_blank_frames
+from zoo.fewshot.annotate.frame_selection import find_blank_frames, select_frames
 from zoo.fewshot.annotate.suggestions import load_pretrained_features
 from zoo.fewshot.labels import open_labelled
 
@@ -190,6 +192,59 @@ def test_a_new_recording_is_proposed_and_the_labels_stay(data, tmp_path):
     assert after == table
 
 
+class DimIsHard:
+    """In place of a fitted model: its score is the brightness of the background."""
+
+    def __init__(self, min_mean_score):
+        self.min_mean_score, self.keypoints, self.seen = min_mean_score, {"semantics": "named"}, 0
+
+    def preprocess(self, images):
+        return SimpleNamespace(images=torch.from_numpy(np.stack(images)))
+
+    def predict(self, images):
+        self.seen += len(images)
+        score = images[:, 0, 0] / 255
+        return SimpleNamespace(
+            landmarks=SimpleNamespace(xy=torch.zeros(*score.shape, 2), score=score)
+        )
+
+
+def test_recordings_with_low_scores_come_first_and_few_frames_are_predicted(data, tmp_path, capsys):
+    prepare(tmp_path / "dim.mp4", [picture(pose(t)) // 2 for t in range(12)], data)
+    prepare(tmp_path / "new.mp4", [picture(pose(t)) for t in range(80)], data)
+    store = FrameStore(data, 64)
+    names = store.names()
+    done = [(names.index("clip"), 0), (names.index("dim"), 0), (names.index("dim"), 5)]
+    for least, count, expected in (
+        (0.3, 4, 4 * ["dim"]),
+        (0.3, 13, 10 * ["dim"] + 3 * ["new"]),
+        (0.1, 4, 4 * ["new"]),
+        (0.0, 4, 4 * ["new"]),
+    ):
+        frames = select_frames(store, count, done, model := DimIsHard(least))
+        assert [names[clip] for clip, _ in frames] == expected
+        assert not {*frames} & {*done}
+        assert 0 < model.seen <= 60
+        assert capsys.readouterr().err.count("dim.mp4 needs labels") == ("dim" in expected)
+
+
+def test_frames_that_lack_a_new_point_are_remembered_until_they_are_checked(data):
+    session = labelled(data)
+    session.add_point("paw")
+    known = ((pose(0) + 1) / 2).tolist()
+    session.set_points(0, 0, [*known, [0.5, 0.5]])
+    session.set_points(0, 5, [*known, None])  # hidden
+    session.set_points(0, 10, [*known, None], unchecked=["paw"])
+    session.rename_point("paw", "foot")
+    later = AnnotationSession(data)
+    assert later.unchecked == {(0, 10): {"foot"}, (0, 15): {"foot"}}
+    later.remove_point("foot")
+    assert not (data / "unchecked.json").exists()
+    (data / "unchecked.json").write_text("[1]")
+    with pytest.raises(ValueError, match=r"unchecked\.json' does not list names"):
+        AnnotationSession(data)
+
+
 def test_points_are_added_renamed_and_removed_without_losing_a_label(data):
     session = labelled(data)
     table = columns(session.file)
@@ -269,7 +324,7 @@ def test_the_skeleton_of_a_label_file_is_kept(data, tmp_path):
 
 def test_suggestions_are_corrected_and_a_point_is_added_in_a_browser(data):
     session = labelled(data, [0], load_features=lambda: colour_features)
-    session.proposed = [(0, 0), (0, 9)]
+    session.proposed = [(0, 0), (0, 9), (0, 20)]
     with closing(session), opened(create_server(PAGE, session.handle_request)) as page:
 
         def place(xy):
@@ -313,10 +368,19 @@ def test_suggestions_are_corrected_and_a_point_is_added_in_a_browser(data):
         assert page.locator("b").count() == 0
         page.click("#connect")
         page.wait_for_selector("#connect:has-text('Remove line')")
-        page.click("#next")
+        assert "2 labelled frames lack a new point" in page.inner_text("#lacking")
+        assert "learned as hidden" in page.inner_text("#lacking")
+        page.keyboard.press("2")
+        press("x")  # a change of another point does not settle the new one
+        assert session.unchecked == {(0, 0): {name}, (0, 9): {name}}
+        page.keyboard.press("5")
+        press("x")
+        assert session.unchecked == {(0, 0): {name}}
+        page.click("#next")  # before the frame without labels
         page.wait_for_function("t === 0")
         with page.expect_response("**/points/*/*"):
             page.mouse.click(*place([0.5, 0.5]))
+        page.wait_for_selector("#lacking:has-text('All labelled frames are checked')")
     np.testing.assert_allclose(session.points[0, 0], [*pose(0), [0.5, 0.5]], atol=0.01)
     assert list(columns(session.file)) == [*NAMES, name]
     assert session.skeleton == [(name, "left_ear")]

@@ -1,19 +1,24 @@
-"""Choose the frames to label: diverse ones that show something, of unlabelled recordings first."""
+"""Choose the frames to label: diverse ones that show something, of the recordings that need it."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
 import cv2
 import numpy as np
 
 from components.data.store.reader import FrameStore
 from registry.data.loader import evenly_spaced
-from zoo.fewshot.batch_predict import predict_keypoints
+from registry.runtime.progress import progress_bar, write_line
+from zoo.fewshot.batch_predict import BATCH_SIZE, predict_keypoints
 from zoo.fewshot.labels import Array, FrameId
 from zoo.models.model import Model
 
 NUM_CANDIDATE_FRAMES = 400  # from which the frames to label are chosen
+# A model with a `min_mean_score` can be slow, so it predicts only a few of them.
+MAX_PREDICTED_FRAMES = 60
+MAX_RECORDING_FRAMES = 40  # of those, to find the recordings that need labels
+MAX_FRAMES_PER_RECORDING = 8
 THUMBNAIL_SIZE_PX = 64
 MIN_CONTRAST = 0.25  # standard deviation in grey levels; below it, a frame has a single colour
 MIN_RELATIVE_CONTRAST = 0.5  # of the contrast that a tenth of the recording exceeds
@@ -36,43 +41,126 @@ def select_frames(
         count: how many frames to return at most.
         labelled: while some recordings have none of these frames, only those are sampled.
         model: if it has discovered landmarks, they are clustered instead of the pixels; otherwise
-            its least confident frame of each cluster is returned.
+            its least confident frame of each cluster is returned. Recordings whose mean score is
+            below its ``min_mean_score`` come before all others, even if they have labels.
     """
-    recordings = [data.file(clip) for clip in range(len(data.lengths))]
-    seen = {recordings[clip] for clip, _ in labelled}
-    unseen = [clip for clip, recording in enumerate(recordings) if recording not in seen]
-    for clips in (unseen, range(len(recordings))):
-        frames = _sample_frames(data, clips)
-        thumbnails = np.array([_thumbnail(data.image(*frame)) for frame in frames])
-        sources = np.array([recordings[clip] for clip, _ in frames])
-        blank = np.zeros(len(frames), bool)
-        for source in np.unique(sources):
-            blank[sources == source] = find_blank_frames(thumbnails[sources == source])
-        if not blank.all():
-            frames = [frame for frame, is_blank in zip(frames, blank) if not is_blank]
-            thumbnails = thumbnails[~blank]
+    labelled = set(labelled)
+    recordings: dict[str, list[int]] = {}
+    for clip in range(len(data.lengths)):
+        recordings.setdefault(data.file(clip), []).append(clip)
+    seen = {data.file(clip) for clip, _ in labelled}
+    unseen = {file: clips for file, clips in recordings.items() if file not in seen}
+    selected: list[FrameId] = []
+    min_mean_score: float | None = getattr(model, "min_mean_score", None)
+    budget = None if min_mean_score is None else MAX_PREDICTED_FRAMES
+    if model is not None and min_mean_score and len(recordings) > 1:
+        clips, num_predicted = _find_low_scores(data, unseen | recordings, labelled, model)
+        budget = MAX_PREDICTED_FRAMES - num_predicted
+        selected = _choose(data, *_candidates(data, clips, exclude=labelled), count, model, budget)
+        if len(selected) == count:
+            return selected
+    everything = range(len(data.lengths))
+    for group in (sorted(clip for clips in unseen.values() for clip in clips), everything):
+        frames, thumbnails = _candidates(data, group, exclude=selected)
+        if frames:
             break
+    else:
+        frames, thumbnails = _candidates(data, everything, exclude=selected, keep_blank=True)
+    return selected + _choose(data, frames, thumbnails, count - len(selected), model, budget)
+
+
+def _find_low_scores(
+    data: FrameStore, recordings: dict[str, list[int]], labelled: Collection[FrameId], model: Model
+) -> tuple[list[int], int]:
+    """Return the clips of the recordings that need labels, and how many frames were predicted.
+
+    Of very many recordings, only the first are judged. Labelled frames would score too well.
+    """
+    files = list(recordings)[:MAX_RECORDING_FRAMES]
+    per_recording = min(MAX_RECORDING_FRAMES // len(files), MAX_FRAMES_PER_RECORDING)
+    samples = []
+    for file in files:
+        frames, _ = _candidates(
+            data, recordings[file], labelled, NUM_CANDIDATE_FRAMES // len(files)
+        )
+        samples.append([frames[i] for i in evenly_spaced(len(frames), per_recording)])
+    clips = []
+    for file, scores in zip(files, _score_groups(data, samples, model, "checking recordings")):
+        if len(scores) and scores.mean() < model.min_mean_score:
+            write_line(
+                f"{file} needs labels: its mean score in {len(scores)} frames is "
+                f"{scores.mean():.3f}, and the model expects at least {model.min_mean_score:.3f}."
+            )
+            clips += recordings[file]
+    return sorted(clips), sum(map(len, samples))
+
+
+def _candidates(
+    data: FrameStore,
+    clips: Sequence[int],
+    exclude: Collection[FrameId],
+    limit: int = NUM_CANDIDATE_FRAMES,
+    keep_blank: bool = False,
+) -> tuple[list[FrameId], Array]:
+    """Return evenly spaced frames of the clips, and their thumbnails."""
+    frames = _sample_frames(data, clips, limit)
+    thumbnails = np.array([_thumbnail(data.image(*frame)) for frame in frames])
+    keep = np.array([frame not in exclude for frame in frames], bool)
+    if not keep_blank:
+        sources = np.array([data.file(clip) for clip, _ in frames])
+        for source in np.unique(sources):
+            keep[sources == source] &= ~find_blank_frames(thumbnails[sources == source])
+    return [frame for frame, is_kept in zip(frames, keep) if is_kept], thumbnails[keep]
+
+
+def _choose(
+    data: FrameStore,
+    frames: list[FrameId],
+    thumbnails: Array,
+    count: int,
+    model: Model | None,
+    budget: int | None,
+) -> list[FrameId]:
+    """Return a frame of each cluster, predicting at most ``budget`` frames for their scores."""
     if len(frames) <= count:
         return frames
-    descriptors = np.stack(
-        [cv2.resize(t, (16, 16), interpolation=cv2.INTER_AREA) for t in thumbnails]
-    )
-    confidence = None
-    if model is not None:
-        xy, scores = predict_keypoints(model, [data.image(*frame) for frame in frames])
-        if model.keypoints["semantics"] == "discovered":
-            descriptors = xy
-        else:
-            confidence = scores.mean(axis=1)
+    if model is not None and model.keypoints["semantics"] == "discovered":
+        descriptors = predict_keypoints(model, [data.image(*frame) for frame in frames])[0]
+        model = None
+    else:
+        descriptors = np.stack(
+            [cv2.resize(t, (16, 16), interpolation=cv2.INTER_AREA) for t in thumbnails]
+        )
     features = descriptors.reshape(len(frames), -1).astype(np.float32)
     cv2.setRNGSeed(0)
     criteria = (cv2.TERM_CRITERIA_MAX_ITER, 30, 0.0)
     centres = cv2.kmeans(features, count, None, criteria, 3, cv2.KMEANS_PP_CENTERS)[2]
     distances = np.square(features[:, None] - centres).sum(axis=-1)
-    rank = distances.min(axis=1) if confidence is None else confidence  # the lowest is proposed
     assignments = distances.argmin(axis=1)
-    clusters = (np.flatnonzero(assignments == cluster) for cluster in range(count))
-    return [frames[members[np.argmin(rank[members])]] for members in clusters if len(members)]
+    clusters = [np.flatnonzero(assignments == cluster) for cluster in np.unique(assignments)]
+    per_cluster = None if budget is None else budget // len(clusters)
+    if model is None or (per_cluster is not None and per_cluster < 2):
+        return [frames[members[distances[members].min(axis=1).argmin()]] for members in clusters]
+    groups = [
+        [frames[members[i]] for i in evenly_spaced(len(members), per_cluster)]
+        for members in clusters
+    ]
+    scores = _score_groups(data, groups, model, "choosing frames")
+    return [group[score.argmin()] for group, score in zip(groups, scores)]
+
+
+def _score_groups(
+    data: FrameStore, groups: Sequence[Sequence[FrameId]], model: Model, description: str
+) -> list[Array]:
+    """Return, for each group of frames, the mean score of each frame."""
+    frames = [frame for group in groups for frame in group]
+    scores = np.empty(len(frames))
+    with progress_bar(len(frames), description) as progress:
+        for start in range(0, len(frames), BATCH_SIZE):
+            images = [data.image(*frame) for frame in frames[start : start + BATCH_SIZE]]
+            scores[start : start + BATCH_SIZE] = predict_keypoints(model, images)[1].mean(axis=1)
+            progress.update(len(images))
+    return np.split(scores, np.cumsum([len(group) for group in groups[:-1]], dtype=int))
 
 
 def find_blank_frames(thumbnails: Array) -> Array:
@@ -100,10 +188,10 @@ def find_blank_frames(thumbnails: Array) -> Array:
     return blank
 
 
-def _sample_frames(data: FrameStore, clips: Sequence[int]) -> list[FrameId]:
+def _sample_frames(data: FrameStore, clips: Sequence[int], limit: int) -> list[FrameId]:
     lengths = data.lengths[list(clips)]
     starts = np.cumsum(lengths) - lengths
-    indices = evenly_spaced(int(lengths.sum()), NUM_CANDIDATE_FRAMES)
+    indices = evenly_spaced(int(lengths.sum()), limit)
     positions = np.searchsorted(starts, indices, side="right") - 1
     return [(clips[i], index - int(starts[i])) for i, index in zip(positions, indices)]
 

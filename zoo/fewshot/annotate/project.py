@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +17,7 @@ from zoo.fewshot.annotate.skeleton import (
     read_skeleton,
     write_skeleton,
 )
+from zoo.fewshot.annotate.unchecked import read_unchecked, write_unchecked
 from zoo.fewshot.labels import (
     LABELS_FILE,
     Array,
@@ -42,6 +43,8 @@ class LabelProject:
     Attributes:
         file: the CSV file.
         points: (clip, frame) -> keypoints (J, 2) in [-1, 1], NaN where one is missing.
+        unchecked: labelled frame -> keypoints that were added later, and have been neither placed
+            in it nor marked as not visible.
         skeleton: pairs of names between which lines are drawn.
         backups: the files to which this session has saved the labels of removed keypoints.
 
@@ -85,9 +88,10 @@ class LabelProject:
         self.skeleton = self._find_skeleton(imported)
         self._has_imported_edges = bool(labels and imported.edges)
         self.backups: list[Path] = []
-        # labelled before a keypoint was added
-        has_new_point = frames and np.isnan(list(self.points.values())).all(axis=(0, 2)).any()
-        self._incomplete = set(frames if has_new_point else ())
+        placed = {j for xy in self.points.values() for j in np.flatnonzero(np.isfinite(xy[:, 0]))}
+        new = {name for j, name in enumerate(self.names) if j not in placed}
+        stored = read_unchecked(self.data, frames)
+        self.unchecked = self._still_missing({f: stored[f] | new for f in frames})
 
     def _find_skeleton(self, imported: FrameStore) -> Skeleton:
         """Return the saved lines, or else those of the label file or the dataset."""
@@ -107,12 +111,16 @@ class LabelProject:
         if self._has_imported_edges:  # the table has no place for them
             self._set_skeleton(self.skeleton)
 
-    def set_points(self, clip: int, t: int, points: Sequence[Any]) -> int:
+    def set_points(
+        self, clip: int, t: int, points: Sequence[Any], unchecked: Iterable[str] = ()
+    ) -> int:
         """Replace a frame's keypoints and save the file.
 
         Args:
             clip, t: the frame.
             points: [x, y] per keypoint as fractions of width and height, or None.
+            unchecked: names of missing keypoints that are yet to be looked for. The other missing
+                ones are hidden.
 
         Returns:
             The number of labelled frames.
@@ -127,7 +135,7 @@ class LabelProject:
             if len(xy) != len(self.names) or np.isinf(xy).any():
                 raise ValueError(f"a frame has {len(self.names)} points")
             self._save(self.names, {**self.points, (clip, t): 2 * xy - 1})
-            self._incomplete.discard((clip, t))
+            self._set_unchecked({**self.unchecked, (clip, t): set(unchecked)})
             self._edit_order.pop((clip, t), None)
             self._edit_order[clip, t] = None
         return len(self.points)
@@ -152,9 +160,9 @@ class LabelProject:
             }
             self._save((*self.names, name), points)
             self._edit_order |= dict.fromkeys(restored)
+            self._set_unchecked({f: {name, *self.unchecked.get(f, ())} for f in self.points})
             if backup is not None:
                 return f"Added {name}, with its labels from {backup}."
-            self._incomplete |= {*self.points}
             return f"Added {name}." + " Place it in the labelled frames too." * bool(self.points)
 
     def rename_point(self, name: str, new_name: str) -> str:
@@ -170,6 +178,9 @@ class LabelProject:
             new = {name: self._check_new_name(new_name)}
             skeleton = [(new.get(a, a), new.get(b, b)) for a, b in self.skeleton]
             self._save([new.get(each, each) for each in self.names], self.points)
+            self._set_unchecked(
+                {f: {new.get(each, each) for each in names} for f, names in self.unchecked.items()}
+            )
             if skeleton != self.skeleton:
                 self._set_skeleton(skeleton)
             return f"Renamed {name} to {new[name]}."
@@ -193,9 +204,7 @@ class LabelProject:
                 message += f" Its labels are in {self.backups[-1]}; add it again to get them back."
             points = {frame: np.delete(xy, index, axis=0) for frame, xy in self.points.items()}
             self._save([each for each in self.names if each != name], points)
-            self._incomplete = {
-                f for f in self._incomplete if f in self.points and np.isnan(self.points[f]).any()
-            }
+            self._set_unchecked(self.unchecked)
             if any(name in edge for edge in self.skeleton):
                 self._set_skeleton([edge for edge in self.skeleton if name not in edge])
             return message
@@ -229,6 +238,19 @@ class LabelProject:
         if name in self.names:
             raise ValueError(f"there is already a point {name}. Choose another name.")
         return name
+
+    def _still_missing(self, names: Mapping[FrameId, set[str]]) -> dict[FrameId, set[str]]:
+        """Return, by labelled frame, those of the names that have no label there."""
+        missing = {
+            frame: {n for n, x in zip(self.names, xy[:, 0]) if np.isnan(x)} & names[frame]
+            for frame, xy in self.points.items()
+            if frame in names
+        }
+        return {frame: each for frame, each in missing.items() if each}
+
+    def _set_unchecked(self, names: Mapping[FrameId, set[str]]) -> None:
+        self.unchecked = self._still_missing(names)
+        write_unchecked(self.data, self.unchecked)
 
     def _set_skeleton(self, skeleton: Skeleton) -> None:
         self.skeleton = skeleton  # first, so that it fits the names even if the disk is full

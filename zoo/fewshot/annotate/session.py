@@ -39,8 +39,9 @@ class AnnotationSession(LabelProject):
         names: of the keypoints; empty for those of the label file, or of the dataset.
         num_frames: how many frames to propose for labelling.
         model: as for ``zoo.load``. If it predicts these keypoints, its predictions are shown, and
-            among similar frames the least confident one is proposed. If it has discovered
-            landmarks, they are shown to click on, and the proposed frames differ in them.
+            among similar frames the least confident one is proposed, in the recordings that need
+            labels first. If it has discovered landmarks, they are shown to click on, and the
+            proposed frames differ in them.
         labels: a keypoint file to import, for the frames that have no keypoints yet.
         load_features: returns the features by which points are suggested without a model, such as
             ``suggestions.load_pretrained_features``; None for no feature matching. It is called
@@ -94,8 +95,9 @@ class AnnotationSession(LabelProject):
 
         The paths are ``/state``, ``/{image,detail,points,suggestions}/CLIP/T`` and
         ``/keypoints/{add,rename,remove,connect}``. A body sent to ``/points`` replaces that frame's
-        keypoints: their list, or ``points`` with the ``names`` that the sender knows. One sent to
-        ``/keypoints`` lists the arguments, and gets the new state with a ``message``.
+        keypoints: their list, or ``points`` with the ``names`` that the sender knows and those
+        that are ``unchecked``. One sent to ``/keypoints`` lists the arguments, and gets the new
+        state with a ``message``.
         """
         if path == "/state":
             return self.state
@@ -121,14 +123,17 @@ class AnnotationSession(LabelProject):
                 with self._store_lock:
                     if body.get("names") != list(self.names):
                         raise ValueError("the points were changed elsewhere. Reload the page.")
-                    return {"frames": self.set_points(*frame, body.get("points", ()))}
+                    points, unchecked = body.get("points", ()), body.get("unchecked", ())
+                    return {"frames": self.set_points(*frame, points, unchecked)}
             if body is not None:
                 return {"frames": self.set_points(*frame, body)}
             self._check_frame(*frame)
             with self._store_lock:
                 size = self.data.size(*frame).tolist()  # images are served as squares
+                unchecked = sorted(self.unchecked.get(frame, ()))
             landmarks = self._predict(*frame) if self.discovered else []
-            return {**self.get_points(*frame), "landmarks": landmarks, "size": size}
+            details = {"landmarks": landmarks, "size": size, "unchecked": unchecked}
+            return {**self.get_points(*frame), **details}
         if resource == "detail":
             self._latest_detail = frame
             with self._detail_lock:
@@ -149,9 +154,9 @@ class AnnotationSession(LabelProject):
                     {"name": name, "frames": int(length)}
                     for name, length in zip(self.data.names(), self.data.lengths)
                 ],
-                "proposed": sorted({*self.proposed, *self._incomplete}),
+                "proposed": sorted({*self.proposed, *self.unchecked}),
                 "labelled": sorted(self.points),
-                "incomplete": sorted(self._incomplete),
+                "incomplete": sorted(self.unchecked),
                 "model": self.model is not None,
                 "matching": self._suggester is not None,
             }
@@ -191,7 +196,7 @@ class AnnotationSession(LabelProject):
                 frame: self.points[frame] for frame in self._edit_order if frame in self.points
             }
             if self._suggester is not None:
-                done = labels.keys() - self._incomplete
+                done = labels.keys() - self.unchecked.keys()
                 upcoming = [f for f in self.proposed if f > (clip, t) and f not in done][:2]
                 answer = self._suggester.suggest((clip, t), self.names, labels, upcoming)
         is_tracked = (clip, t) not in labels and any(
