@@ -260,7 +260,7 @@ class Landmarks:
     )
     score: Tensor | None = tensor(
         "B K",
-        "confidence in (0, 1]; not calibrated; its producer documents what it measures.",
+        "confidence in (0, 1]; its producer documents what it measures.",
         "a bottleneck with scores, or a pipeline that predicts",
     )
     prob: Tensor | None = tensor(

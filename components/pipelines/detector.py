@@ -74,11 +74,14 @@ class Detector(nn.Module):
         Shapes:
             (B, 3, H, W) in [0, 1] -> Outputs with landmarks
         """
+        return Outputs(landmarks=self.bottleneck(self._mean_over_rotations(images)))
+
+    def _mean_over_rotations(self, images: Tensor) -> Tensor:
         maps = self._encode_maps(images)
         for rotation in range(1, self.tta_rotations):
             rotated_maps = self._encode_maps(torch.rot90(images, rotation, (-2, -1)))
             maps = maps + torch.rot90(rotated_maps, -rotation, (-2, -1))
-        return Outputs(landmarks=self.bottleneck(maps / self.tta_rotations))
+        return maps / self.tta_rotations
 
     def infer(self, batch: Batch) -> Outputs:
         """Return the outputs for evaluation: the landmarks of the driving image.

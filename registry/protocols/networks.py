@@ -221,6 +221,18 @@ class Prior(Network, Protocol):
         """(B, C, H, W) twice -> CriticScores."""
 
 
+class HeatmapPrior(Network, Protocol):
+    """Changes heatmaps such that their peaks form a likely pose; registered under ``priors``."""
+
+    @abstractmethod
+    def __call__(self, maps: Tensor) -> Tensor:
+        """Logits (B, K, h, w) -> logits (B, K, h, w)."""
+
+    @abstractmethod
+    def learn(self, poses: Tensor) -> None:
+        """Fit the prior to annotated poses (F, K, 2); missing keypoints are NaN."""
+
+
 class Predictor(Network, Protocol):
     """Predicts future landmark states from past ones.
 

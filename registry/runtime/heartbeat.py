@@ -91,6 +91,8 @@ class Heartbeat(threading.Thread):
             timeout=timedelta(seconds=30),
         )
         self.peers: dict[int, _Peer] = {}  # by rank, including this process
+        with contextlib.suppress(RuntimeError, ValueError):
+            self._beat()  # or a process that ends at once would never have been seen
         self.start()
 
     def set_stage(self, iteration: int, stage: str) -> None:

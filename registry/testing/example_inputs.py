@@ -259,6 +259,8 @@ class Example:
         return self.image(), self.points(), self.points()
 
     def priors(self) -> tuple[Any, ...]:
+        if hasattr(self.part, "learn"):  # a HeatmapPrior
+            return (self.maps(),)
         return self.pose_image(), self.pose_image()
 
     def predictors(self) -> tuple[Any, ...]:

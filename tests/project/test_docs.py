@@ -30,6 +30,7 @@ from tests.support.hub_server import serve
 from tests.support.hub_state import ALICE
 from tests.support.paths import ROOT
 from tests.support.platforms import posix_only
+from tests.support.tiny.discovery import BACKBONE
 from zoo.cli import main
 from zoo.cli.app import _parsed
 
@@ -163,6 +164,7 @@ def workspace(tmp_path, monkeypatch):
 
     monkeypatch.setattr("zoo.experiments.sweep.MAX_CALIBRATION_S", 0.0)
     monkeypatch.setattr("zoo.cli.web_server.run_server", visit)
+    monkeypatch.setattr("zoo.fewshot.head_training.BACKBONE", BACKBONE)
     monkeypatch.setenv("NO_PROXY", "*")
     resolved = registry.config.loader._resolve_config
     monkeypatch.setattr(

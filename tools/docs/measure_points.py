@@ -37,10 +37,12 @@ from registry.config.loader import load_config
 from registry.raw import RawClip
 from registry.training.runner import train_and_evaluate
 from zoo.benchmark.step_server import StepServer
+from zoo.fewshot.batch_predict import predict_keypoints
 from zoo.fewshot.config_options import BASE_CONFIG, default_options
 from zoo.fewshot.fit import fit
 from zoo.fewshot.labels import format_label_table, locate_frames, write_label_table
 from zoo.fewshot.self_training import train_jobs
+from zoo.models.load import load
 
 HALVES = ("known", "scored")
 IMAGE_SIZE = 128  # of the prepared images
@@ -138,7 +140,7 @@ def prepare_halves(name: str, recordings: Path, out: Path) -> None:
         prepare(reader, out / half, origin={}, image_size=IMAGE_SIZE)
 
 
-def measure_draw(folder: Path, count: int, seed: int, unet: bool, expected: bool) -> dict[str, Any]:
+def measure_draw(folder: Path, count: int, seed: int, unet: bool, fit_only: bool) -> dict[str, Any]:
     """Return the errors from one draw of labels."""
     known, out = folder / "known", folder / f"{count}_labels_{seed}"
     data, labels = FrameStore(known), out / "labels.csv"
@@ -155,19 +157,37 @@ def measure_draw(folder: Path, count: int, seed: int, unet: bool, expected: bool
     cfg = load_config(BASE_CONFIG, options)
     result_file = out / "result.json"
     result = json.loads(result_file.read_text("utf-8")) if result_file.is_file() else {}
-    if not result:
+    if not fit_only and "named" not in result:
         start = time.process_time()
         train_jobs([(cfg, out / "named")])
         (row,) = json.loads((out / "named" / "metrics.json").read_text("utf-8"))
-        result = {"named": row["value"], "seconds": time.process_time() - start, **row["baselines"]}
-    if "threshold" not in result:
+        result |= {
+            "named": row["value"],
+            "seconds": time.process_time() - start,
+            **row["baselines"],
+        }
+    if not fit_only and "threshold" not in result:
         result["threshold"] = min(ridge_on_blobs(folder, chosen, p) for p in PERCENTILES)
-    if unet and "unet" not in result:
+    if not fit_only and unet and "unet" not in result:
         result["unet"] = plain_unet(options, result["seconds"], out / "unet")
-    if expected and "expected" not in result:
-        estimate = fit(known, out / "named", labels=labels, options=overrides)
-        result |= {"expected": estimate.expected_error, "interval": estimate.confidence_interval}
+    if "expected" not in result:
+        result |= measure_fit(known, labels, overrides, out / "fit")
     write_label_table(result_file, json.dumps(result))
+    return result
+
+
+def measure_fit(known: Path, labels: Path, options: list[str], out: Path) -> dict[str, Any]:
+    """Return the true and the expected error of ``fit``, and that of its small model."""
+    estimate = fit(known, out, labels=labels, options=options)
+    scored = FrameStore(known.with_name("scored"), IMAGE_SIZE)
+    frames = locate_frames(scored, scored.labelled)
+    truth = np.stack([scored.points(*frame)[0] for frame in frames])
+    truth[(np.abs(truth) > 1).any(axis=-1)] = np.nan
+    result = {"expected": estimate.expected_error, "interval": estimate.confidence_interval}
+    for name, folder in (("fit", out), ("small", out / "small")):
+        if folder.is_dir():
+            xy, _ = predict_keypoints(load(folder), [scored.image(*frame) for frame in frames])
+            result[name] = 50 * np.nanmean(np.linalg.norm(xy - truth, axis=-1), axis=1).mean()
     return result
 
 
@@ -219,12 +239,12 @@ def main() -> None:
     parser.add_argument("--labels", nargs="+", type=int, default=[10])
     parser.add_argument("--draws", nargs="+", type=int, default=[1, 2, 3, 4, 5])
     parser.add_argument("--unet", action="store_true", help="also train the plain U-Net")
-    parser.add_argument("--expected", action="store_true", help="also what `fit` expects")
+    parser.add_argument("--fit-only", action="store_true", help="no baselines")
     parser.add_argument("--out", type=Path, default=Path("work_dirs/points"))
     args = parser.parse_args()
     for seed, count, name in product(args.draws, args.labels, args.sets):
         prepare_halves(name, args.recordings, args.out / name)
-        result = measure_draw(args.out / name, count, seed, args.unet, args.expected)
+        result = measure_draw(args.out / name, count, seed, args.unet, args.fit_only)
         sys.stdout.write(json.dumps({"set": name, "labels": count, "draw": seed, **result}) + "\n")
         sys.stdout.flush()
 

@@ -5,11 +5,13 @@
   keypoint-zoo fit data/mouse --out work_dirs/mouse
   keypoint-zoo predict work_dirs/mouse clip.mp4 --crop --out results
 
-Trains the config named_frames four times: on all labelled frames, and without
-each third of them to estimate the error. Images are augmented with any rotation
-unless the labels show an upright subject; --cfg-options rotation=180, or 15,
-overrides this. Everything is written inside --out. Repeat the command to resume
-after an interruption, also after moving DATA and --out.
+Trains the config named_frames and a head on DINOv2-small (88 MB, downloaded
+once; without it, from scratch), on the labels and then on the unlabelled
+frames. Cross-validation chooses how to combine them, calibrates the scores and
+estimates the error. Images are augmented with any rotation unless the labels
+show an upright subject; --cfg-options rotation=180, or 15, overrides this.
+Repeat the command to resume after an interruption, also after moving DATA and
+--out.
 """
 
 from __future__ import annotations
@@ -36,6 +38,11 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         help="a model trained without labels: also try a ridge regression on its landmarks",
     )
     parser.add_argument(
+        "--init",
+        metavar="REF",
+        help="continue from a model of `fit`, also if keypoints were added, renamed or removed",
+    )
+    parser.add_argument(
         "--out",
         metavar="DIR",
         default="work_dirs/named",
@@ -52,6 +59,7 @@ def run(
     out: str,
     cfg_options: Sequence[str],
     device: str | None = None,
+    init: str | None = None,
 ) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
@@ -61,7 +69,9 @@ def run(
     from zoo.fewshot.fit import fit
 
     try:
-        result = fit(data, out, labels=labels, model=model, options=cfg_options, device=device)
+        result = fit(
+            data, out, labels=labels, model=model, init=init, options=cfg_options, device=device
+        )
     except Interrupted as stop:
         message = "Stopped. The same command continues."
         document = {"checkpoint": os.path.normpath(stop.checkpoint)}
@@ -73,7 +83,20 @@ def run(
     if result.best_baseline is not None:
         method, error = result.best_baseline
         baseline = f"; without a network, by {method.replace('_', ' ')}: {error:.1f} %"
-    methods = ", ".join(f"{method} {error:.1f} %" for method, error in result.method_errors.items())
+    errors = dict(result.method_errors)
+    small = []
+    if "small" in errors:
+        small = [
+            "the model uses pretrained features and is slow on a CPU; for long videos there is "
+            f"{os.path.join(out, 'small')}, with {errors.pop('small'):.1f} %"
+        ]
+    methods = ", ".join(f"{method} {error:.1f} %" for method, error in errors.items())
+    scope = (
+        "this is for new recordings: whole recordings were held out"
+        if result.held_out == "recordings"
+        else "this is for the labelled recordings, and new ones will be worse; to estimate how "
+        "much, label several recordings about equally"
+    )
     low, high = result.confidence_interval
     lines = [
         *format_table(rows),
@@ -81,8 +104,10 @@ def run(
         f"{result.expected_error:.1f} % of the crop's side on average (95 % interval {low:.1f} to "
         f"{high:.1f}), from {result.num_labelled_frames} frames; with ten more, about "
         f"{result.error_with_more_labels:.1f} %",
-        f"measured with two thirds of the labels: {result.cross_validation_error:.1f} %{baseline}",
+        scope,
+        f"measured with part of the labels: {result.cross_validation_error:.1f} %{baseline}",
         *([f"the better of two methods: {methods}"] if model else []),
+        *small,
         f"next: {predict_command(result.folder, result.folder / 'usual.json')}",
     ]
-    return CommandResult(released_fields(result), lines)
+    return CommandResult({**released_fields(result), "held_out": result.held_out}, lines)

@@ -8,8 +8,9 @@ from typing import Any
 
 import numpy as np
 
-from components.data.formats.mirror_symmetry import infer_flip_pairs
+from components.data.formats.mirror_symmetry import infer_flip_pairs, infer_mirroring
 from components.data.store.reader import FrameStore
+from components.ops.stats.procrustes import align_all, mean_squared_distance, to_complex
 from registry.config.options import parse_options
 from registry.runtime.progress import write_line
 from zoo.fewshot.labels import Array, labelled_points
@@ -38,7 +39,7 @@ def default_options(
         **{f"data.{split}.annotations": annotations for split in SPLITS},
         **(options if isinstance(options, Mapping) else parse_options(options)),
     }
-    if "rotation" in resolved or rotation_spread(poses) >= MAX_UPRIGHT_SPREAD_DEG:
+    if "rotation" in resolved or rotation_spread(_face_one_way(poses)) >= MAX_UPRIGHT_SPREAD_DEG:
         return resolved
     if len(poses) < MIN_FRAMES_FOR_UPRIGHT:
         write_line(
@@ -50,6 +51,41 @@ def default_options(
         "degrees; if the animal may face any direction, add --cfg-options rotation=180"
     )
     return {**resolved, "rotation": UPRIGHT_ROTATION_DEG}
+
+
+def mirroring_options(options: Mapping[str, Any], poses: Array) -> dict[str, Any]:
+    """Return the options that mirror training images if no name has a side, but the poses allow it.
+
+    Args:
+        options: from :func:`default_options`.
+        poses: (F, J, 2), NaN for missing keypoints.
+    """
+    if options["flip_pairs"]:
+        return {}
+    upright = options.get("rotation", 180) < 180
+    pairs = infer_mirroring(options["keypoint_names"], poses, upright=upright)
+    if pairs is None:
+        return {}
+    # to the transform, no pairs mean no mirroring, and None that all keypoints keep their names
+    return {"flip_pairs": pairs} if pairs else {"data.transforms.0.flip_pairs": None}
+
+
+def mirrored_pairs(cfg: Mapping[str, Any]) -> list[list[int]] | None:
+    """Return the keypoints that change places in a config's mirrored images; None without any."""
+    for transform in cfg["data"]["transforms"]:
+        if transform["type"] == "transforms/flip_pair":
+            pairs = transform.get("flip_pairs")
+            return [] if pairs is None else [list(pair) for pair in pairs] or None
+    return None
+
+
+def _face_one_way(poses: Array) -> Array:
+    """Mirror those poses (F, J, 2) whose shape is then more like the others, as in side views."""
+    variants = np.stack((poses, poses * (-1, 1)))
+    points = to_complex(variants)
+    reference = points[0, [int(np.argmax(np.isfinite(points[0]).sum(axis=1)))]]
+    same, mirrored = (mean_squared_distance(reference, align_all(reference, p))[0] for p in points)
+    return np.where((mirrored < same / 2)[:, None, None], variants[1], poses)
 
 
 def rotation_spread(poses: Array) -> float:

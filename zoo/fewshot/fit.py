@@ -2,25 +2,35 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
 import numpy as np
 from numpy.typing import NDArray
 
+from components.data.media.files import is_video
 from components.data.store.reader import FrameStore
+from registry.build import build
 from registry.config.loader import load_config
+from registry.config.options import parse_options
 from registry.errors import ConfigError
 from registry.evaluation.evaluator import write_metrics
+from registry.io.atomic import atomic_write
+from registry.io.downloads import MissingWeightsError
 from registry.runtime.device import use_device
-from zoo._compat.fit_outputs import ReleasedFitFields, adopt_first_stage
-from zoo.experiments.process_pool import run_in_processes
+from registry.runtime.progress import write_line
+from zoo._compat import released_fit
+from zoo._compat.fit_outputs import ReleasedFitFields
 from zoo.fewshot import cross_validation as cv
-from zoo.fewshot.config_options import BASE_CONFIG, default_options
+from zoo.fewshot import head_training, warm_start
+from zoo.fewshot.assembly import save_model
+from zoo.fewshot.config_options import BASE_CONFIG, default_options, mirroring_options
 from zoo.fewshot.labels import (
     LABELS_FILE,
+    Array,
     format_label_table,
     labelled_points,
     matches_label_table,
@@ -28,36 +38,45 @@ from zoo.fewshot.labels import (
     write_label_table,
 )
 from zoo.fewshot.linear_probe import LinearProbe
-from zoo.fewshot.self_training import FIRST_STAGE_DIR, TRIALS_DIR, TrainingJob, train_jobs
+from zoo.fewshot.model_selection import Candidate, best_candidates, calibrate
+from zoo.fewshot.plan import Plan, make_plan
+from zoo.fewshot.self_training import TRIALS_DIR
+from zoo.fewshot.stages import train_stages
 from zoo.models.load import load
 from zoo.models.model import Model
 
+SETTINGS_FILE = Path(TRIALS_DIR, "settings.json")  # what a resumed call must keep
 NUM_EXTRA_FRAMES = 10  # for the forecast of the error with more labels
+VIDEO_TOLERANCE = 1.1  # for videos, the speed of the small model is worth this much more error
 METHOD_DESCRIPTIONS = {
     "heatmaps": "a network of heatmaps",
+    "small": "a small network of heatmaps, without the backbone",
     "ridge": "ridge regression on discovered landmarks",
 }
 
 
 @dataclass(frozen=True, eq=False)
 class FitResult(ReleasedFitFields):
-    """A model for J named keypoints, and its expected error on other frames of the same dataset.
+    """A model for J named keypoints, and its expected error.
 
     An error is the mean distance from where a person would place a keypoint. Except for
     ``keypoint_errors_px``, errors are in percent of the side of the crop.
 
     Attributes:
         folder: the run of the best method, for ``zoo.load``, ``zoo.predict`` and ``publish``.
-        method_errors: expected error of ``heatmaps``, and of ``ridge`` if a model was given.
+        method_errors: expected error of ``heatmaps``; if that has a backbone, of the ``small``
+            model without it, in ``folder/small``; and of ``ridge`` if a model was given.
         keypoint_names: (J,) strings.
         num_labelled_frames: the frames that the model learned from.
         keypoint_errors_px: (J,) expected error of each keypoint, in pixels of the recording.
         expected_error: expected error over all keypoints.
-        cross_validation_error: measured with two thirds of the labels; also in metrics.json.
+        cross_validation_error: measured with fewer labels; also in metrics.json.
         confidence_interval: 95 % interval of ``expected_error``; wide if there are few labels.
         error_with_more_labels: expected error with ten more labelled frames.
         best_baseline: name and cross-validation error of the best method without a network; None
             if a keypoint is labelled too rarely for any of them to predict it.
+        held_out: "recordings" if the errors are those of new recordings; "frames" if they are those
+            of other frames of the labelled recordings.
     """
 
     folder: Path
@@ -70,6 +89,7 @@ class FitResult(ReleasedFitFields):
     confidence_interval: Sequence[float]
     error_with_more_labels: float
     best_baseline: tuple[str, float] | None
+    held_out: Literal["recordings", "frames"] = "frames"
 
     def load(self, device: str = "cpu") -> Model:
         """Return the trained model in evaluation mode; see ``zoo.load``."""
@@ -82,34 +102,42 @@ def fit(
     *,
     labels: str | Path | None = None,
     model: str | Path | None = None,
+    init: str | Path | None = None,
     options: Sequence[str] | Mapping[str, Any] = (),
     device: str | None = None,
 ) -> FitResult:
     """Train a keypoint detector on a few labelled frames, and estimate its error.
 
-    The config ``named_frames`` is trained on all labelled frames, and once without each of three
-    folds, which are contiguous in time. Every run has a second stage that adds pseudo-labels: its
-    confident predictions in unlabelled frames, and tracks around the labelled ones. Images are
-    augmented with any rotation, unless eight or more labelled frames show an upright subject;
-    then confident keypoints also guide the search for the others.
+    Two networks learn from the labels: ``named_frames`` on the pixels, and a head on the frozen
+    features of DINOv2-small. Both then also learn from what they find together, under a pose prior,
+    in unlabelled frames. This is repeated without each of up to three folds, which are whole
+    recordings if several have labels, and else stretches of frames. The held-out frames decide how
+    the networks are combined, and calibrate the scores. The pixel network alone is the result if it
+    is as good, or in videos nearly so. If DINOv2 cannot be loaded, a line says so and only the
+    pixel network is trained.
 
-    The expected error is the cross-validation error, less the 11 % that 1.5 times as many labels
-    usually gain. It leaves out a fold whose run failed to learn, and a keypoint in a fold that
-    holds most of its labels.
+    Images are augmented with any rotation, unless eight or more labelled frames show an upright
+    subject, and are mirrored if the names or the poses allow it. A keypoint that is left empty in a
+    labelled frame is learned as hidden.
 
-    Everything is written inside ``out``. Repeat the call to resume after an interruption, also
-    after moving ``data`` and ``out``. The runs may use several processes, so a script must call
-    this function under ``if __name__ == "__main__":``.
+    The expected error is the cross-validation error, less what the held-out labels usually gain
+    (11 % for a third). It leaves out a keypoint in a fold that holds most of its labels.
+
+    Everything but the feature cache is written inside ``out``. Repeat the call to resume after an
+    interruption, also after moving ``data`` and ``out``. The runs may use several processes, so a
+    script must call this function under ``if __name__ == "__main__":``.
 
     Args:
-        data: a dataset from ``keypoint-zoo prepare``.
+        data: a dataset from ``keypoint-zoo prepare``; its unlabelled recordings are used too.
         out: folder of the run.
         labels: a keypoint file from ``keypoint-zoo annotate``, DeepLabCut, SLEAP or in COCO
             format. Default: ``points.csv`` in ``data``, or else the labels stored in the dataset.
         model: a model trained without labels, as for ``zoo.load``. A ridge regression on its
             landmarks is tested on the same folds and saved in ``out/ridge``; the result describes
             the better method.
-        options: config overrides, as a mapping or as ``KEY=VALUE`` strings.
+        init: a model from ``fit`` to continue from, as for ``zoo.load``. Its outputs are kept for
+            keypoints of the same name.
+        options: overrides of ``named_frames``, as a mapping or as ``KEY=VALUE`` strings.
         device: cpu, cuda, cuda:N or mps. Default: cuda if available, else cpu.
 
     Returns:
@@ -117,61 +145,106 @@ def fit(
         ``zoo.predict(result.folder, "clip.mp4", crop=True)``.
 
     Raises:
-        ConfigError: there are too few labelled frames, or ``out`` was trained on other labels.
+        ConfigError: there are too few labelled frames, ``out`` was trained on other labels, or
+            ``init`` has another network.
     """
     out = Path(out)
     labels, store = open_labelled(data, labels)
-    cfg_options = default_options(data, labels, options)
-    cfg = load_config(BASE_CONFIG, {**cfg_options, "data.fit": None, "data.test": None})
+    given = options if isinstance(options, Mapping) else parse_options(options)
+    cfg_options = default_options(data, labels, given)
+    cfg = load_config(BASE_CONFIG, {k: v for k, v in cfg_options.items() if ".hidden" not in k})
+    points = labelled_points(store)
+    table = format_label_table(store, store.keypoint_names, points)
+    saved_labels = out / TRIALS_DIR / LABELS_FILE
+    if saved_labels.is_file() and not matches_label_table(saved_labels, table):
+        raise ConfigError(
+            f"'{out}' has learned from other labels than these. Give another --out; to continue "
+            f"from that model, add --init {out}."
+        )
     with use_device(device):
         probe = None if model is None else LinearProbe(model, cfg["data"]["train"])
-        trials = _train_all(store, cfg, cfg_options, out)
-        resized = FrameStore(data, cfg["data"]["train"]["image_size"])
-        trials = cv.drop_failed_trials(out, trials, resized)
-        return _evaluate_methods(store, trials, probe, out)
+        if saved_labels.is_file() and not (out / SETTINGS_FILE).is_file():
+            trials, held_out = released_fit.resume(store, cfg_options, out)
+            folds = cv.assign_folds(len(points))
+            return _summarize(store, {"heatmaps": held_out}, trials, folds, False, probe, out)
+        if init is not None:
+            warm_start.check_compatible(initial := load(init), init, cfg)
+        backbone = _choose_backbone(out, init)
+        write_label_table(saved_labels, table)
+        if not any("flip_pairs" in key or key == "data.transforms" for key in given):
+            cfg_options |= mirroring_options(cfg_options, np.stack(list(points.values())))
+        plan = make_plan(store, cfg_options, out, backbone)
+        if init is not None:
+            plan = warm_start.start_from(plan, initial, init)
+        train_stages(plan)
+        predictions = {}
+        for method, candidate in _choose_models(plan).items():
+            save_model(plan, calibrate(plan, candidate), _method_folder(out, method))
+            predictions[method] = candidate.held_out
+        trials = [trial.second_stage for trial in plan.trials]
+        return _summarize(store, predictions, trials, plan.folds, plan.by_recording, probe, out)
 
 
-def _train_all(
-    store: FrameStore, cfg: dict[str, Any], cfg_options: Mapping[str, Any], out: Path
-) -> list[Path]:
-    """Train or resume the final model and one trial per fold; return the trials' folders."""
-    trials_dir = out / TRIALS_DIR
-    saved_labels, test_labels = trials_dir / LABELS_FILE, trials_dir / "tested.csv"
-    jobs: list[TrainingJob] = []
-    for fold in range(cv.NUM_FOLDS):
-        name = f"without_{fold + 1}"
-        trial_cfg = cv.trial_config(cfg_options, fold, test_labels)
-        jobs.append((trial_cfg, trials_dir / name, trials_dir / f"first_{name}"))
-
-    names, points = store.keypoint_names, labelled_points(store)
-    table = format_label_table(store, names, points)
-    if saved_labels.is_file():
-        if not matches_label_table(saved_labels, table):
+def _choose_backbone(out: Path, init: str | Path | None) -> dict[str, Any] | None:
+    """Return the config of the pretrained encoder if it can be loaded; a resumed run keeps its."""
+    file = out / SETTINGS_FILE
+    settings: dict[str, Any] = {"backbone": head_training.BACKBONE, "init": init is not None}
+    if file.is_file():
+        settings = json.loads(file.read_text(encoding="utf-8"))
+        if settings["init"] != (init is not None):
             raise ConfigError(
-                f"'{out}' has learned from other labels than these. Give another --out."
+                f"'{out}' began {'with' if settings['init'] else 'without'} --init. Repeat that "
+                "command, or give another --out."
             )
-        adopt_first_stage(out, out / FIRST_STAGE_DIR)
-    # made before the labels are saved, so that a new run never adopts a folder beside it
-    (out / FIRST_STAGE_DIR).mkdir(parents=True, exist_ok=True)
-    write_label_table(saved_labels, table)
-    testable = dict(zip(points, cv.mask_unlearnable(np.stack(list(points.values())))))
-    write_label_table(test_labels, format_label_table(store, names, testable))
-    run_in_processes(train_jobs, [*jobs, (cfg, out)])
-    return [job[1] for job in jobs]
+    else:
+        try:
+            build(settings["backbone"], "fit", "encoders")
+        except ConfigError as error:
+            if not isinstance(error.__cause__, MissingWeightsError):
+                raise
+            write_line(f"no pretrained features: {error.__cause__}")
+            settings["backbone"] = None
+        with atomic_write(file) as temporary:
+            temporary.write_text(json.dumps(settings, indent=2) + "\n", encoding="utf-8")
+    if settings["backbone"] is None:
+        write_line(
+            "training from scratch, which is worse on photographs and on other recordings. Once "
+            "DINOv2 can be downloaded, fit into another --out."
+        )
+    backbone: dict[str, Any] | None = settings["backbone"]
+    return backbone
 
 
-def _evaluate_methods(
-    store: FrameStore, trials: Sequence[Path], probe: LinearProbe | None, out: Path
+def _choose_models(plan: Plan) -> dict[str, Candidate]:
+    """Return the result as "heatmaps"; if it has the backbone, also the "small" model."""
+    small, large = best_candidates(plan, second_stage=True)
+    files = {plan.store.file(clip) for clip, _ in plan.final.labels}
+    tolerance = VIDEO_TOLERANCE if any(is_video(Path(file)) for file in files) else 1.0
+    if large is None or small.error <= tolerance * large.error:
+        return {"heatmaps": small}
+    return {"heatmaps": large, "small": small}
+
+
+def _method_folder(out: Path, method: str) -> Path:
+    return out if method == "heatmaps" else out / method
+
+
+def _summarize(
+    store: FrameStore,
+    predictions: dict[str, cv.HeldOutPredictions],
+    trials: Sequence[Path],
+    folds: Array,
+    by_recording: bool,
+    probe: LinearProbe | None,
+    out: Path,
 ) -> FitResult:
     """Write each method's cross-validation error to its metrics.json; describe the best one."""
-    names, num_frames = store.keypoint_names, len(store.labelled)
-    held_out = cv.predict_held_out(trials)
+    names, num_frames, held_out = store.keypoint_names, len(folds), predictions["heatmaps"]
     baselines = cv.mean_baseline_errors([trial / "metrics.json" for trial in trials])
-    folders = {"heatmaps": out, "ridge": out / "ridge"}
-    rows = {"heatmaps": cv.error_row(held_out, names, baselines)}
+    rows = {method: cv.error_row(each, names, baselines) for method, each in predictions.items()}
     if probe is not None:
-        probe.save(folders["ridge"])
-        by_name = dict(zip(probe.frame_names, probe.cross_predict(cv.assign_folds(num_frames))))
+        probe.save(_method_folder(out, "ridge"))
+        by_name = dict(zip(probe.frame_names, probe.cross_predict(folds)))
         # the image centre stands in for a keypoint that no other fold shows
         predicted = np.nan_to_num(np.stack([by_name[name] for name in held_out.frame_names]))
         rows["ridge"] = cv.error_row(
@@ -180,12 +253,13 @@ def _evaluate_methods(
     for method, row in rows.items():
         row["definition"] = (
             f"Predicted by {METHOD_DESCRIPTIONS[method]}, from {num_frames} labelled frames. Mean "
-            "distance from the labels in three-fold cross-validation."
+            "distance from the labels in cross-validation over "
+            f"{'whole recordings' if by_recording else 'stretches of frames'}."
         )
-        write_metrics([row], folders[method] / "metrics.json")
+        write_metrics([row], _method_folder(out, method) / "metrics.json")
 
-    best_method = min(rows, key=lambda method: rows[method]["value"])
-    best, ratio = rows[best_method], cv.FULL_DATA_ERROR_RATIO
+    best_method = min((m for m in rows if m != "small"), key=lambda m: rows[m]["value"])
+    best, ratio = rows[best_method], (1 - 1 / len(set(folds))) ** cv.LEARNING_CURVE_EXPONENT
     # shrink towards the mean: the keypoints' ranking is more reliable than their differences
     keypoint_errors = ratio * np.sqrt([best["value"] * best["extra"][name] for name in names])
     gain_from_more = (num_frames / (num_frames + NUM_EXTRA_FRAMES)) ** cv.LEARNING_CURVE_EXPONENT
@@ -195,7 +269,7 @@ def _evaluate_methods(
         if error is not None and name != "untrained"
     ]
     return FitResult(
-        folder=folders[best_method],
+        folder=_method_folder(out, best_method),
         method_errors={method: ratio * row["value"] for method, row in rows.items()},
         keypoint_names=np.array(names),
         num_labelled_frames=num_frames,
@@ -205,4 +279,5 @@ def _evaluate_methods(
         confidence_interval=[ratio * bound for bound in best["interval"]],
         error_with_more_labels=ratio * best["value"] * gain_from_more,
         best_baseline=min(usable_baselines, key=lambda item: item[1], default=None),
+        held_out="recordings" if by_recording else "frames",
     )

@@ -64,11 +64,23 @@ def self_train(cfg: dict[str, Any], run_dir: Path, first_stage: Path | None = No
         first_stage: a folder beside ``run_dir``; None to keep the first stage inside ``run_dir``.
     """
     first_stage = first_stage or run_dir / FIRST_STAGE_DIR
+    if not (first_stage / PSEUDO_LABELS_FILE).is_file():
+        train_first_stage(cfg, first_stage)
+        _write_pseudo_labels(cfg["data"]["train"], first_stage, first_stage / PSEUDO_LABELS_FILE)
+    train_second_stage(cfg, run_dir, first_stage)
+
+
+def train_first_stage(cfg: dict[str, Any], first_stage: Path) -> None:
+    """Train on the labels, or resume that."""
+    _update_checkpoint_paths(first_stage, cfg)
+    train(cfg, first_stage, resume="auto")
+
+
+def train_second_stage(
+    cfg: dict[str, Any], run_dir: Path, first_stage: Path, options: Mapping[str, Any] | None = None
+) -> None:
+    """Fine-tune a first stage on the pseudo-labels in its folder, with further config options."""
     pseudo_labels = first_stage / PSEUDO_LABELS_FILE
-    if not pseudo_labels.is_file():
-        _update_checkpoint_paths(first_stage, cfg)
-        train(cfg, first_stage, resume="auto")
-        _write_pseudo_labels(cfg["data"]["train"], first_stage, pseudo_labels)
     trained_iterations = load_config(first_stage / "config.json")["train"]["iterations"]
     if trained_iterations != cfg["train"]["iterations"]:
         warnings.warn(
@@ -77,6 +89,7 @@ def self_train(cfg: dict[str, Any], run_dir: Path, first_stage: Path | None = No
             stacklevel=2,
         )
     options = {
+        **(options or {}),
         "data.train.annotations": str(pseudo_labels.absolute()),
         "data.train.exclude_fold": None,
         "losses.annotated.deviation": SECOND_STAGE_SIGMA,

@@ -14,8 +14,9 @@ from registry._compat.configs import (
     translate_key,
     translate_tree,
 )
-from registry.build import build_model, resolve
+from registry.build import build_model, protocol_mismatch, resolve
 from registry.errors import ConfigError
+from registry.protocols import HeatmapPrior
 from registry.roles import PIPELINES, ROLES
 from zoo.errors import (
     IntegrityError,
@@ -29,7 +30,7 @@ from zoo.models.publishing import metadata
 DISTRIBUTION_PATTERN = r"[A-Za-z0-9][A-Za-z0-9._-]{0,60}"
 MODEL_ROLES = (  # the only roles whose components a package may name
     *("encoders", "bottlenecks", "rasterizers", "decoders", "compositors", "motions"),
-    *("predictors", "pipelines"),
+    *("predictors", "priors", "pipelines"),
 )
 
 
@@ -89,7 +90,7 @@ def _check_component(type_: Any, name: str, origins: Sequence[Mapping[str, str]]
             f"such as 'encoders/unet', in the roles {', '.join(MODEL_ROLES)}."
         )
     try:
-        resolve(type_, "architecture")
+        cls = resolve(type_, "architecture")
     except ConfigError as error:
         if plugins.find_plugin(type_):
             raise PluginError(f"{error}") from error
@@ -98,6 +99,8 @@ def _check_component(type_: Any, name: str, origins: Sequence[Mapping[str, str]]
             f"{_install_advice(type_, origins)} Nothing was installed. Available: "
             f"{', '.join(ROLES[role].names())}."
         ) from error
+    if role == "priors" and protocol_mismatch(cls, HeatmapPrior):
+        raise IntegrityError(f"'{name}': {type_!r} cannot be part of a model; it is for training.")
 
 
 def _install_advice(type_: str, origins: Sequence[Mapping[str, str]]) -> str:

@@ -2,13 +2,78 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 
 import numpy as np
 from numpy.typing import NDArray
 from scipy.optimize import linear_sum_assignment
 
+from components.ops.stats.procrustes import align_all, mean_squared_distance, to_complex
+
 MAX_POSES = 20  # the cost is quadratic: every pose is compared with every other
+MAX_MIRRORED_DISTANCE = 1.3  # from the nearest other pose, relative to that of an unmirrored pose
+SIDE_WORDS = ({"left", "right"}, {"l", "r"}, {"a", "b"})
+Pairs = tuple[tuple[int, int], ...]
+
+
+def infer_mirroring(
+    names: Sequence[str], poses: NDArray[np.float64], *, upright: bool
+) -> Pairs | None:
+    """Return how keypoints without left and right in their names are labelled in a mirrored image.
+
+    Mirroring is allowed if mirrored poses are as like the labelled ones as these are like each
+    other: for a worm from above, or for animals that face both ways, but not for a treadmill. Only
+    names that differ in a letter or in 1 and 2 may change places, since geometry alone would also
+    exchange the two ends of a line.
+
+    Args:
+        names: of the J keypoints.
+        poses: (F, J, 2), NaN for missing keypoints.
+        upright: poses are compared without rotating them.
+
+    Returns:
+        The keypoints that change places, possibly none; None if images must not be mirrored.
+    """
+    points = to_complex(poses[:: -(-len(poses) // MAX_POSES)])
+
+    def distance(pairs: Pairs | None) -> float:
+        order = np.arange(len(names))
+        for first, second in pairs or ():
+            order[[first, second]] = second, first
+        variants = points if pairs is None else -points.conj()[:, order]
+        squared = mean_squared_distance(variants, align_all(variants, points, upright=upright))
+        np.fill_diagonal(squared, np.inf)
+        return float(np.median(np.sqrt(squared.min(axis=1))))
+
+    words = [
+        re.findall(r"[a-z]+|\d+", re.sub("(?<=[a-z])(?=[A-Z])", " ", n).lower()) for n in names
+    ]
+    sided, numbered = _paired_names(words, SIDE_WORDS), _paired_names(words, ({"1", "2"},))
+    unpaired = set(range(len(names))) - {*np.ravel(sided)}
+    if any({"left", "right"} & {*words[k]} for k in unpaired):
+        return None  # its other side has no label
+    pairs = sided if distance(sided) <= MAX_MIRRORED_DISTANCE * distance(()) else ()
+    for pair in numbered:
+        if unpaired.issuperset(pair) and distance((*pairs, pair)) < 0.8 * distance(pairs):
+            pairs = (*pairs, pair)
+            unpaired -= {*pair}
+    return pairs if distance(pairs) <= MAX_MIRRORED_DISTANCE * distance(None) + 1e-6 else None
+
+
+def _paired_names(words: Sequence[Sequence[str]], opposites: Sequence[set[str]]) -> Pairs:
+    """Return the names that differ only in one of the ``opposites``, and have no third."""
+    groups: dict[tuple[str, ...], list[tuple[int, str]]] = {}
+    for index, name in enumerate(words):
+        for i, word in enumerate(name):
+            if word.isdigit() or len(word) == 1 or any(word in each for each in opposites):
+                groups.setdefault((*name[:i], "", *name[i + 1 :]), []).append((index, word))
+    pairs: list[tuple[int, int]] = []
+    for group in groups.values():
+        indices, varied = zip(*group)
+        if len(group) == 2 and {*varied} in opposites and not {*indices} & {*np.ravel(pairs)}:
+            pairs.append((indices[0], indices[1]))
+    return tuple(pairs)
 
 
 def infer_flip_pairs(

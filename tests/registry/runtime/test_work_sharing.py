@@ -12,8 +12,8 @@ import pytest
 from components.data.media.video_writer import write_video
 from components.data.store.reader import STORE_FILE
 from tests.support import processes
-from tests.support.recordings import animal, floor, walk
 from tests.support.runs import ROOT, environment, start_two_ranks, write_config
+from tests.support.tiny.recordings import animal, floor, walk
 from tests.support.zoo_packages import loadable_package
 from zoo.cli import main
 

@@ -26,6 +26,14 @@ STUDENT = dict(
     encoder=dict(type="encoders/light_unet", num_landmarks=3, width=4),
     bottleneck=dict(type="bottlenecks/gaussian"),
 )
+FUSION = dict(backbone=dict(type="encoders/pretrained", **BACKBONE), num_landmarks=3, width=8)
+ENSEMBLE = dict(
+    encoder=dict(type="encoders/light_unet", num_landmarks=3, width=4, levels=1),
+    bottleneck=dict(type="bottlenecks/median"),
+    feature_encoder=dict(type="encoders/fusion", **FUSION, num_heads=2),
+    prior=dict(type="priors/exemplar_poses", num_landmarks=3),
+    tta_flip_pairs=[[0, 1]],
+)
 HOURGLASS = dict(width=4, max_width=8, depth=2)
 # readers of datasets whose official layout tests/support/readers writes
 RELEASES = sorted(
@@ -44,6 +52,7 @@ EXAMPLES = {
     "bottlenecks/keypoint_rcnn": dict(weights="random", input_size=64),
     "bottlenecks/monkeynet": {},
     "bottlenecks/peak": {},
+    "bottlenecks/median": {},
     "bottlenecks/pictorial": {"num_landmarks": 5},
     "bottlenecks/references": dict(num_landmarks=3, in_channels=5),
     "bottlenecks/separable": {},
@@ -109,6 +118,7 @@ EXAMPLES = {
     "encoders/embedding": dict(out_channels=6, image_size=32, width=2),
     "encoders/faded_image": {},
     "encoders/feature_head": HEAD,
+    "encoders/fusion": FUSION,
     "encoders/hourglass_appearance": dict(num_landmarks=3, features=8, out_channels=5),
     "encoders/image_to_skeleton": dict(width=4),
     "encoders/imm": dict(num_landmarks=3, width=4),
@@ -141,6 +151,7 @@ EXAMPLES = {
     "losses/adversarial": {},
     "losses/alignment": {},
     "losses/annotated": {},
+    "losses/hidden": {},
     "losses/concentration": {},
     "losses/background_cycle": {},
     "losses/critic": {},
@@ -207,6 +218,7 @@ EXAMPLES = {
     "pipelines/distillation": dict(
         **STUDENT, input_size=32, teacher=dict(type="pipelines/detector", **STUDENT)
     ),
+    "pipelines/ensemble": ENSEMBLE,
     "pipelines/feature_reconstruction": dict(
         encoder=dict(type="encoders/feature_head", **HEAD),
         bottleneck=dict(type="bottlenecks/gaussian"),
@@ -276,6 +288,7 @@ EXAMPLES = {
     "predictors/savp": dict(image_size=32, latent=2, width=2, posterior_width=2, train_context=2),
     "predictors/svg": SVG,
     "predictors/lstm": dict(num_landmarks=3, width=4, depth=2),
+    "priors/exemplar_poses": dict(num_landmarks=3),
     "priors/unpaired_poses": dict(critic=PATCH, image_size=32, history=4),
     "rasterizers/coordinates": {},
     "rasterizers/edge_graph": dict(num_landmarks=4, image_size=32),

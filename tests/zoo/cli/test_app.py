@@ -380,6 +380,7 @@ def test_predict_takes_every_kind_of_model(ask, answer, model, tmp_path):
         "stated": 1,
         "absent": 0,
         "smoothed": None,
+        "needs_labels": False,
         "landmarks": keypoints["count"],
     }
     head, line = (tmp_path / "one/a_landmarks.csv").read_text().splitlines()

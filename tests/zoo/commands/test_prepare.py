@@ -125,7 +125,7 @@ def test_wrong_words(args, message, tmp_path, monkeypatch, capsys):
 
 def test_clips_of_one_name_are_not_confused(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    from tests.support.recordings import animal, floor, walk
+    from tests.support.tiny.recordings import animal, floor, walk
 
     for day in ("monday", "tuesday"):
         write_video(tmp_path / day / "cam.mp4", [animal(floor(), *walk(t)) for t in range(20)], 25)

@@ -17,7 +17,7 @@ from components.data.formats.detect_format import read_annotations
 from components.data.media.video_writer import write_video
 from components.data.store.reader import FrameStore
 from tests.support.browser import opened
-from tests.support.recordings import animal, floor, walk
+from tests.support.tiny.recordings import animal, floor, walk
 from zoo.cli import main
 from zoo.cli.web_server import create_server
 from zoo.fewshot.annotate import PAGE, AnnotationSession

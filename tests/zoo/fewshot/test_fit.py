@@ -10,8 +10,10 @@ from http.client import HTTPConnection
 import cv2
 import numpy as np
 import pytest
+import timm
 import torch
 from imageio_ffmpeg import get_ffmpeg_exe
+from safetensors.torch import save_file
 
 import zoo
 from components.data.formats.detect_format import read_annotations
@@ -26,21 +28,38 @@ from registry.config.loader import load_config
 from registry.contract import Batch, Landmarks, Outputs
 from registry.errors import ConfigError
 from registry.io import checkpoint
+from registry.io.downloads import MissingWeightsError
 from tests.support.browser import opened
-from tests.support.recordings import animal, floor, walk
+from tests.support.tiny.discovery import BACKBONE
+from tests.support.tiny.recordings import animal, floor, walk
 from tests.support.zoo_packages import loadable_package
+from zoo._compat.released_fit import find_failed_trials
 from zoo.cli import main
 from zoo.cli.web_server import create_server
 from zoo.experiments.label_free_scores import score_without_labels
 from zoo.fewshot import self_training
 from zoo.fewshot.annotate import PAGE, AnnotationSession
+from zoo.fewshot.batch_predict import predict_keypoints
 from zoo.fewshot.config_options import default_options, rotation_spread
-from zoo.fewshot.cross_validation import find_failed_trials, mask_unlearnable, mean_baseline_errors
+from zoo.fewshot.cross_validation import mask_unlearnable, mean_baseline_errors
 from zoo.fewshot.labels import open_labelled
 from zoo.fewshot.linear_probe import LinearProbe
 from zoo.fewshot.self_training import track_labels
 
 NAMES = ("body", "tail")
+TINY = {"image_size": 32, "width": 4, "model.encoder.levels": 2, "train.iterations": 2}
+TINY_ARGS = ["--cfg-options", *(f"{key}={value}" for key, value in TINY.items())]
+
+
+@pytest.fixture(scope="module", autouse=True)
+def tiny_backbone(tmp_path_factory):
+    file = tmp_path_factory.mktemp("backbone") / "model.safetensors"
+    torch.manual_seed(0)
+    save_file(timm.create_model(BACKBONE["name"]).state_dict(), file)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("zoo.fewshot.head_training.BACKBONE", {**BACKBONE, "weights": str(file)})
+        patch.setattr("zoo.fewshot.fit.VIDEO_TOLERANCE", 0.0)  # the model keeps its backbone
+        yield
 
 
 def truth(t):
@@ -252,12 +271,13 @@ def test_landmarks_that_a_model_has_discovered_are_there_to_click_on(data, tmp_p
 def test_a_named_model_comes_with_its_error(data, tmp_path, capsys, monkeypatch):
     # two processes, as without a GPU on two cores
     monkeypatch.setattr("zoo.experiments.process_pool.torch.get_num_threads", lambda: 2)
-    # after two iterations it is chance which trials agree, so all of them count
-    monkeypatch.setattr("zoo.fewshot.cross_validation.MAX_DISAGREEMENT_RATIO", np.inf)
+    # so that the trials' own networks are what is tested
+    monkeypatch.setattr("zoo.fewshot.head_training.BACKBONE", None)
+    monkeypatch.setattr("zoo.fewshot.model_selection.PRIOR_BONUS", np.inf)
     annotated(data)
     out = tmp_path / "named"
     monkeypatch.chdir(data.parent)
-    args = ["fit", data.name, "--out", str(out), "--cfg-options", "train.iterations=2", "width=4"]
+    args = ["fit", data.name, "--out", str(out), *TINY_ARGS, "rotation=180"]
     assert main([*args, "--json"]) == 0
     monkeypatch.chdir("/")  # a model keeps its names wherever it is used
     result = json.loads(capsys.readouterr().out)
@@ -270,12 +290,14 @@ def test_a_named_model_comes_with_its_error(data, tmp_path, capsys, monkeypatch)
     gain = 1.5**-0.3  # from half as many labels again
     assert result["interval"] == pytest.approx([gain * end for end in row["interval"]])
     assert 0 < result["with_more"] < result["share"]
+    assert result["held_out"] == "frames"
     # how far the models are off in the frames that they do not know, by hand
-    store, off = FrameStore(data, 128), {}
+    store, off = FrameStore(data, 32), {}
     labelled = {t: xy for (_, t), xy in AnnotationSession(data).points.items()}
-    for trial in sorted((out / "trials").glob("w*")):
-        part = load_config(trial / "config.json")["data"]["test"]["fold"]
-        unknown, guesser = np.array_split(sorted(labelled), part[1])[part[0]], zoo.load(trial)
+    for number, unknown in enumerate(np.array_split(sorted(labelled), 3), 1):
+        guesser = zoo.load(out / "trials" / f"without_{number}")
+        learned = read_annotations(out / "trials" / f"first_without_{number}" / "learned.csv")
+        assert not {int(name[-6:]) for name in learned.files} & {*unknown.tolist()}
         for t in unknown.tolist():
             xy = guesser.predict(guesser.preprocess(store.image(0, t)).images).landmarks.xy[0]
             inside = np.abs(labelled[t]).max(axis=-1) <= 1
@@ -322,7 +344,7 @@ def test_ridge_is_chosen_for_points_that_lie_between_discovered_landmarks(data, 
     true = torch.stack((xy[:, 3], (xy[:, 0] + xy[:, 5]) / 2), dim=1)
     for t in range(0, 60, 2):
         session.set_points(0, t, ((true[t] + 1) / 2).tolist())
-    args = ["fit", str(data), "--out", str(out), "--cfg-options", "train.iterations=2", "width=4"]
+    args = ["fit", str(data), "--out", str(out), *TINY_ARGS]
     assert main([*args, "--model", "forecast-puppets"]) == 2
     assert "has no landmarks of its own" in capsys.readouterr().err
     assert not out.exists()
@@ -532,17 +554,12 @@ def test_names_do_not_become_spreadsheet_formulas(prepared, tmp_path):
     np.testing.assert_allclose(reopened.points[0, 3], [[-0.5, 0], [0.5, 0]], atol=1e-3)
 
 
-TINY = {"image_size": 32, "width": 4, "model.encoder.levels": 2, "train.iterations": 2}
-
-
 @pytest.fixture(scope="module")
 def fitted(prepared, tmp_path_factory):
     """The result of `zoo.fit` in a project folder that holds set/ and named/."""
     project = tmp_path_factory.mktemp("project")
     annotated(shutil.copytree(prepared, project / "set"))
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("zoo.fewshot.fit.run_in_processes", lambda work, jobs: work(jobs))
-        yield zoo.fit(project / "set", out=project / "named", options=TINY)
+    return zoo.fit(project / "set", out=project / "named", options=TINY)
 
 
 def assert_same_weights(run, other):
@@ -588,6 +605,7 @@ def test_a_moved_project_is_used_and_resumed(fitted, tmp_path, monkeypatch, caps
     assert main(["evaluate", str(run / "trials" / "without_1"), "--json"]) == 0
     saved = json.loads((run / "trials" / "without_1" / "metrics.json").read_text())
     assert json.loads(capsys.readouterr().out)[0]["value"] == pytest.approx(saved[0]["value"])
+    assert main(["evaluate", str(run / "small"), "--without-labels"]) == 0
     assert main(["report", str(run)]) == 0
     assert main(["publish", str(run), "--license", "mit"]) == 0
     assert_same_weights(run / "package", fitted.folder)
@@ -595,8 +613,13 @@ def test_a_moved_project_is_used_and_resumed(fitted, tmp_path, monkeypatch, caps
 
 def test_a_project_with_the_first_stage_beside_the_run_continues(fitted, tmp_path, monkeypatch):
     """Release 0.2.0 wrote first_NAME/ beside NAME/; here, on another machine."""
-    project = shutil.copytree(fitted.folder.parent, tmp_path / "project")
-    run = project / "named"
+    project = tmp_path / "project"
+    run, data = project / "named", shutil.copytree(fitted.folder.with_name("set"), project / "set")
+    (run / "trials" / "first_all").mkdir(parents=True)
+    shutil.copy(data / "points.csv", run / "trials")  # all that it has written at its start
+    before = zoo.fit(data, run, options=TINY)
+    weights = zoo.load(run).state_dict()
+    assert zoo.load(run).entry.architecture == "pipelines/detector"
     (run / "trials" / "first_all").rename(project / "first_named")
     cfg = load_config(run / "config.json")
     cfg["train"]["init"] = {"encoder": "first_named"}
@@ -607,8 +630,8 @@ def test_a_project_with_the_first_stage_beside_the_run_continues(fitted, tmp_pat
     assert main(["evaluate", str(run), "--without-labels"]) == 0
     monkeypatch.setattr(self_training, "train", lambda *_, **__: pytest.fail("trained again"))
     result = zoo.fit(project / "set", run, options=TINY)
-    assert result.expected_error == fitted.expected_error
-    assert_same_weights(run, fitted.folder)
+    assert result.expected_error == before.expected_error
+    torch.testing.assert_close(zoo.load(run).state_dict(), weights, atol=0, rtol=0)
     assert (run / "trials" / "first_all" / "learned.csv").is_file()
 
 
@@ -628,3 +651,80 @@ def test_a_finished_first_stage_is_not_passed_off_as_a_longer_one(fitted, tmp_pa
     monkeypatch.setattr(self_training, "train_and_evaluate", lambda *_, **__: None)
     with pytest.warns(UserWarning, match=f"stays at its {trained} iterations.*another --out"):
         self_training.self_train(load_config(cfg, {"train.iterations": trained + 50}), run)
+
+
+def test_the_model_with_a_backbone_has_a_small_one_beside_it(fitted, tmp_path):
+    large, small = zoo.load(fitted.folder), zoo.load(fitted.folder / "small")
+    assert (large.preprocess.image_size, small.preprocess.image_size) == (64, 32)
+    assert (len(large.feature_encoder.heads), small.feature_encoder) == (4, None)
+    assert fitted.method_errors.keys() == {"heatmaps", "small"}
+    torch.testing.assert_close(large.encoder.state_dict(), small.encoder.state_dict())
+    store = FrameStore(fitted.folder.with_name("set"), 64)
+    _, scores = predict_keypoints(large, [store.image(0, t) for t in range(0, 60, 10)])
+    assert scores.max() < 0.5  # after two steps, it does not claim to be right
+
+
+def test_the_model_can_be_exported(fitted, tmp_path):
+    onnxruntime = pytest.importorskip("onnxruntime")
+    file = tmp_path / "model.onnx"
+    assert main(["export", str(fitted.folder), "--format", "onnx", "--out", str(file)]) == 0
+    model, session = zoo.load(fitted.folder), onnxruntime.InferenceSession(file)
+    images = model.preprocess(FrameStore(fitted.folder.with_name("set"), 64).image(0, 7)).images
+    xy = session.run(None, {session.get_inputs()[0].name: images.numpy()})[0]
+    np.testing.assert_allclose(xy, model.predict(images).landmarks.xy, atol=1e-3)
+
+
+def test_a_changed_project_continues_from_its_model(fitted, data, tmp_path, capsys):
+    """The body is removed, a point is added, and the tail thus comes first."""
+    session = AnnotationSession(data, ("tail", "back"))
+    for t in range(0, 60, 10):
+        session.set_points(0, t, [page_points(session, 0, t)[1], [0.5, 0.4]])
+    args = ["fit", str(data), "--out", str(tmp_path / "more"), *TINY_ARGS]
+    assert main([*args, "--init", "factorized-puppets"]) == 2
+    assert "has another network than fit trains" in capsys.readouterr().err
+    assert not (tmp_path / "more").exists()
+    assert main([*args, "train.lr=1e-9", "--init", str(fitted.folder)]) == 0
+    assert "which has 1 of the 2 keypoints" in capsys.readouterr().err
+    old, new = zoo.load(fitted.folder), zoo.load(tmp_path / "more")
+    assert new.keypoints["names"] == ["tail", "back"]
+    torch.testing.assert_close(new.encoder.net.first[0].weight, old.encoder.net.first[0].weight)
+    torch.testing.assert_close(new.encoder.net.head.weight[0], old.encoder.net.head.weight[1])
+    head = checkpoint.load(tmp_path / "more/trials/init/head.pth")["model"]
+    assert torch.equal(head["linear.weight"][0], old.feature_encoder.heads[-1].linear.weight[1])
+    # the old model knows the frames that the trials are tested on
+    trial = zoo.load(tmp_path / "more/trials/without_1").encoder.net.first[0].weight
+    assert (trial - old.encoder.net.first[0].weight).abs().max() > 1e-4
+    assert main([*args, "train.lr=1e-9"]) == 2
+    assert "began with --init" in capsys.readouterr().err
+
+
+def test_whole_recordings_are_held_out_and_no_network_is_needed(
+    prepared, tmp_path, monkeypatch, capsys
+):
+    def unreachable(*_, **__):
+        raise MissingWeightsError("the Hub cannot be reached.")
+
+    monkeypatch.setattr("components.encoders.pretrained.load_backbone", unreachable)
+    (tmp_path / "clips").mkdir()
+    for name in ("monday", "tuesday", "unlabelled"):
+        shutil.copy(prepared.with_name("clip.mp4"), tmp_path / "clips" / f"{name}.mp4")
+    data, out = tmp_path / "set", tmp_path / "named"
+    args = ["prepare", "video", str(tmp_path / "clips"), "--out", str(data), "--size", "32"]
+    assert main([*args, "--workers", "0", "--set", "autocrop=false"]) == 0
+    session = AnnotationSession(data, NAMES)
+    for clip, t in ((0, 5), (0, 25), (0, 45), (1, 10), (1, 50)):
+        session.set_points(clip, t, page_points(session, clip, t))
+    monkeypatch.setattr("zoo.fewshot.stages.MIN_MASS", 0.0)
+    assert main(["fit", str(data), "--out", str(out), *TINY_ARGS]) == 0
+    said = capsys.readouterr()
+    assert "the Hub cannot be reached" in said.err
+    assert "training from scratch" in said.err
+    assert "whole recordings were held out" in said.out
+    assert zoo.load(out).feature_encoder is None
+    for run, recordings in (
+        ("first_without_1", {"tuesday", "unlabelled"}),
+        ("first_without_2", {"monday", "unlabelled"}),
+        ("first_all", {"monday", "tuesday", "unlabelled"}),
+    ):
+        learned = read_annotations(out / "trials" / run / "learned.csv")
+        assert {name.split("/")[0] for name in learned.files} == recordings

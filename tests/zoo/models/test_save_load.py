@@ -16,6 +16,7 @@ from registry.build import build_model
 from registry.contract import Batch
 from tests.support.paths import ROOT
 from tests.support.platforms import posix_only
+from tests.support.tiny.component_arguments import ENSEMBLE
 from zoo.errors import IntegrityError, PublishRefusedError, UnknownEntryError, WeightsMismatchError
 from zoo.models import load as load_module
 from zoo.models import preprocess
@@ -27,7 +28,7 @@ CONFIGS = ROOT / "configs"
 SMALL = ("keypointgan", "factorized", "fomm", "monkeynet", "imm", "lorenz", "forecast", "i2v")
 SMALL += ("zhang", "thewlis", "svg")
 SAVED = [f"{name}_puppets" for name in SMALL] + ["keypointgan_puppets_regressor", "ridge"]
-SAVED += ["discovery_frames", "distilled_frames"]
+SAVED += ["discovery_frames", "distilled_frames", "ensemble"]
 
 
 def config(name):
@@ -36,6 +37,9 @@ def config(name):
         sizes = {"num_landmarks": inner["num_landmarks"], "num_keypoints": 3}
         named = {"type": "pipelines/regression", "image_pipeline": inner["model"], **sizes}
         return {"model": named, "data": inner["data"], "train": inner["train"]}
+    if name == "ensemble":  # keypoint-zoo fit writes this one
+        cfg = load_config("named_frames", {"image_size": 64, "num_landmarks": 3})
+        return {**cfg, "model": {"type": "pipelines/ensemble", **json.loads(json.dumps(ENSEMBLE))}}
     if name in ("discovery_frames", "distilled_frames"):
         cfg = load_config(name, {"image_size": 64})
         head = cfg["model"].get("teacher", cfg["model"])["encoder"]

@@ -11,7 +11,7 @@ from registry.config.input_size import get_image_size
 from registry.contract import Landmarks
 from registry.errors import ConfigError
 from registry.plugins import find_plugin
-from registry.protocols import Pipeline, get_role
+from registry.protocols import Critic, Pipeline, Prior
 from registry.typecheck import get_arguments
 from zoo.package.backbones import get_references
 from zoo.package.golden_outputs import probe_landmarks
@@ -19,14 +19,14 @@ from zoo.package.reader import Package
 from zoo.package.schema import COORDINATES, PREPROCESS
 
 BACKBONE_KEYS = ("name", "license", "hub_id", "file")
-TRAINING_ONLY_ROLES = {"critics", "priors"}  # not needed for inference
+TRAINING_ONLY_PROTOCOLS = {Critic, Prior}  # not needed for inference
 
 
 def inference_config(model: Any) -> Any:
     """Return the ``model`` section as a package stores it.
 
-    It has no critics and priors, every default is written out, and nothing is fetched: all weights
-    are in the package.
+    It has no parts that only training uses, every default is written out, and nothing is
+    fetched: all weights are in the package.
     """
     if isinstance(model, (list, tuple)):
         return [inference_config(part) for part in model]
@@ -139,8 +139,8 @@ def _find_declared_backbones(
 def training_only_arguments(cls: Any) -> list[str]:
     """Return the arguments of a class whose parts only training uses."""
     slots = get_slots(cls).items()
-    by_role = [key for key, parts in slots if set(map(get_role, parts)) <= TRAINING_ONLY_ROLES]
-    return [*by_role, *getattr(cls, "training_only", ())]
+    by_protocol = [key for key, parts in slots if set(parts) <= TRAINING_ONLY_PROTOCOLS]
+    return [*by_protocol, *getattr(cls, "training_only", ())]
 
 
 def find_plugins(model: Any) -> list[dict[str, str]]:

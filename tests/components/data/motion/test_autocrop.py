@@ -20,7 +20,7 @@ from components.data.motion.foreground import estimate_alignment, estimate_backg
 from components.data.store.reader import FrameStore
 from registry.config.loader import load_config
 from registry.data.out_of_distribution import fit_ood_detector
-from tests.support.recordings import HEIGHT, WIDTH, animal, floor, walk
+from tests.support.tiny.recordings import HEIGHT, WIDTH, animal, floor, walk
 from zoo.cli import main
 from zoo.inference.predict import predict
 

@@ -15,7 +15,7 @@ from components.ops.image.foreground_mask import foreground_mask
 from components.ops.stats.ridge import ridge, ridge_on_points
 from registry import build
 from registry.contract import Batch, Encoding, Landmarks, Layers, Motion, Outputs, Pose
-from tests.support.recordings import animal, floor, walk
+from tests.support.tiny.recordings import animal, floor, walk
 from zoo.cli import main
 
 

@@ -1,0 +1,102 @@
+"""Heatmaps from a frozen backbone's features, sharpened by a shallow network on the pixels."""
+
+from __future__ import annotations
+
+import torch
+from torch import Tensor, nn
+from torch.nn import functional as F
+
+from components.layers.blocks import conv_norm_relu
+from components.layers.conv import Conv2d
+from registry.contract import Encoding, as_encoding, need
+from registry.protocols import Encoder
+from registry.roles import ENCODERS
+
+CHANNEL_DROPOUT, PATCH_DROPOUT = 0.15, 0.1
+
+
+@ENCODERS.register_module("encoders/fusion")
+class Fusion(nn.Module):
+    """backbone -> small heads that also see the pixels; the mean of their logits.
+
+    The features tell the parts of an object apart; the pixels place them within a patch.
+
+    Args:
+        backbone: with ``out_channels``, such as ``encoders/pretrained``.
+        num_landmarks: K.
+        width: channels of a head at the resolution of the features.
+        num_heads: heads that were trained separately; they cost little beside the backbone.
+
+    Shapes:
+        (B, 3, H, W) -> Encoding with maps (B, K, H/4, W/4); H and W are multiples of 8
+    Range:
+        input [0, 1]; output logits
+    Source: none
+    """
+
+    def __init__(
+        self, *, backbone: Encoder, num_landmarks: int, width: int = 64, num_heads: int = 1
+    ) -> None:
+        super().__init__()
+        if backbone.out_channels is None:
+            raise ValueError("the backbone must state its out_channels; use encoders/pretrained.")
+        self.backbone = backbone
+        self._head_sizes = backbone.out_channels, num_landmarks, width
+        self.heads = nn.ModuleList(self.new_head() for _ in range(num_heads))
+
+    def new_head(self) -> FusionHead:
+        """Return an untrained head for this backbone."""
+        return FusionHead(*self._head_sizes)
+
+    def features(self, image: Tensor) -> Tensor:
+        """Return the backbone's maps (B, C, h, w) of images (B, 3, H, W)."""
+        maps: Tensor = need(as_encoding(self.backbone(image)), "maps")
+        return maps
+
+    def forward(self, image: Tensor) -> Encoding:
+        features, pixels = self.features(image), F.avg_pool2d(image, 2)
+        logits = [head(pixels, features)[0] for head in self.heads]
+        return Encoding(maps=torch.stack(logits).mean(dim=0))
+
+
+class FusionHead(nn.Module):
+    """A linear read-out of the features, plus a correction from their context and the pixels.
+
+    Shapes:
+        pixels (B, 3, H, W), features (B, C, h, w) -> logits and their linear part, each
+        (B, K, H/2, W/2)
+    """
+
+    def __init__(self, in_channels: int, num_landmarks: int, width: int) -> None:
+        super().__init__()
+        fine, middle = 3 * width // 8, width // 2
+        self.stem = _block(3, width // 4, kernel=5, stride=2)
+        self.down = _block(width // 4, middle, stride=2)
+        self.skip = _block(width // 4, fine, kernel=1)
+        self.project = _block(in_channels, width, kernel=1)
+        self.context = nn.Sequential(_block(width, width, stride=2), _block(width, width))
+        self.merge = _block(width, middle)
+        self.up = nn.Sequential(_block(middle, middle), _block(middle, fine, kernel=1))
+        self.out = Conv2d(fine, num_landmarks, 3, padding=1)
+        self.linear = nn.Conv2d(in_channels, num_landmarks, 1)
+        nn.init.zeros_(self.linear.weight)
+
+    def forward(self, pixels: Tensor, features: Tensor) -> tuple[Tensor, Tensor]:
+        if self.training:
+            kept = F.dropout(torch.ones_like(features[:, :1]), PATCH_DROPOUT)
+            features = F.dropout2d(features, CHANNEL_DROPOUT) * kept
+        fine = self.stem(pixels - 0.5)
+        middle = self.down(fine)
+        x = self.project(features)
+        x = self.merge(x + _resize(self.context(x), x))
+        x = self.up(_resize(x, middle) + middle)
+        linear = _resize(self.linear(features), fine)
+        return self.out(F.relu(_resize(x, fine) + self.skip(fine) - 0.5)) + linear, linear
+
+
+def _block(inputs: int, outputs: int, kernel: int = 3, stride: int = 1) -> nn.Sequential:
+    return nn.Sequential(*conv_norm_relu(inputs, outputs, kernel=kernel, stride=stride))
+
+
+def _resize(maps: Tensor, like: Tensor) -> Tensor:
+    return F.interpolate(maps, like.shape[-2:], mode="bilinear")

@@ -1,0 +1,53 @@
+"""Flat heatmaps for keypoints that an image does not show."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import torch
+from torch import Tensor, nn
+
+from components.ops.grid import at_least_float32
+from registry.contract import Batch, Outputs, need
+from registry.roles import LOSSES
+
+
+@LOSSES.register_module("losses/hidden")
+class Hidden(nn.Module):
+    """weight * mean over keypoints of how peaked the map of a hidden keypoint is.
+
+    A keypoint is hidden if it lies outside the image or has no label. Without this loss its map is
+    never trained, and has a sharp peak on something else. The measure is the Renyi divergence of
+    order 2 from the uniform map, which lowers the peaks and hardly reorders them.
+
+    Args:
+        weight: loss weight.
+        probabilities: for each keypoint, how likely a missing label means that it is hidden, rather
+            than unknown; 1 for all if empty.
+
+    Shapes:
+        outputs.landmarks.prob (B, K, h, w), batch.keypoints (B, K, 2), batch.visible (B, K)
+        -> scalar
+    Source: none
+    """
+
+    reads = ("landmarks.prob", "batch.keypoints", "batch.visible")
+
+    def __init__(self, *, weight: float = 0.3, probabilities: Sequence[float] = ()) -> None:
+        super().__init__()
+        self.weight, self.probabilities = weight, tuple(probabilities)
+
+    def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
+        prob = at_least_float32(need(need(outputs, "landmarks"), "prob", "bottlenecks/peak"))
+        provider = "an annotated dataset (data.train)"
+        xy, visible = need(batch, "keypoints", provider), need(batch, "visible", provider)
+        if len(self.probabilities) not in (0, prob.shape[1]):
+            raise ValueError(
+                f"losses/hidden: {len(self.probabilities)} probabilities, but {prob.shape[1]} "
+                "keypoints. Give one for each."
+            )
+        if_missing = prob.new_tensor(self.probabilities or 1.0)
+        hidden = (1 - visible) * torch.where(xy.isnan().any(dim=-1), if_missing, 1.0)
+        divergence = (prob.square().sum(dim=(-2, -1)) * prob[0, 0].numel()).log()
+        loss: Tensor = self.weight * (hidden * divergence).mean()
+        return loss

@@ -1,0 +1,120 @@
+"""The model of ``keypoint-zoo fit``: two detectors, a pose prior and calibrated scores."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+import torch
+from torch import Tensor
+from torch.nn import functional as F
+
+from components.ops.confidence import MIN_SCORE
+from components.ops.flips import flip_order
+from components.ops.gaussians import spatial_softmax
+from components.ops.stats.calibration import UNCALIBRATED, calibrated_logits, mass_around
+from components.pipelines.detector import Detector
+from registry.contract import Batch, Landmarks, Outputs, as_encoding, need
+from registry.protocols import Bottleneck, Encoder, HeatmapPrior
+from registry.roles import PIPELINES
+
+Members = list[tuple[float, Tensor]]  # weights that sum to 1, and logits (B, K, h, w)
+
+
+@PIPELINES.register_module("pipelines/ensemble")
+class Ensemble(Detector):
+    """encoder and feature_encoder -> weighted mean of their logits -> prior -> bottleneck.
+
+    A landmark's score is the probability that it is shown, and within 5 % of the image's side of
+    where it would be labelled. The score is computed from the encoders' own heatmaps, so it is low
+    if they disagree, and if only the prior has placed the landmark.
+
+    Args:
+        encoder: a network on the pixels.
+        bottleneck: maps logits to landmarks.
+        feature_encoder: a network on pretrained features. With one, images have twice the side that
+            ``encoder`` takes, and are halved for it.
+        feature_weight: the share of ``feature_encoder`` in the mean; at 1, ``encoder`` is not run.
+        prior: changes the logits such that the landmarks form a known pose.
+        tta_rotations: as in ``pipelines/detector``, for ``encoder``.
+        tta_flip_pairs: ``feature_encoder`` also sees the mirrored image, in which these keypoints
+            change places; None if it does not.
+        calibration: coefficients of :func:`components.ops.stats.calibration.calibrated_logits`.
+        min_mean_score: ``predict`` says that a recording with a lower mean score needs labels.
+
+    Source: none
+    """
+
+    decode_over_time = True
+
+    def __init__(
+        self,
+        *,
+        encoder: Encoder,
+        bottleneck: Bottleneck,
+        feature_encoder: Encoder | None = None,
+        feature_weight: float = 0.5,
+        prior: HeatmapPrior | None = None,
+        tta_rotations: int = 1,
+        tta_flip_pairs: Sequence[Sequence[int]] | None = None,
+        calibration: tuple[float, float, float] = UNCALIBRATED,
+        min_mean_score: float = 0.0,
+    ) -> None:
+        super().__init__(encoder=encoder, bottleneck=bottleneck, tta_rotations=tta_rotations)
+        if not 0 <= feature_weight <= 1:
+            raise ValueError(f"feature_weight={feature_weight} must be from 0 to 1.")
+        self.feature_encoder, self.prior = feature_encoder, prior
+        self.feature_weight = 0.0 if feature_encoder is None else feature_weight
+        self.tta_flip_pairs, self.calibration = tta_flip_pairs, calibration
+        self.min_mean_score = min_mean_score
+        self.fills = self.infers = self.infers | {"landmarks.score"}
+
+    def forward(self, batch: Batch) -> Outputs:
+        """Detect the landmarks of the driving image."""
+        images = need(batch, "driving", "the training dataset (data.train)")
+        return Outputs(landmarks=self.decode(self.members(images)))
+
+    @torch.no_grad()
+    def predict(self, images: Tensor) -> Outputs:
+        """Detect the landmarks of images.
+
+        Shapes:
+            (B, 3, H, W) in [0, 1] -> Outputs with landmarks
+        """
+        return Outputs(landmarks=self.decode(self.members(images)))
+
+    def members(self, images: Tensor) -> Members:
+        """Return the weight and the logits of each encoder and view of images (B, 3, H, W)."""
+        members = []
+        if self.feature_weight < 1:
+            pixels = images if self.feature_encoder is None else F.avg_pool2d(images, 2)
+            members.append((1 - self.feature_weight, self._mean_over_rotations(pixels)))
+        if self.feature_encoder is not None and self.feature_weight > 0:
+            views = [need(as_encoding(self.feature_encoder(images)), "maps")]
+            if self.tta_flip_pairs is not None:
+                mirrored = need(as_encoding(self.feature_encoder(images.flip(-1))), "maps")
+                order = flip_order(mirrored.shape[1], self.tta_flip_pairs)
+                views.append(mirrored.flip(-1)[:, order])
+            members += [(self.feature_weight / len(views), maps) for maps in views]
+        size = members[-1][1].shape[-2:]
+        return [
+            (
+                weight,
+                maps if maps.shape[-2:] == size else F.interpolate(maps, size, mode="bilinear"),
+            )
+            for weight, maps in members
+        ]
+
+    def decode(self, members: Members) -> Landmarks:
+        """Return the landmarks, with calibrated scores, of the result of :meth:`members`."""
+        members = [(weight, maps.contiguous()) for weight, maps in members]
+        logits = torch.stack([weight * maps for weight, maps in members]).sum(dim=0)
+        landmarks = self.bottleneck(logits if self.prior is None else self.prior(logits))
+        with torch.no_grad(), torch.autocast(logits.device.type, enabled=False):
+            masses = [
+                weight * mass_around(spatial_softmax(maps, 1.0), landmarks.xy)
+                for weight, maps in members
+            ]
+            mass = torch.stack(masses).sum(dim=0)
+            score = calibrated_logits(mass, mass.new_tensor(self.calibration)).sigmoid()
+        return replace(landmarks, score=score.clamp_min(MIN_SCORE))

@@ -1,0 +1,117 @@
+"""Resume a ``fit`` that release 0.2.0 began: one network on the pixels, in three folds by time.
+
+Legend: F frames, J keypoints, M trials.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import torch
+
+from components.data.store.reader import FrameStore
+from registry.config.loader import load_config
+from registry.config.sections import parse_section
+from registry.data.loader import LazyDatasets, evenly_spaced
+from registry.runtime.progress import write_line
+from zoo._compat.fit_outputs import adopt_first_stage
+from zoo.experiments.process_pool import run_in_processes
+from zoo.fewshot.batch_predict import predict_keypoints
+from zoo.fewshot.config_options import BASE_CONFIG
+from zoo.fewshot.cross_validation import NUM_FOLDS, HeldOutPredictions, mask_unlearnable
+from zoo.fewshot.labels import (
+    Array,
+    format_label_table,
+    labelled_points,
+    locate_frames,
+    write_label_table,
+)
+from zoo.fewshot.self_training import FIRST_STAGE_DIR, TRIALS_DIR, TrainingJob, train_jobs
+from zoo.models.load import best_device, load
+
+NUM_AGREEMENT_FRAMES = 100  # on which trials are compared with the final model
+# A trial's distance from the final model, over the median of all trials. Measured: 7 for a trial
+# that failed to learn, otherwise at most 1.8.
+MAX_DISAGREEMENT_RATIO = 3.0
+
+
+def resume(
+    store: FrameStore, options: Mapping[str, Any], out: Path
+) -> tuple[list[Path], HeldOutPredictions]:
+    """Finish all trainings; return the trials that have learned, and their predictions."""
+    cfg = load_config(BASE_CONFIG, {**options, "data.fit": None, "data.test": None})
+    trials_dir = out / TRIALS_DIR
+    test_labels = trials_dir / "tested.csv"
+    jobs: list[TrainingJob] = []
+    for fold in range(NUM_FOLDS):
+        name = f"without_{fold + 1}"
+        trial_cfg = trial_config(options, fold, test_labels)
+        jobs.append((trial_cfg, trials_dir / name, trials_dir / f"first_{name}"))
+    adopt_first_stage(out, out / FIRST_STAGE_DIR)
+    points = labelled_points(store)
+    testable = dict(zip(points, mask_unlearnable(np.stack(list(points.values())))))
+    write_label_table(test_labels, format_label_table(store, store.keypoint_names, testable))
+    run_in_processes(train_jobs, [*jobs, (cfg, out)])
+    resized = FrameStore(store.root, cfg["data"]["train"]["image_size"])
+    trials = drop_failed_trials(out, [job[1] for job in jobs], resized)
+    return trials, predict_held_out(trials)
+
+
+def trial_config(options: Mapping[str, Any], fold: int, test_labels: Path) -> dict[str, Any]:
+    """Return the config that trains without a fold and tests on that fold of ``test_labels``."""
+    fold_options = {
+        "data.train.exclude_fold": [fold, NUM_FOLDS],
+        "data.fit.exclude_fold": [fold, NUM_FOLDS],
+        "data.test.fold": [fold, NUM_FOLDS],
+        "data.test.annotations": str(test_labels.absolute()),
+    }
+    return load_config(BASE_CONFIG, {**options, **fold_options})
+
+
+def drop_failed_trials(final_run: Path, trials: Sequence[Path], store: FrameStore) -> list[Path]:
+    """Return the trials whose predictions agree with the final model's; name the others."""
+    sampled = evenly_spaced(int(store.lengths.sum()), NUM_AGREEMENT_FRAMES)
+    images = [store.image(*frame) for frame in locate_frames(store, sampled)]
+    points = np.stack([predict_keypoints(load(run), images)[0] for run in (final_run, *trials)])
+    successful = []
+    for trial, failed in zip(trials, find_failed_trials(points)):
+        if failed:
+            write_line(f"{trial} failed to learn its points; the expected error leaves it out")
+        else:
+            successful.append(trial)
+    return successful
+
+
+def find_failed_trials(points: Array) -> Array:
+    """Return which trials (M,) failed, from predictions (1 + M, F, J, 2), final model first."""
+    distances = np.linalg.norm(points[1:] - points[0], axis=-1).mean(axis=(1, 2))
+    failed: Array = distances > MAX_DISAGREEMENT_RATIO * np.median(distances)
+    return failed
+
+
+def predict_held_out(trials: Sequence[Path]) -> HeldOutPredictions:
+    """Return the predictions of all trials for their test folds, concatenated."""
+    per_trial = [_predict_test_fold(trial) for trial in trials]
+    return HeldOutPredictions(*(np.concatenate(field) for field in zip(*per_trial)))
+
+
+def _predict_test_fold(trial: Path) -> HeldOutPredictions:
+    model = load(trial, device=best_device())
+    dataset = LazyDatasets(parse_section(load_config(trial / "config.json"), "data"))("test")
+    rng = np.random.default_rng(0)
+    samples = [dataset.sample(i, rng) for i in range(len(dataset))]
+    images = torch.from_numpy(np.stack([sample["target"] for sample in samples]))
+    images = images.to(next(model.parameters()).device).permute(0, 3, 1, 2) / 255
+    with torch.no_grad():
+        landmarks = model.predict(images).landmarks
+    assert landmarks is not None  # a detector always has them
+    labels = [np.where(s["visible"][:, None] > 0, s["keypoints"], np.nan) for s in samples]
+    return HeldOutPredictions(
+        predicted=landmarks.xy.cpu().double().numpy(),
+        labels=np.stack(labels),
+        sizes=np.stack([sample["size"] for sample in samples]),
+        frame_names=np.array([sample["name"] for sample in samples]),
+    )

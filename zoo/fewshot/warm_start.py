@@ -1,0 +1,92 @@
+"""Start a ``fit`` from the weights of an earlier model, whose keypoints may differ."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import torch
+from torch import nn
+
+from registry.build import build
+from registry.config.loader import load_config
+from registry.errors import ConfigError
+from registry.io import checkpoint
+from registry.runtime.progress import write_line
+from zoo.fewshot.head_training import HEAD_FILE, encoder_config
+from zoo.fewshot.plan import INIT_DIR, Plan, Run
+from zoo.fewshot.self_training import TRIALS_DIR
+from zoo.models.model import Model
+
+
+def check_compatible(model: Model, ref: str | Path, cfg: dict[str, Any]) -> None:
+    """Check that a model's encoder is that of a config, but for the number of keypoints.
+
+    Raises:
+        ConfigError: it is another network.
+    """
+    node = {**cfg["model"]["encoder"], "num_landmarks": model.keypoints["count"]}
+    expected, found = build(node, "model.encoder", "encoders"), getattr(model, "encoder", None)
+    if found is None or _shapes(found) != _shapes(expected):
+        raise ConfigError(
+            f"--init: '{ref}' has another network than fit trains. Give a model that fit made "
+            "with the same --cfg-options, or leave out --init."
+        )
+
+
+def start_from(plan: Plan, model: Model, ref: str | Path) -> Plan:
+    """Write a model's weights for the runs to start from; return the plan that does.
+
+    Outputs are kept for keypoints of the same name. Trials start from scratch if the model is a
+    run on the same dataset, since it knows the labels that they are tested on.
+    """
+    old_names, names = model.keypoints["names"], plan.store.keypoint_names
+    rows = {k: old_names.index(name) for k, name in enumerate(names) if name in old_names}
+    write_line(f"starting from {ref}, which has {len(rows)} of the {len(names)} keypoints")
+    folder = plan.final.first_stage.with_name(INIT_DIR)
+    if not (folder / "last.pth").is_file():
+        folder.mkdir(parents=True, exist_ok=True)
+        torch.manual_seed(0)
+        if plan.backbone and (features := getattr(model, "feature_encoder", None)) is not None:
+            head = build(encoder_config(plan), "fit", "encoders").heads[0]
+            _copy_weights(features.heads[-1], head, ("out", "linear"), rows)
+            checkpoint.save({"model": head.state_dict()}, folder / HEAD_FILE)
+        encoder = build(plan.final.cfg["model"]["encoder"], "model.encoder", "encoders")
+        output_layer = next(reversed(encoder.state_dict())).rpartition(".")[0]
+        _copy_weights(model.encoder, encoder, (output_layer,), rows)
+        weights = {f"pipeline.encoder.{key}": value for key, value in encoder.state_dict().items()}
+        checkpoint.save({"iteration": 0, "model": weights}, folder / "last.pth")
+
+    def warm(run: Run) -> Run:
+        return replace(run, cfg=load_config(run.cfg, {"train.init": {"encoder": INIT_DIR}}))
+
+    trials = plan.trials if _may_know_labels(plan, ref) else list(map(warm, plan.trials))
+    return replace(plan, trials=trials, final=warm(plan.final))
+
+
+def _may_know_labels(plan: Plan, ref: str | Path) -> bool:
+    """Return whether a model is from a ``fit`` with labels of one of the same clips."""
+    path = Path(str(ref).removeprefix("dir:")).absolute()
+    clips = {plan.store.name(clip) for clip, _ in plan.final.labels}
+    for folder in (path, *path.parents[:2]):
+        if (file := folder / TRIALS_DIR / "points.csv").is_file():
+            text = file.read_text("utf-8", "surrogateescape")
+            return any(f"{clip}/" in text for clip in clips)
+    return False
+
+
+def _shapes(module: nn.Module) -> dict[str, torch.Size]:
+    return {key: value.shape for key, value in module.state_dict().items()}
+
+
+def _copy_weights(
+    old: nn.Module, new: nn.Module, output_layers: tuple[str, ...], rows: dict[int, int]
+) -> None:
+    """Copy all weights; of the output layers only the channels ``rows``, new -> old."""
+    source = old.state_dict()
+    for key, value in new.state_dict().items():
+        if key.rpartition(".")[0] in output_layers:
+            value[list(rows)] = source[key][list(rows.values())].to(value)
+        else:
+            value.copy_(source[key])
