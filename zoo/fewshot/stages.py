@@ -100,9 +100,9 @@ def _pseudo_labels(plan: Plan, run: Run, teacher: Design) -> Points:
 
 def _missing_share(run: Run, points: Points) -> Array:
     """Return how often each keypoint (J,) is missing, also in the mirrored images."""
-    share: Array = np.isnan(np.stack(list(points.values()))[..., 0]).mean(axis=0)
-    share = (share + share[flip_order(len(share), mirrored_pairs(run.cfg) or ())]) / 2
-    return share
+    share = np.isnan(np.stack(list(points.values()))[..., 0]).mean(axis=0)
+    mirrored = share[flip_order(len(share), mirrored_pairs(run.cfg) or ())]
+    return np.asarray((share + mirrored) / 2)
 
 
 def _hidden_share(run: Run) -> Array:
