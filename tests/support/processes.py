@@ -142,4 +142,5 @@ def _interpret(words, env, cwd, out, err):
             raise
         code = int(stop.code or 0)
     # multiprocessing would skip the interpreter's shutdown, which can print, hang or crash
+    gc.unfreeze()  # or extension modules report what was frozen as leaked
     ctypes.pythonapi.Py_Exit(code)

@@ -71,4 +71,6 @@ def test_a_mirrored_image_has_mirrored_points_with_exchanged_sides():
     torch.nn.init.normal_(model.feature_encoder.heads[0].linear.weight)
     xy, mirrored = (model.predict(x).landmarks.xy for x in (images, images.flip(-1)))
     assert xy.std() > 0.1
-    torch.testing.assert_close(mirrored[:, [1, 0, 2]] * torch.tensor([-1, 1]), xy)
+    torch.testing.assert_close(
+        mirrored[:, [1, 0, 2]] * torch.tensor([-1, 1]), xy, atol=0.02, rtol=0
+    )

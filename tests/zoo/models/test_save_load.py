@@ -97,6 +97,16 @@ def test_a_package_rebuilds_the_trained_model_bit_for_bit(name, tmp_path):
     assert max(report.differences.values()) == 0
 
 
+class NoInitialValues(torch.overrides.TorchFunctionMode):
+    """Skips what only fills a tensor: on the meta device, torch emulates that slowly in Python."""
+
+    def __torch_function__(self, function, types, args=(), kwargs=None):
+        name, kwargs = getattr(function, "__name__", ""), kwargs or {}
+        if name.endswith(("uniform_", "normal_")) or name in ("erfinv_", "clamp_", "mul_", "add_"):
+            return args[0] if args else kwargs["tensor"]
+        return function(*args, **kwargs)
+
+
 def test_every_config_can_be_built_from_json_without_memory():
     """Of configs whose models differ in nothing but numbers, the first."""
     seen = set()
@@ -106,7 +116,7 @@ def test_every_config_can_be_built_from_json_without_memory():
         if (kind := re.sub(r"\d[\d.e, -]*", "", text)) in seen:
             continue
         seen.add(kind)
-        with torch.device("meta"):
+        with torch.device("meta"), NoInitialValues():
             whole = build_model(cfg, to_fill=True).state_dict()
             rebuilt = build_architecture(json.loads(text), file.stem).state_dict()
         training_only = {key for key in whole if key not in rebuilt}
