@@ -39,12 +39,27 @@ class FrameNames(Sequence[str]):
         return f"{self.prefix}/{range(self.length)[index]:06d}"
 
 
+@dataclass(frozen=True, slots=True)
+class DoubtfulMoment:
+    """A moment at which a tracker may have confused individuals.
+
+    Attributes:
+        frame: index of the frame from which on the identities may be wrong.
+        individuals: those concerned, counted from 0: two that may be swapped, or one that may be
+            another animal from here on.
+        reason: a few words for the user.
+    """
+
+    frame: int
+    individuals: tuple[int, ...]
+    reason: str
+
+
 @dataclass(frozen=True, eq=False, repr=False)
 class Tracks:
     """K landmarks of N individuals in the T frames of one recording.
 
-    N is 1 unless the recording was cropped to several animals, so ``xy[:, 0]`` is usually all
-    that is needed.
+    N is 1 unless several animals were found, so ``xy[:, 0]`` is often all that is needed.
 
     Attributes:
         names: the K landmark names.
@@ -58,6 +73,7 @@ class Tracks:
         fps: frames per second, the mean if the rate varies; None if unknown.
         times: (T,) float64, seconds since the first frame; None if unknown. Given only ``fps``,
             frames are evenly spaced.
+        doubtful: the moments at which identities may be wrong, in the order of their frames.
     """
 
     names: Sequence[str]
@@ -69,6 +85,7 @@ class Tracks:
     sizes: Array | None = None
     fps: float | None = None
     times: Array | None = None
+    doubtful: Sequence[DoubtfulMoment] = ()
 
     def __post_init__(self) -> None:
         if self.times is None and self.fps is not None:
@@ -88,7 +105,41 @@ class Tracks:
     def individual(self, index: int) -> Tracks:
         """Return the tracks of one individual, counted from 0; their N is 1."""
         scores = None if self.scores is None else self.scores[:, index, None]
-        return replace(self, xy=self.xy[:, index, None], scores=scores)
+        return replace(self, xy=self.xy[:, index, None], scores=scores, doubtful=())
+
+    def swapped(self, first: int, second: int, start: int) -> Tracks:
+        """Return the tracks with two individuals exchanged from frame ``start`` onwards.
+
+        All three count from 0. Doubtful moments stay with the animals that they concern. The same
+        swap again restores the tracks.
+
+        Raises:
+            ValueError: the frame or an individual does not exist, or both are the same.
+        """
+        num_frames, num_individuals = self.xy.shape[:2]
+        if first == second or not {first, second} <= set(range(num_individuals)):
+            raise ValueError(
+                f"cannot swap individuals {first} and {second}. Give two different ones from 0 to "
+                f"{num_individuals - 1}."
+            )
+        if not 0 <= start < num_frames:
+            raise ValueError(f"there is no frame {start}. Give one from 0 to {num_frames - 1}.")
+        order = list(range(num_individuals))
+        order[first], order[second] = second, first
+
+        def swap(values: Array) -> Array:
+            values = values.copy()
+            values[start:, [first, second]] = values[start:, [second, first]]
+            return values
+
+        doubtful = tuple(
+            replace(moment, individuals=tuple(sorted(order[i] for i in moment.individuals)))
+            if moment.frame >= start
+            else moment
+            for moment in self.doubtful
+        )
+        scores = None if self.scores is None else swap(self.scores)
+        return replace(self, xy=swap(self.xy), scores=scores, doubtful=doubtful)
 
     def smoothed(self, length: int) -> tuple[Tracks, float]:
         """Apply a running median over ``length`` frames; gaps remain gaps.

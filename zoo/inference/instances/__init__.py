@@ -1,0 +1,1 @@
+"""Several instances per frame: finding them, tracking them, and correcting their identities."""
