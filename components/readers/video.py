@@ -27,7 +27,7 @@ from components.data.sources.find_clips import (
     find_clips,
     make_names_unique,
 )
-from components.data.sources.instance_crops import instance_boxes
+from components.data.sources.instance_crops import INSTANCE_CLIPS, instance_boxes
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -211,7 +211,7 @@ class Video:
             frames = list(rows)
             xy = self._get_xy(list(rows.values()))
             yield RecordedClip(
-                name=f"{clip.name}/instances/{name}",
+                name=f"{clip.name}{INSTANCE_CLIPS}{name}",
                 images=_make_image_source(clip, frames),
                 split=self.split,
                 boxes=instance_boxes(xy, self.crop_scale) if self.autocrop else None,

@@ -21,7 +21,7 @@ from registry.io.atomic import atomic_write
 LABELS_FILE = "points.csv"  # in the folder of a dataset
 REMOVED_FILE = "removed-point-{}.csv"  # beside it; numbered from 1
 SCORER = "annotated"  # first header row of DeepLabCut's layout
-MIN_LABELLED_FRAMES = 4
+MIN_LABELLED_FRAMES = 4  # a frame counts once for each of its instances
 
 Array = NDArray[Any]
 FrameId = tuple[int, int]  # index of the clip, and of the frame within it
@@ -37,8 +37,18 @@ def locate_frames(data: FrameStore, frames: Iterable[int]) -> list[FrameId]:
 
 
 def labelled_points(store: FrameStore) -> dict[FrameId, Array]:
-    """Return each labelled frame's keypoints (J, 2) in [-1, 1], NaN where one is missing."""
+    """Return each labelled frame's keypoints (J, 2) in [-1, 1], NaN where one is missing.
+
+    Raises:
+        ValueError: a frame has several instances.
+    """
     return {frame: store.points(*frame)[0] for frame in locate_frames(store, store.labelled)}
+
+
+def labelled_instances(store: FrameStore) -> dict[FrameId, Array]:
+    """Return the keypoints (N, J, 2) in [-1, 1] of each frame with N > 0; NaN where missing."""
+    frames = locate_frames(store, store.labelled)
+    return {frame: xy for frame in frames if len(xy := store.instances(*frame))}
 
 
 def open_labelled(
@@ -61,12 +71,14 @@ def open_labelled(
             f"'{data}' has no labelled frames. Place points with keypoint-zoo annotate {data}, "
             "or give a file of them with --labels."
         )
-    poses = list(labelled_points(store).values())
-    if len(poses) < MIN_LABELLED_FRAMES:
-        raise ConfigError(
-            f"'{data}' has points in {len(poses)} of its frames. Label at least "
-            f"{MIN_LABELLED_FRAMES}."
-        )
+    frames = [store.instances(*frame) for frame in locate_frames(store, store.labelled)]
+    poses = np.concatenate(frames)
+    count = sum(max(len(instances), 1) for instances in frames)
+    if count < MIN_LABELLED_FRAMES:
+        labelled = f"points in {count} of its frames"
+        if count > len(frames):
+            labelled = f"{count} labelled animals"
+        raise ConfigError(f"'{data}' has {labelled}. Label at least {MIN_LABELLED_FRAMES}.")
     never_labelled = np.isnan(poses).all(axis=(0, 2))
     if never_labelled.any():
         missing = ", ".join(np.array(store.keypoint_names)[never_labelled])

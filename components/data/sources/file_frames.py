@@ -216,6 +216,21 @@ def _strip_suffixes(path: str) -> str:
     return re.sub(rf"({SUFFIXES})(?=/|$)", "", path.replace("\\", "/"), flags=re.IGNORECASE)
 
 
+def match_instance_rows(
+    labels: Annotations,
+    annotations: str,
+    paths: Sequence[Path],
+    roots: Sequence[Path],
+    place: str,
+    *,
+    everything: bool,
+) -> dict[int, list[int]]:
+    """Like `match_frames`, and warn of what the file contains that was not read."""
+    for note in labels.notes if isinstance(labels, InstanceAnnotations) else ():
+        warnings.warn(f"{place}: {note}", stacklevel=4)
+    return match_frames(labels, annotations, paths, roots, place, warn_unmatched=everything)
+
+
 def match_annotation_rows(
     labels: Annotations,
     annotations: str,
@@ -230,9 +245,7 @@ def match_annotation_rows(
     Raises:
         ValueError: no row has a frame, a match is ambiguous, or a frame has several instances.
     """
-    for note in labels.notes if isinstance(labels, InstanceAnnotations) else ():
-        warnings.warn(f"{place}: {note}", stacklevel=4)
-    matches = match_frames(labels, annotations, paths, roots, place, warn_unmatched=everything)
+    matches = match_instance_rows(labels, annotations, paths, roots, place, everything=everything)
     for frame, rows in matches.items():
         if len(rows) > 1:
             raise ValueError(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
@@ -17,6 +18,7 @@ from components.data.media.frame_iterators import iter_images
 from components.data.media.images import image_size
 from registry.raw import RawClip
 
+INSTANCE_CLIPS = "/instances/"  # in the names of clips with further animals of a recording
 BLOCK = 500  # objects in a clip: as much as is lost if the preparation is killed
 TEST_EVERY = 10  # every tenth image is for testing
 SAMPLE_IMAGES = 100  # how many are looked for, to tell whether a folder has the images
@@ -67,6 +69,16 @@ def find_image_folder(labels: Annotations, file: str, images: str | None) -> tup
     return folder, []
 
 
+def _containing_folder(folder: Path, files: list[str]) -> Path:
+    """Return `folder` or, if names lead out of it, the one below which the images can be found."""
+    parents = {Path(os.path.abspath(folder / name)).parent for name in files}
+    if all(parent.is_relative_to(os.path.abspath(folder)) for parent in parents):
+        return folder
+    with contextlib.suppress(ValueError):  # they are on several drives
+        return Path(os.path.commonpath(parents))
+    return folder
+
+
 def instance_clips(labels: Annotations, folder: Path, scale: float) -> Iterator[RawClip]:
     """Yield ``train/0``, ``test/0`` ...: the objects of an annotation file, in its order.
 
@@ -92,7 +104,7 @@ def instance_clips(labels: Annotations, folder: Path, scale: float) -> Iterator[
                 if has_images
                 else None,
                 split=split,
-                file=str(folder),
+                file=str(_containing_folder(folder, files) if has_images else folder),
                 frames=[f"{k:06d}_{Path(name).stem}" for k, name in zip(indices, files)],
                 boxes=squares_around(xy, scale),
                 xy=xy,

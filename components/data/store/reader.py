@@ -22,8 +22,9 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import re
 import sqlite3
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -35,7 +36,6 @@ from numpy.typing import NDArray
 from components.data.formats.annotations import MISSING, Annotations, make_annotations
 from components.data.formats.detect_format import read_annotations
 from components.data.formats.penn_300w import flip_pairs_from_names
-from components.data.media.images import read_frame
 from components.data.media.resize import (
     DEFAULT_CROP_SCALE,
     Crop,
@@ -43,9 +43,10 @@ from components.data.media.resize import (
     fit_image,
     to_normalized,
 )
-from components.data.media.video import VideoReader
 from components.data.motion.background import Background
-from components.data.sources.file_frames import match_annotation_rows
+from components.data.sources.file_frames import match_instance_rows
+from components.data.sources.instance_crops import INSTANCE_CLIPS
+from components.data.store import originals
 from registry.roles import READERS
 
 Array = NDArray[Any]
@@ -54,9 +55,6 @@ STORE_FILE = "frames.sqlite"
 FORMAT_VERSION = 1
 AUTOCROP_READERS = ("video", "deeplabcut")
 MAX_DETAIL_SIZE = 2048  # pixels per side
-MATCH_THRESHOLD = 6  # grey levels; the same frame differs by up to 3, a moved subject by 12 or more
-# of the foreground; the rims of masked neighbours stay below it, and motion changes 5 % or more
-MAX_CHANGED_FRACTION = 0.01
 MAX_CACHE_BYTES = 256 * 2**20  # decoded images are cached only if all of them fit
 # Sets of earlier versions lack these tables, and get them when they are extended.
 OPTIONAL_TABLES = (
@@ -136,7 +134,7 @@ class FrameStore:
         include: keep clips whose name matches one of these patterns, or all.
         exclude: drop clips whose name matches one of these patterns.
         annotations: file of keypoints, in original pixels, that replace those in the set;
-            its images are named ``<clip>/<frame>``.
+            its images are named ``<clip>/<frame>``, and may have several instances each.
         cache: keep the decoded images in memory if all of them fit.
 
     Attributes:
@@ -196,7 +194,8 @@ class FrameStore:
                 f"exclude={tuple(exclude)}. Its splits are {', '.join(splits)}."
             )
         self.lengths: Array = self._clips["frames"].astype(np.int64)
-        self._labels: tuple[Annotations, dict[int, int]] | None = None
+        self._labels: tuple[Annotations, dict[int, list[int]]] | None = None
+        self._image_files: dict[Path, dict[str, list[Path]]] = {}  # by folder and stem
         if annotations:
             self._annotate(annotations)
 
@@ -204,7 +203,12 @@ class FrameStore:
         """Read keypoints from a file, and map frame numbers to its rows."""
         labels, paths = read_annotations(file), []
         numbers: list[int] = []
-        for clip, name in zip(self._clips.tolist(), self.names()):
+        # A row that does not name a repeated frame's clip is meant for the frame's first copy.
+        names_copies = any(INSTANCE_CLIPS in name for name in labels.files)
+        copies = {} if names_copies else self.repeated_clips()
+        for index, (clip, name) in enumerate(zip(self._clips.tolist(), self.names())):
+            if index in copies:
+                continue
             first = clip[1]
             rows = self._query(
                 "SELECT number, name FROM frames WHERE number BETWEEN ? AND ?",
@@ -213,10 +217,10 @@ class FrameStore:
             for number, frame in rows:
                 numbers.append(number)
                 paths.append(self.root / name / frame)
-        rows_by_index = match_annotation_rows(
+        rows_by_index = match_instance_rows(
             labels, file, paths, [self.root], str(self.root), everything=True
         )
-        self._labels = labels, {numbers[index]: row for index, row in rows_by_index.items()}
+        self._labels = labels, {numbers[index]: each for index, each in rows_by_index.items()}
         self.keypoint_names, self.edges = labels.names, labels.edges
         self.flip_pairs = flip_pairs_from_names(labels.names)
 
@@ -229,6 +233,26 @@ class FrameStore:
         if self.about.get("reader") not in AUTOCROP_READERS or not is_autocropped:
             return None
         return float(options.get("crop_scale", options.get("room", DEFAULT_CROP_SCALE)))
+
+    @property
+    def has_whole_frames(self) -> bool:
+        """Whether the set holds the user's own frames or images, and no crops around a subject."""
+        is_own = self.about.get("reader") in (*AUTOCROP_READERS, "images")
+        return is_own and self.crop_scale is None
+
+    def repeated_clips(self) -> dict[int, int]:
+        """Return, for each clip that repeats whole frames of another one, that other clip.
+
+        These are the clips ``<recording>/instances/*``, which hold the further animals of a frame.
+        """
+        names = self.names() if self.has_whole_frames else []
+        clips = {name: clip for clip, name in enumerate(names)}
+        recordings = (name.rpartition(INSTANCE_CLIPS)[0] for name in names)
+        return {
+            clip: clips[name]
+            for clip, name in enumerate(recordings)
+            if name in clips and self.file(clip) == self.file(clips[name])
+        }
 
     def __getstate__(self) -> dict[str, Any]:
         return {**self.__dict__, "_database": None, "_image_cache": {}, "_row_cache": {}}
@@ -285,6 +309,14 @@ class FrameStore:
         """Return the name of a frame within its clip."""
         return str(self._frame_row("name", clip, t)[0])
 
+    def frame_names(self, clip: int) -> list[str]:
+        """Return `frame_name` for all frames of a clip."""
+        first = int(self._clips["first"][clip])
+        query = "SELECT name FROM frames WHERE number BETWEEN ? AND ? ORDER BY number"
+        return [
+            name for (name,) in self._query(query, (first, first + int(self.lengths[clip]) - 1))
+        ]
+
     def image(self, clip: int, t: int) -> Array:
         """Return a frame (image_size, image_size, 3), uint8 RGB."""
         number = int(self._clips["first"][clip]) + t
@@ -306,40 +338,46 @@ class FrameStore:
         Returns:
             (S, S, 3) with S from ``image_size`` to `MAX_DETAIL_SIZE`, uint8 RGB.
         """
-        stored = self._decode(clip, t)
-        window, name, file = self.window(clip, t), self.frame_name(clip, t), Path(self.file(clip))
+        stored, window = self._decode(clip, t), self.window(clip, t)
         side = min(max(self.image_size, *window[2:]), MAX_DETAIL_SIZE)
-        half = max(len(stored) // 2, 1)
+        candidates = originals.iter_candidates(Path(self.file(clip)), self.frame_name(clip, t))
+        best = originals.restore_detail(stored, window, candidates, self.scene(clip), side)
+        return self.image(clip, t) if best is None else best
 
-        def difference_to_stored(image: Array) -> Array:
-            first, second = (
-                cv2.resize(each, (half, half), interpolation=cv2.INTER_AREA).astype(np.float32)
-                for each in (image, stored)
-            )
-            return np.abs(first - second)
+    def source_image(self, clip: int, t: int) -> Path | None:
+        """Return the image file that a frame was cut from; None for a video's, or if it is gone."""
+        file, name = Path(self.file(clip)), self.frame_name(clip, t)
+        if (file / name).is_file():
+            return (file / name).absolute()
+        # Instances of COCO, YOLO and imglab are named <row>_<stem>, without subfolder and suffix.
+        # Their folder is stored as it was typed, so it may be relative to one that holds the set.
+        if not (match := re.fullmatch(r"\d{6,}_(.+)", name)):
+            return None
+        for folder in dict.fromkeys(b / file for b in (Path.cwd(), *self.root.absolute().parents)):
+            if folder not in self._image_files:
+                self._image_files[folder] = originals.index_images(folder)
+            if files := self._image_files[folder].get(match[1]):
+                window, stored = self.window(clip, t), self._decode(clip, t)
+                if (image := originals.find_image(files, window, stored)) is not None:
+                    return image
+        return None
 
-        foreground, background = np.ones((half, half), bool), self.scene(clip)
-        if background is not None:
-            difference = difference_to_stored(background.behind(stored, np.array(window)))
-            foreground = difference.max(axis=2) > MATCH_THRESHOLD
-            foreground |= not foreground.any()
-        best, min_changed = self.image(clip, t), MAX_CHANGED_FRACTION * foreground.sum()
+    def source_frame(self, clip: int, t: int) -> Array | None:
+        """Return the whole original frame (H, W, 3), uint8 RGB, to which `window` refers.
+
+        It is None if the recording is gone, or has no frame that looks like the stored one; a crop
+        in which other animals are masked looks like none.
+        """
+        stored, window = self._decode(clip, t), self.window(clip, t)
+        file, name = Path(self.file(clip)), self.frame_name(clip, t)
+        if (image := self.source_image(clip, t)) is not None:
+            file, name = image.parent, image.name
+        best, min_error = None, np.inf
         with contextlib.suppress(OSError, ValueError):
-            if (file / name).is_file():
-                candidates: Iterable[Array] = [read_frame(file / name)]
-            else:
-                candidates = VideoReader(file).iter_candidates(int(name))
-            for frame in candidates:
-                crop = fit_image(frame, side, crop=window, border=cv2.BORDER_REPLICATE)[0]
-                changed = (
-                    cv2.blur(difference_to_stored(crop), (3, 3)).max(axis=2) >= MATCH_THRESHOLD
-                )
-                num_changed = (changed & foreground).sum()
-                if num_changed < min_changed:
-                    masked = cv2.resize(changed.astype(np.uint8), (side, side)) > 0
-                    best = np.where(masked[..., None], cv2.resize(stored, (side, side)), crop)
-                    min_changed = num_changed
-                if not num_changed:
+            for frame in originals.iter_candidates(file, name):
+                if (error := originals.match_error(frame, window, stored)) < min_error:
+                    best, min_error = frame, error
+                if not min_error:
                     break
         return best
 
@@ -412,18 +450,41 @@ class FrameStore:
         """Return width and height (2,) float32, in original pixels, of a frame's crop."""
         return np.array(self.window(clip, t)[2:], np.float32)
 
-    def points(self, clip: int, t: int) -> tuple[Array, Array]:
-        """Return the keypoints of a frame (J, 2) and which of them are annotated (J,)."""
+    def instances(self, clip: int, t: int) -> Array:
+        """Return the keypoints (N, J, 2) float32 of all labelled instances of a frame.
+
+        They are in [-1, 1] of the frame's window, and NaN where one is missing. An instance without
+        any keypoint does not count, and N is 0 in a frame without labels.
+        """
         if self._labels:
-            labels, rows = self._labels
-            row = rows.get(int(self._clips["first"][clip]) + t)
-            if row is None:
-                return decode_points(None, None, len(labels.names))
-            annotated = labels.visible[row] > MISSING
-            xy = to_normalized(labels.xy[row], fit_affine((0, 0), crop=self.window(clip, t)))
-            return np.where(annotated[:, None], xy, np.float32(np.nan)), annotated
-        *window, points = self._frame_row('"left", top, width, height, points', clip, t)
-        return decode_points(points, tuple(window), len(self.keypoint_names))
+            labels, rows_by_number = self._labels
+            rows = rows_by_number.get(int(self._clips["first"][clip]) + t)
+            if not rows:
+                return np.empty((0, len(labels.names), 2), np.float32)
+            xy = to_normalized(labels.xy[rows], fit_affine((0, 0), crop=self.window(clip, t)))
+            xy[labels.visible[rows] == MISSING] = np.nan
+        else:
+            *window, points = self._frame_row('"left", top, width, height, points', clip, t)
+            xy = decode_points(points, tuple(window), len(self.keypoint_names))[0][None]
+        instances: Array = xy[np.isfinite(xy).any(axis=(1, 2))]
+        return instances
+
+    def points(self, clip: int, t: int) -> tuple[Array, Array]:
+        """Return the keypoints of a frame (J, 2) and which of them are annotated (J,).
+
+        Raises:
+            ValueError: the frame has several instances; `instances` returns them.
+        """
+        instances = self.instances(clip, t)
+        if len(instances) > 1:
+            raise ValueError(
+                f"'{self.root}': the labels have {len(instances)} individuals in "
+                f"'{self.name(clip)}/{self.frame_name(clip, t)}', and a sample has one. Crop each "
+                "animal with `keypoint-zoo prepare video VIDEO --set annotations=FILE`."
+            )
+        if not len(instances):
+            return decode_points(None, None, len(self.keypoint_names))
+        return instances[0], np.isfinite(instances[0, :, 0])
 
     @cached_property
     def labelled(self) -> Array:
