@@ -1,4 +1,4 @@
-"""Score a model against its baselines.
+"""Score a model against its baselines, or predictions on labels.
 
 REF alone is scored on the test data of its own config; with --data on those of
 another config. A config with --checkpoint REF must be of the same model.
@@ -10,6 +10,8 @@ REF it shows the table and the configs of its rows.
 after an interruption, and other metrics reuse them.
 --predictions scores images that another program generated: CONFIG --predictions
 DIR first writes that program's inputs to DIR, then scores its outputs there.
+TABLE --labels FILE scores a result of predict against labels, with any number
+of animals per frame: OKS mAP, recall, precision, error and identity switches.
 """
 
 from __future__ import annotations
@@ -35,7 +37,10 @@ from zoo.experiments.paper_tables import paper_tables
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
     parser.add_argument(
-        "ref", nargs="?", metavar="REF", help=f"{REF_HELP}; or a config, with --checkpoint"
+        "ref",
+        nargs="?",
+        metavar="REF",
+        help=f"{REF_HELP}; or a config, with --checkpoint; or predicted keypoints, with --labels",
     )
     parser.add_argument("--checkpoint", metavar="REF", help="the model, if REF is a config")
     parser.add_argument(
@@ -59,6 +64,17 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--predictions", metavar="DIR", help="score the generated images here; REF is a config"
+    )
+    parser.add_argument(
+        "--labels", metavar="FILE", help="score the keypoints in the file REF against these"
+    )
+    parser.add_argument(
+        "--sigmas",
+        nargs="+",
+        type=float,
+        metavar="SIGMA",
+        help="of OKS, one or one per labelled keypoint; default: COCO's for its keypoints, "
+        "else 0.1",
     )
     parser.add_argument("--table", metavar="PAPER:N", help="also print this table of a paper")
     parser.add_argument("--cfg-options", **CFG_OPTIONS)
@@ -85,8 +101,20 @@ def run(
     cfg_options: Sequence[str],
     launcher: str,
     device: str | None = None,
+    labels: str | None = None,
+    sigmas: Sequence[float] | None = None,
 ) -> CommandResult:
     """Run the command."""
+    if labels is not None:
+        others = checkpoint, data, without_labels, protocol, landmark_cache, predictions, table
+        if ref is None or any(others) or cfg_options:
+            raise UsageError(
+                "--labels takes a file of predicted keypoints, with --sigmas and --json alone: "
+                "keypoint-zoo evaluate NAME_landmarks.csv --labels FILE."
+            )
+        return _score_keypoints(ref, labels, sigmas)
+    if sigmas or (ref and Path(ref).suffix.lower() == ".csv" and Path(ref).is_file()):
+        raise UsageError("To score predicted keypoints, give their labels: --labels FILE.")
     from registry.config.options import parse_options
 
     if ref is None:
@@ -132,6 +160,24 @@ def run(
             return CommandResult(None, [])
     lines = _format_paper_table(table, {model: rows}) if table else []
     return CommandResult(rows, [*format_results(rows).splitlines(), *lines])
+
+
+def _score_keypoints(file: str, labels: str, sigmas: Sequence[float] | None) -> CommandResult:
+    if not Path(file).exists() or Path(file, "config.json").exists():
+        raise UsageError(
+            f"'{file}' is not a file of predicted keypoints. With --labels, give the table that "
+            "keypoint-zoo predict wrote: NAME_landmarks.csv."
+        )
+    from zoo.experiments.instance_scores import score_instances
+
+    rows = score_instances(file, labels, sigmas=sigmas)
+    cells = [["metric", "value", "n", "definition"]]
+    for row in rows:
+        formats = {"": "{:.4f}", "px": "{:.2f} px"}
+        value = formats.get(row["unit"], "{}").format(row["value"])
+        cells.append([row["metric"], value, str(row["n"]), row["definition"]])
+    notes = [f"note: {text}" for text in rows[0]["warnings"]]
+    return CommandResult(rows, [*format_table(cells, cut=False), *rows[0]["left_out"], *notes])
 
 
 def _format_paper_table(name: str, scores: Mapping[str, Any]) -> list[str]:
