@@ -76,7 +76,7 @@ class Pictorial(nn.Module):
     def forward(self, maps: Tensor) -> Landmarks:
         maps = maps.contiguous()  # read twice
         prob = spatial_softmax(maps, 1.0)
-        xy, mass = mean_around_peak(prob, prob.flatten(2).argmax(dim=-1), self.radius)
+        xy, mass = mean_around_peak(prob, _argmax(prob), self.radius)
         if not self.max_penalty:
             return Landmarks(xy=xy, score=mass.detach().clamp(MIN_SCORE, 1.0), prob=prob)
         more_confident = mass[:, None, :] > mass[..., None]  # (B, landmark, partner)
@@ -87,6 +87,17 @@ class Pictorial(nn.Module):
             expected = xy[..., i].gather(1, partner)[..., None] + offset
             penalty = (axis(size, like=prob) - expected).square() * precision[..., None] / 2
             penalties.append(penalty.clamp_max(self.max_penalty))
-        adjusted = maps.detach() - (penalties[0][..., None, :] + penalties[1][..., None])
-        xy, mass = mean_around_peak(prob, adjusted.flatten(2).argmax(dim=-1), self.radius)
+        peak = _argmax(maps.detach() - penalties[0][..., None, :], row_penalty=penalties[1])
+        xy, mass = mean_around_peak(prob, peak, self.radius)
         return Landmarks(xy=xy, score=mass.detach().clamp(MIN_SCORE, 1.0), prob=prob)
+
+
+def _argmax(maps: Tensor, row_penalty: Tensor | float = 0.0) -> Tensor:
+    """Return the flat index (B, K) of the maximum of maps (B, K, h, w), less a penalty (B, K, h).
+
+    The row is found first, because ``amax`` is vectorised on a CPU and ``argmax`` is not.
+    """
+    width = maps.shape[-1]
+    row = (maps.amax(dim=-1) - row_penalty).argmax(dim=-1)
+    values = maps.gather(2, row[..., None, None].expand(-1, -1, 1, width))[:, :, 0]
+    return row * width + values.argmax(dim=-1)

@@ -78,6 +78,8 @@ class Detector(nn.Module):
 
     def _mean_over_rotations(self, images: Tensor) -> Tensor:
         maps = self._encode_maps(images)
+        if self.tta_rotations == 1:
+            return maps
         for rotation in range(1, self.tta_rotations):
             rotated_maps = self._encode_maps(torch.rot90(images, rotation, (-2, -1)))
             maps = maps + torch.rot90(rotated_maps, -rotation, (-2, -1))

@@ -91,16 +91,19 @@ class ExemplarPoses(nn.Module):
         with torch.no_grad(), torch.autocast(maps.device.type, enabled=False):
             x, y, weights = self._place(maps)
             # wider than measured: the prior should choose a peak, but hardly move it
-            variance = 2 * self.variance[:, None, None]
-            along_x, along_y = _gaussian(x, variance, width), _gaussian(y, variance, height)
-            density = (along_y * weights[..., None]).mT @ along_x
-            density = density + OUTLIER_DENSITY * weights.sum(dim=-1)[..., None, None]
+            variance = 2 * self.variance[:, None]
+            along_x, along_y = _window(x, variance, width), _window(y, variance, height)
+            density = (along_y * (weights * _peak_density(variance))[..., None]).mT @ along_x
+            density += OUTLIER_DENSITY * weights.sum(dim=-1)[..., None, None]
         prob = maps.flatten(2).softmax(dim=-1).view_as(maps)
-        return ((prob + MISSED_DENSITY / (height * width)) * density).log()
+        return (prob + MISSED_DENSITY / (height * width)).mul_(density).log_()
 
     def _place(self, maps: Tensor) -> tuple[Tensor, Tensor, Tensor]:
         """Return x, y and the weight of each keypoint of the best placements, each (B, K, N)."""
-        if min(maps.shape[-2:]) > SEARCH_SIZE:
+        if maps.shape[-2:] == (2 * SEARCH_SIZE,) * 2:  # as below, in a tenth of the time
+            maps = maps[..., ::2, :] + maps[..., 1::2, :]
+            maps = (maps[..., ::2] + maps[..., 1::2]) / 4
+        elif min(maps.shape[-2:]) > SEARCH_SIZE:
             maps = F.interpolate(maps, (SEARCH_SIZE, SEARCH_SIZE), mode="bilinear")
         prob = (maps / SEARCH_TEMPERATURE).flatten(2).softmax(dim=-1).view_as(maps)
         prob = prob + MISSED_DENSITY / (prob.shape[-2] * prob.shape[-1])
@@ -116,7 +119,7 @@ class ExemplarPoses(nn.Module):
             evidence, mean_x, mean_y = _moments(prob, x, y, window)
             weights = evidence / (evidence + 0.3) / (variance + 0.002)
             x, y, a, b = _fit_similarity(u, v, mean_x, mean_y, weights, 0.1 * size + 1e-4)
-        evidence = _moments(prob, x, y, variance)[0] + OUTLIER_DENSITY
+        evidence = _mass(prob, x, y, variance) + OUTLIER_DENSITY
         shift = (x - start_x).mean(dim=1).square() + (y - start_y).mean(dim=1).square()
         distortion = ((a - 1).square() + b.square() / 2)[:, 0] / SCALE_STD**2
         # neighbouring keypoints err together, so many of them count for less than their number
@@ -135,21 +138,35 @@ class ExemplarPoses(nn.Module):
         return (x * cos - y * sin).flatten(1), (x * sin + y * cos).flatten(1)
 
 
-def _gaussian(centres: Tensor, variance: Tensor, size: int) -> Tensor:
-    """Return densities (..., size) along an axis, relative to a uniform one."""
-    exponent = (axis(size, like=centres) - centres[..., None]).square() * (-0.5 / variance)
-    # clamped, because CPUs are slow on subnormal numbers
-    return exponent.clamp_min(-25).exp() * (2 / math.pi / variance).sqrt()
+def _window(centres: Tensor, variance: Tensor, size: int) -> Tensor:
+    """Return Gaussians (..., size) along an axis, which are 1 at their centres (...)."""
+    offsets = axis(size, like=centres) - centres[..., None]
+    # In place, because allocating takes as long as computing; clamped, because CPUs are slow on
+    # subnormal numbers.
+    return offsets.pow_(2).mul_(-0.5 / variance[..., None]).clamp_min_(-25).exp_()
+
+
+def _peak_density(variance: Tensor) -> Tensor:
+    """Return a round Gaussian's density at its centre, relative to a uniform one on the image."""
+    return 2 / math.pi / variance
+
+
+def _mass(prob: Tensor, x: Tensor, y: Tensor, variance: Tensor) -> Tensor:
+    """Return the mass (B, K, N) of maps (B, K, h, w) under N Gaussian windows."""
+    height, width = prob.shape[-2:]
+    columns = (_window(y, variance, height) @ prob).mul_(_window(x, variance, width))
+    return columns.sum(dim=-1) * _peak_density(variance)
 
 
 def _moments(prob: Tensor, x: Tensor, y: Tensor, variance: Tensor) -> tuple[Tensor, Tensor, Tensor]:
     """Return mass, mean x and mean y (B, K, N) of maps (B, K, h, w) under N Gaussian windows."""
     height, width = prob.shape[-2:]
-    along_x = _gaussian(x, variance[..., None], width)
-    along_y = _gaussian(y, variance[..., None], height)
-    columns, rows = (along_y @ prob) * along_x, (along_x @ prob.mT) * along_y
-    mass = columns.sum(dim=-1) + 1e-12
-    return mass, columns @ axis(width, like=prob) / mass, rows @ axis(height, like=prob) / mass
+    along_x, along_y = _window(x, variance, width), _window(y, variance, height)
+    columns, rows = (along_y @ prob).mul_(along_x), (along_x @ prob.mT).mul_(along_y)
+    density = _peak_density(variance)
+    total = columns.sum(dim=-1) + 1e-12 / density
+    mean_x, mean_y = columns @ axis(width, like=prob), rows @ axis(height, like=prob)
+    return total * density, mean_x / total, mean_y / total
 
 
 def _fit_similarity(

@@ -19,7 +19,7 @@ from components.data.media.images import image_size, read_frame, read_image
 from components.data.media.resize import DEFAULT_CROP_SCALE, fit_affine
 from components.data.media.video import VideoReader
 from components.data.sources.find_clips import Clip, describe_skipped, find_clips
-from components.data.store.reader import STORE_FILE, FrameStore, is_prepared
+from components.data.store.reader import AUTOCROP_READERS, STORE_FILE, FrameStore, is_prepared
 from registry.io.atomic import atomic_write
 from registry.runtime.progress import track_progress, write_line
 from zoo.inference.tracks import FrameNames, assign_individuals
@@ -59,6 +59,10 @@ class FrameSource(ABC):
     @abstractmethod
     def frame_sizes(self, num_frames: int) -> Array | None:
         """Return width and height (T, 2) once all frames have been read; None if unknown."""
+
+    def stated_length(self) -> int | None:
+        """Return the number of frames in all clips without reading any; None if unknown."""
+        return len(self.images) if self.reader is None else self.reader.stated_length or None
 
     def is_from_video(self) -> bool:
         """Return whether the frames come from a video; images may be unrelated photographs."""
@@ -162,6 +166,7 @@ class PreparedSource(FrameSource):
     def __init__(self, store: FrameStore, file: str, clips: Sequence[int]) -> None:
         self.store, self.path, self.clips = store, Path(file), clips
         self.is_whole_set = len(clips) == len(store.lengths)
+        self.is_uncropped = store.about["reader"] in AUTOCROP_READERS and not store.crop_scale
         self.database = store.root / STORE_FILE
         if self.path.is_file() and is_video(self.path):
             self.reader = VideoReader(self.path)
@@ -175,6 +180,10 @@ class PreparedSource(FrameSource):
         indices = range(start, int(self.store.lengths[clip]))
         for t in track_progress(indices, len(indices), self.store.name(clip)):
             yield self.store.image(clip, t), fit_affine((0, 0), crop=self.store.window(clip, t))
+
+    def stated_length(self) -> int:
+        """Return the number of stored crops."""
+        return sum(int(self.store.lengths[clip]) for clip in self.clips)
 
     def is_from_video(self) -> bool:
         """Return whether the set was made of a video, which may be gone."""

@@ -1,0 +1,182 @@
+"""Faster inference on a CPU: light U-Nets run in ONNX Runtime, or in torch without batch norm.
+
+These networks are narrow, so torch spends much of their time between the convolutions. Wide
+networks stay as they are: theirs goes into the arithmetic, which ``layers/conv.py`` reduces.
+"""
+
+from __future__ import annotations
+
+import copy
+from collections import defaultdict, deque
+from collections.abc import Callable
+from importlib.util import find_spec
+from typing import Any, TypeVar
+
+import numpy as np
+import torch
+from torch import Tensor, nn
+from torch.nn.utils import fuse_conv_bn_eval
+
+from components.layers.networks.light_unet import LightUNet
+from registry.runtime.progress import write_line
+
+Module = TypeVar("Module", bound=nn.Module)
+Forward = Callable[[Tensor], tuple[Tensor, Tensor]]
+
+MIN_PASSES = 1500  # through a network; each saves about 1 ms, and importing onnx can take 1 s
+OPSET, IR_VERSION = 17, 8  # fixed, since onnx's defaults can be newer than the runtime
+TOLERANCE = 1e-3  # relative to the largest output; rounding causes about 1e-6
+
+
+def accelerate(model: Module) -> Module:
+    """Return a model that computes the same, up to rounding, in less time; for inference only.
+
+    It shares the tensors of ``model``, which is not changed, and has the same state dict; later
+    changes of the weights do not reach its U-Nets. ``model`` itself is returned if it has no light
+    U-Net in evaluation mode, in float32 and on the CPU. If ONNX Runtime is installed but fails,
+    torch is used, and a line on stderr says so.
+    """
+    use_onnx = all(map(find_spec, ("onnx", "onnxruntime")))
+
+    def fast_forward(net: nn.Module) -> Forward:
+        nonlocal use_onnx
+        folded: Forward = _fold_batch_norm(net)
+        try:
+            return OnnxUNet(folded) if use_onnx else folded
+        except Exception as error:  # the runtime raises all kinds, also while it is imported
+            use_onnx, reason = False, str(error).strip().partition("\n")[0]
+            write_line(f"ONNX Runtime failed, so torch is used, which is slower: {reason}")
+            return folded
+
+    def swap(module: Any) -> Any:
+        if module is None or not any(map(_is_supported, module.modules())):
+            return module
+        clone = copy.copy(module)
+        if isinstance(module, LightUNet):  # it keeps its layers, and so its state dict
+            vars(clone)["forward"] = fast_forward(module)
+        else:
+            clone._modules = {name: swap(child) for name, child in module._modules.items()}
+        return clone
+
+    accelerated: Module = swap(model)
+    return accelerated
+
+
+class OnnxUNet:
+    """The forward pass of a light U-Net in ONNX Runtime, for any batch size, height and width.
+
+    Threads may call it at the same time; each call uses as many cores as torch would.
+
+    Args:
+        net: with its batch norms folded into the convolutions.
+
+    Raises:
+        ValueError: the graph does not compute what ``net`` does.
+    """
+
+    def __init__(self, net: Any) -> None:
+        self.graph = _to_onnx(net)
+        # by number of threads; calls that shared a session would share its threads too
+        self._idle_sessions = defaultdict[int, deque[Any]](deque)
+        side = 2 * net.first[0].stride[0] * 2 ** len(net.down)
+        generator = torch.Generator().manual_seed(0)
+        images = torch.randn(1, net.first[0].in_channels, side, side, generator=generator)
+        with torch.no_grad():
+            for actual, expected in zip(self(images), net(images), strict=True):
+                if (actual - expected).abs().max() > TOLERANCE * expected.abs().max():
+                    raise ValueError("its results differ from torch's.")
+
+    def __call__(self, images: Tensor) -> tuple[Tensor, Tensor]:
+        """Return logits and features, as :class:`LightUNet` does."""
+        num_threads = torch.get_num_threads()
+        idle = self._idle_sessions[num_threads]
+        try:
+            session = idle.pop()
+        except IndexError:
+            session = self._start_session(num_threads)
+        logits, features = session.run(None, {"images": images.detach().contiguous().numpy()})
+        idle.append(session)
+        return torch.from_numpy(logits), torch.from_numpy(features)
+
+    def _start_session(self, num_threads: int) -> Any:
+        import onnxruntime
+
+        options = onnxruntime.SessionOptions()
+        options.intra_op_num_threads = num_threads
+        # waiting threads would take the cores from torch and from the video's decoder
+        options.add_session_config_entry("session.intra_op.allow_spinning", "0")
+        return onnxruntime.InferenceSession(self.graph, options, ["CPUExecutionProvider"])
+
+
+def _is_supported(module: nn.Module) -> bool:
+    return (
+        type(module) is LightUNet
+        and not any(layer.training for layer in module.modules())
+        and all(p.is_cpu and p.dtype == torch.float32 for p in module.parameters())
+    )
+
+
+def _fold_batch_norm(net: Any) -> Any:
+    """Return a copy in which each convolution also does the work of the batch norm after it."""
+    net = copy.deepcopy(net)
+    for block in [module for module in net.modules() if isinstance(module, nn.Sequential)]:
+        for i in reversed(range(1, len(block))):
+            conv, norm = block[i - 1], block[i]
+            if isinstance(conv, nn.Conv2d) and isinstance(norm, nn.BatchNorm2d):
+                block[i - 1] = fuse_conv_bn_eval(conv, norm)
+                del block[i]
+    return net.requires_grad_(False).to(memory_format=torch.channels_last)
+
+
+def _to_onnx(net: Any) -> bytes:
+    """Return ``LightUNet.forward`` as an ONNX model.
+
+    This takes milliseconds. ``torch.onnx.export`` takes ten seconds, which is more than the runtime
+    saves on several minutes of video.
+    """
+    from onnx import TensorProto, helper, numpy_helper
+
+    nodes: list[Any] = []
+    constants: list[Any] = []
+
+    def constant(values: Any) -> str:
+        name = f"constant_{len(constants)}"
+        constants.append(numpy_helper.from_array(np.asarray(values, np.float32), name))
+        return name
+
+    def node(operator: str, *inputs: str, **attributes: Any) -> str:
+        name = f"node_{len(nodes)}"
+        nodes.append(helper.make_node(operator, inputs, [name], **attributes))
+        return name
+
+    def apply(layers: Any, x: str) -> str:
+        for layer in layers:
+            if isinstance(layer, nn.Conv2d):
+                weights = constant(layer.weight), constant(layer.bias)
+                x = node("Conv", x, *weights, strides=layer.stride, pads=2 * layer.padding)
+            elif isinstance(layer, nn.ReLU):
+                x = node("Relu", x)
+            else:
+                raise ValueError(f"the network has a layer {type(layer).__name__}.")
+        return x
+
+    def maps(name: str, channels: int, *sides: str) -> Any:
+        return helper.make_tensor_value_info(name, TensorProto.FLOAT, ["B", channels, *sides])
+
+    x, skips = apply(net.first, "images"), []
+    for down in net.down:
+        skips.append(x)
+        x = apply(down, x)
+    nearest = {"coordinate_transformation_mode": "asymmetric", "nearest_mode": "floor"}
+    for before, after in zip(reversed(net.before), reversed(net.after)):
+        upsampled = node("Resize", apply(before, x), "", constant([1, 1, 2, 2]), **nearest)
+        x = apply(after, node("Add", upsampled, skips.pop()))
+    inputs = [maps("images", net.first[0].in_channels, "H", "W")]
+    outputs = [
+        maps(apply([net.head], x), net.head.out_channels, "h", "w"),
+        maps(x, net.head.in_channels, "h", "w"),
+    ]
+    graph = helper.make_graph(nodes, "light_unet", inputs, outputs, constants)
+    opsets = [helper.make_opsetid("", OPSET)]
+    model = helper.make_model(graph, opset_imports=opsets, ir_version=IR_VERSION)
+    return bytes(model.SerializeToString())
