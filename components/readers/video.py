@@ -118,6 +118,8 @@ class Video:
             crops: list[Crop] | None = None
             background, threshold = None, 0.0
             if self.autocrop:
+                if clip.reader is not None:
+                    clip.reader.skip_color_if_gray()
                 result = autocrop(
                     partial(self._iter_readable, clip), _get_fps(clip), self.crop_scale
                 )

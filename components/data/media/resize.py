@@ -8,6 +8,7 @@ import cv2
 import numpy as np
 from numpy.typing import NDArray
 
+from components.data.media.grayscale import squeeze_gray
 from components.ops.pixel_coordinates import from_pixel
 
 FIT_MODES = ("stretch", "pad", "crop")
@@ -83,7 +84,11 @@ def fit_image(
         w, h = w // 2, h // 2
         region = cv2.resize(region, (w, h), interpolation=cv2.INTER_AREA)
     reduced_size = min(w, image_size), min(h, image_size)
-    resized = cv2.resize(region, reduced_size, interpolation=cv2.INTER_AREA)
+    is_slow = (w % reduced_size[0] or h % reduced_size[1]) and region.shape[2:] == (3,)
+    if is_slow and region.dtype == np.uint8 and (gray := squeeze_gray(region)).ndim == 2:
+        resized = cv2.merge([cv2.resize(gray, reduced_size, interpolation=cv2.INTER_AREA)] * 3)
+    else:
+        resized = cv2.resize(region, reduced_size, interpolation=cv2.INTER_AREA)
     resized = cv2.resize(resized, (image_size, image_size), interpolation=cv2.INTER_LINEAR)
     return resized, fit_affine((width, height), fit, crop)
 

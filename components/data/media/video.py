@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import warnings
 import zlib
@@ -27,6 +28,7 @@ from components.data.media.files import (
     is_still_image,
     natural_sort_key,
 )
+from components.data.media.grayscale import LumaCapture, is_gray_444
 from components.data.media.images import Frame, read_frame, read_image
 from components.data.media.timestamps import clean_timestamps
 from components.data.media.video_container import (
@@ -80,6 +82,7 @@ class VideoReader:
         self._pid = -1
         self._position = 0  # the frame that the open capture yields next
         self._seekable = True
+        self._luma_only = False
 
     def __getstate__(self) -> dict[str, Any]:
         return {**self.__dict__, "_capture": None}
@@ -103,6 +106,14 @@ class VideoReader:
             raise OSError(f"'{self.path}' has no frame that can be decoded. {RECOPY_HINT}")
         self.finish_pass(times_ms)
         self._checksums = checksums
+
+    def skip_color_if_gray(self) -> None:
+        """Decode twice as fast from now on if this is a grayscale video in H.264 4:4:4.
+
+        Frames are unchanged, except that color which appears in no keyframe is read as gray.
+        """
+        with contextlib.suppress(OSError):  # raised again when frames are read
+            self._luma_only = self._luma_only or is_gray_444(self.path, self._open())
 
     def finish_pass(self, times_ms: array[float]) -> None:
         """Record the times of all decoded frames; set `missing` and warn once if some are lost."""
@@ -302,7 +313,7 @@ class VideoReader:
         return self._checksums
 
     def _open(self) -> Any:
-        return open_capture(self.path)
+        return LumaCapture(self.path) if self._luma_only else open_capture(self.path)
 
     def _restart(self) -> None:
         self.close()
