@@ -6,8 +6,9 @@ length is the longer side of its bounding box.
 
 from __future__ import annotations
 
+import contextlib
 import math
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
@@ -18,6 +19,7 @@ from scipy.optimize import linear_sum_assignment
 
 from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.motion.background import inpaint_foreground
+from components.data.motion.crop_notes import LABELS_HINT, describe_disturbances, format_frames
 from components.data.motion.foreground import (
     MAX_STATIC_SHIFT,
     MIN_SUBJECT_AREA_RATIO,
@@ -26,12 +28,15 @@ from components.data.motion.foreground import (
     camera_compensated_blobs,
     camera_motion,
     changed_fraction,
-    downscale,
     estimate_background,
-    find_blobs,
     group_blobs,
+    mask_blobs,
     sample_frames,
+    subtract_background,
 )
+from components.data.motion.frame_cache import DownscaledFrames
+from components.data.motion.intruders import remove_intruders
+from components.data.motion.lighting import equalize_brightness
 
 Array = NDArray[Any]
 
@@ -47,6 +52,7 @@ MAX_GROUP_SPEED = 5.0
 # Subject lengths per second, 97th percentile. People, mice and flies stay below 3. In nine talking
 # heads, where the blob jumps between the mouth and the eyes, it is 10 and more.
 MIN_JUMP_SPEED = 6.0
+MAX_JUMP_FRACTION = 0.1  # of the frames; with more jumps, they were picked from a longer recording
 
 
 @dataclass(eq=False)
@@ -57,11 +63,13 @@ class Track:
         start: number of the first frame.
         blobs: one per frame; None where the subject was briefly lost.
         merged: the track ended because the subject touched another one.
+        missed: frames since the last detection in which nothing hid the subject's place.
     """
 
     start: int
     blobs: list[Blob | None]
     merged: bool = False
+    missed: int = 0
 
     @property
     def last(self) -> Blob:
@@ -143,13 +151,19 @@ def typical_size(detections: Sequence[Sequence[Blob]]) -> tuple[float, float]:
     return float(length), float(np.median([blob.area for blob in largest]))
 
 
-def link_tracks(detections: Sequence[Sequence[Blob]], multiple: bool, patience: int) -> list[Track]:
+def link_tracks(
+    detections: Sequence[Sequence[Blob]],
+    multiple: bool,
+    patience: int,
+    occluders: Mapping[int, Sequence[Blob]] | None = None,
+) -> list[Track]:
     """Link blobs from frame to frame into tracks, ordered by their first frame.
 
     Args:
         detections: the blobs of each frame, largest first.
         multiple: track every large blob; otherwise only the largest group of blobs.
         patience: frames for which a subject may be lost.
+        occluders: by frame, regions that may hide a subject; its track waits while they do.
     """
     length, area = typical_size(detections)
     active: list[Track] = []
@@ -169,6 +183,7 @@ def link_tracks(detections: Sequence[Sequence[Blob]], multiple: bool, patience: 
         for row, track in enumerate(active):
             if row in matches:
                 track.blobs.append(subjects[matches[row]])
+                track.missed = 0
                 continue
             # if another track's blob has grown over this one's last position, the two have merged
             for column, blob in enumerate(subjects):
@@ -176,9 +191,11 @@ def link_tracks(detections: Sequence[Sequence[Blob]], multiple: bool, patience: 
                 overlaps = box_distance(track.last, blob) == 0
                 if multiple and column in owners and overlaps and has_grown:
                     track.merged = active[owners[column]].merged = True
+            hiding = occluders.get(t, ()) if occluders else ()
+            track.missed += not any(box_distance(track.last, b) < length / 2 for b in hiding)
             track.blobs.append(None)
         ended = [track for track in active if track.merged]
-        ended += [k for k in active if not k.merged and not any(k.blobs[-patience:])]
+        ended += [k for k in active if not k.merged and k.missed >= patience]
         finished += ended
         active = [track for track in active if track not in ended]
         active += [
@@ -292,15 +309,27 @@ def autocrop(
 ) -> AutocropResult:
     """Find the moving subjects of a recording, and the square crops that follow them.
 
+    Changes of light, soft shadows and things that reach in from the border are not subjects. The
+    notes name the frames in which a crop is unsure.
+
     Args:
-        read: returns a new iterator over the frames (H, W, 3) uint8 RGB; it is called twice.
+        read: returns a new iterator over the frames (H, W, 3) uint8 RGB; it is called once, unless
+            the downscaled frames do not fit into a temporary file.
         fps: frames per second.
         crop_scale: side of the squares in subject lengths.
         min_frames: shorter tracks are dropped.
     """
-    samples, num_frames = sample_frames(read())
+    with contextlib.closing(DownscaledFrames(read)) as frames:
+        return _autocrop(frames, fps, crop_scale, min_frames)
+
+
+def _autocrop(
+    frames: DownscaledFrames, fps: float, crop_scale: float, min_frames: int
+) -> AutocropResult:
+    samples, num_frames = sample_frames(frames)
     if not num_frames:
         return AutocropResult(None, [], 0)
+    samples = equalize_brightness(samples)
     background, threshold = estimate_background(samples)
     may_move = changed_fraction(samples, background) > MAX_STATIC_CHANGE
     shift = camera_motion(samples) if may_move else 0.0
@@ -308,22 +337,28 @@ def autocrop(
     if not is_static:
         notes.append(
             f"the camera moves, by {100 * shift:.0f} % of the image's width. Subjects are then "
-            "harder to find, and methods that learn a background expect a static camera."
+            "harder to find, and methods that learn a background expect a static camera. "
+            + LABELS_HINT
         )
-    scale = 1.0
-
-    def iter_downscaled() -> Iterator[Array]:
-        nonlocal scale
-        for frame in read():
-            scale = frame.shape[1] / background.shape[1]
-            yield downscale(frame)
-
+    gains: list[float] = []
+    occluders: dict[int, list[Blob]] = {}
+    intruders: dict[int, list[Blob]] = {}
     if is_static:
-        detections = [find_blobs(frame, background, threshold) for frame in iter_downscaled()]
+        detections = []
+        for t, frame in enumerate(frames):
+            foreground = subtract_background(frame, background, threshold)
+            detections.append(mask_blobs(foreground.mask))
+            gains.append(float(foreground.gain.max()))
+            if foreground.shadows:
+                occluders[t] = foreground.shadows
+        intruders = remove_intruders(detections, frames, background, threshold, fps)
+        for t, blobs in intruders.items():
+            occluders.setdefault(t, []).extend(blobs)
     else:
-        detections = list(camera_compensated_blobs(iter_downscaled(), fps))
+        detections = list(camera_compensated_blobs(frames, fps))
     if not any(detections):
-        notes.append("nothing moves in it, so the whole image is used.")
+        moves = "only light and shadows change" if occluders else "nothing moves"
+        notes.append(f"{moves} in it, so the whole image is used.")
         return AutocropResult(None, notes, num_frames)
     size = background.shape[1], background.shape[0]
     patience = max(round(0.5 * fps), 2)
@@ -334,7 +369,7 @@ def autocrop(
         if multiple := has_several_subjects(grouped, patience, MAX_GROUP_SPEED / fps):
             detections = grouped
         del grouped  # as large as the detections
-    tracks = link_tracks(detections, multiple, patience)
+    tracks = link_tracks(detections, multiple, patience, occluders)
     tracks = [track for track in tracks if len(track.blobs) >= min(min_frames, num_frames)]
     if not tracks:
         notes.append(f"no subject is visible for {min_frames} frames, so the whole image is used.")
@@ -343,23 +378,35 @@ def autocrop(
     for track in tracks:
         boxes = track_boxes(track, size, fps, crop_scale, not multiple)
         crops.append(Crop(track.start, boxes, track.blobs if multiple else None))
-    notes += _describe_tracks(tracks, multiple, num_frames, scale)
     if not multiple and min(crop.boxes[0, 2] for crop in crops) > 0.9 * max(size):
         notes.append("the subject fills the image, so the whole image is used.")
         inpainted = inpaint_foreground(background, samples) if is_static else None
         return AutocropResult(None, notes, num_frames, inpainted)
+    notes += _describe_tracks(tracks, multiple, num_frames, frames.scale, bool(occluders))
     if not multiple and not any(np.ptp(crop.boxes, axis=0).any() for crop in crops):
         background = inpaint_foreground(background, samples)
         notes.append(
             "the subject stays within one crop, so the crop is static. To see more around it, "
             "prepare with --set crop_scale=3."
         )
-    crops = [crop._replace(boxes=crop.boxes * scale) for crop in crops]
+    unsure = [t for pair in zip(tracks, crops) for t in _find_unsure(*pair, occluders)]
+    notes += describe_disturbances(gains, intruders, unsure)
+    crops = [crop._replace(boxes=crop.boxes * frames.scale) for crop in crops]
     return AutocropResult(crops, notes, num_frames, background if is_static else None, threshold)
 
 
+def _find_unsure(track: Track, crop: Crop, occluders: Mapping[int, Sequence[Blob]]) -> list[int]:
+    """Return the frames in which a crop is interpolated behind an occluder, or jumps."""
+    unsure = [t for t, blob in enumerate(track.blobs, track.start) if not blob and t in occluders]
+    steps = np.abs(np.diff(crop.boxes[:, :2], axis=0)).max(axis=1)
+    jumps = np.flatnonzero(steps > crop.boxes[0, 2] / 2) + 1
+    if len(jumps) < MAX_JUMP_FRACTION * len(steps):
+        unsure += (track.start + jumps).tolist()
+    return unsure
+
+
 def _describe_tracks(
-    tracks: Sequence[Track], multiple: bool, num_frames: int, scale: float
+    tracks: Sequence[Track], multiple: bool, num_frames: int, scale: float, is_disturbed: bool
 ) -> list[str]:
     """Return notes on the number, coverage and size of tracks; `scale` gives original pixels."""
     notes = []
@@ -369,11 +416,15 @@ def _describe_tracks(
         notes.append(
             f"about {max(round(tracks_per_frame), 2)} subjects move at a time. Each is a separate "
             f"clip while it stays apart from the others: {len(tracks)} clips, {num_merged} of "
-            "which end where two meet."
+            "which end where two meet." + (f" {LABELS_HINT}" if num_merged else "")
         )
-    elif (uncovered := 1 - tracks_per_frame) > 0.02:
+    elif (uncovered := 1 - tracks_per_frame) > 0.02 or (uncovered and is_disturbed):
+        left_out = np.ones(num_frames, bool)
+        for track in tracks:
+            left_out[track.start : track.start + len(track.blobs)] = False
         notes.append(
-            f"no subject is visible in {100 * uncovered:.0f} % of the frames; they are left out."
+            f"no subject is visible in {100 * uncovered:.2g} % of the frames; they are left out: "
+            f"{format_frames(np.flatnonzero(left_out))}."
         )
     length = scale * float(np.median([_subject_length(track) for track in tracks]))
     if length < MIN_SUBJECT_LENGTH:

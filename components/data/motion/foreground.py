@@ -14,12 +14,21 @@ import cv2
 import numpy as np
 from numpy.typing import NDArray
 
+from components.data.motion.lighting import (
+    MIN_GAIN,
+    apply_gain,
+    estimate_gain,
+    find_sharp_regions,
+    has_soft_outline,
+)
+
 Array = NDArray[Any]
 
 ANALYSIS_SIZE = 320  # pixels, the longer side of the frames that are analysed
 NUM_BACKGROUND_SAMPLES = 100  # frames whose median is the background; up to twice as many
 MIN_CONTRAST = 15  # grey levels by which the foreground differs, on top of the noise
 MIN_BLOB_AREA = 25  # pixels
+MIN_SHADOW_AREA = 400  # pixels; a smaller region with a soft outline may be a blurred subject
 # of the typical largest blob; smaller blobs are body parts, shadows or reflections
 MIN_SUBJECT_AREA_RATIO = 0.3
 MASK_MARGIN = 3  # pixels around another subject that are masked with it
@@ -41,6 +50,20 @@ class Blob(NamedTuple):
     x: float
     y: float
     area: int
+
+
+class Foreground(NamedTuple):
+    """What `subtract_background` finds in a frame.
+
+    Attributes:
+        mask: (H, W) uint8, 1 where a subject is.
+        gain: (3,) brightness of the frame's channels relative to the background.
+        shadows: regions of changed light, in which a subject may be missed.
+    """
+
+    mask: Array
+    gain: Array
+    shadows: list[Blob]
 
 
 def downscale(frame: Array) -> Array:
@@ -84,10 +107,23 @@ def camera_motion(frames: Array) -> float:
         transform = estimate_alignment(reference, frame)
         if transform is None:
             continue
+        if not _aligns_edges(reference, frame, transform):
+            transform = np.eye(2, 3)
         height, width = frame.shape[:2]
         corners = np.array([[0, 0, 1], [width, 0, 1], [0, height, 1], [width, height, 1]])
         shifts.append(np.linalg.norm(corners @ transform.T - corners[:, :2], axis=1).mean() / width)
     return float(np.percentile(shifts, 90)) if shifts else 0.0
+
+
+def _aligns_edges(first: Array, second: Array, transform: Array) -> bool:
+    """Return whether a transform makes edges agree better; one that follows a shadow does not."""
+    edges, target = _edge_strength(first), _edge_strength(second)
+    size = edges.shape[::-1]
+    warped = cv2.warpAffine(edges, transform, size)
+    overlap = cv2.warpAffine(np.ones_like(edges), transform, size) == 1
+    # the roots keep the strong edges of a subject from outweighing the background's
+    before, after = (np.abs(image**0.5 - target**0.5)[overlap].sum() for image in (edges, warped))
+    return bool(after <= before)
 
 
 def estimate_alignment(first: Array, second: Array) -> Array | None:
@@ -124,8 +160,7 @@ def estimate_background(frames: Array) -> tuple[Array, float]:
     frame; such regions are replaced by the frame's pixels.
     """
     bands = [slice(top, top + _BAND_HEIGHT) for top in range(0, frames.shape[1], _BAND_HEIGHT)]
-    background = np.concatenate([np.median(frames[:, band], axis=0) for band in bands])
-    background = background.astype(np.uint8)
+    background = np.concatenate([_median(frames[:, band]) for band in bands])
     threshold = MIN_CONTRAST + 6 * _median_difference(frames, background)
     for _ in range(4):
         ghosts = list(_find_ghosts(frames, background, threshold))
@@ -143,11 +178,18 @@ def estimate_background(frames: Array) -> tuple[Array, float]:
     return background, threshold
 
 
+def _median(frames: Array) -> Array:
+    """Return the median of uint8 frames, rounded down; a radix sort is faster than `np.median`."""
+    ordered = np.sort(frames.reshape(len(frames), -1).T.copy(), kind="stable")
+    total = ordered[:, (len(frames) - 1) // 2].astype(np.uint16) + ordered[:, len(frames) // 2]
+    return np.asarray(total // 2, np.uint8).reshape(frames.shape[1:])
+
+
 def _median_difference(frames: Array, background: Array) -> float:
-    """Return the median of `_difference` over all pixels of all frames, from a histogram."""
+    """Return the median of `color_difference` over all pixels of all frames, from a histogram."""
     histogram = np.zeros(256, np.int64)
     for frame in frames:
-        histogram += np.bincount(_difference(frame, background).ravel(), minlength=256)
+        histogram += np.bincount(color_difference(frame, background).ravel(), minlength=256)
     cumulative = np.cumsum(histogram)
     middle_ranks = [(cumulative[-1] - 1) // 2, cumulative[-1] // 2]
     return float(np.searchsorted(cumulative, middle_ranks, side="right").mean())
@@ -159,17 +201,17 @@ def _find_ghosts(
     """Yield (frame, bit-packed mask) for regions where only the background shows a subject."""
     background_edges = _edge_strength(background)
     for frame in frames:
-        frame_edges = _edge_strength(frame)
-        changed = _difference(frame, background) > threshold
-        _, labels, stats, _ = cv2.connectedComponentsWithStats(changed.astype(np.uint8))
-        for label in np.flatnonzero(stats[1:, cv2.CC_STAT_AREA] >= MIN_BLOB_AREA) + 1:
-            region = (labels == label).astype(np.uint8)
+        changed = (color_difference(frame, background) > threshold).astype(np.uint8)
+        for _, window, region in _iter_regions(changed, 3):
             outline = cv2.dilate(region, np.ones((3, 3))) > cv2.erode(region, np.ones((3, 3)))
-            if background_edges[outline].mean() > 2 * frame_edges[outline].mean():
-                yield frame, np.packbits(cv2.dilate(region, np.ones((5, 5))) > 0, axis=1)
+            frame_edges = _edge_strength(frame[window])
+            if background_edges[window][outline].mean() > 2 * frame_edges[outline].mean():
+                ghost = np.zeros(changed.shape, bool)
+                ghost[window] = cv2.dilate(region, np.ones((5, 5)))
+                yield frame, np.packbits(ghost, axis=1)
 
 
-def _difference(frame: Array, background: Array) -> Array:
+def color_difference(frame: Array, background: Array) -> Array:
     """Return the largest absolute difference of the three channels, (H, W)."""
     red, green, blue = cv2.split(cv2.absdiff(frame, background))
     return cv2.max(cv2.max(red, green), blue)
@@ -178,7 +220,7 @@ def _difference(frame: Array, background: Array) -> Array:
 def changed_fraction(frames: Array, background: Array) -> float:
     """Return the fraction of pixels that differ clearly from the background."""
     num_changed = sum(
-        np.count_nonzero(_difference(frame, background) > 2 * MIN_CONTRAST) for frame in frames
+        np.count_nonzero(color_difference(frame, background) > 2 * MIN_CONTRAST) for frame in frames
     )
     return float(num_changed / frames[..., 0].size)
 
@@ -188,26 +230,73 @@ def _edge_strength(frame: Array) -> Array:
     return cv2.morphologyEx(gray, cv2.MORPH_GRADIENT, np.ones((3, 3), np.uint8)).astype(np.float32)
 
 
-def _foreground_mask(frame: Array, background: Array, threshold: float) -> Any:
-    """Return where a frame differs from the background, (H, W) uint8."""
-    changed = (_difference(frame, background) > threshold).astype(np.uint8)
+def _threshold_mask(difference: Array, threshold: float) -> Array:
+    """Return where a difference exceeds the threshold, without specks; (H, W) uint8."""
+    changed = cv2.threshold(difference, threshold, 1, cv2.THRESH_BINARY)[1]
     return cv2.morphologyEx(changed, cv2.MORPH_OPEN, np.ones((2, 2), np.uint8))
+
+
+def subtract_background(frame: Array, background: Array, threshold: float) -> Foreground:
+    """Return where a frame differs from the background by more than a change of light."""
+    gain = estimate_gain(frame, background)
+    height, width = frame.shape[:2]
+    if gain.max() < MIN_GAIN:
+        whole = Blob(0, 0, width, height, width / 2, height / 2, width * height)
+        return Foreground(np.zeros((height, width), np.uint8), gain, [whole])
+    if (gain != 1).any():  # brighten the darker one, so that both are overexposed alike
+        frame = apply_gain(frame, np.maximum(1 / gain, 1))
+        background = apply_gain(background, np.maximum(gain, 1))
+        threshold *= max(gain.mean(), 1)
+    difference = color_difference(frame, background)
+    mask = _threshold_mask(difference, threshold)
+    soft = [
+        contour
+        for contour in cv2.findContours(mask, cv2.RETR_EXTERNAL, cv2.CHAIN_APPROX_NONE)[0]
+        if cv2.contourArea(contour) >= MIN_SHADOW_AREA and has_soft_outline(contour, difference)
+    ]
+    if not soft:
+        return Foreground(mask, gain, [])
+    shadow = cv2.drawContours(np.zeros_like(mask), soft, -1, (1,), cv2.FILLED)
+    mask = (mask & ~shadow) | find_sharp_regions(frame, background, shadow, threshold)
+    return Foreground(mask, gain, mask_blobs(shadow))
 
 
 def find_blobs(frame: Array, background: Array, threshold: float) -> list[Blob]:
     """Return the connected regions that differ from the background, largest first."""
-    mask = _foreground_mask(frame, background, threshold)
-    count, labels, stats, _ = cv2.connectedComponentsWithStats(mask)
-    rows, columns = np.nonzero(mask)
-    weights = cv2.distanceTransform(mask, cv2.DIST_L2, 3)[rows, columns].astype(np.float64) ** 2
-    pixel_labels = labels[rows, columns].astype(np.intp)
-    total, x, y = (np.bincount(pixel_labels, weights * w, count) for w in (1.0, columns, rows))
+    return mask_blobs(_threshold_mask(color_difference(frame, background), threshold))
+
+
+def mask_blobs(mask: Array) -> list[Blob]:
+    """Return the connected regions of a mask (H, W) uint8, largest first."""
     blobs = []
-    for label in np.flatnonzero(stats[1:, cv2.CC_STAT_AREA] >= MIN_BLOB_AREA) + 1:
-        left, top, width, height, area = stats[label].tolist()
-        center = float(x[label] / total[label]), float(y[label] / total[label])
-        blobs.append(Blob(left, top, width, height, *center, area))
-    return sorted(blobs, key=lambda blob: -blob.area)
+    for (left, top, width, height), window, region in _iter_regions(mask, 1):
+        moments = cv2.moments(cv2.distanceTransform(region, cv2.DIST_L2, 3).clip(0, 1e4) ** 2)
+        x = window[1].start + moments["m10"] / moments["m00"]
+        y = window[0].start + moments["m01"] / moments["m00"]
+        blobs.append(Blob(left, top, width, height, x, y, cv2.countNonZero(region)))
+    return sorted(blobs, key=lambda blob: (-blob.area, blob.top, blob.left))
+
+
+def _iter_regions(
+    mask: Array, margin: int
+) -> Iterator[tuple[Sequence[int], tuple[slice, slice], Array]]:
+    """Yield each region of `MIN_BLOB_AREA` or more: its box, a window around it, its mask in that.
+
+    Tracing outlines is several times faster than labelling all pixels of a nearly empty mask.
+    """
+    contours, hierarchy = cv2.findContours(mask, cv2.RETR_CCOMP, cv2.CHAIN_APPROX_SIMPLE)
+    for index, contour in enumerate(contours):
+        left, top, width, height = box = cv2.boundingRect(contour)
+        if width * height < MIN_BLOB_AREA or hierarchy[0, index, 3] >= 0:  # the latter is a hole
+            continue
+        rows = slice(max(top - margin, 0), top + height + margin)
+        columns = slice(max(left - margin, 0), left + width + margin)
+        x, y = contour[0, 0].tolist()
+        filled = mask[rows, columns].copy()
+        if cv2.floodFill(filled, None, (x - columns.start, y - rows.start), (2,), flags=8)[0] >= (
+            MIN_BLOB_AREA
+        ):
+            yield box, (rows, columns), filled >> 1
 
 
 def isolate_subject(
@@ -223,11 +312,16 @@ def isolate_subject(
     full_background = background
     for frame, subject in zip(frames, subjects):
         if subject is not None and not isinstance(frame, Exception):
-            mask = _foreground_mask(downscale(frame), background, threshold)
+            mask, gain, _ = subtract_background(downscale(frame), background, threshold)
             _, labels, stats, _ = cv2.connectedComponentsWithStats(mask)
             left, top, width, height, area = stats.T
-            is_subject = (left >= subject.left) & (left + width <= subject.left + subject.width)
-            is_subject &= (top >= subject.top) & (top + height <= subject.top + subject.height)
+            # the blob comes from a compressed copy of the frame, so its box may differ a little
+            x, y, w, h = subject[:4]
+            is_subject = (left >= x - 2) & (left + width <= x + w + 2)
+            is_subject &= (top >= y - 2) & (top + height <= y + h + 2)
+            overlaps = np.bincount(labels[y : y + h, x : x + w].ravel(), minlength=len(stats))
+            overlaps[0] = 0
+            is_subject |= overlaps > subject.area / 2  # also if a hand touches it
             is_other = ~is_subject & (area >= MIN_SUBJECT_AREA_RATIO * subject.area)
             is_other[0] = False  # the background's label
             if is_other.any():
@@ -243,7 +337,7 @@ def isolate_subject(
                 if full_background.shape != frame.shape:
                     full_background = cv2.resize(background, size)
                 full_mask = cv2.resize(masked, size, interpolation=cv2.INTER_NEAREST)
-                cv2.copyTo(full_background, full_mask, frame)
+                cv2.copyTo(apply_gain(full_background, gain), full_mask, frame)
         yield frame
 
 

@@ -110,6 +110,7 @@ def test_two_things_are_two_clips_until_they_meet():
     assert 20 < len(first.boxes) < 70  # they meet after about 50 frames
     assert "about 2 subjects move at a time" in result.notes[0]
     assert "where two meet" in result.notes[0]
+    assert "--set autocrop=false, then `annotate` and `fit`" in result.notes[0]
 
 
 def test_a_clip_of_one_thing_does_not_show_the_other(tmp_path):
@@ -154,7 +155,7 @@ def test_two_people_whose_clothes_are_seen_apart_are_two_clips():
         assert np.abs(middles - 40 - 85 * number).max() < 15
 
 
-def test_a_long_recording_is_read_twice_and_costs_under_a_kilobyte_per_frame():
+def test_a_long_recording_is_read_once_and_costs_under_a_kilobyte_per_frame():
     scene, peaks = floor(120, 90), []
     for length in (150, 1500):
         frames_read = []
@@ -170,7 +171,7 @@ def test_a_long_recording_is_read_twice_and_costs_under_a_kilobyte_per_frame():
             peaks.append(tracemalloc.get_traced_memory()[1])
         finally:
             tracemalloc.stop()
-        assert (len(crop.boxes), len(frames_read)) == (length, 2 * length)
+        assert (len(crop.boxes), len(frames_read)) == (length, length)
     assert peaks[1] - peaks[0] < 1000 * 1350
 
 
@@ -186,7 +187,9 @@ def test_notes_say_what_is_wrong():
     away = [scene if 40 <= t < 90 else animal(scene, *walk(t)) for t in range(140)]
     gone = run_autocrop(away)
     assert [crop.start for crop in gone.crops] == [0, 90]
-    assert "no subject is visible in" in gone.notes[0]
+    assert gone.notes == [
+        "no subject is visible in 36 % of the frames; they are left out: frames 40-89."
+    ]
 
 
 def test_a_moving_camera_is_noticed_and_the_thing_found_beside_its_motion():
@@ -199,6 +202,7 @@ def test_a_moving_camera_is_noticed_and_the_thing_found_beside_its_motion():
     np.testing.assert_allclose(shift, [[1, 0, -20], [0, 1, 0]], atol=0.5)
     result = run_autocrop(frames)
     assert result.notes[0].startswith("the camera moves, by")
+    assert "--set autocrop=false, then `annotate` and `fit`" in result.notes[0]
     [crop] = result.crops
     apart = off_centre(crop, lambda t: (90 + 30 * np.sin(t / 6), 90))
     assert (apart < 0.25).mean() > 0.9

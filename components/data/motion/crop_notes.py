@@ -1,0 +1,59 @@
+"""Tell the user in which frames an automatic crop is disturbed or unsure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+
+import numpy as np
+
+from components.data.motion.lighting import MIN_GAIN
+
+MAX_LISTED_RANGES = 4
+MIN_REPORTED_GAIN = 1.25  # ratio of the brightest to the darkest frame
+LABELS_HINT = (
+    "With a few labels, `fit` learns a detector instead: run `prepare video` with "
+    "--set autocrop=false, then `annotate` and `fit`."
+)
+
+
+def format_frames(frames: Iterable[int]) -> str:
+    """Return frame numbers as "frames 3-7, 12", with at most `MAX_LISTED_RANGES` ranges."""
+    numbers = np.unique(list(frames))
+    runs = np.split(numbers, np.flatnonzero(np.diff(numbers) > 1) + 1)
+    listed = runs[:MAX_LISTED_RANGES]
+    text = ", ".join(f"{run[0]}-{run[-1]}" if len(run) > 1 else f"{run[0]}" for run in listed)
+    if num_more := len(numbers) - sum(map(len, listed)):
+        text += f" and {num_more} more"
+    return f"frame{'s' if len(numbers) > 1 else ''} {text}"
+
+
+def describe_disturbances(
+    gains: Sequence[float], intruded: Collection[int], unsure: Collection[int]
+) -> list[str]:
+    """Return notes on changes of light, on intruders and on doubtful crops.
+
+    Args:
+        gains: the brightness of each frame, relative to the background.
+        intruded: frames in which something reaches into the image.
+        unsure: frames in which the crop may miss its subject.
+    """
+    notes = []
+    lit = [gain for gain in gains if gain >= MIN_GAIN]
+    if lit and max(lit) > MIN_REPORTED_GAIN * min(lit):
+        notes.append(
+            f"the light changes, down to {100 * min(lit) / max(lit):.0f} % of its brightest. The "
+            "crop allows for that, but methods that learn a background expect steady light."
+        )
+    if dark := [t for t, gain in enumerate(gains) if gain < MIN_GAIN]:
+        notes.append(f"it is too dark to find a subject in {format_frames(dark)}.")
+    if intruded:
+        notes.append(
+            f"something at the edge of the image, such as a hand or a shadow, is ignored in "
+            f"{format_frames(intruded)}."
+        )
+    if unsure:
+        notes.append(
+            f"the crop is unsure in {format_frames(unsure)}, where the subject is hidden or seems "
+            "to jump. Check them."
+        )
+    return notes
