@@ -9,8 +9,16 @@ features of DINOv2-small, which is downloaded once (88 MB); with --model, by a
 model from `keypoint-zoo fit`, and the recordings in which it scores too low
 come first. A model trained without labels shows its landmarks, to click on.
 Points can be added, renamed and removed in the page. A point left empty in a
-labelled frame is learned as hidden. No image or label leaves this machine.
-Press Ctrl-C when you have finished.
+labelled frame is learned as hidden. On a set made with `--set autocrop=false`,
+several animals per frame can be labelled.
+
+  keypoint-zoo annotate results/clip_landmarks.csv
+
+Given a result of `keypoint-zoo predict` with several individuals, the page
+lists the moments of doubtful identity, and swaps two individuals from a frame
+onwards. Every swap is saved to all result files of that recording.
+
+No image or label leaves this machine. Press Ctrl-C when you have finished.
 """
 
 from __future__ import annotations
@@ -18,13 +26,18 @@ from __future__ import annotations
 import argparse
 from contextlib import closing
 from functools import partial
+from pathlib import Path
 
-from zoo.cli.output import DEVICE_OPTION, CommandResult
+from zoo.cli.output import DEVICE_OPTION, CommandResult, UsageError
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    parser.add_argument("data", metavar="DATA", help="dataset made by `keypoint-zoo prepare`")
+    parser.add_argument(
+        "data",
+        metavar="DATA",
+        help="dataset made by `keypoint-zoo prepare`, or NAME_landmarks.csv of `predict`",
+    )
     parser.add_argument(
         "--points",
         default="",
@@ -45,6 +58,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         help="number of frames to propose (default: 10)",
     )
     parser.add_argument(
+        "--video", metavar="PATH", help="the video or folder of a result, if it has been moved"
+    )
+    parser.add_argument(
         "--port", type=int, default=0, help="port of the page; default: any free port"
     )
     parser.add_argument(
@@ -62,8 +78,18 @@ def run(
     port: int,
     no_browser: bool,
     device: str | None = None,
+    video: str | None = None,
 ) -> CommandResult:
     """Run the command."""
+    if Path(data).suffix.lower() == ".csv" and not Path(data).is_dir():
+        if points or labels or model:
+            raise UsageError(
+                f"--points, --labels and --model are for a dataset, and '{data}' is a table. Leave "
+                "them out, or give the folder that `keypoint-zoo prepare` made."
+            )
+        return _proofread(data, video, port, no_browser)
+    if video is not None:
+        raise UsageError("--video is for a result of predict, NAME_landmarks.csv. Leave it out.")
     from registry.runtime.device import use_device
     from zoo.cli.web_server import create_server, run_server
     from zoo.fewshot.annotate import PAGE, AnnotationSession
@@ -89,3 +115,18 @@ def run(
         )
     lines.append(f"next: keypoint-zoo fit {data}")
     return CommandResult({"file": session.file, "frames": count, "points": session.names}, lines)
+
+
+def _proofread(table: str, video: str | None, port: int, no_browser: bool) -> CommandResult:
+    from zoo.cli.web_server import create_server, run_server
+    from zoo.inference.instances.proofreading import PAGE, ProofreadingSession
+
+    with closing(ProofreadingSession(table, video)) as session:
+        run_server(create_server(PAGE, session.handle_request, port), browser=not no_browser)
+    results, count = session.results, len(session.swaps)
+    lines = [f"{results.table}: {count} {'swap' if count == 1 else 'swaps'} saved"]
+    if overlay := results.redraw_overlay():
+        lines.append(f"{overlay}: drawn again")
+    outdated = results.list_unmanaged() if count else []
+    lines += (f"{path} is outdated: it has the identities before the swaps" for path in outdated)
+    return CommandResult({"file": results.table, "swaps": count, "outdated": outdated}, lines)

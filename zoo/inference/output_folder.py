@@ -8,8 +8,18 @@ from itertools import count
 from os.path import realpath  # unlike Path.resolve, it does not raise for a loop of links
 from pathlib import Path
 
-from zoo.inference.track_formats import DEEPLABCUT_SCORER, FORMATS, write_deeplabcut, write_tracks
+from zoo.inference.instances.result_record import RECORD_SUFFIX, ResultRecord
+from zoo.inference.track_formats import (
+    DEEPLABCUT_SCORER,
+    FORMATS,
+    write_deeplabcut,
+    write_doubtful,
+    write_tracks,
+)
 from zoo.inference.tracks import Tracks
+from zoo.package.backbones import file_sha256
+
+DOUBTFUL_SUFFIX = "_doubtful.csv"
 
 
 class OutputFolder:
@@ -58,6 +68,10 @@ class OutputFolder:
     ) -> list[Path]:
         """Write the CSV and one file per format, then the further files that some formats have.
 
+        Several tracked individuals also get ``NAME_doubtful.csv``, the moments at which identities
+        may be wrong, and ``NAME_tracks.npz``, from which a swap writes all files anew. These two
+        are not among the returned paths, which programs read by position.
+
         Args:
             name: from `result_name`.
             tracks: what to write.
@@ -69,6 +83,9 @@ class OutputFolder:
             "csv": tracks if size_columns else replace(tracks, sizes=None),
             "nwb": tracks.individual(0),
         }
+        # If this call is interrupted, these would describe other results than those beside them.
+        self._remove_outdated(name + RECORD_SUFFIX)
+        self._remove_outdated(name + DOUBTFUL_SUFFIX)
         paths = []
         for format_name in formats:
             paths.append(self.reserve(f"{name}_landmarks{FORMATS[format_name][0]}"))
@@ -78,7 +95,20 @@ class OutputFolder:
                 paths += self._write_other_nwb_files(name, tracks)
             elif format_name in ("dlc", "dlc-h5"):
                 paths.append(self._write_as_deeplabcut_does(name, tracks, format_name))
+        has_identities = tracks.tracked and tracks.xy.shape[1] > 1
+        written = list(paths)
+        if has_identities or tracks.doubtful:
+            written.append(self.reserve(name + DOUBTFUL_SUFFIX))
+            write_doubtful(tracks, written[-1])
+        if has_identities:
+            files = {path.relative_to(self.root).as_posix(): file_sha256(path) for path in written}
+            record = ResultRecord(tracks, formats, size_columns, files)
+            record.write(self.reserve(name + RECORD_SUFFIX))
         return paths
+
+    def _remove_outdated(self, file_name: str) -> None:
+        if realpath(self.root / file_name) not in self._protected:
+            (self.root / file_name).unlink(missing_ok=True)
 
     def _write_other_nwb_files(self, name: str, tracks: Tracks) -> list[Path]:
         """Give each individual after the first its own file, as ndx-pose's readers require."""
@@ -107,7 +137,6 @@ class OutputFolder:
         stem = f"{format_name}/{name}{DEEPLABCUT_SCORER}"
         path = self.reserve(f"{stem}{tracker}{suffix}")
         write_deeplabcut(tracks, path)
-        outdated = self.root / f"{stem}{other_tracker}{suffix}"
-        if realpath(outdated) not in self._protected:
-            outdated.unlink(missing_ok=True)  # consumers would read it beside, or in place of, this
+        # consumers would read it beside, or in place of, this
+        self._remove_outdated(f"{stem}{other_tracker}{suffix}")
         return path

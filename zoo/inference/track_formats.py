@@ -113,6 +113,8 @@ def _iter_coco_annotations(tracks: Tracks) -> Iterator[dict[str, Any]]:
             "keypoints": keypoints,
             "num_keypoints": int(has_point.sum()),
         }
+        if tracks.tracked and present.shape[1] > 1:
+            annotation["track_id"] = int(individual) + 1  # PoseTrack's extension
         if tracks.scores is not None:
             scores = np.nan_to_num(tracks.scores[t, individual]).round(4)
             annotation["keypoint_scores"] = [_shortest(score) for score in scores]
@@ -174,8 +176,14 @@ def _write_deeplabcut_csv(path: Path, tracks: Tracks, scorer: str = SCORER) -> N
 
 
 def _write_deeplabcut_h5(path: Path, tracks: Tracks, scorer: str = SCORER) -> None:
+    from tables import HDF5ExtError
+
     table = _deeplabcut_table(tracks, tracks.names, scorer)
-    table.to_hdf(path, key="df_with_missing", format="table", mode="w")
+    try:
+        table.to_hdf(path, key="df_with_missing", format="table", mode="w")
+    except HDF5ExtError:
+        # That layout keeps the titles in an attribute of at most 64 KiB, too little for a crowd.
+        table.to_hdf(path, key="df_with_missing", format="fixed", mode="w")
 
 
 def _absolute_paths(tracks: Tracks) -> list[str]:
@@ -233,13 +241,19 @@ def _write_slp(path: Path, tracks: Tracks) -> None:
             f"{tracks.source}: SLEAP may not show the frames of this file type. Convert it to .mp4 "
             "with all its frames, and replace the video in SLEAP."
         )
-    sleap_io.save_slp(_sleap_template(tracks, open_video=True), str(path), verbose=False)
+    template = _sleap_template(tracks, open_video=True)
+    if not tracks.tracked:
+        template.tracks = []
+        for instance in template[0].instances:
+            instance.track = None
+    sleap_io.save_slp(template, str(path), verbose=False)
     present = np.isfinite(tracks.xy[..., 0]).any(axis=-1)
     points = _stack_scores(tracks)[present].reshape(-1, 3)
     frame_of_instance, track_of_instance = present.nonzero()
-    frame_indices, starts, counts = np.unique(
-        frame_of_instance, return_index=True, return_counts=True
-    )
+    # The last frame is listed even if it is empty: readers take the recording's length from it.
+    frame_indices = np.union1d(frame_of_instance, len(present) - 1)
+    counts = present.sum(axis=1)[frame_indices]
+    starts = np.cumsum(counts) - counts
     instance_ids, frame_ids = np.arange(present.sum()), np.arange(len(frame_indices))
     tables: dict[str, dict[str, Array]] = {
         "frames": {
@@ -251,7 +265,7 @@ def _write_slp(path: Path, tracks: Tracks) -> None:
         "instances": {
             "instance_id": instance_ids,
             "frame_id": np.repeat(frame_ids, counts),
-            "track": track_of_instance,
+            "track": track_of_instance if tracks.tracked else np.full_like(track_of_instance, -1),
             "point_id_start": instance_ids * len(tracks.names),
             "point_id_end": (instance_ids + 1) * len(tracks.names),
         },
@@ -275,7 +289,10 @@ def _write_sleap_analysis(path: Path, tracks: Tracks) -> None:
     import h5py
     import sleap_io
 
-    sleap_io.save_analysis_h5(_sleap_template(tracks, open_video=False), str(path))
+    template = _sleap_template(tracks, open_video=False)
+    # The file has room for one path, and sleap-io cannot read the list that it would write.
+    template.video.filename = _absolute_paths(tracks)[0]
+    sleap_io.save_analysis_h5(template, str(path))
     points = _stack_scores(tracks)
     present = np.isfinite(points[..., 0]).any(axis=-1)
     arrays: dict[str, Any] = {
@@ -425,6 +442,18 @@ def write_deeplabcut(tracks: Tracks, target: Path) -> None:
     write = _write_deeplabcut_csv if target.suffix == ".csv" else _write_deeplabcut_h5
     with _staged_write(target) as temporary:
         write(temporary, tracks, DEEPLABCUT_SCORER)
+
+
+def write_doubtful(tracks: Tracks, target: Path) -> None:
+    """Write a row per doubtful moment atomically: frame from 0, seconds, individuals from 1."""
+    decimals = _time_decimals(tracks.times)
+    with atomic_write(target) as path, path.open("w", encoding="utf-8", newline="") as file:
+        writer = csv.writer(file)
+        writer.writerow(["frame", "time", "individuals", "reason"])
+        for moment in tracks.doubtful:
+            time = "NaN" if tracks.times is None else f"{tracks.times[moment.frame]:.{decimals}f}"
+            individuals = " ".join(str(index + 1) for index in moment.individuals)
+            writer.writerow([moment.frame, time, individuals, escape_cell(moment.reason)])
 
 
 @contextlib.contextmanager

@@ -73,6 +73,8 @@ class Tracks:
         fps: frames per second, the mean if the rate varies; None if unknown.
         times: (T,) float64, seconds since the first frame; None if unknown. Given only ``fps``,
             frames are evenly spaced.
+        tracked: whether an individual is the same animal in all frames. If not, as for unrelated
+            images, its number only tells the instances of one frame apart.
         doubtful: the moments at which identities may be wrong, in the order of their frames.
     """
 
@@ -85,6 +87,7 @@ class Tracks:
     sizes: Array | None = None
     fps: float | None = None
     times: Array | None = None
+    tracked: bool = True
     doubtful: Sequence[DoubtfulMoment] = ()
 
     def __post_init__(self) -> None:

@@ -14,7 +14,7 @@ from components.data.media.video_writer import write_video
 from tests.support.tiny.tracks import make_tracks
 from zoo.inference.output_folder import OutputFolder
 from zoo.inference.track_formats import FORMATS, write_tracks
-from zoo.inference.tracks import FrameNames, Tracks
+from zoo.inference.tracks import DoubtfulMoment, FrameNames, Tracks
 
 
 def write_file(folder, name, tracks):
@@ -137,7 +137,9 @@ def test_coco_has_sizes_and_no_absent_animals(tmp_path, capsys):
     assert {(image["width"], image["height"]) for image in coco.imgs.values()} == {(64, 48)}
     assert [len(coco.getAnnIds(i)) for i in range(1, 13)] == [2] * 4 + [1] * 2 + [2] * 6
     write_coco(tmp_path / "reference.json", tracks.rows()[0])
-    assert json.loads(file.read_text()) == json.loads((tmp_path / "reference.json").read_text())
+    written = json.loads(file.read_text())
+    assert [a.pop("track_id") for a in written["annotations"]] == [1, 2] * 4 + [2] * 2 + [1, 2] * 6
+    assert written == json.loads((tmp_path / "reference.json").read_text())
 
 
 @pytest.mark.parametrize("name", ["csv", "tidy", "dlc"])
@@ -304,3 +306,49 @@ def test_pandas_keeps_a_first_frame_without_animals(individuals, tmp_path):
     xy = table.to_numpy().reshape(-1, individuals, 2, 3)[..., :2]
     np.testing.assert_array_equal(xy, tracks.xy)
     assert np.nanmax(read_annotations(file).xy) == np.nanmax(tracks.xy)
+
+
+def test_doubtful_moments_are_listed_until_a_result_has_no_identities(tmp_path):
+    tracks = replace(make_tracks(2), doubtful=(DoubtfulMoment(7, (0, 1), "close, or lost"),))
+    for later in (tracks.individual(0), replace(make_tracks(2), tracked=False)):
+        assert len(OutputFolder(tmp_path, []).write("clip", tracks, [])) == 1
+        assert (tmp_path / "clip_doubtful.csv").read_text().splitlines() == [
+            "frame,time,individuals,reason",
+            '7,0.3500,1 2,"close, or lost"',
+        ]
+        OutputFolder(tmp_path, []).write("clip", later, [])
+        assert [path.name for path in tmp_path.iterdir()] == ["clip_landmarks.csv"]
+
+
+@pytest.mark.filterwarnings("default")
+@pytest.mark.parametrize("individuals", [1, 120])
+@pytest.mark.parametrize("name", ["dlc-h5", "slp", "sleap-h5"])
+def test_nobody_or_a_crowd_that_is_mostly_absent(name, individuals, tmp_path):
+    from movement.io import load_poses
+
+    rng = np.random.default_rng(0)
+    xy = rng.uniform(0, 99, (6, individuals, 24, 2)).astype(np.float32)
+    xy[rng.random(xy.shape[:2]) > 0.1] = xy[[0, -1]] = xy[:, 0] = np.nan
+    tracks = Tracks([f"k{k}" for k in range(24)], [], FrameNames("clip", 6), xy, None, "clip.mp4")
+    load = load_poses.from_dlc_file if name == "dlc-h5" else load_poses.from_sleap_file
+    position = load(write_file(tmp_path, name, tracks)).position.to_numpy()
+    np.testing.assert_array_equal(position.transpose(0, 3, 2, 1), xy)
+
+
+@pytest.mark.filterwarnings("default")
+def test_instances_of_unrelated_images_get_no_tracks(tmp_path):
+    import cv2
+    import sleap_io
+
+    images = [str(tmp_path / f"{t}.png") for t in range(12)]
+    for image in images:
+        cv2.imwrite(image, np.zeros((48, 64, 3), np.uint8))
+    tracks = replace(make_tracks(2), source=images, fps=None, times=None, tracked=False)
+    formats = ["slp", "sleap-h5", "coco"]
+    _, slp, analysis, coco = OutputFolder(tmp_path, []).write("images", tracks, formats)
+    labels = sleap_io.load_slp(str(slp))
+    assert (labels.tracks, labels.video.filename) == ([], images)
+    assert [len(frame) for frame in labels] == [2] * 4 + [1] * 2 + [2] * 6
+    np.testing.assert_array_equal([instance.numpy() for instance in labels[7]], tracks.xy[7])
+    np.testing.assert_array_equal(sleap_io.load_analysis_h5(str(analysis)).numpy(), tracks.xy)
+    assert "track_id" not in coco.read_text()

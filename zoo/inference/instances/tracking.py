@@ -24,6 +24,7 @@ Array = NDArray[Any]
 
 MEMORY_S = 2.0  # how long a tracklet waits for its animal
 MIN_MEMORY_FRAMES = 10
+DASH_SPEED = 3.0  # body lengths per second that even a resting animal may take up
 MIN_DETECTIONS = 5  # a tracklet with fewer is tentative: it may consist of false detections
 TENTATIVE_MEMORY_FRAMES = 3
 MIN_RUN = 3  # detections that show, after a longer gap, that the animal is back
@@ -116,7 +117,8 @@ def track(
     detections = _normalize(frames[usable], xy[usable], scores[usable], body_length)
     memory = max(round(MEMORY_S * (fps or DEFAULT_FPS)), MIN_MEMORY_FRAMES)
     step = _usual_step(detections)
-    tracklets = _link_frames(detections, step, memory)
+    max_step = max(1.0, 4 * step, DASH_SPEED / (fps or DEFAULT_FPS))
+    tracklets = _link_frames(detections, max_step, memory)
     if num_individuals is None:
         duration = int(frames[-1] - frames[0]) + 1
         tracklets = [t for t in tracklets if len(t) >= min(MIN_DETECTIONS, duration // 5)]
@@ -129,9 +131,19 @@ def track(
         individuals[rows[column]] = individual
     doubtful = list(_find_possible_swaps(detections, columns, step, memory))
     if num_individuals is None:
-        for individual, parts in enumerate(packed):
-            starts = (int(detections.frames[tracklet[0]]) for tracklet in parts[1:])
-            doubtful += (DoubtfulMoment(start, (individual,), REUSED) for start in starts)
+        reuses = {
+            (int(detections.frames[tracklet[0]]), individual)
+            for individual, parts in enumerate(packed)
+            for tracklet in parts[1:]
+        }
+        # A newcomer would fit any other free column as well, which is not worth a moment each.
+        doubtful = [
+            moment
+            for moment in doubtful
+            if moment.reason == GAP
+            or reuses.isdisjoint((moment.frame, individual) for individual in moment.individuals)
+        ]
+        doubtful += (DoubtfulMoment(frame, (individual,), REUSED) for frame, individual in reuses)
     return Tracking(individuals, tuple(sorted(doubtful, key=lambda m: (m.frame, m.individuals))))
 
 
@@ -163,7 +175,7 @@ def _usual_step(detections: _Detections) -> float:
     return float(np.median(steps)) if steps else 0.0
 
 
-def _link_frames(detections: _Detections, step: float, memory: int) -> list[Array]:
+def _link_frames(detections: _Detections, max_step: float, memory: int) -> list[Array]:
     """Return tracklets, each the indices of detections that follow one another."""
     frames, points, weights = detections.frames, detections.points, detections.weights
     # Of each detection: the first of its tracklet, its position in it, and the velocity so far.
@@ -171,7 +183,7 @@ def _link_frames(detections: _Detections, step: float, memory: int) -> list[Arra
     velocities = np.zeros(len(frames), np.complex64)
     # By the number of frames that a link spans
     spans = np.arange(memory + 1).clip(1)
-    reach = max(1.0, 4 * step) * np.sqrt(spans.clip(max=4))
+    reach = max_step * np.sqrt(spans.clip(max=4))
     gap_cost = GAP_COST * np.log(spans.clip(max=100))
     coasting = memory / 2 * -np.expm1(-spans / (memory / 2))  # the velocity fades
     ends = np.zeros(0, int)  # the last detection of each tracklet that may continue
@@ -282,7 +294,8 @@ def _find_possible_swaps(
             else:
                 runs.append([doubt])
         for run in runs:
-            frame, _, reason = min(run, key=lambda doubt: doubt[1])
+            frame = min(run, key=lambda doubt: doubt[1])[0]
+            reason = GAP if any(doubt[2] == GAP for doubt in run) else SIMILAR
             yield DoubtfulMoment(frame, pair, reason)
 
 
@@ -301,10 +314,18 @@ def _compare(
     other_before, other_after = (other.take(position + i, mode="clip") for i in (-1, 0))
     gaps = frames[after] - frames[before]
     both_continue = (position > 0) & (position < len(other))
-    linked = distance(before, after) + distance(other_before, other_after)
-    swapped = distance(before, other_after) + distance(other_before, after)
+    from_own, from_other = distance(before, after), distance(other_before, after)
+    linked = from_own + distance(other_before, other_after)
+    to_other = distance(before, other_after)
+    swapped = from_other + to_other
     is_similar = both_continue & (swapped < DOUBT_RATIO * linked + DOUBT_MARGIN)
-    is_similar &= (gaps > 1) | (frames[other_after] == frames[after])
+    is_similar &= frames[other_after] - frames[after] < gaps  # else compared when it is back
+    is_similar |= (position > 0) & (from_other < from_own) & (from_own > 1)  # a jump to the other
+    for leap, span in (
+        (from_other, frames[after] - frames[other_before]),
+        (to_other, frames[other_after] - frames[before]),
+    ):  # a swap would make an animal that stayed in view leap this far
+        is_similar &= (span > memory) | (leap**2 < (2 * NEAR + 4 * step) ** 2 * span)
     # The longer it was lost, the farther it may have gone.
     lost = np.flatnonzero(gaps > 1)
     radius = np.minimum(2 * DOUBT_MARGIN + gaps[lost] * max(step, 2 * NEAR / memory), NEAR)

@@ -1,0 +1,92 @@
+"""``NAME_tracks.npz``: all that is needed to write the results of a recording again.
+
+No result format holds everything: the CSV has no times, skeleton or source, and rounds the scores.
+"""
+
+from __future__ import annotations
+
+import json
+import zlib
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+from zipfile import BadZipFile
+
+import numpy as np
+
+from registry.io.atomic import atomic_write
+from zoo.inference.tracks import DoubtfulMoment, FrameNames, Tracks
+
+RECORD_SUFFIX = "_tracks.npz"
+ARRAYS = ("xy", "scores", "sizes", "times")
+
+
+@dataclass(frozen=True)
+class ResultRecord:
+    """The tracks of a recording, and how they were written.
+
+    Attributes:
+        tracks, formats, size_columns: the arguments of ``OutputFolder.write``.
+        files: the SHA-256 of each result, by its path from the folder of the record.
+        replaced: the SHA-256 of the results that these replace, which an interruption may leave.
+    """
+
+    tracks: Tracks
+    formats: Sequence[str]
+    size_columns: bool
+    files: Mapping[str, str]
+    replaced: Sequence[str] = ()
+
+    def write(self, path: Path) -> None:
+        """Write the arrays, and the rest as JSON in the array ``about``, atomically."""
+        tracks = self.tracks
+        frames, source = tracks.frames, tracks.source
+        about = {
+            "names": list(tracks.names),
+            "edges": [[int(a), int(b)] for a, b in tracks.edges],
+            "frames": frames.prefix if isinstance(frames, FrameNames) else list(frames),
+            "source": source if isinstance(source, str) else list(source),
+            "fps": None if tracks.fps is None else float(tracks.fps),
+            "doubtful": [
+                [int(m.frame), list(map(int, m.individuals)), m.reason] for m in tracks.doubtful
+            ],
+            "formats": list(self.formats),
+            "size_columns": self.size_columns,
+            "files": dict(self.files),
+            "replaced": list(self.replaced),
+        }
+        arrays: dict[str, Any] = {key: getattr(tracks, key) for key in ARRAYS}
+        arrays["about"] = np.array(json.dumps(about).encode())
+        with atomic_write(path) as temporary, temporary.open("wb") as file:
+            np.savez_compressed(file, **{k: v for k, v in arrays.items() if v is not None})
+
+    @classmethod
+    def read(cls, path: Path) -> ResultRecord:
+        """Read what `write` wrote.
+
+        Raises:
+            ValueError: the file is damaged, or is something else.
+        """
+        try:
+            with path.open("rb") as file, np.load(file) as stored:
+                about = json.loads(stored["about"].item())
+                arrays = {key: stored.get(key) for key in ARRAYS}
+            frames, (num_frames, _, _, _) = about["frames"], np.shape(arrays["xy"])
+            tracks = Tracks(
+                names=about["names"],
+                edges=[(a, b) for a, b in about["edges"]],
+                frames=FrameNames(frames, num_frames) if isinstance(frames, str) else frames,
+                source=about["source"],
+                fps=about["fps"],
+                doubtful=tuple(DoubtfulMoment(t, tuple(i), why) for t, i, why in about["doubtful"]),
+                **arrays,
+            )
+            return cls(
+                tracks, about["formats"], about["size_columns"], about["files"], about["replaced"]
+            )
+        except (BadZipFile, EOFError, KeyError, TypeError, ValueError, zlib.error) as error:
+            raise ValueError(
+                f"'{path}' is damaged, or was not written by `keypoint-zoo predict`. Copy it "
+                "again, or repeat the prediction."
+            ) from error
