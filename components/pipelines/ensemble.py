@@ -15,7 +15,7 @@ from components.ops.gaussians import spatial_softmax
 from components.ops.stats.calibration import UNCALIBRATED, calibrated_logits, mass_around
 from components.pipelines.detector import Detector
 from registry.contract import Batch, Landmarks, Outputs, as_encoding, need
-from registry.protocols import Bottleneck, Encoder, HeatmapPrior
+from registry.protocols import Bottleneck, Encoder, HeatmapPrior, Pipeline
 from registry.roles import PIPELINES
 
 Members = list[tuple[float, Tensor]]  # weights that sum to 1, and logits (B, K, h, w)
@@ -41,6 +41,8 @@ class Ensemble(Detector):
             change places; None if it does not.
         calibration: coefficients of :func:`components.ops.stats.calibration.calibrated_logits`.
         min_mean_score: ``predict`` says that a recording with a lower mean score needs labels.
+        instance_detector: such as ``pipelines/centernet``. The commands and ``zoo.predict`` cut the
+            images for this pipeline out of whole frames with it; its own methods take such crops.
 
     Source: none
     """
@@ -59,6 +61,7 @@ class Ensemble(Detector):
         tta_flip_pairs: Sequence[Sequence[int]] | None = None,
         calibration: tuple[float, float, float] = UNCALIBRATED,
         min_mean_score: float = 0.0,
+        instance_detector: Pipeline | None = None,
     ) -> None:
         super().__init__(encoder=encoder, bottleneck=bottleneck, tta_rotations=tta_rotations)
         if not 0 <= feature_weight <= 1:
@@ -66,7 +69,7 @@ class Ensemble(Detector):
         self.feature_encoder, self.prior = feature_encoder, prior
         self.feature_weight = 0.0 if feature_encoder is None else feature_weight
         self.tta_flip_pairs, self.calibration = tta_flip_pairs, calibration
-        self.min_mean_score = min_mean_score
+        self.min_mean_score, self.instance_detector = min_mean_score, instance_detector
         self.fills = self.infers = self.infers | {"landmarks.score"}
 
     def forward(self, batch: Batch) -> Outputs:
@@ -108,7 +111,8 @@ class Ensemble(Detector):
     def decode(self, members: Members) -> Landmarks:
         """Return the landmarks, with calibrated scores, of the result of :meth:`members`."""
         members = [(weight, maps.contiguous()) for weight, maps in members]
-        logits = torch.stack([weight * maps for weight, maps in members]).sum(dim=0)
+        weighted = [maps if weight == 1 else weight * maps for weight, maps in members]
+        logits = sum(weighted[1:], weighted[0])
         landmarks = self.bottleneck(logits if self.prior is None else self.prior(logits))
         with torch.no_grad(), torch.autocast(logits.device.type, enabled=False):
             masses = [

@@ -34,8 +34,15 @@ def describe_outputs(config: Mapping[str, Any]) -> str:
     return f"{keypoints['count']} {kind}" + (f", {verb}" if verb else "")
 
 
+def has_detector(config: Mapping[str, Any]) -> bool:
+    """Return whether a package finds its instances in whole frames."""
+    return bool(config["architecture"]["args"].get("instance_detector"))
+
+
 def get_crop_scale(config: Mapping[str, Any]) -> float | None:
-    """Return the side of a package's training crops in subject lengths; None for whole frames."""
+    """Return the side of a package's crops in subject lengths; None if it needs no ``--crop``."""
+    if has_detector(config):
+        return None
     return config.get("usual", {}).get("room") or None
 
 

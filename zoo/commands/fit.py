@@ -3,9 +3,10 @@
   keypoint-zoo prepare video clip.mp4 --out data/mouse
   keypoint-zoo annotate data/mouse --points nose,left_ear,right_ear,tail
   keypoint-zoo fit data/mouse --out work_dirs/mouse
-  keypoint-zoo predict work_dirs/mouse clip.mp4 --crop --out results
+  keypoint-zoo predict work_dirs/mouse clip.mp4 --out results
 
-Trains the config named_frames and a head on DINOv2-small (88 MB, downloaded
+Learns to find the animals in whole frames, unless one fills them. Then
+trains the config named_frames and a head on DINOv2-small (88 MB, downloaded
 once; without it, from scratch), on the labels and then on the unlabelled
 frames. Cross-validation chooses how to combine them, calibrates the scores and
 estimates the error. Images are augmented with any rotation unless the labels
@@ -97,6 +98,7 @@ def run(
         else "this is for the labelled recordings, and new ones will be worse; to estimate how "
         "much, label several recordings about equally"
     )
+    statistics = None if result.has_detector else result.folder / "usual.json"
     low, high = result.confidence_interval
     lines = [
         *format_table(rows),
@@ -108,6 +110,7 @@ def run(
         f"measured with part of the labels: {result.cross_validation_error:.1f} %{baseline}",
         *([f"the better of two methods: {methods}"] if model else []),
         *small,
-        f"next: {predict_command(result.folder, result.folder / 'usual.json')}",
+        f"next: {predict_command(result.folder, statistics)}",
     ]
-    return CommandResult({**released_fields(result), "held_out": result.held_out}, lines)
+    added = {"held_out": result.held_out, "has_detector": result.has_detector}
+    return CommandResult({**released_fields(result), **added}, lines)

@@ -3,7 +3,8 @@
 Results are NAME_landmarks.csv, with a row per frame in pixels of the original,
 and overlays. Repeat the command after an interruption: a video resumes where it
 stopped. Times are the recording's own; give --fps for inputs that have none.
-A model from `keypoint-zoo fit` says which recordings need labels.
+A model from `keypoint-zoo fit` finds and tracks its animals, lists moments of
+doubtful identity, and says which recordings need labels.
 Formats of other programs, several at a time:
 
   tidy       CSV with a row per point        dlc      DeepLabCut's CSV
@@ -33,7 +34,14 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--crop",
         action="store_true",
-        help="first crop to the moving subjects, for a model that was trained on such crops",
+        help="first crop to the moving subjects, for a model of crops that has no detector",
+    )
+    parser.add_argument(
+        "--individuals",
+        type=int,
+        dest="num_individuals",
+        metavar="N",
+        help="the most animals that a frame shows, if you know it",
     )
     parser.add_argument(
         "--format",
@@ -85,6 +93,10 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
     with use_device(device):
         for result in predict_to_files(**options):
             summary = f"{result.table}: {result.frames} frames, {result.landmarks} landmarks"
+            if result.individuals > 1:
+                summary += f", {result.individuals} individuals"
+            if result.doubtful:
+                summary += f"; {result.doubtful} moments of doubtful identity"
             if result.absent:
                 summary += f"; {result.absent} frames are empty, since no subject was detected"
             if result.smoothed is not None:

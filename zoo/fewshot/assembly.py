@@ -97,12 +97,16 @@ def save_model(plan: Plan, design: Design, folder: Path) -> None:
     model = assemble(plan, plan.final, design, stage, heads).cpu()
     cfg = load_config(stage / "config.json")
     cfg["model"] = model_config(plan, design, len(heads))
+    if plan.detection is not None:
+        cfg["model"]["instance_detector"] = plan.detection.config
     unreliable = {"score"}  # the network's own, not the calibrated one
     if design.feature_weight:
         cfg["image_size"] = cfg["data"]["train"]["image_size"] = 2 * plan.store.image_size
         unreliable |= {"detail", "landmark_spread"}
     text = json.dumps(cfg, indent=2)
     weights = {f"pipeline.{key}": value for key, value in model.state_dict().items()}
+    if plan.detection is not None:
+        weights |= {f"pipeline.instance_detector.{k}": v for k, v in plan.detection.weights.items()}
     folder.mkdir(parents=True, exist_ok=True)
     state = {"iteration": cfg["train"]["iterations"], "config": text, "model": weights}
     checkpoint.save(state, folder / "last.pth")

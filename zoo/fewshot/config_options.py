@@ -39,7 +39,7 @@ def default_options(
         **{f"data.{split}.annotations": annotations for split in SPLITS},
         **(options if isinstance(options, Mapping) else parse_options(options)),
     }
-    if "rotation" in resolved or rotation_spread(_face_one_way(poses)) >= MAX_UPRIGHT_SPREAD_DEG:
+    if "rotation" in resolved or not is_upright(poses):
         return resolved
     if len(poses) < MIN_FRAMES_FOR_UPRIGHT:
         write_line(
@@ -51,6 +51,11 @@ def default_options(
         "degrees; if the animal may face any direction, add --cfg-options rotation=180"
     )
     return {**resolved, "rotation": UPRIGHT_ROTATION_DEG}
+
+
+def is_upright(poses: Array) -> bool:
+    """Return whether poses (F, J, 2) all point in about one direction, or in its mirror image."""
+    return rotation_spread(_face_one_way(poses)) < MAX_UPRIGHT_SPREAD_DEG
 
 
 def mirroring_options(options: Mapping[str, Any], poses: Array) -> dict[str, Any]:

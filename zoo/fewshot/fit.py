@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Literal
 
@@ -28,6 +28,7 @@ from zoo.fewshot import cross_validation as cv
 from zoo.fewshot import head_training, warm_start
 from zoo.fewshot.assembly import save_model
 from zoo.fewshot.config_options import BASE_CONFIG, default_options, mirroring_options
+from zoo.fewshot.detection.stage import DETECTOR_FILE, learn_detector, other_labels_error
 from zoo.fewshot.labels import (
     LABELS_FILE,
     Array,
@@ -77,6 +78,8 @@ class FitResult(ReleasedFitFields):
             if a keypoint is labelled too rarely for any of them to predict it.
         held_out: "recordings" if the errors are those of new recordings; "frames" if they are those
             of other frames of the labelled recordings.
+        has_detector: whether the model finds its instances in whole frames. The errors are those of
+            the keypoints in correct crops.
     """
 
     folder: Path
@@ -90,6 +93,7 @@ class FitResult(ReleasedFitFields):
     error_with_more_labels: float
     best_baseline: tuple[str, float] | None
     held_out: Literal["recordings", "frames"] = "frames"
+    has_detector: bool = False
 
     def load(self, device: str = "cpu") -> Model:
         """Return the trained model in evaluation mode; see ``zoo.load``."""
@@ -115,6 +119,9 @@ def fit(
     the networks are combined, and calibrate the scores. The pixel network alone is the result if it
     is as good, or in videos nearly so. If DINOv2 cannot be loaded, a line says so and only the
     pixel network is trained.
+
+    Unless the subject fills its frames, a detector first learns where the instances are in whole
+    frames, for which the recordings must be in place. Label all instances of a frame.
 
     Images are augmented with any rotation, unless eight or more labelled frames show an upright
     subject, and are mirrored if the names or the poses allow it. A keypoint that is left empty in a
@@ -142,7 +149,7 @@ def fit(
 
     Returns:
         The model's folder and its expected errors. Continue with ``result.load()`` or
-        ``zoo.predict(result.folder, "clip.mp4", crop=True)``.
+        ``zoo.predict(result.folder, "clip.mp4")``.
 
     Raises:
         ConfigError: there are too few labelled frames, ``out`` was trained on other labels, or
@@ -151,29 +158,34 @@ def fit(
     out = Path(out)
     labels, store = open_labelled(data, labels)
     given = options if isinstance(options, Mapping) else parse_options(options)
+    saved_labels = out / TRIALS_DIR / LABELS_FILE
+    if init is not None:
+        initial = load(init)
+        warm_start.check_compatible(initial, init, load_config(BASE_CONFIG, _base_options(given)))
+    detection = None
+    if (out / TRIALS_DIR / DETECTOR_FILE).is_file() or not saved_labels.is_file():
+        old_detector = None if init is None else getattr(initial, "instance_detector", None)
+        with use_device(device):
+            detection = learn_detector(store, _base_options(given), out / TRIALS_DIR, old_detector)
+    if detection is not None and detection.crops is not None:
+        data, labels, store = detection.crops, None, FrameStore(detection.crops)
     cfg_options = default_options(data, labels, given)
-    cfg = load_config(BASE_CONFIG, {k: v for k, v in cfg_options.items() if ".hidden" not in k})
+    cfg = load_config(BASE_CONFIG, _base_options(cfg_options))
     points = labelled_points(store)
     table = format_label_table(store, store.keypoint_names, points)
-    saved_labels = out / TRIALS_DIR / LABELS_FILE
     if saved_labels.is_file() and not matches_label_table(saved_labels, table):
-        raise ConfigError(
-            f"'{out}' has learned from other labels than these. Give another --out; to continue "
-            f"from that model, add --init {out}."
-        )
+        raise other_labels_error(out)
     with use_device(device):
         probe = None if model is None else LinearProbe(model, cfg["data"]["train"])
         if saved_labels.is_file() and not (out / SETTINGS_FILE).is_file():
             trials, held_out = released_fit.resume(store, cfg_options, out)
             folds = cv.assign_folds(len(points))
             return _summarize(store, {"heatmaps": held_out}, trials, folds, False, probe, out)
-        if init is not None:
-            warm_start.check_compatible(initial := load(init), init, cfg)
         backbone = _choose_backbone(out, init)
         write_label_table(saved_labels, table)
         if not any("flip_pairs" in key or key == "data.transforms" for key in given):
             cfg_options |= mirroring_options(cfg_options, np.stack(list(points.values())))
-        plan = make_plan(store, cfg_options, out, backbone)
+        plan = make_plan(store, cfg_options, out, backbone, detection)
         if init is not None:
             plan = warm_start.start_from(plan, initial, init)
         train_stages(plan)
@@ -182,7 +194,13 @@ def fit(
             save_model(plan, calibrate(plan, candidate), _method_folder(out, method))
             predictions[method] = candidate.held_out
         trials = [trial.second_stage for trial in plan.trials]
-        return _summarize(store, predictions, trials, plan.folds, plan.by_recording, probe, out)
+        result = _summarize(store, predictions, trials, plan.folds, plan.by_recording, probe, out)
+        return replace(result, has_detector=detection is not None and result.folder == out)
+
+
+def _base_options(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Leave out the options of the loss that ``fit`` adds to its base config."""
+    return {key: value for key, value in options.items() if ".hidden" not in key}
 
 
 def _choose_backbone(out: Path, init: str | Path | None) -> dict[str, Any] | None:
@@ -239,7 +257,8 @@ def _summarize(
     out: Path,
 ) -> FitResult:
     """Write each method's cross-validation error to its metrics.json; describe the best one."""
-    names, num_frames, held_out = store.keypoint_names, len(folds), predictions["heatmaps"]
+    names, held_out = store.keypoint_names, predictions["heatmaps"]
+    num_frames = len({(store.file(c), store.frame_name(c, t)) for c, t in labelled_points(store)})
     baselines = cv.mean_baseline_errors([trial / "metrics.json" for trial in trials])
     rows = {method: cv.error_row(each, names, baselines) for method, each in predictions.items()}
     if probe is not None:

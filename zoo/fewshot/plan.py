@@ -17,6 +17,7 @@ from registry.runtime.progress import track_progress, write_line
 from zoo.fewshot import cross_validation as cv
 from zoo.fewshot.annotate.unchecked import read_unchecked
 from zoo.fewshot.config_options import BASE_CONFIG
+from zoo.fewshot.detection.stage import Detection
 from zoo.fewshot.labels import (
     Array,
     FrameId,
@@ -64,6 +65,7 @@ class Plan:
         by_recording: whether whole recordings are held out, rather than stretches of frames.
         backbone: config of the pretrained encoder; None to do without.
         images: (S, S, 3) uint8 of every labelled and unlabelled frame, as the model takes them.
+        detection: the detector that the model gets, if any.
     """
 
     store: FrameStore
@@ -73,6 +75,7 @@ class Plan:
     by_recording: bool
     backbone: dict[str, Any] | None
     images: dict[FrameId, Array]
+    detection: Detection | None = None
 
     @property
     def runs(self) -> list[Run]:
@@ -81,14 +84,19 @@ class Plan:
 
 
 def make_plan(
-    labelled: FrameStore, options: Mapping[str, Any], out: Path, backbone: dict[str, Any] | None
+    labelled: FrameStore,
+    options: Mapping[str, Any],
+    out: Path,
+    backbone: dict[str, Any] | None,
+    detection: Detection | None = None,
 ) -> Plan:
     """Divide the labels into folds, and write each trial's labels into ``out``.
 
     A trial takes no pseudo-labels from the recordings or stretches that it is tested on.
     """
     options = {"losses.hidden.probabilities": _checked_share(labelled), **options}
-    cfg = _config({**options, "data.fit": None, "data.test": None})
+    neighbours = detection is not None and not detection.config["single"]
+    cfg = _config({**options, "data.fit": None, "data.test": None}, neighbours)
     dataset, settings = cfg["data"]["train"], cfg["train"]
     store = FrameStore(labelled.root, dataset["image_size"], annotations=dataset["annotations"])
     points = labelled_points(store)
@@ -119,14 +127,14 @@ def make_plan(
         files["fit"] = files["train"]
         paths = {f"data.{split}.annotations": str(file) for split, file in files.items()}
         unlabelled = [f for f, k in zip(frames, frame_folds) if k != fold and f not in points]
-        trial_cfg = _config({**options, **paths})
+        trial_cfg = _config({**options, **paths}, neighbours)
         runs.append(
             Run(trial_cfg, folder / f"first_{name}", folder / name, labels, held_out, unlabelled)
         )
     unlabelled = [frame for frame in frames if frame not in points]
     final = Run(cfg, folder / "first_all", folder / "all", points, {}, unlabelled)
     images = _read_images(store, sorted({*points, *frames}), detailed=backbone is not None)
-    return Plan(store, runs, final, folds, by_recording, backbone, images)
+    return Plan(store, runs, final, folds, by_recording, backbone, images, detection)
 
 
 def _checked_share(store: FrameStore) -> list[float]:
@@ -144,16 +152,22 @@ def _checked_share(store: FrameStore) -> list[float]:
     return shares
 
 
-def _config(options: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the base config, which published models need as it is, with the loss for hiding."""
+def _config(options: Mapping[str, Any], neighbours: bool) -> dict[str, Any]:
+    """Return the base config, which published models need as it is, with what ``fit`` adds."""
     hidden = {key: value for key, value in options.items() if key.startswith("losses.hidden")}
     cfg = load_config(BASE_CONFIG, {k: v for k, v in options.items() if k not in hidden})
     cfg["losses"]["hidden"] = {"type": "losses/hidden"}
+    if neighbours:
+        paste = {"type": "transforms/paste_neighbour", "rotation": cfg["rotation"]}
+        cfg["data"]["transforms"].insert(-1, paste)
     return load_config(cfg, hidden)
 
 
 def _read_images(store: FrameStore, frames: list[FrameId], detailed: bool) -> dict[FrameId, Array]:
     if not detailed:
         return {frame: store.image(*frame) for frame in frames}
+    if store.about["image_size"] >= 2 * store.image_size:
+        large = FrameStore(store.root, 2 * store.image_size, cache=False)
+        return {frame: large.image(*frame) for frame in frames}
     shown = track_progress(frames, len(frames), "reading frames")
     return {frame: fit_image(store.detailed(*frame), 2 * store.image_size)[0] for frame in shown}

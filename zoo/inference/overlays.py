@@ -40,7 +40,7 @@ def write_overlays(
     for t, file in enumerate(track_progress(source.images, len(source.images), "drawing")):
         if not file.is_file():
             continue
-        if isinstance(source, ImageSource):
+        if isinstance(source, ImageSource) and tracks.xy.shape[1] == 1:
             image = draw_landmarks(source.read_image(t), tracks.xy[t, 0], tracks.edges)
         else:
             image = draw_tracks(source.read_image(t), tracks, t, size, trail=0)

@@ -8,10 +8,12 @@ from collections.abc import Generator, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 import torch
 
 from components.data.store.reader import is_prepared
+from registry.errors import ConfigError
 from registry.runtime.device import fast_bfloat16, select_device
 from registry.runtime.distributed import init_independent_ranks
 from registry.runtime.progress import write_line
@@ -44,11 +46,13 @@ class PredictionResult:
     frames: int
     landmarks: int
     stated: int  # frames that the input declares; more than ``frames`` if it is damaged
-    absent: int = 0  # frames without any individual; only counted for cropped recordings
+    absent: int = 0  # frames without any individual; only counted if they were looked for
     smoothed: float | None = None  # mean distance in pixels by which smoothing moved a point
     checked: int = 0  # frames that were compared with the training images
     unusual: int = 0  # how many of those were out of distribution
     needs_labels: bool = False  # its mean score is below the least that the model expects
+    individuals: int = 1
+    doubtful: int = 0  # moments at which identities may be wrong
 
 
 def predict(
@@ -61,19 +65,21 @@ def predict(
     smooth: int = 0,
     device: str | None = None,
     batch_size: int = 16,
+    num_individuals: int | None = None,
 ) -> Tracks:
     """Find the landmarks in every frame of a recording. No result is written to disk.
 
     Frames are streamed, so only the points stay in memory. Of a damaged video, the readable frames
-    are used, with a warning. A model from ``fit`` may decode a video over time, which undoes short
-    swaps between limbs, and says on stderr if the recording needs labels.
+    are used, with a warning. A model from ``fit`` finds and tracks its animals with its detector,
+    decodes a video over time, which undoes short swaps between limbs, and says on stderr if the
+    recording needs labels.
 
     Args:
         model: from ``zoo.load``, or a reference as it takes them.
         source: a video, an image, a folder of images, or a set made by ``keypoint-zoo prepare``.
             For a set with several recordings, use :func:`predict_recordings`.
-        crop: first crop to the moving subjects, for a model that was trained on such crops. The
-            crops go to a temporary folder; points are in pixels of the whole frame.
+        crop: first crop to the moving subjects, for a model that was trained on such crops and has
+            no detector. The crops go to a temporary folder; points are in pixels of the frame.
         fps: frame rate of a source without timestamps, such as a folder or a raw stream. A
             recording's own timestamps take precedence. Images are decoded over time only with it.
         min_score: points with a lower confidence become NaN.
@@ -81,10 +87,12 @@ def predict(
         device: ``cpu``, ``cuda``, ``cuda:N`` or ``mps``. By default a loaded model runs where it
             is, and a reference on CUDA if available. A loaded model is copied, never moved.
         batch_size: frames per forward pass.
+        num_individuals: the most animals that a frame shows, for a model with a detector. Tracks
+            are better with it. By default one, if the model has only seen single animals.
 
     Returns:
         :class:`~zoo.inference.tracks.Tracks` of T frames, N individuals (1 unless several were
-        cropped) and K landmarks: ``names`` (K,), ``xy`` (T, N, K, 2) in pixels, ``confidence``
+        found) and K landmarks: ``names`` (K,), ``xy`` (T, N, K, 2) in pixels, ``confidence``
         (T, N, K), and ``times`` (T,) in seconds, which is None if neither the source nor ``fps``
         gives any.
 
@@ -98,10 +106,11 @@ def predict(
     """
     path = Path(source)
     check_input(path)
-    predictor = _make_predictor(model, device, batch_size, fps, min_score, smooth)
+    predictor = _make_predictor(model, device, batch_size, fps, min_score, smooth, num_individuals)
     with closing(_iter_sources(predictor, path, crop)) as sources:
         recording = next(sources)
-        if isinstance(recording, PreparedSource) and not recording.is_whole_set:
+        is_part = isinstance(recording, PreparedSource) and not recording.is_whole_set
+        if is_part or (is_prepared(path) and len(set(list_recordings(path, crop))) > 1):
             raise ValueError(
                 f"'{path}' holds several recordings. Give one of them, or use "
                 "zoo.inference.predict.predict_recordings, which yields the tracks of each."
@@ -119,6 +128,7 @@ def predict_recordings(
     smooth: int = 0,
     device: str | None = None,
     batch_size: int = 16,
+    num_individuals: int | None = None,
 ) -> Iterator[Tracks]:
     """Yield the tracks of each recording of a prepared set, or of a folder that is cropped.
 
@@ -126,7 +136,7 @@ def predict_recordings(
     """
     path = Path(source)
     check_input(path)
-    predictor = _make_predictor(model, device, batch_size, fps, min_score, smooth)
+    predictor = _make_predictor(model, device, batch_size, fps, min_score, smooth, num_individuals)
     with closing(_iter_sources(predictor, path, crop)) as sources:
         for recording in sources:
             yield predictor.run(recording, recording.path.stem).tracks
@@ -146,6 +156,7 @@ def predict_to_files(
     video: bool = True,
     amp: bool = False,
     launcher: str = "none",
+    num_individuals: int | None = None,
 ) -> Iterator[PredictionResult]:
     """Write landmarks and overlays of several inputs; yield each recording when it is finished.
 
@@ -157,7 +168,7 @@ def predict_to_files(
         inputs: images, folders of images, videos, and sets made by ``keypoint-zoo prepare``.
         out: folder for the results, ``NAME_landmarks.*``. An input, or the result of another one,
             is never overwritten.
-        batch_size, smooth, min_score, fps: as for :func:`predict`.
+        batch_size, smooth, min_score, fps, num_individuals: as for :func:`predict`.
         formats: keys of `zoo.inference.track_formats.FORMATS` to write beside the CSV.
         crop: as for :func:`predict`, but the crops are kept in ``out`` and reused.
         video: also write overlays of videos and prepared sets.
@@ -175,7 +186,7 @@ def predict_to_files(
         raise NotADirectoryError(f"--out '{out}' is a file. Give a folder for the results.")
     check_formats(formats)
     rank, world_size = init_independent_ranks(launcher)
-    predictor = _make_predictor(ref, None, batch_size, fps, min_score, smooth)
+    predictor = _make_predictor(ref, None, batch_size, fps, min_score, smooth, num_individuals)
     predictor.amp = amp and fast_bfloat16(best_device())
     if amp and not predictor.amp:
         write_line("--amp is ignored: this device would only emulate bfloat16, which is slower.")
@@ -189,7 +200,7 @@ def predict_to_files(
             crops = folder.root / f"{folder.result_name(path)}_cropped"
             crop_recording(path, crops, predictor.preprocess.image_size, predictor.crop_scale)
             path = crops
-        for source in open_sources(path, predictor.preprocess):
+        for source in _open_sources(predictor, path):
             yield _write_results(predictor, path, source, folder, formats, video)
 
 
@@ -200,6 +211,7 @@ def _make_predictor(
     fps: float | None,
     min_score: float,
     smooth: int,
+    num_individuals: int | None,
 ) -> Predictor:
     if isinstance(model, Model):
         loaded, name = model, "the model"
@@ -209,9 +221,31 @@ def _make_predictor(
                 loaded = copy.deepcopy(model).to(target)
     else:
         loaded, name = load(model, device=str(select_device(device))), str(model)
-    return Predictor(
-        loaded, name, batch_size=batch_size, fps=fps, min_score=min_score, smooth=smooth
-    )
+    options: dict[str, Any] = {"fps": fps, "min_score": min_score, "smooth": smooth}
+    if getattr(loaded, "instance_detector", None) is not None:
+        from zoo.inference.instances.top_down import TopDownPredictor  # it imports SciPy's solver
+
+        options["num_individuals"] = num_individuals
+        return TopDownPredictor(loaded, name, batch_size=batch_size, **options)
+    if num_individuals is not None:
+        raise ConfigError(
+            f"{name} has no detector, so it cannot count animals. Leave out --individuals."
+        )
+    return Predictor(loaded, name, batch_size=batch_size, **options)
+
+
+def _open_sources(predictor: Predictor, path: Path) -> Iterator[FrameSource]:
+    """Yield the recordings at a path; for a detector, not the thumbnails of whole frames."""
+    for source in open_sources(path, predictor.preprocess):
+        if predictor.has_detector and isinstance(source, PreparedSource) and source.is_uncropped:
+            if not source.path.exists():
+                raise FileNotFoundError(
+                    f"'{path}' holds only small copies of '{source.path}', which is gone. Give the "
+                    "recording itself."
+                )
+            yield from open_sources(source.path, predictor.preprocess)
+        else:
+            yield source
 
 
 def _iter_sources(
@@ -219,7 +253,7 @@ def _iter_sources(
 ) -> Generator[FrameSource, None, None]:
     """Yield the recordings at a path; their crops exist until the generator is closed."""
     if not crop or is_prepared(path):
-        yield from open_sources(path, predictor.preprocess)
+        yield from _open_sources(predictor, path)
         return
     with tempfile.TemporaryDirectory() as temporary:
         crops = Path(temporary, "crops")
@@ -268,9 +302,11 @@ def _write_results(
         frames=num_frames,
         landmarks=len(tracks.names),
         stated=num_frames + num_unreadable,
-        absent=prediction.num_absent if is_clips else 0,
+        absent=prediction.num_absent if is_clips or predictor.has_detector else 0,
         smoothed=prediction.smoothing_distance,
         checked=len(prediction.ood_remarks),
         unusual=sum(map(bool, prediction.ood_remarks)),
         needs_labels=prediction.needs_labels,
+        individuals=tracks.xy.shape[1],
+        doubtful=len(tracks.doubtful),
     )

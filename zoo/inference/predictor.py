@@ -6,14 +6,14 @@ import contextlib
 import hashlib
 import math
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from itertools import islice
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 import numpy as np
 import torch
@@ -21,14 +21,14 @@ from numpy.typing import NDArray
 from torch import Tensor
 
 from components.data.media.resize import to_pixels
+from components.pipelines.detector import Detector
 from registry.contract import Landmarks, Outputs
 from registry.data.loader import evenly_spaced
 from registry.data.out_of_distribution import NUM_CHECKED_IMAGES, warn_out_of_distribution
 from registry.errors import ConfigError
-from registry.io.atomic import translate_disk_errors
-from registry.io.locks import exclusive_lock
 from registry.runtime import shell
 from registry.runtime.progress import write_line
+from zoo.inference.backend import MIN_PASSES, accelerate
 from zoo.inference.frame_sources import (
     Frame,
     FrameSource,
@@ -37,8 +37,9 @@ from zoo.inference.frame_sources import (
     VideoSource,
     is_single_image,
 )
+from zoo.inference.resume_file import collect_resumably
 from zoo.inference.temporal_decoding import NUM_PEAKS, choose_peaks, find_peaks
-from zoo.inference.tracks import Tracks
+from zoo.inference.tracks import DoubtfulMoment, Tracks
 from zoo.models.model import Model
 
 Array = NDArray[Any]
@@ -60,6 +61,14 @@ class Prediction:
     needs_labels: bool = False  # the mean score is below the model's `min_mean_score`
 
 
+class Points(NamedTuple):
+    """x, y and score (T, N, K, 3) of a recording; the mean score of each crop; and any doubts."""
+
+    values: Array
+    crop_scores: Array
+    doubtful: Sequence[DoubtfulMoment] = ()
+
+
 class Predictor:
     """Runs a model on sources of frames.
 
@@ -67,6 +76,7 @@ class Predictor:
         model: a loaded model; it runs on the device that it is on. If its pipeline sets
             ``decode_over_time``, the points of a video are chosen among the peaks of its heatmaps.
             If it sets ``min_mean_score``, a recording that scores less is said to need labels.
+            Long recordings run on a faster copy of it (:meth:`select_backend`).
         name: of the model, for messages.
         batch_size, fps, min_score, smooth: see :func:`zoo.inference.predict.predict`.
         amp: autocast to bfloat16.
@@ -95,11 +105,17 @@ class Predictor:
                 f"{name} does not find landmarks in images. Give a model of images with an "
                 "image_size."
             )
-        self.model, self.preprocess = model, preprocess
+        self.model = self._given_model = model
+        self.preprocess = preprocess
         self.batch_size, self.amp = max(batch_size, 1), amp
         self.fps, self.min_score, self.smooth = fps, min_score, smooth
         self.num_peaks = NUM_PEAKS if getattr(model, "decode_over_time", False) else 1
         self.min_mean_score: float = getattr(model, "min_mean_score", 0.0)
+
+    @property
+    def has_detector(self) -> bool:
+        """Whether the model can find its instances in whole frames."""
+        return getattr(self.model, "instance_detector", None) is not None
 
     @property
     def crop_scale(self) -> float | None:
@@ -121,7 +137,42 @@ class Predictor:
         Raises:
             ConfigError: ``min_score`` is set, but the model has no scores.
         """
+        self.select_backend(source.stated_length())
         remarks: list[str] = []
+        points, scores, doubtful = self._find_points(source, resume_files, remarks)
+        points[points[..., 2] < self.min_score, :2] = np.nan
+        tracks = replace(self._make_tracks(source, name, points), doubtful=doubtful)
+        num_absent = int(np.isnan(tracks.xy[..., 0]).all(axis=(1, 2)).sum())
+        distance = None
+        if self.smooth > 1 and isinstance(source, ImageSource) and self.fps is None:
+            write_line(f"{source.path}: images are smoothed only as a recording, with --fps.")
+        elif self.smooth > 1:
+            tracks, distance = tracks.smoothed(self.smooth)
+        can_crop = self.crop_scale and not self.has_detector and not is_single_image(source.path)
+        hint = "Add --crop: it was trained on crops around the moving subject." if can_crop else ""
+        needs_labels = self._report_low_score(source, scores)
+        if hint or not needs_labels:
+            warn_out_of_distribution(remarks, str(source.path), hint)
+        return Prediction(tracks, num_absent, distance, remarks, needs_labels)
+
+    def select_backend(self, num_frames: int | None) -> None:
+        """Set ``self.model`` to the given model, or to its accelerated copy if that saves time.
+
+        Args:
+            num_frames: of the whole recording, so that a resumed run computes the same points;
+                None if it is unknown, or to accelerate in any case.
+        """
+        passes_per_frame = getattr(self._given_model, "tta_rotations", 1)
+        is_long = num_frames is None or num_frames * passes_per_frame >= MIN_PASSES
+        self.model = self._accelerated_model if is_long and not self.amp else self._given_model
+
+    @cached_property
+    def _accelerated_model(self) -> Model:
+        return accelerate(self._given_model)
+
+    def _find_points(
+        self, source: FrameSource, resume_files: Mapping[int, Path] | None, remarks: list[str]
+    ) -> Points:
         clip_points, scores = [], []
         decode = self.num_peaks > 1 and (self.fps is not None or source.is_from_video())
         for clip in source.clips:
@@ -129,26 +180,12 @@ class Predictor:
             if resume_files and clip in resume_files:
                 key = self._resume_key(source, clip)
                 shape = self.model.keypoints["count"], self.num_peaks, 3
-                peaks = _collect_resumably(resume_files[clip], key, shape, iter_peaks)
+                peaks = collect_resumably(resume_files[clip], key, shape, iter_peaks)
             else:
                 peaks = np.concatenate(list(iter_peaks(0)))
             scores.append(peaks[:, :, 0, 2].mean(axis=1))
-            points = choose_peaks(peaks) if decode else peaks[:, :, 0]
-            points[points[..., 2] < self.min_score, :2] = np.nan
-            clip_points.append(points)
-        tracks = self._make_tracks(source, name, source.merge_clips(clip_points))
-        num_absent = int(np.isnan(tracks.xy[..., 0]).all(axis=(1, 2)).sum())
-        distance = None
-        if self.smooth > 1 and isinstance(source, ImageSource) and self.fps is None:
-            write_line(f"{source.path}: images are smoothed only as a recording, with --fps.")
-        elif self.smooth > 1:
-            tracks, distance = tracks.smoothed(self.smooth)
-        can_crop = self.crop_scale and not is_single_image(source.path)
-        hint = "Add --crop: it was trained on crops around the moving subject." if can_crop else ""
-        needs_labels = self._report_low_score(source, np.concatenate(scores))
-        if hint or not needs_labels:
-            warn_out_of_distribution(remarks, str(source.path), hint)
-        return Prediction(tracks, num_absent, distance, remarks, needs_labels)
+            clip_points.append(choose_peaks(peaks) if decode else peaks[:, :, 0])
+        return Points(source.merge_clips(clip_points), np.concatenate(scores))
 
     def _report_low_score(self, source: FrameSource, scores: Array) -> bool:
         """Say whether, by the mean scores of its frames, a recording needs labels."""
@@ -168,8 +205,7 @@ class Predictor:
         self, source: FrameSource, clip: int, remarks: list[str], start: int
     ) -> Iterator[Array]:
         """Yield peaks (B, K, P, 3) from frame ``start`` on; add the OOD check to ``remarks``."""
-        detector = self.model.ood_detector
-        to_check = _frames_to_check(source)
+        to_check = frames_to_check(source)
         frames = source.iter_frames(clip, start)
         batches = iter(lambda: list(islice(frames, self.batch_size)), [])
         for images, landmarks, peaks in thread_map(self._predict_batch, batches):
@@ -177,12 +213,17 @@ class Predictor:
                 raise ConfigError("this model has no confidence scores. Leave out --min-score.")
             yield peaks
             rows = [row for row in range(len(images)) if start + row in to_check]
-            if detector is not None and rows:
-                # These models can be slow, and render nothing that the check would need.
-                is_known = self.num_peaks > 1 or self.min_mean_score > 0
-                model = _replay(landmarks, rows) if is_known else self.model
-                remarks.extend(detector.remarks(model, images[rows]))
+            remarks += self._check(images, landmarks, rows)
             start += len(images)
+
+    def _check(self, images: Tensor, landmarks: Landmarks, rows: list[int]) -> list[str]:
+        """Return the OOD remarks on these rows of a batch; none if the model has no statistics."""
+        if self.model.ood_detector is None or not rows:
+            return []
+        # These models can be slow, and render nothing that the check would need.
+        is_known = isinstance(self.model, Detector) or self.num_peaks > 1 or self.min_mean_score > 0
+        model = _replay(landmarks, rows) if is_known else self.model
+        return self.model.ood_detector.remarks(model, images[rows])
 
     def _predict_batch(self, frames: list[Frame]) -> tuple[Tensor, Landmarks, Array]:
         """Return the model's input and output, and the peaks (B, K, P, 3).
@@ -266,7 +307,7 @@ def _replay(landmarks: Landmarks, rows: list[int]) -> SimpleNamespace:
     return SimpleNamespace(infers=(), predict=lambda _: outputs)
 
 
-def _frames_to_check(source: FrameSource) -> set[int]:
+def frames_to_check(source: FrameSource) -> set[int]:
     """Return the frames to compare with the training images; none of a prepared set."""
     if isinstance(source, VideoSource):
         return set(
@@ -287,44 +328,6 @@ def _frame_rate(times: Array, declared_fps: float | None) -> float | None:
         if abs(duration - (len(times) - 1) / declared_fps) <= tolerance:
             return declared_fps
     return float(f"{(len(times) - 1) / duration:.9g}") if duration > 0 else None
-
-
-def _collect_resumably(
-    file: Path, key: str, shape: tuple[int, ...], iter_points: Callable[[int], Iterable[Array]]
-) -> Array:
-    """Return the points (T, *shape) of a clip, appending each batch to a file as it is found.
-
-    The file holds the SHA-256 of the key, then the points as little-endian float32.
-
-    Args:
-        file: where an earlier call may have left points.
-        key: what the points depend on; a file with another key is started anew.
-        shape: of the points of one frame.
-        iter_points: given a frame index, yields the points from there on.
-    """
-    header = hashlib.sha256(key.encode("utf-8", "replace")).digest()
-    frame_bytes = 4 * math.prod(shape)
-    lock = file.with_name(f".{file.name}.claim")
-    busy_message = f"'{file}' is being written by {{}}. Wait for it, or choose another --out."
-    with exclusive_lock(lock, busy_message), translate_disk_errors(file):
-        stored = file.read_bytes() if file.is_file() else b""
-        start = (len(stored) - len(header)) // frame_bytes if stored.startswith(header) else 0
-        end = len(header) + start * frame_bytes  # drops a frame that was only partly written
-        data = bytearray(memoryview(stored)[len(header) : end])
-        del stored
-        with contextlib.ExitStack() as stack:
-            writer = None
-            for points in iter_points(start):
-                if writer is None:  # opened late, so that an unreadable input leaves no file
-                    writer = stack.enter_context(file.open("r+b" if start else "wb"))
-                    writer.write(header)
-                    writer.seek(end)
-                    writer.truncate()
-                chunk = points.astype("<f4").tobytes()
-                data += chunk
-                writer.write(chunk)
-                writer.flush()
-    return np.frombuffer(data, "<f4").reshape(-1, *shape).astype(np.float32, copy=False)
 
 
 def thread_map(function: Callable[[Item], Result], items: Iterable[Item]) -> Iterator[Result]:

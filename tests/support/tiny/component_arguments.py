@@ -27,6 +27,7 @@ STUDENT = dict(
     bottleneck=dict(type="bottlenecks/gaussian"),
 )
 FUSION = dict(backbone=dict(type="encoders/pretrained", **BACKBONE), num_landmarks=3, width=8)
+CENTERNET = dict(encoder=dict(type="encoders/light_unet", num_landmarks=2, width=4, levels=1))
 ENSEMBLE = dict(
     encoder=dict(type="encoders/light_unet", num_landmarks=3, width=4, levels=1),
     bottleneck=dict(type="bottlenecks/median"),
@@ -218,6 +219,7 @@ EXAMPLES = {
     "pipelines/distillation": dict(
         **STUDENT, input_size=32, teacher=dict(type="pipelines/detector", **STUDENT)
     ),
+    "pipelines/centernet": CENTERNET,
     "pipelines/ensemble": ENSEMBLE,
     "pipelines/feature_reconstruction": dict(
         encoder=dict(type="encoders/feature_head", **HEAD),
@@ -306,6 +308,7 @@ EXAMPLES = {
     "transforms/edge_weight": {},
     "transforms/flip_pair": dict(time=False),  # the example batch has flow
     "transforms/mask_patches": {},
+    "transforms/paste_neighbour": {},
     "transforms/second_view": dict(driving_warp=TPS),
     "transforms/tps_and_temporal": dict(source_warp=TPS),
     "warps/quarter_turn": {},

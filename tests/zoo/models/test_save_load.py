@@ -16,7 +16,7 @@ from registry.build import build_model
 from registry.contract import Batch
 from tests.support.paths import ROOT
 from tests.support.platforms import posix_only
-from tests.support.tiny.component_arguments import ENSEMBLE
+from tests.support.tiny.component_arguments import CENTERNET, ENSEMBLE
 from zoo.errors import IntegrityError, PublishRefusedError, UnknownEntryError, WeightsMismatchError
 from zoo.models import load as load_module
 from zoo.models import preprocess
@@ -39,7 +39,9 @@ def config(name):
         return {"model": named, "data": inner["data"], "train": inner["train"]}
     if name == "ensemble":  # keypoint-zoo fit writes this one
         cfg = load_config("named_frames", {"image_size": 64, "num_landmarks": 3})
-        return {**cfg, "model": {"type": "pipelines/ensemble", **json.loads(json.dumps(ENSEMBLE))}}
+        model = {"type": "pipelines/ensemble", **ENSEMBLE}
+        model["instance_detector"] = {"type": "pipelines/centernet", **CENTERNET}
+        return {**cfg, "model": json.loads(json.dumps(model))}
     if name in ("discovery_frames", "distilled_frames"):
         cfg = load_config(name, {"image_size": 64})
         head = cfg["model"].get("teacher", cfg["model"])["encoder"]

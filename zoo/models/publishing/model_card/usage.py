@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Mapping
 from typing import Any
 
-from zoo.catalog.overview import get_crop_scale
+from zoo.catalog.overview import get_crop_scale, has_detector
 from zoo.formatting import format_number
 from zoo.models.publishing.model_card.backbones import (
     get_backbone_license,
@@ -76,7 +76,14 @@ def render_usage(config: Mapping[str, Any], reference: str) -> str:
 
 
 def _render_crop_advice(config: Mapping[str, Any], reference: str) -> str:
-    """Return the paragraphs on ``--crop``; '' for a model that was trained on whole frames."""
+    """Return the paragraphs on crops; '' for a model that was trained on whole frames."""
+    if has_detector(config):
+        return (
+            "This model finds its subjects in whole frames, and tracks them in a video:\n\n"
+            f"```bash\nkeypoint-zoo predict {shlex.quote(single_line(reference))} clip.mp4 "
+            "--out results\n```\n\n"
+            "So does `zoo.predict`. `model.predict` takes square crops around one subject:\n\n"
+        )
     if (crop_scale := get_crop_scale(config)) is None:
         return ""
     return (

@@ -1,0 +1,126 @@
+"""Find the instances in whole frames, as peaks of a heatmap of their centres."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import cv2
+import numpy as np
+import torch
+from numpy.typing import NDArray
+from torch import Tensor, nn
+
+from registry.contract import Batch, Outputs, as_encoding, need
+from registry.protocols import Encoder
+from registry.roles import PIPELINES
+
+Array = NDArray[Any]
+
+SIZE_MULTIPLE = 32  # of the encoder's input
+PRIOR_LOGIT = -4.0  # few pixels are centres; an untrained network should say so
+MAX_INPUT_SIDE = 2048  # pixels
+MAX_INSTANCES = 256  # in one frame
+MIN_SEPARATION = 0.15  # of two centres, in sides of a crop
+
+
+@PIPELINES.register_module("pipelines/centernet")
+class CenterNet(nn.Module):
+    """encoder -> a heatmap of centres and a map of sizes -> a square crop around each instance.
+
+    Args:
+        encoder: fully convolutional, with two maps: the logit of a centre, and the logarithm of
+            the crop's side over ``input_side``.
+        input_side: frames are resized such that a typical crop has this side, in pixels.
+        crop_sides: least, typical and largest side of a crop in the training frames, in their
+            pixels.
+        single: whether every training frame showed one instance.
+
+    Source: none; after Zhou et al. 2019, "Objects as Points"
+    """
+
+    task = "object-detection"
+    fills: frozenset[str] = frozenset()
+
+    def __init__(
+        self,
+        *,
+        encoder: Encoder,
+        input_side: float = 48.0,
+        crop_sides: tuple[float, float, float] = (48.0, 48.0, 48.0),
+        single: bool = False,
+    ) -> None:
+        super().__init__()
+        if not (input_side >= 1 and 1 <= crop_sides[0] <= crop_sides[1] <= crop_sides[2] < 1e5):
+            raise ValueError(
+                f"input_side={input_side} and the ascending crop_sides={crop_sides} must be sizes "
+                "in pixels."
+            )
+        self.encoder, self.input_side = encoder, input_side
+        self.crop_sides, self.single = crop_sides, single
+
+    def forward(self, batch: Batch) -> Outputs:
+        """Return ``center_logits`` and ``log_sides`` (B, h, w) in ``extra``."""
+        images = need(batch, "driving", "the training dataset (data.train)")
+        logits, log_sides = need(as_encoding(self.encoder(images)), "maps").unbind(dim=1)
+        return Outputs(extra={"center_logits": logits + PRIOR_LOGIT, "log_sides": log_sides})
+
+    def parameter_groups(self) -> dict[str, list[nn.Parameter]]:
+        """Return all parameters as the only group."""
+        return {"detector": [p for p in self.parameters() if p.requires_grad]}
+
+    @torch.no_grad()
+    def detect(self, frame: NDArray[np.uint8], min_score: float, zoom: float = 1.0) -> Array:
+        """Return the instances of a frame, the most confident first.
+
+        Args:
+            frame: (H, W, 3) uint8 RGB.
+            min_score: of an instance, from 0 to 1.
+            zoom: how many times as large the instances are as in the training frames.
+
+        Returns:
+            (N, 4): centre x and y, and side of the crop, in pixels of the frame; and score.
+        """
+        size = np.array(frame.shape[1::-1])
+        scale = min(self.input_side / (zoom * self.crop_sides[1]), MAX_INPUT_SIDE / size.max())
+        width, height = input_size = np.maximum(np.rint(scale * size).astype(int), 1)
+        image = resize(frame, width, height)
+        right, bottom = -input_size % SIZE_MULTIPLE
+        image = cv2.copyMakeBorder(image, 0, bottom, 0, right, cv2.BORDER_REPLICATE)
+        parameter = next(self.parameters())
+        images = torch.from_numpy(image).to(parameter.device)[None].movedim(-1, 1) / 255
+        maps: dict[str, Tensor] = dict(self(Batch(driving=images.to(parameter.dtype))).extra)
+        stride = image.shape[1] / maps["log_sides"].shape[-1]
+        inside = 0, slice(int(np.ceil(height / stride))), slice(int(np.ceil(width / stride)))
+        heatmap = maps["center_logits"].float().sigmoid()[inside].cpu().numpy()
+        radius = max(round(MIN_SEPARATION * self.input_side / stride), 1)
+        cells, centers = _find_peaks(heatmap, min_score, radius)
+        log_sides = maps["log_sides"].float()[inside].cpu().numpy()[cells]
+        sides = self.input_side / scale * np.exp(log_sides.clip(-3, 3))
+        sides = sides.clip(zoom * self.crop_sides[0], zoom * self.crop_sides[2])
+        xy = (centers + 0.5) * stride * size / input_size - 0.5
+        return np.column_stack((xy, sides, heatmap[cells])).astype(np.float32)
+
+
+def resize(frame: NDArray[np.uint8], width: int, height: int) -> Array:
+    """Resize a frame (H, W, 3) as the detector does: averaged if it shrinks."""
+    while frame.shape[1] >= 2 * width and frame.shape[0] >= 2 * height:  # halving is far faster
+        frame = cv2.resize(  # type: ignore[assignment]
+            frame, (frame.shape[1] // 2, frame.shape[0] // 2), interpolation=cv2.INTER_LINEAR
+        )
+    return cv2.resize(frame, (width, height), interpolation=cv2.INTER_LINEAR)
+
+
+def _find_peaks(heatmap: Array, min_score: float, radius: int) -> tuple[tuple[Array, Array], Array]:
+    """Return rows and columns of the maxima, the highest first, and their centroids (N, 2)."""
+    window = 2 * radius + 1
+    highest = cv2.dilate(np.ascontiguousarray(heatmap), np.ones((window, window), np.uint8))
+    rows, columns = np.nonzero((heatmap >= highest) & (heatmap >= max(min_score, 1e-6)))
+    order = np.argsort(-heatmap[rows, columns], kind="stable")[:MAX_INSTANCES]
+    rows, columns = rows[order], columns[order]
+    windows = np.lib.stride_tricks.sliding_window_view(np.pad(heatmap, radius), (window, window))
+    # only the top of a peak counts, so that a neighbour's flank does not pull at it
+    weights = np.maximum(windows[rows, columns] - heatmap[rows, columns, None, None] / 2, 0)
+    offsets = np.arange(-radius, radius + 1)
+    shifts = np.column_stack((weights.sum(axis=1) @ offsets, weights.sum(axis=2) @ offsets))
+    centroids = np.column_stack((columns, rows)) + shifts / weights.sum(axis=(1, 2))[:, None]
+    return (rows, columns), centroids

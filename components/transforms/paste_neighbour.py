@@ -1,0 +1,71 @@
+"""A second animal beside the labelled one, so that a network learns to ignore neighbours."""
+
+from __future__ import annotations
+
+import math
+from dataclasses import replace
+
+import torch
+from torch import Tensor
+
+from components.ops.grid import axis
+from components.ops.per_item_random import ItemRandom
+from components.ops.segments import squared_distances
+from components.ops.warp import warp
+from registry.contract import Batch, need
+from registry.roles import TRANSFORMS
+
+
+@TRANSFORMS.register_module("transforms/paste_neighbour")
+class PasteNeighbour:
+    """Paste a moved and rotated copy of the subject into the driving image, behind the subject.
+
+    The subject is whatever lies near the lines from its keypoints to their mean. Lengths are in
+    normalized coordinates: the image is 2 wide.
+
+    Args:
+        probability: that an image gets a neighbour.
+        distance: least and largest distance between the subject and its copy.
+        rotation: degrees by which the copy is rotated, at most, to either side.
+        radius: of the subject around those lines.
+
+    Shapes:
+        Batch with driving, keypoints and visible, seeds (B,) -> Batch
+    Source: none; after Ghiasi et al. 2021, "Simple Copy-Paste"
+    """
+
+    def __init__(
+        self,
+        *,
+        probability: float = 0.5,
+        distance: tuple[float, float] = (0.5, 1.3),
+        rotation: float = 180.0,
+        radius: float = 0.17,
+    ) -> None:
+        self.probability, self.distance = probability, distance
+        self.rotation, self.radius = rotation, radius
+
+    def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
+        provider = "an annotated dataset (data.train)"
+        images, visible = need(batch, "driving", provider), need(batch, "visible", provider)
+        subject = self._mask(need(batch, "keypoints", provider), visible > 0, images)
+        random = ItemRandom(seeds, 31, images.device)
+        offset = torch.polar(
+            random.uniform(*self.distance, 1, 1), random.uniform(0, math.tau, 1, 1)
+        )
+        angle = random.uniform(-self.rotation, self.rotation, 1, 1).deg2rad()
+        x, y = axis(images.shape[-1], like=angle), axis(images.shape[-2], like=angle)[:, None]
+        origins = (x + 1j * y - offset) * torch.polar(torch.ones_like(angle), angle)
+        copy = warp(torch.cat((images, subject), dim=1), torch.view_as_real(origins))
+        is_pasted = random.uniform(0, 1, 1, 1, 1) < self.probability
+        opacity = copy[:, 3:] * (1 - subject) * is_pasted
+        return replace(batch, driving=torch.lerp(images, copy[:, :3], opacity))
+
+    def _mask(self, xy: Tensor, visible: Tensor, images: Tensor) -> Tensor:
+        """Return (B, 1, H, W): 1 on the subject, falling to 0 at 1.5 radii."""
+        count = visible.sum(dim=1)[:, None, None]
+        mean = xy.where(visible[..., None], 0).sum(dim=1, keepdim=True) / count.clamp_min(1)
+        points = torch.cat((mean, xy.where(visible[..., None], mean)), dim=1)
+        edges = [(0, k) for k in range(1, points.shape[1])]
+        distance = squared_distances(points, edges, *images.shape[-2:]).amin(dim=1).sqrt()
+        return ((3 - 2 * distance / self.radius).clamp(0, 1) * (count > 0))[:, None].to(images)

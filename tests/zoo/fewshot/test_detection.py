@@ -1,0 +1,159 @@
+"""The detector that `fit` learns from the same labels, and the crops that it cuts."""
+
+import json
+import shutil
+
+import numpy as np
+import pytest
+import torch
+
+import zoo
+from components.data.media.resize import fit_affine, to_pixels
+from components.data.media.video_writer import write_video
+from components.data.store.reader import FrameStore
+from components.transforms.paste_neighbour import PasteNeighbour
+from registry.build import build
+from registry.contract import Batch
+from registry.errors import ConfigError
+from tests.support.tiny.recordings import animal, floor, walk
+from zoo.cli import main
+from zoo.fewshot.detection.frames import crops_around
+from zoo.fewshot.detection.stage import learn_detector
+from zoo.fewshot.labels import labelled_points, open_labelled
+
+TINY = {"image_size": 32, "width": 4, "model.encoder.levels": 2, "train.iterations": 2}
+LABELLED = (0, 7, 14, 21, 28)
+
+
+def centres(t, count):
+    x, y = np.round(walk(3 * t))
+    return [(x, y), (220 - x, 180 - y)][:count]
+
+
+def pose(x, y):
+    return [(x - 10, y), (x + 20, y)]
+
+
+def frame(t, count):
+    image = floor()
+    for x, y in centres(t, count):
+        image = animal(image, x, y, size=5)
+    return image
+
+
+def prepare(folder, count, *options):
+    """A set of 30 frames with `count` animals, of which five frames are labelled."""
+    write_video(folder / "clip.mp4", [frame(t, count) for t in range(30)], 25)
+    rows = [
+        f"clip/{t:06d},{name},{','.join(map(str, np.ravel(pose(*centre))))}"
+        for t in LABELLED
+        for name, centre in zip("ab", centres(t, count))
+    ]
+    file = folder / "labels.csv"
+    file.write_text("\n".join(["file,individual,nose_x,nose_y,tail_x,tail_y", *rows]))
+    args = ["prepare", "video", str(folder / "clip.mp4"), "--out", str(folder / "set")]
+    assert main([*args, "--workers", "0", "--set", f"annotations={file}", *options]) == 0
+    return open_labelled(folder / "set", None)[1]
+
+
+@pytest.fixture(scope="module")
+def pair(tmp_path_factory):
+    return prepare(tmp_path_factory.mktemp("pair"), 2, "autocrop=false")
+
+
+def test_the_detector_finds_animals_in_frames_without_labels(pair, tmp_path, monkeypatch):
+    monkeypatch.setattr("zoo.fewshot.detection.training.PATCH_SIZE", 64)
+    monkeypatch.setattr("zoo.fewshot.detection.training.INPUT_SIDES", (20, 20))
+    encoder = {"type": "encoders/light_unet", "num_landmarks": 2, "width": 8, "levels": 2}
+    monkeypatch.setattr("zoo.fewshot.detection.training.ENCODER", encoder)
+    detection = learn_detector(pair, {**TINY, "train.iterations": 200}, tmp_path, None)
+    detector = build(detection.config, "detector", "pipelines").eval()
+    detector.load_state_dict(detection.weights)
+    assert not detector.single
+    for t in (3, 10, 24):
+        found = detector.detect(frame(t, 2), 0.3)
+        expected = np.array(sorted(centres(t, 2))) + np.array([5, 0])
+        np.testing.assert_allclose(found[found[:, 0].argsort(), :2], expected, atol=5)
+    assert not len(detector.detect(floor(), 0.3))
+
+    crops = FrameStore(detection.crops)
+    labels = [
+        to_pixels(xy, fit_affine((0, 0), crop=crops.window(*key)))
+        for key, xy in labelled_points(crops).items()
+    ]
+    expected = [pose(*centre) for t in LABELLED for centre in centres(t, 2)]
+    np.testing.assert_allclose(labels, expected, atol=0.01)
+    assert len(crops.lengths) > 2 * 25  # the other frames' animals, for self-training
+
+
+def test_the_detector_travels_with_the_model(pair, tmp_path, monkeypatch, capsys):
+    monkeypatch.setattr("zoo.fewshot.fit._choose_backbone", lambda *_: None)
+    out, clip = tmp_path / "run", pair.root.with_name("clip.mp4")
+    result = zoo.fit(pair.root, out, options=TINY)
+    assert (result.has_detector, result.num_labelled_frames) == (True, len(LABELLED))
+    transforms = json.loads((out / "config.json").read_text())["data"]["transforms"]
+    assert "transforms/paste_neighbour" in [each["type"] for each in transforms]
+    package = tmp_path / "package"
+    assert main(["publish", str(out), "--out", str(package), "--license", "mit"]) == 0
+    assert "--crop" not in (package / "README.md").read_text()
+    trained = torch.load(out / "trials/detector.pth", weights_only=True)["model"]
+    torch.testing.assert_close(zoo.load(package).instance_detector.state_dict(), dict(trained))
+    capsys.readouterr()
+    # a set of whole frames stands for its recording
+    args = ["predict", str(package), str(pair.root), "--out", str(tmp_path), "--individuals", "2"]
+    assert main([*args, "--json"]) == 0
+    [written] = json.loads(capsys.readouterr().out)
+    assert (written["frames"], written["individuals"]) == (30, 2)
+
+    other = tmp_path / "other.csv"
+    other.write_text(clip.with_name("labels.csv").read_text().replace("clip/000007", "clip/000008"))
+    with pytest.raises(ConfigError, match="has learned from other labels"):
+        learn_detector(open_labelled(pair.root, other)[1], TINY, out / "trials", None)
+
+
+@pytest.mark.parametrize("autocrop", [True, False])
+def test_crops_that_follow_one_animal_are_kept(autocrop, tmp_path, capsys):
+    store = prepare(tmp_path, 1, f"autocrop={autocrop}")
+    detection = learn_detector(store, TINY, tmp_path / "first", None)
+    assert detection.config["single"]
+    assert (detection.crops is None) == autocrop
+    assert detection.config["crop_sides"][1] == (store.window(0, 0)[2] if autocrop else 42)
+    (tmp_path / "clip.mp4").unlink()
+    assert learn_detector(store, TINY, tmp_path / "second", None) is None
+    assert "the model gets no detector" in capsys.readouterr().err
+
+
+def test_several_animals_need_their_recording(tmp_path):
+    store = prepare(tmp_path, 2, "autocrop=false")
+    write_video(tmp_path / "clip.mp4", [255 - frame(t, 2) // 4 for t in range(30)], 25)
+    with pytest.raises(ConfigError, match="has changed since the set was prepared. Put"):
+        learn_detector(store, TINY, tmp_path / "trials", None)
+    assert not (tmp_path / "trials").exists()
+
+
+def test_a_subject_that_fills_its_frames_needs_no_detector(pair, tmp_path):
+    data, file = shutil.copytree(pair.root.parent, tmp_path / "copy"), tmp_path / "labels.csv"
+    args = ["prepare", "video", str(data / "clip.mp4"), "--out", str(tmp_path / "set")]
+    assert main([*args, "--workers", "0", "--set", "autocrop=false"]) == 0
+    rows = [f"clip/{t:06d},{20 + t},90,{200 + t},80" for t in LABELLED]
+    file.write_text("\n".join(["file,nose_x,nose_y,tail_x,tail_y", *rows]))
+    assert learn_detector(open_labelled(tmp_path / "set", file)[1], TINY, tmp_path, None) is None
+
+
+def test_a_crop_does_not_depend_on_the_direction_of_its_animal():
+    poses = np.array([[(0, 0), (30, 40), (np.nan,) * 2], [(10, 10), (60, 10), (30, 15)]])
+    np.testing.assert_allclose(crops_around(poses), [(15, 20, 70), (35, 10, 70)], atol=0.01)
+
+
+def test_a_neighbour_is_pasted_beside_the_subject():
+    images = torch.zeros(8, 3, 64, 64)
+    images[:, :, 30:34, 28:36] = 1
+    xy = torch.tensor([[(-0.1, 0.0), (0.1, 0.0), (torch.nan, torch.nan)]]).repeat(8, 1, 1)
+    batch = Batch(driving=images, keypoints=xy, visible=xy[..., 0].isfinite().float())
+    pasted = PasteNeighbour(probability=1, distance=(0.6, 0.6))(batch, torch.arange(8)).driving
+    for added in (pasted - images)[:, 0]:
+        assert added.min() == 0
+        assert added.sum() == pytest.approx(32, abs=1)
+        offset = (added.nonzero() * added[added > 0][:, None]).sum(dim=0) / added.sum() - 31.5
+        assert offset.norm() == pytest.approx(0.6 * 32, abs=0.2)
+    assert PasteNeighbour(probability=0)(batch, torch.arange(8)).driving.equal(images)

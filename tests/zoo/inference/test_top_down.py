@@ -1,0 +1,168 @@
+"""Detect, crop, find keypoints and track, with networks that read colours and so make no errors."""
+
+import cv2
+import numpy as np
+import pytest
+import torch
+from torch import nn
+from torch.nn import functional as F
+
+import zoo
+from components.data.media.video_writer import write_video
+from components.pipelines.centernet import CenterNet
+from components.pipelines.ensemble import Ensemble
+from registry.build import build
+from registry.contract import Encoding
+from registry.errors import ConfigError
+from zoo.catalog.entry import Entry
+from zoo.inference.frame_sources import VideoSource
+from zoo.inference.instances.top_down import TopDownPredictor, find_instances
+from zoo.inference.resume_file import collect_resumably
+from zoo.models.model import Model
+from zoo.models.preprocess import Preprocess
+
+SIDE, NUM_FRAMES = 48.0, 24
+
+
+class Colours(nn.Module):
+    """Logits that rise with the share of a colour in the neighbourhood."""
+
+    fills = ("maps",)
+
+    def __init__(self, channels, window, gain, offset=0.0):
+        super().__init__()
+        self.channels, self.window, self.offset = channels, window, offset
+        self.gain = nn.Parameter(torch.tensor(gain))
+
+    def forward(self, images):
+        pure = 2 * images[:, self.channels] - images.sum(dim=1, keepdim=True)
+        for _ in range(2):
+            pure = F.avg_pool2d(pure.clamp_min(0), self.window, 1, self.window // 2)
+        return Encoding(maps=self.gain[:, None, None] * F.avg_pool2d(pure, 2) + self.offset)
+
+
+def make_model(single=False, min_mean_score=0.0):
+    encoder = Colours([1, 1], 7, [14.0, 0.0], offset=-1.0)
+    detector = CenterNet(encoder=encoder, input_side=36, crop_sides=(SIDE,) * 3, single=single)
+    pipeline = Ensemble(
+        encoder=Colours([0, 2], 3, [30.0, 30.0]),
+        bottleneck=build({"type": "bottlenecks/peak"}, "bottleneck", "bottlenecks"),
+        min_mean_score=min_mean_score,
+        instance_detector=detector,
+    )
+    entry = Entry("colours", "", "", "", "", "folder", provider="a test")
+    keypoints = {"count": 2, "names": ["head", "tail"], "edges": []}
+    return Model.from_pipeline(
+        pipeline.eval(), entry=entry, keypoints=keypoints, preprocess=Preprocess(48)
+    )
+
+
+def draw(poses, size=(250, 140), zoom=1):
+    """Animals with a red head, a green body and a blue tail."""
+    image = np.zeros((zoom * size[1], zoom * size[0], 3), np.uint8)
+    for head, tail in zoom * np.array(poses, int).reshape(-1, 2, 2):
+        cv2.circle(image, (head + tail) // 2, 7 * zoom, (0, 255, 0), -1)
+        cv2.circle(image, head, 3 * zoom, (255, 0, 0), -1)
+        cv2.circle(image, tail, 3 * zoom, (0, 0, 255), -1)
+    return image
+
+
+def truth():
+    """(T, 2, 2, 2): two pass each other; the second hides for three frames, and both in one."""
+    x = 40 + 7 * np.arange(NUM_FRAMES)
+    first = np.stack(([x + 14, 0 * x + 40], [x - 14, 0 * x + 40])).transpose(2, 0, 1)
+    poses = np.stack((first, (250, 135) - first), axis=1).astype(float)
+    poses[5:8, 1] = poses[15] = np.nan
+    return poses
+
+
+@pytest.fixture(scope="module")
+def clip(tmp_path_factory):
+    file = tmp_path_factory.mktemp("colours") / "clip.mp4"
+    write_video(file, [draw(poses[np.isfinite(poses[:, 0, 0])]) for poses in truth()], 25)
+    return file
+
+
+@pytest.mark.parametrize("zoom", [1, 3])
+def test_centres_are_in_pixels_of_a_frame_of_any_size(zoom):
+    image = draw([[(35, 20), (7, 20)], [(230, 111), (230, 83)]], (251, 139), zoom)
+    found = make_model().instance_detector.detect(image, 0.3, zoom)
+    found = found[found[:, 0].argsort()]
+    np.testing.assert_allclose(found[:, :2] / zoom, [(21, 20), (230, 97)], atol=0.7)
+    np.testing.assert_allclose(found[:, 2], zoom * SIDE)
+
+
+@pytest.mark.parametrize("count", [None, 2])
+def test_animals_keep_their_columns_and_absent_ones_are_empty(clip, count):
+    tracks = zoo.predict(make_model(), clip, num_individuals=count)
+    order = tracks.xy[0, :, 0, 1].argsort()
+    np.testing.assert_allclose(tracks.xy[:, order], truth(), atol=2)
+
+
+def test_a_model_of_single_animals_says_that_it_sees_more(clip, capsys):
+    assert zoo.predict(make_model(single=True), clip).xy.shape == (NUM_FRAMES, 1, 2, 2)
+    assert "give their number with --individuals" in capsys.readouterr().err
+    assert zoo.predict(make_model(single=True), clip, num_individuals=2).xy.shape[1] == 2
+
+
+def test_unrelated_images_have_as_many_columns_as_the_fullest(tmp_path, capsys):
+    poses = [[(x + 28, 70), (x, 70)] for x in (20, 100, 180)]
+    for count in (0, 3, 1):
+        cv2.imwrite(str(tmp_path / f"{count}.png"), draw(poses[:count])[..., ::-1])
+    xy = zoo.predict(make_model(), tmp_path).xy
+    assert np.isfinite(xy[:, :, 0, 0]).sum(axis=1).tolist() == [0, 1, 3]
+    np.testing.assert_allclose(xy[2, xy[2, :, 0, 0].argsort()], poses, atol=1)
+    assert np.isnan(zoo.predict(make_model(), tmp_path / "0.png").xy).all()
+    assert "no animal was found" in capsys.readouterr().err
+
+
+def test_larger_animals_than_in_training_are_found(tmp_path, capsys):
+    pose = np.array([(74, 40), (46, 40)])
+    cv2.imwrite(str(tmp_path / "near.png"), draw([pose], (120, 80), zoom=4)[..., ::-1])
+    tracks = zoo.predict(make_model(single=True, min_mean_score=0.6), tmp_path / "near.png")
+    np.testing.assert_allclose(tracks.xy[0, 0], 4 * pose, atol=3)
+    assert "times as large as in training" in capsys.readouterr().err
+
+
+def test_two_crops_of_one_animal_count_once():
+    image = draw([[(114, 70), (86, 70)]])
+    cv2.circle(image, (100, 87), 7, (0, 255, 0), -1)  # a second centre beside the same animal
+    model = make_model()
+    assert len(model.instance_detector.detect(image, 0.3)) == 2
+    xy, _ = find_instances(model, image)
+    np.testing.assert_allclose(xy, [[(114, 70), (86, 70)]], atol=1)
+
+
+@pytest.mark.parametrize("kept_bytes", [10, 32 + 100, 1500, -1])
+def test_an_interrupted_run_resumes_to_the_same_points(clip, tmp_path, kept_bytes):
+    predictor, file = TopDownPredictor(make_model(), "colours"), tmp_path / "unfinished"
+
+    def run():
+        return predictor.run(VideoSource(clip, predictor.preprocess), "clip", {0: file}).tracks.xy
+
+    expected, stored = run(), file.read_bytes()
+    file.write_bytes(stored[:kept_bytes])
+    np.testing.assert_allclose(run(), expected, atol=1e-3)
+    assert len(file.read_bytes()) == len(stored)
+
+
+def test_resuming_starts_at_the_first_incomplete_frame(tmp_path):
+    file, rows, starts = tmp_path / "rows", np.array([[0, 5], [1, 6], [1, 7], [0, 8]]), []
+
+    def collect(new_rows):
+        def iter_rows(start):
+            starts.append(start)
+            return [new_rows]
+
+        return collect_resumably(file, "key", (2,), iter_rows, lambda each: each[:, 0] == 1)
+
+    collect(rows)
+    assert collect(np.array([[1, 9]]))[:, 1].tolist() == [5, 6, 7, 9]
+    assert starts == [0, 2]
+
+
+def test_a_number_of_animals_needs_a_detector_and_must_be_positive(clip):
+    with pytest.raises(ConfigError, match="has no detector"):
+        zoo.predict("named-treadmill", clip, num_individuals=2)
+    with pytest.raises(ConfigError, match="1 or more, not 0"):
+        zoo.predict(make_model(), clip, num_individuals=0)

@@ -1,0 +1,143 @@
+"""The whole frames behind a prepared set, and where its instances are in them."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from itertools import groupby
+from pathlib import Path
+from typing import NamedTuple
+
+import cv2
+import numpy as np
+
+from components.data.media.files import is_video
+from components.data.media.images import read_frame
+from components.data.media.resize import Crop, fit_affine, fit_image, to_pixels
+from components.data.media.video import VideoReader
+from components.data.sources.instance_crops import POINT_BOX
+from components.data.store.reader import FrameStore
+from registry.data.loader import evenly_spaced
+from zoo.fewshot.labels import Array, FrameId, labelled_instances, locate_frames
+
+CROP_SCALE = 1.4  # side of a crop, in diameters of the circle around the keypoints
+MIN_SIZE_RATIO = 1.6  # instances that differ less in size get crops of one size
+MAX_MEDIAN_DIFFERENCE = 16  # grey levels between a stored crop and its recording
+COMPARED_SIZE = 32  # pixels
+
+
+class FrameKey(NamedTuple):
+    """A whole frame: its video or folder, and its name there."""
+
+    recording: str
+    name: str
+
+
+@dataclass
+class WholeFrame:
+    """What a prepared set knows about a frame of a recording; positions are in its pixels.
+
+    Attributes:
+        file: the image, if it is not a frame of a video.
+        views: the stored frames that were cut from it.
+        poses: keypoints (J, 2) of each labelled instance, NaN where one is missing.
+        windows: of the stored frame that each of them was labelled in.
+        others: windows of the stored frames without labels.
+    """
+
+    file: Path | None
+    views: list[FrameId] = field(default_factory=list)
+    poses: list[Array] = field(default_factory=list)
+    windows: list[Crop] = field(default_factory=list)
+    others: list[Crop] = field(default_factory=list)
+
+
+Frames = dict[FrameKey, WholeFrame]
+
+
+def collect_frames(store: FrameStore, num_unlabelled: int) -> Frames:
+    """Return the labelled frames and evenly spaced others, in the order of their recordings."""
+    labelled = labelled_instances(store)
+    sampled = locate_frames(store, evenly_spaced(int(store.lengths.sum()), num_unlabelled))
+    frames: Frames = {}
+    views = defaultdict(set)
+    for view in [*labelled, *sampled]:
+        file = store.source_image(*view)
+        key = FrameKey(store.file(view[0]), store.frame_name(*view))
+        key = key if file is None else FrameKey(str(file.parent), file.name)
+        frames.setdefault(key, WholeFrame(file))
+        views[key].add(view)
+    recordings = {key.recording for key in frames}
+    for clip, length in enumerate(store.lengths):  # the same frames, in the clips of other animals
+        if (recording := store.file(clip)) in recordings:
+            for t in range(length):
+                if (key := FrameKey(recording, store.frame_name(clip, t))) in frames:
+                    views[key].add((clip, t))
+    for key, frame in frames.items():
+        frame.views = sorted(views[key])
+        for view in frame.views:
+            window = store.window(*view)
+            poses = [
+                to_pixels(xy, fit_affine((0, 0), crop=window)) for xy in labelled.get(view, ())
+            ]
+            frame.poses += poses
+            frame.windows += [window] * len(poses)
+            frame.others += [] if poses else [window]
+    return dict(
+        sorted(frames.items(), key=lambda item: (item[0].recording, item[0].name.zfill(20)))
+    )
+
+
+def iter_whole_frames(store: FrameStore, frames: Frames) -> Iterator[tuple[FrameKey, Array]]:
+    """Yield the frames (H, W, 3) uint8 RGB in their order, with one pass over each video.
+
+    Raises:
+        OSError: a recording is gone, or is no longer the one that the set was made of.
+    """
+    store = FrameStore(store.root, COMPARED_SIZE, cache=False)
+    for recording, group in groupby(frames, key=lambda key: key.recording):
+        keys = list(group)
+        images: Iterable[Array]
+        if all(files := [frames[key].file for key in keys]):
+            images = (read_frame(file) for file in files if file)
+        elif is_video(Path(recording)) and all(key.name.isdecimal() for key in keys):
+            images = VideoReader(recording).pick(int(key.name) for key in keys)
+        else:
+            raise OSError(f"the whole frames of '{recording}' cannot be read")
+        for key, image in zip(keys, images):
+            if not _shows(image, store, frames[key].views[0]):
+                raise OSError(f"'{recording}' has changed since the set was prepared")
+            yield key, image
+
+
+def _shows(image: Array, store: FrameStore, view: FrameId) -> bool:
+    """Return whether a stored frame was cut from an image; masked neighbours may differ."""
+    stored = store.image(*view)
+    try:
+        crop = fit_image(
+            image, COMPARED_SIZE, crop=store.window(*view), border=cv2.BORDER_REPLICATE
+        )
+    except ValueError:  # the image is smaller now
+        return False
+    return bool(np.median(cv2.absdiff(crop[0], stored)) <= MAX_MEDIAN_DIFFERENCE)
+
+
+def crops_around(poses: Iterable[Array]) -> Array:
+    """Return centre x, y and side (N, 3) of a square crop around each pose (J, 2).
+
+    It is centred on the smallest circle around the keypoints, which no rotation changes.
+    """
+    circles = [cv2.minEnclosingCircle(xy[np.isfinite(xy[:, 0])].astype(np.float32)) for xy in poses]
+    crops = np.array([(*center, 2 * CROP_SCALE * radius) for center, radius in circles])
+    low, high = np.percentile(crops[:, 2], (20, 80))
+    # hidden keypoints make an animal look small
+    crops[:, 2] = high if high < MIN_SIZE_RATIO * low else np.maximum(crops[:, 2], low)
+    crops[crops[:, 2] < 4, 2] = POINT_BOX
+    return crops
+
+
+def window_crops(windows: Iterable[Crop]) -> Array:
+    """Return centre x, y and the longer side (N, 3) of windows (left, top, width, height)."""
+    boxes = np.array(list(windows), np.float64).reshape(-1, 4)
+    return np.column_stack((boxes[:, :2] + (boxes[:, 2:] - 1) / 2, boxes[:, 2:].max(axis=1)))

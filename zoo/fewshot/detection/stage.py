@@ -1,0 +1,256 @@
+"""Before the keypoint networks: decide whether a ``fit`` needs a detector, and train it."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import math
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import cv2
+import numpy as np
+import torch
+
+from components.data.media.images import image_size
+from components.data.media.resize import source_window
+from components.data.store.reader import FrameStore
+from components.pipelines.centernet import CenterNet, resize
+from registry.build import build
+from registry.config.loader import load_config
+from registry.errors import ConfigError
+from registry.io import checkpoint
+from registry.runtime.device import select_device
+from registry.runtime.progress import track_progress, write_line
+from zoo.fewshot.config_options import (
+    BASE_CONFIG,
+    MIN_FRAMES_FOR_UPRIGHT,
+    UPRIGHT_ROTATION_DEG,
+    is_upright,
+)
+from zoo.fewshot.detection.crops import InstanceCrops
+from zoo.fewshot.detection.frames import (
+    FrameKey,
+    Frames,
+    WholeFrame,
+    collect_frames,
+    crops_around,
+    iter_whole_frames,
+    window_crops,
+)
+from zoo.fewshot.detection.training import OVERSAMPLING, Example, detector_config, train_detector
+from zoo.fewshot.labels import Array
+
+DETECTOR_FILE, CROPS_DIR = "detector.pth", "crops"  # in the folder of the trials
+NUM_UNLABELLED_FRAMES = 200
+MAX_EXAMPLES = 400  # whole frames that are kept in memory
+ITERATION_RATIO = 0.75  # to the iterations of the network on the pixels
+MAX_CROP_SHARE = 0.9  # of a stored frame's longer side, for a new crop to be of use
+MIN_MOTION = 0.2  # standard deviation of an animal's place in its frames, in sides of its crop
+MAX_ASPECT = 1.25  # of frames that may be squeezed into a square
+MASK_RADIUS = 0.08  # of an instance around its keypoints, in sides of its crop
+
+
+class Detection(NamedTuple):
+    """A trained detector.
+
+    Attributes:
+        config, weights: of ``pipelines/centernet``.
+        crops: the set that the keypoint networks must learn from; None if the given one serves.
+    """
+
+    config: dict[str, Any]
+    weights: dict[str, torch.Tensor]
+    crops: Path | None
+
+
+def learn_detector(
+    store: FrameStore, options: Mapping[str, Any], folder: Path, initial: CenterNet | None
+) -> Detection | None:
+    """Train a detector in ``folder``, or take the one that is there.
+
+    If the set's crops follow a single animal, the detector learns these. If a frame has several
+    animals, or one that is small and moves about, new crops are cut around the keypoints.
+
+    Args:
+        store: the labelled set.
+        options: the user's overrides of the keypoint network's config.
+        folder: for `DETECTOR_FILE` and `CROPS_DIR`.
+        initial: a detector to start from.
+
+    Returns:
+        None if the subject fills its frames, or if these are gone and the stored crops can serve.
+
+    Raises:
+        ConfigError: the folder's detector has learned from other labels, or whole frames are needed
+            and cannot be read.
+    """
+    frames, file = collect_frames(store, NUM_UNLABELLED_FRAMES), folder / DETECTOR_FILE
+    crops = _labelled_crops(frames)
+    is_cropped = any(_is_cropped(store, frames[key]) for key in crops)
+    single = all(_count_instances(frames[key], is_cropped) == 1 for key in crops)
+    needs_crops = not single or _gains_from_crops(frames, crops, is_cropped)
+    if not (needs_crops or is_cropped):
+        return None
+    poses = np.stack([xy for frame in frames.values() for xy in frame.poses])
+    if len(poses) >= MIN_FRAMES_FOR_UPRIGHT and is_upright(poses):
+        options = {"rotation": UPRIGHT_ROTATION_DEG, **options}
+    cfg, digest = load_config(BASE_CONFIG, options), _digest(store, frames)
+    try:
+        if not file.is_file():
+            targets = _targets(frames, crops if needs_crops else None, is_cropped)
+            config, detector = _train(store, frames, targets, single, cfg, initial)
+            about = {"detector": config, "new_crops": needs_crops, "labels": digest}
+            folder.mkdir(parents=True, exist_ok=True)
+            checkpoint.save({"config": json.dumps(about), "model": detector.state_dict()}, file)
+        state = checkpoint.load(file)
+        about = json.loads(state["config"])
+        if about["labels"] != digest:
+            raise other_labels_error(folder.parent)
+        if about["new_crops"] and not _is_complete(folder / CROPS_DIR):
+            detector = build(about["detector"], "detector", "pipelines")
+            detector.load_state_dict(state["model"])
+            reader = InstanceCrops(store, frames, crops, detector.eval().to(select_device()))
+            reader.write(folder / CROPS_DIR, 2 * cfg["image_size"])
+    except OSError as error:
+        if file.is_file() or not (single or is_cropped):
+            raise ConfigError(
+                f"fit needs whole frames to tell the animals apart, but {str(error).rstrip('.')}. "
+                "Put the recording back, or prepare it again."
+            ) from error
+        write_line(f"the model gets no detector: {error}")
+        return None
+    return Detection(
+        about["detector"], state["model"], folder / CROPS_DIR if about["new_crops"] else None
+    )
+
+
+def other_labels_error(out: Path) -> ConfigError:
+    """Return the error for a folder in which a ``fit`` on other labels has begun."""
+    return ConfigError(
+        f"'{out}' has learned from other labels than these. Give another --out; to continue from "
+        f"that model, add --init {out}."
+    )
+
+
+def _labelled_crops(frames: Frames) -> dict[FrameKey, Array]:
+    labelled = {key: frame.poses for key, frame in frames.items() if frame.poses}
+    crops = crops_around(xy for poses in labelled.values() for xy in poses)
+    return dict(zip(labelled, np.split(crops, np.cumsum([len(p) for p in labelled.values()])[:-1])))
+
+
+def _is_cropped(store: FrameStore, frame: WholeFrame) -> bool:
+    size = store.recording_size(frame.views[0][0])
+    if size is None and frame.file is None:
+        return store.crop_scale is not None
+    whole = source_window(size or image_size(str(frame.file)), store.about["fit"], None)
+    return any(window != whole for window in frame.windows)
+
+
+def _count_instances(frame: WholeFrame, is_cropped: bool) -> int:
+    return len(frame.poses) + (len(_unlabelled_crops(frame)) if is_cropped else 0)
+
+
+def _unlabelled_crops(frame: WholeFrame) -> Array:
+    """Return the windows (M, 3) without labels, but for those around a labelled animal."""
+    others = window_crops(frame.others)
+    for xy in frame.poses:
+        others = others[np.hypot(*(others[:, :2] - np.nanmean(xy, axis=0)).T) > others[:, 2] / 4]
+    return others
+
+
+def _gains_from_crops(frames: Frames, crops: Mapping[FrameKey, Array], is_cropped: bool) -> bool:
+    """Return whether a single animal is small in its stored frames, moves or is squeezed."""
+    windows = np.array([window for key in crops for window in frames[key].windows])
+    stored, own = window_crops(windows), np.concatenate(list(crops.values()))
+    share = np.median(own[:, 2] / stored[:, 2])
+    motion = np.hypot(*((own[:, :2] - stored[:, :2]) / own[:, 2:]).std(axis=0))
+    if is_cropped:  # crops that follow a body with a long tail are off its centre too
+        return bool(share < MAX_CROP_SHARE and motion > 2 * MIN_MOTION)
+    # In unrelated photographs, a detector from ten labels would lose more than squeezing does.
+    is_video = all(frames[key].file is None for key in crops)
+    is_squeezed = is_video and np.median(stored[:, 2] / windows[:, 2:].min(axis=1)) > MAX_ASPECT
+    is_small = share < MAX_CROP_SHARE / 2
+    return bool(share < MAX_CROP_SHARE and (is_small or is_squeezed or motion > MIN_MOTION))
+
+
+def _targets(
+    frames: Frames, crops: Mapping[FrameKey, Array] | None, is_cropped: bool
+) -> dict[FrameKey, tuple[Array, Array]]:
+    """Return the crops to learn, and those to ignore; without ``crops``, the set's own."""
+    none = np.empty((0, 3))
+    if crops is not None:
+        return {
+            key: (each, _unlabelled_crops(frames[key]) if is_cropped else none)
+            for key, each in crops.items()
+        }
+    recordings = {key.recording for key, frame in frames.items() if frame.poses}
+    targets = {
+        key: (window_crops(frame.windows or frame.others), none)
+        for key, frame in frames.items()
+        if frame.poses or len(frame.others) == 1
+    }
+    # Other recordings may be seen from another distance, or have crops that did not follow.
+    low, high = np.percentile(
+        [each[0, 2] for key, (each, _) in targets.items() if key.recording in recordings], (0, 100)
+    )
+    return {key: pair for key, pair in targets.items() if low / 1.3 <= pair[0][0, 2] <= 1.3 * high}
+
+
+def _train(
+    store: FrameStore,
+    frames: Frames,
+    targets: Mapping[FrameKey, tuple[Array, Array]],
+    single: bool,
+    cfg: Mapping[str, Any],
+    initial: CenterNet | None,
+) -> tuple[dict[str, Any], CenterNet]:
+    keys = list(targets)[:: math.ceil(len(targets) / MAX_EXAMPLES)]
+    sides = np.concatenate([targets[key][0][:, 2] for key in keys])
+    config: dict[str, Any] = {}
+    examples = []
+    images = iter_whole_frames(store, {key: frames[key] for key in keys})
+    for key, image in track_progress(images, len(keys), "reading whole frames"):
+        config = config or detector_config(sides, image[..., 0].size, single)
+        scale = OVERSAMPLING * config["input_side"] / config["crop_sides"][1]
+        examples.append(_example(image, *targets[key], frames[key].poses, scale))
+    seed = cfg["train"].get("seed", 0)
+    torch.manual_seed(seed)
+    detector: CenterNet = build(config, "detector", "pipelines")
+    if initial is not None:
+        detector.load_state_dict(initial.state_dict())
+    iterations = math.ceil(ITERATION_RATIO * cfg["train"]["iterations"])
+    train_detector(detector, examples, iterations, cfg["rotation"], seed)
+    return config, detector.cpu()
+
+
+def _example(
+    image: Array, crops: Array, ignored: Array, poses: list[Array], scale: float
+) -> Example:
+    width, height = (max(round(scale * side), 1) for side in image.shape[1::-1])
+    factors = np.array([width / image.shape[1], height / image.shape[0], scale])
+    half = np.array([0.5, 0.5, 0])
+    crops, ignored = ((each + half) * factors - half for each in (crops, ignored))
+    mask = np.zeros((height, width), np.uint8)
+    for number, (xy, side) in enumerate(zip(poses[:255], crops[:, 2]), start=1):
+        hull = cv2.convexHull(np.rint(scale * xy[np.isfinite(xy[:, 0])]).astype(np.int32))
+        cv2.fillConvexPoly(mask, hull, (number,))
+        cv2.polylines(mask, [hull], True, (number,), max(round(2 * MASK_RADIUS * side), 1))
+    return Example(resize(image, width, height), crops, ignored, mask)
+
+
+def _digest(store: FrameStore, frames: Frames) -> str:
+    """Return a digest of the labels, which does not change if the recordings are moved."""
+    rows = sorted(
+        f"{key.name} {np.rint(xy).tolist()}" for key, frame in frames.items() for xy in frame.poses
+    )
+    return hashlib.sha256(ascii((store.keypoint_names, rows)).encode()).hexdigest()
+
+
+def _is_complete(root: Path) -> bool:
+    try:
+        FrameStore(root)
+    except (OSError, ValueError):
+        return False
+    return True

@@ -1,0 +1,253 @@
+"""Prediction in whole frames: detect the instances, crop each, find its keypoints, and track."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
+from itertools import islice
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import cv2
+import numpy as np
+from numpy.typing import NDArray
+from torch import Tensor
+
+from components.data.media.resize import fit_image
+from registry.contract import Landmarks
+from registry.data.loader import evenly_spaced
+from registry.errors import ConfigError
+from registry.runtime.progress import track_progress, write_line
+from zoo.inference.frame_sources import Frame, FrameSource, PreparedSource, VideoSource
+from zoo.inference.instances.tracking import track
+from zoo.inference.predictor import Points, Predictor, frames_to_check, thread_map
+from zoo.inference.resume_file import collect_resumably
+from zoo.inference.temporal_decoding import choose_peaks
+from zoo.models.model import Model
+
+Array = NDArray[Any]
+Image = NDArray[np.uint8]
+
+MIN_SCORE = 0.3  # of a detection
+MIN_SCORE_IF_EXPECTED = 0.15  # while fewer than the known number of animals have been found
+MIN_POSE_DISTANCE = 0.1  # two crops with nearer poses show one animal; in sides of a crop
+FRAMES_PER_TASK, MAX_TASK_PIXELS = 8, 2**23  # whole frames that one thread takes at a time
+ZOOMS = (0.35, 0.5, 0.7, 1.4, 2.0, 2.8, 4.0)
+NUM_ZOOM_FRAMES = 6
+MIN_ZOOM_GAIN = 1.3  # of the score, for another size than that of the training to be believed
+BODY_LENGTH = 0.7  # in sides of a crop
+
+# A frame is stored as one row per instance, or one of NaN. These columns precede the peaks.
+ENDS_FRAME, SCORE, SIDE, PEAKS = 0, 1, 2, 3
+
+
+class Instances(NamedTuple):
+    """Those of one frame, the most confident first: (N,), (N,) in pixels, and (N, K, P, 3)."""
+
+    scores: Array
+    sides: Array
+    peaks: Array
+
+
+class TopDownPredictor(Predictor):
+    """Runs a model with an ``instance_detector``; the crops of a prepared set are used as they are.
+
+    If the animals of a recording score too low at the size that they had in training, other sizes
+    are tried on a few of its frames.
+
+    Args:
+        model, name, options: as for :class:`Predictor`.
+        num_individuals: the most animals that a frame shows. If None, it is one if that was so in
+            all training frames, and otherwise unlimited.
+
+    Raises:
+        ConfigError: the number is not positive.
+    """
+
+    def __init__(
+        self, model: Model, name: str, *, num_individuals: int | None = None, **options: Any
+    ) -> None:
+        super().__init__(model, name, **options)
+        if num_individuals is not None and num_individuals < 1:
+            raise ConfigError(f"--individuals must be 1 or more, not {num_individuals}.")
+        self.is_count_given = num_individuals is not None
+        self.num_individuals = num_individuals or (1 if model.instance_detector.single else None)
+
+    def find(self, images: Sequence[Image], zoom: float = 1.0) -> list[Instances]:
+        """Return the instances of each frame (H, W, 3); see ``CenterNet.detect`` for ``zoom``."""
+        return self._find(images, zoom)[0]
+
+    def _find(
+        self, images: Sequence[Image], zoom: float
+    ) -> tuple[list[Instances], tuple[Tensor, Landmarks] | None, int]:
+        """Also return a batch of crops with its landmarks, and how many frames had a surplus."""
+        detections, num_surplus = [], 0
+        for image in images:
+            found = self.model.instance_detector.detect(image, MIN_SCORE_IF_EXPECTED, zoom)
+            count = int((found[:, 3] >= MIN_SCORE).sum())
+            if (limit := self.num_individuals) is not None:
+                num_surplus += int((found[limit:, 3] >= 2 * MIN_SCORE).any())
+                # one more may stand in for a duplicate
+                count = max(min(count, limit + (limit > 1)), limit * self.is_count_given)
+            detections.append(found[:count])
+        crops = (self._crop(image, row) for image, rows in zip(images, detections) for row in rows)
+        peaks, sample = [np.empty((0, self.model.keypoints["count"], self.num_peaks, 3))], None
+        while batch := list(islice(crops, self.batch_size)):
+            pixels, landmarks, its_peaks = self._predict_batch(batch)
+            peaks.append(its_peaks)
+            sample = sample or (pixels, landmarks)
+        ends = np.cumsum([len(rows) for rows in detections])
+        instances = [
+            _drop_duplicates(Instances(rows[:, 3], rows[:, 2], its_peaks), self.num_individuals)
+            for rows, its_peaks in zip(detections, np.split(np.concatenate(peaks), ends[:-1]))
+        ]
+        return instances, sample, num_surplus
+
+    def _crop(self, image: Image, detection: Array) -> Frame:
+        side = max(round(float(detection[2])), 2)
+        left, top = (round(float(center) + (1 - side) / 2) for center in detection[:2])
+        window = left, top, side, side
+        return fit_image(image, self.preprocess.image_size, "stretch", window, cv2.BORDER_REPLICATE)
+
+    def choose_zoom(self, images: Sequence[Image]) -> float:
+        """Return how many times as large the animals of some frames are as in training."""
+
+        def score(zoom: float) -> float:
+            best = []
+            for image in images:
+                found = self.model.instance_detector.detect(image, MIN_SCORE_IF_EXPECTED, zoom)[:2]
+                if len(found):
+                    peaks = self._predict_batch([self._crop(image, row) for row in found])[2]
+                    shown = np.minimum(found[:, 3] / (2 * MIN_SCORE), 1)
+                    best.append((shown * peaks[:, :, 0, 2].mean(axis=1)).max())
+            # of the better half, since the animal may be absent
+            count = (len(images) + 1) // 2
+            return float(sum(sorted(best, reverse=True)[:count])) / count
+
+        if not images or (unzoomed := score(1.0)) >= self.min_mean_score:
+            return 1.0
+        best_score, zoom = max((score(zoom), zoom) for zoom in ZOOMS)
+        return zoom if best_score > max(MIN_ZOOM_GAIN * unzoomed, self.min_mean_score / 3) else 1.0
+
+    def _find_points(
+        self, source: FrameSource, resume_files: Mapping[int, Path] | None, remarks: list[str]
+    ) -> Points:
+        if isinstance(source, PreparedSource):
+            return super()._find_points(source, resume_files, remarks)
+        if (zoom := self.choose_zoom(_sample_frames(source))) != 1:
+            write_line(f"{source.path}: the animals seem {zoom:g} times as large as in training.")
+        shape = self.model.keypoints["count"], self.num_peaks, 3
+        iter_rows = partial(self._iter_rows, source, zoom, remarks)
+        if resume_files:
+            key = (
+                f"{self._resume_key(source, 0)} {zoom} {self.num_individuals} {self.is_count_given}"
+            )
+            row_shape = (PEAKS + int(np.prod(shape)),)
+            rows = collect_resumably(resume_files[0], key, row_shape, iter_rows, _ends_frame)
+        else:
+            rows = np.concatenate(list(iter_rows(0)))
+        ends = _ends_frame(rows)
+        found = np.isfinite(rows[:, SCORE])
+        frames, rows = (np.cumsum(ends) - ends)[found], rows[found]
+        peaks = rows[:, PEAKS:].reshape(-1, *shape)
+        if not len(rows):
+            write_line(f"{source.path}: no animal was found. If it shows one, it needs labels.")
+        is_video = self.fps is not None or source.is_from_video()
+        columns = np.arange(len(frames)) - np.searchsorted(frames, frames)  # by confidence
+        doubtful: Sequence[Any] = ()
+        if is_video and len(rows) and self.num_individuals != 1:
+            tracking = track(
+                frames,
+                peaks[:, :, 0, :2],
+                peaks[:, :, 0, 2],
+                body_length=BODY_LENGTH * float(np.median(rows[:, SIDE])),
+                num_individuals=self.num_individuals,
+                fps=source.reader.native_fps if source.reader and not self.fps else self.fps,
+            )
+            columns, doubtful = tracking.individuals, tracking.doubtful
+        count = self.num_individuals or int(columns.max(initial=0)) + 1
+        points = np.full((int(ends.sum()), count, shape[0], 3), np.nan, np.float32)
+        for column in range(count):
+            mine = np.flatnonzero(columns == column)
+            for run in np.split(mine, np.flatnonzero(np.diff(frames[mine]) > 1) + 1):
+                decode = is_video and self.num_peaks > 1
+                points[frames[run], column] = (
+                    choose_peaks(peaks[run]) if decode else peaks[run, :, 0]
+                )
+        return Points(points, peaks[columns >= 0, :, 0, 2].mean(axis=1), doubtful)
+
+    def _iter_rows(
+        self, source: FrameSource, zoom: float, remarks: list[str], start: int
+    ) -> Iterator[Array]:
+        """Yield the rows from frame ``start`` on; add the OOD check to ``remarks``."""
+        images: Iterator[Image] = (image for image, _ in source.iter_frames(0, start))
+        if isinstance(source, VideoSource):  # whose own frames are downscaled
+            shown = track_progress(source.reader, source.reader.stated_length, str(source.path))
+            images = islice(shown, start, None)
+        to_check, num_surplus, t = frames_to_check(source), 0, start
+        for instances, sample, surplus in thread_map(
+            partial(self._find, zoom=zoom), _tasks(images)
+        ):
+            yield np.concatenate([_to_rows(each) for each in instances])
+            if sample is not None and to_check.intersection(range(t, t + len(instances))):
+                remarks += self._check(*sample, [0])
+            num_surplus, t = num_surplus + surplus, t + len(instances)
+        if num_surplus > 0.05 * (t - start):
+            write_line(
+                f"{source.path}: {num_surplus} frames seem to show more than "
+                f"{self.num_individuals} animals. To keep the others, give their number with "
+                "--individuals."
+            )
+
+
+def find_instances(model: Model, image: Image) -> tuple[Array, Array]:
+    """Find all instances of a frame (H, W, 3) uint8 RGB, with a model that has a detector.
+
+    Returns:
+        Keypoints (N, K, 2) in pixels and their scores (N, K), the most confident instance first.
+    """
+    [instances] = TopDownPredictor(model, "the model").find([image])
+    return instances.peaks[:, :, 0, :2], instances.peaks[:, :, 0, 2]
+
+
+def _drop_duplicates(instances: Instances, limit: int | None) -> Instances:
+    """Keep the first of those whose crops have led to the same animal."""
+    xy, kept = instances.peaks[:, :, 0, :2], list[int]()
+    for index, side in enumerate(instances.sides):
+        distances = np.median(np.linalg.norm(xy[kept] - xy[index], axis=-1), axis=-1)
+        if not (distances < MIN_POSE_DISTANCE * side).any():
+            kept.append(index)
+    return Instances(*(field[kept[:limit]] for field in instances))
+
+
+def _to_rows(instances: Instances) -> Array:
+    count, values = len(instances.scores), int(np.prod(instances.peaks.shape[1:]))
+    rows = np.full((max(count, 1), PEAKS + values), np.nan, np.float32)
+    rows[:count, SCORE], rows[:count, SIDE] = instances.scores, instances.sides
+    rows[:count, PEAKS:] = instances.peaks.reshape(count, values)
+    rows[-1, ENDS_FRAME] = 1
+    return rows
+
+
+def _ends_frame(rows: Array) -> Array:
+    ends: Array = rows[:, ENDS_FRAME] == 1
+    return ends
+
+
+def _tasks(images: Iterator[Image]) -> Iterator[list[Image]]:
+    for first in images:
+        count = min(FRAMES_PER_TASK, max(MAX_TASK_PIXELS // first[..., 0].size, 1))
+        yield [first, *islice(images, count - 1)]
+
+
+def _sample_frames(source: FrameSource) -> list[Image]:
+    """Return a few frames from all over a recording; where a seek lands does not matter."""
+    if (reader := source.reader) is None:
+        return [source.read_image(t) for t in evenly_spaced(len(source.images), NUM_ZOOM_FRAMES)]
+    images = []
+    for t in evenly_spaced(reader.stated_length or 1, NUM_ZOOM_FRAMES):
+        try:
+            images += islice(reader.iter_candidates(t), 1)
+        except OSError:  # a damaged video is reported by the pass over it
+            break
+    return images
