@@ -69,6 +69,16 @@ def find_image_folder(labels: Annotations, file: str, images: str | None) -> tup
     return folder, []
 
 
+def _own_boxes(xy: NDArray[Any], scale: float) -> NDArray[Any]:
+    """Return a square (T, 4) around each instance; one without extent gets the median size."""
+    boxes = squares_around(xy, scale)
+    is_point = boxes[:, 2] < 1
+    side = POINT_BOX if is_point.all() else np.median(boxes[~is_point, 2])
+    boxes[is_point, :2] += (boxes[is_point, 2:] - side) / 2
+    boxes[is_point, 2:] = side
+    return boxes
+
+
 def _containing_folder(folder: Path, files: list[str]) -> Path:
     """Return `folder` or, if names lead out of it, the one below which the images can be found."""
     parents = {Path(os.path.abspath(folder / name)).parent for name in files}
@@ -106,7 +116,7 @@ def instance_clips(labels: Annotations, folder: Path, scale: float) -> Iterator[
                 split=split,
                 file=str(_containing_folder(folder, files) if has_images else folder),
                 frames=[f"{k:06d}_{Path(name).stem}" for k, name in zip(indices, files)],
-                boxes=squares_around(xy, scale),
+                boxes=_own_boxes(xy, scale),
                 xy=xy,
                 visible=labels.visible[indices],
             )

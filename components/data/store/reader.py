@@ -345,22 +345,21 @@ class FrameStore:
         return self.image(clip, t) if best is None else best
 
     def source_image(self, clip: int, t: int) -> Path | None:
-        """Return the image file that a frame was cut from; None for a video's, or if it is gone."""
+        """Return the image file that a frame was cut from; None for a video's, or if it is gone.
+
+        A folder that was given to `prepare` as a relative path starts at the working directory.
+        """
         file, name = Path(self.file(clip)), self.frame_name(clip, t)
         if (file / name).is_file():
             return (file / name).absolute()
         # Instances of COCO, YOLO and imglab are named <row>_<stem>, without subfolder and suffix.
-        # Their folder is stored as it was typed, so it may be relative to one that holds the set.
         if not (match := re.fullmatch(r"\d{6,}_(.+)", name)):
             return None
-        for folder in dict.fromkeys(b / file for b in (Path.cwd(), *self.root.absolute().parents)):
-            if folder not in self._image_files:
-                self._image_files[folder] = originals.index_images(folder)
-            if files := self._image_files[folder].get(match[1]):
-                window, stored = self.window(clip, t), self._decode(clip, t)
-                if (image := originals.find_image(files, window, stored)) is not None:
-                    return image
-        return None
+        if file not in self._image_files:
+            self._image_files[file] = originals.index_images(file)
+        if not (files := self._image_files[file].get(match[1])):
+            return None
+        return originals.find_image(files, self.window(clip, t), self._decode(clip, t))
 
     def source_frame(self, clip: int, t: int) -> Array | None:
         """Return the whole original frame (H, W, 3), uint8 RGB, to which `window` refers.
