@@ -94,21 +94,28 @@ def format_label_table(
 ) -> str:
     """Return keypoints as CSV in DeepLabCut's layout, in pixels of the recording.
 
-    Names that a spreadsheet would run as formulas are escaped.
+    If a frame has several instances, it is the multi-animal layout, whose individuals only number
+    the instances within each frame. Names that a spreadsheet would run as formulas are escaped.
 
     Args:
         data: the dataset.
         names: of the J keypoints.
-        points: (clip, frame) -> (J, 2) in [-1, 1], NaN where a keypoint is missing.
+        points: (clip, frame) -> (J, 2) or (N, J, 2) in [-1, 1], NaN where a keypoint is missing.
     """
     text = io.StringIO()
     writer = csv.writer(text, lineterminator="\n")
-    writer.writerow(["scorer", *[SCORER] * 2 * len(names)])
-    writer.writerow(["bodyparts", *(escape_cell(name) for name in names for _ in "xy")])
-    writer.writerow(["coords", *"xy" * len(names)])
+    width = 2 * len(names)
+    count = max((xy.size // width for xy in points.values()), default=1)
+    writer.writerow(["scorer", *[SCORER] * width * count])
+    if count > 1:
+        individuals = (f"individual{number}" for number in range(1, count + 1))
+        writer.writerow(["individuals", *(name for name in individuals for _ in range(width))])
+    writer.writerow(["bodyparts", *[escape_cell(name) for name in names for _ in "xy"] * count])
+    writer.writerow(["coords", *"xy" * len(names) * count])
     for (clip, t), xy in sorted(points.items()):
         pixels = to_pixels(xy, fit_affine((0, 0), crop=data.window(clip, t)))
         cells = ["" if np.isnan(value) else f"{value:.2f}" for value in pixels.ravel()]
+        cells += [""] * (width * count - len(cells))
         writer.writerow([escape_cell(f"{data.name(clip)}/{data.frame_name(clip, t)}"), *cells])
     return text.getvalue()
 
@@ -119,10 +126,25 @@ def write_label_table(file: Path, text: str) -> None:
         temporary.write_text(text, encoding="utf-8", errors="surrogateescape")
 
 
-def back_up_point(data: FrameStore, name: str, points: Mapping[FrameId, Array]) -> Path:
-    """Write the labels (1, 2) of one keypoint to a new table in the dataset; return its file."""
+def back_up_point(
+    data: FrameStore, names: Sequence[str], index: int, instances: Mapping[FrameId, Array]
+) -> Path:
+    """Write the labels of one keypoint to a new table in the dataset; return its file.
+
+    If a frame has several instances, the other keypoints follow, to tell whose each label is.
+
+    Args:
+        data: the dataset.
+        names: of the J keypoints.
+        index: of the keypoint.
+        instances: (N, J, 2) of the frames that have it.
+    """
+    columns = [index]
+    if any(len(xy) > 1 for xy in instances.values()):
+        columns += [j for j in range(len(names)) if j != index]
+    points = {frame: xy[:, columns] for frame, xy in instances.items()}
     file = data.root / REMOVED_FILE.format(max(_backups(data), default=0) + 1)
-    write_label_table(file, format_label_table(data, [name], points))
+    write_label_table(file, format_label_table(data, [names[j] for j in columns], points))
     return file
 
 
@@ -130,7 +152,7 @@ def find_backup(data: FrameStore, name: str) -> Path | None:
     """Return the latest file that :func:`back_up_point` has written for a keypoint, if any."""
     for _, file in sorted(_backups(data).items(), reverse=True):
         rows = csv.reader(io.StringIO(file.read_text("utf-8", "surrogateescape")))
-        if ["bodyparts", *[escape_cell(name)] * 2] in rows:
+        if ["bodyparts", *[escape_cell(name)] * 2] in (row[:3] for row in rows):
             return file
     return None
 

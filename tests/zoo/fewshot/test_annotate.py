@@ -338,7 +338,7 @@ def test_suggestions_are_corrected_and_a_point_is_added_in_a_browser(data):
 
         page.wait_for_selector("#names button")
         expected = settled(session, 9)["points"]
-        page.wait_for_function("p => JSON.stringify(suggested) === JSON.stringify(p)", arg=expected)
+        page.wait_for_function("p => `${animal.suggested}` === `${p}`", arg=expected)
         assert list(session.points) == [(0, 0)]
         with page.expect_response("**/points/*/*"):
             page.mouse.move(*place(2 * np.array(expected[0]) - 1))

@@ -10,6 +10,7 @@ import numpy as np
 from components.data.store.reader import FrameStore
 from registry.data.loader import evenly_spaced
 from registry.runtime.progress import progress_bar, write_line
+from zoo.fewshot.annotate.whole_frames import detect_instances, uses_detector
 from zoo.fewshot.batch_predict import BATCH_SIZE, predict_keypoints
 from zoo.fewshot.labels import Array, FrameId
 from zoo.models.model import Model
@@ -34,7 +35,7 @@ def select_frames(
 ) -> list[FrameId]:
     """Cluster a sample of the frames by k-means; return one frame of each of ``count`` clusters.
 
-    Blank frames are left out, unless there are no others.
+    Blank frames are left out, unless there are no others, and so are clips that repeat frames.
 
     Args:
         data: the dataset.
@@ -46,7 +47,9 @@ def select_frames(
     """
     labelled = set(labelled)
     recordings: dict[str, list[int]] = {}
-    for clip in range(len(data.lengths)):
+    repeated = data.repeated_clips()
+    everything = [clip for clip in range(len(data.lengths)) if clip not in repeated]
+    for clip in everything:
         recordings.setdefault(data.file(clip), []).append(clip)
     seen = {data.file(clip) for clip, _ in labelled}
     unseen = {file: clips for file, clips in recordings.items() if file not in seen}
@@ -59,7 +62,6 @@ def select_frames(
         selected = _choose(data, *_candidates(data, clips, exclude=labelled), count, model, budget)
         if len(selected) == count:
             return selected
-    everything = range(len(data.lengths))
     for group in (sorted(clip for clips in unseen.values() for clip in clips), everything):
         frames, thumbnails = _candidates(data, group, exclude=selected)
         if frames:
@@ -152,14 +154,21 @@ def _choose(
 def _score_groups(
     data: FrameStore, groups: Sequence[Sequence[FrameId]], model: Model, description: str
 ) -> list[Array]:
-    """Return, for each group of frames, the mean score of each frame."""
+    """Return, for each group of frames, the mean score of each frame; 0 if nothing is detected."""
     frames = [frame for group in groups for frame in group]
     scores = np.empty(len(frames))
     with progress_bar(len(frames), description) as progress:
-        for start in range(0, len(frames), BATCH_SIZE):
-            images = [data.image(*frame) for frame in frames[start : start + BATCH_SIZE]]
-            scores[start : start + BATCH_SIZE] = predict_keypoints(model, images)[1].mean(axis=1)
-            progress.update(len(images))
+        if uses_detector(model, data):
+            for index, frame in enumerate(frames):
+                found = detect_instances(model, data, frame)[1]
+                scores[index] = found.mean() if len(found) else 0
+                progress.update(1)
+        else:
+            for start in range(0, len(frames), BATCH_SIZE):
+                images = [data.image(*frame) for frame in frames[start : start + BATCH_SIZE]]
+                found = predict_keypoints(model, images)[1]
+                scores[start : start + BATCH_SIZE] = found.mean(axis=1)
+                progress.update(len(images))
     return np.split(scores, np.cumsum([len(group) for group in groups[:-1]], dtype=int))
 
 

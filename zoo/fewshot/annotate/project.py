@@ -10,6 +10,7 @@ from typing import Any
 import numpy as np
 
 from components.data.store.reader import FrameStore
+from zoo.fewshot.annotate.instances import first_copies, merged_instances, restore_point
 from zoo.fewshot.annotate.skeleton import (
     SKELETON_FILE,
     Skeleton,
@@ -25,7 +26,7 @@ from zoo.fewshot.labels import (
     back_up_point,
     find_backup,
     format_label_table,
-    labelled_points,
+    locate_frames,
     write_label_table,
 )
 
@@ -42,9 +43,10 @@ class LabelProject:
 
     Attributes:
         file: the CSV file.
-        points: (clip, frame) -> keypoints (J, 2) in [-1, 1], NaN where one is missing.
-        unchecked: labelled frame -> keypoints that were added later, and have been neither placed
-            in it nor marked as not visible.
+        instances: (clip, frame) -> keypoints (N, J, 2) in [-1, 1], NaN where one is missing. Only
+            a set of whole frames can have N > 1.
+        unchecked: labelled frame -> keypoints that were added later, and on some instance have been
+            neither placed nor marked as not visible.
         skeleton: pairs of names between which lines are drawn.
         backups: the files to which this session has saved the labels of removed keypoints.
 
@@ -75,23 +77,37 @@ class LabelProject:
                 f"'{labels}' has the points {', '.join(imported.keypoint_names)}, not "
                 f"{', '.join(self.names)}. Rename them there."
             )
-        self.points: dict[FrameId, Array] = {}
+        self.instances: dict[FrameId, Array] = {}
         for source in (imported, self.data):
-            for frame, xy in labelled_points(source).items():
+            for frame, xy in merged_instances(source).items():
+                self._check_count(frame, len(xy))
                 order = [source.keypoint_names.index(name) for name in self.names]
-                self.points[frame] = xy[order].astype(np.float64)
+                self.instances[frame] = xy[:, order]
         # The last frames are those that suggestions learn from: let them be of all recordings.
-        frames = list(self.points)
+        frames = list(self.instances)
         shuffled = np.random.default_rng(0).permutation(len(frames))
         self._edit_order = dict.fromkeys(frames[i] for i in shuffled)
         self._skeleton_file = Path(data, SKELETON_FILE)
         self.skeleton = self._find_skeleton(imported)
         self._has_imported_edges = bool(labels and imported.edges)
         self.backups: list[Path] = []
-        placed = {j for xy in self.points.values() for j in np.flatnonzero(np.isfinite(xy[:, 0]))}
+        placed = {j for xy in self.instances.values() for j in np.isfinite(xy).nonzero()[1]}
         new = {name for j, name in enumerate(self.names) if j not in placed}
-        stored = read_unchecked(self.data, frames)
-        self.unchecked = self._still_missing({f: stored[f] | new for f in frames})
+        unchecked = {frame: set(new) for frame in frames}
+        copies = first_copies(self.data, locate_frames(self.data, self.data.labelled))
+        for frame, stored in read_unchecked(self.data, {*frames, *copies}).items():
+            unchecked.setdefault(copies.get(frame, frame), set()).update(stored)
+        self.unchecked = self._still_missing(unchecked)
+
+    @property
+    def points(self) -> dict[FrameId, Array]:
+        """`instances`, but (J, 2) for a frame that has only one."""
+        return {frame: xy[0] if len(xy) == 1 else xy for frame, xy in self.instances.items()}
+
+    @property
+    def has_several_instances(self) -> bool:
+        """Whether some frame has more than one labelled instance."""
+        return any(len(xy) > 1 for xy in self.instances.values())
 
     def _find_skeleton(self, imported: FrameStore) -> Skeleton:
         """Return the saved lines, or else those of the label file or the dataset."""
@@ -107,18 +123,31 @@ class LabelProject:
 
     def save_imported(self) -> None:
         """Save what was read from ``labels``; opening a project writes nothing."""
-        self._save(self.names, self.points)
+        self._save(self.names, self.instances)
         if self._has_imported_edges:  # the table has no place for them
             self._set_skeleton(self.skeleton)
 
     def set_points(
         self, clip: int, t: int, points: Sequence[Any], unchecked: Iterable[str] = ()
     ) -> int:
-        """Replace a frame's keypoints and save the file.
+        """Like `set_instances`, for the ``points`` of a frame's only instance.
+
+        Raises:
+            ValueError: as there, or the frame has several instances.
+        """
+        with self._store_lock:
+            if len(self.instances.get((clip, t), ())) > 1:
+                raise ValueError("this frame has several animals. Reload the page.")
+            return self.set_instances(clip, t, [points], unchecked)
+
+    def set_instances(
+        self, clip: int, t: int, instances: Sequence[Sequence[Any]], unchecked: Iterable[str] = ()
+    ) -> int:
+        """Replace a frame's instances and save the file; those without a keypoint are left out.
 
         Args:
             clip, t: the frame.
-            points: [x, y] per keypoint as fractions of width and height, or None.
+            instances: for each, [x, y] per keypoint as fractions of width and height, or None.
             unchecked: names of missing keypoints that are yet to be looked for. The other missing
                 ones are hidden.
 
@@ -126,19 +155,24 @@ class LabelProject:
             The number of labelled frames.
 
         Raises:
-            ValueError: the frame does not exist, or the number of points is wrong.
+            ValueError: the frame does not exist, the number of points is wrong, or there are
+                several instances in a crop.
         """
         self._check_frame(clip, t)
-        rows = [(np.nan, np.nan) if p is None else (float(p[0]), float(p[1])) for p in points]
-        xy = np.array(rows, np.float64).reshape(-1, 2)
+        rows = [
+            [(np.nan, np.nan) if p is None else (float(p[0]), float(p[1])) for p in points]
+            for points in instances
+        ]
         with self._store_lock:
-            if len(xy) != len(self.names) or np.isinf(xy).any():
-                raise ValueError(f"a frame has {len(self.names)} points")
-            self._save(self.names, {**self.points, (clip, t): 2 * xy - 1})
+            if any(len(row) != len(self.names) or np.isinf(row).any() for row in rows):
+                raise ValueError(f"a frame has {len(self.names)} points for each animal")
+            xy = np.array(rows, np.float64).reshape(-1, len(self.names), 2)
+            self._check_count((clip, t), len(xy))
+            self._save(self.names, {**self.instances, (clip, t): 2 * xy - 1})
             self._set_unchecked({**self.unchecked, (clip, t): set(unchecked)})
             self._edit_order.pop((clip, t), None)
             self._edit_order[clip, t] = None
-        return len(self.points)
+        return len(self.instances)
 
     def add_point(self, name: str) -> str:
         """Add a keypoint, with the labels that it had if it was removed; return what was done.
@@ -148,22 +182,32 @@ class LabelProject:
         """
         with self._store_lock:
             self._check_editable()
-            name, missing = self._check_new_name(name), np.full((len(self.names) + 1, 2), np.nan)
-            backup, restored = find_backup(self.data, name), {}
-            if backup is not None:
-                restored = labelled_points(FrameStore(self.data.root, annotations=str(backup)))
-            points = {
-                frame: np.concatenate(
-                    (self.points.get(frame, missing[1:]), restored.get(frame, missing[:1]))
-                )
-                for frame in {*self.points, *restored}
+            name = self._check_new_name(name)
+            instances = {
+                frame: np.insert(xy, len(self.names), np.nan, axis=1)
+                for frame, xy in self.instances.items()
             }
-            self._save((*self.names, name), points)
+            message = f"Added {name}." + " Place it in the labelled frames too." * bool(instances)
+            restored: dict[FrameId, Array] = {}
+            if (backup := find_backup(self.data, name)) is not None:
+                restored, num_left = self._restore(backup)
+                message = f"Added {name}, with its labels from {backup}."
+                if num_left:
+                    message += f" Left out: {num_left} of animals that were deleted or moved since."
+            self._save((*self.names, name), instances | restored)
             self._edit_order |= dict.fromkeys(restored)
-            self._set_unchecked({f: {name, *self.unchecked.get(f, ())} for f in self.points})
-            if backup is not None:
-                return f"Added {name}, with its labels from {backup}."
-            return f"Added {name}." + " Place it in the labelled frames too." * bool(self.points)
+            self._set_unchecked({f: {name, *self.unchecked.get(f, ())} for f in self.instances})
+            return message
+
+    def _restore(self, backup: Path) -> tuple[dict[FrameId, Array], int]:
+        """Return the backup's frames with its keypoint appended, and how many labels fit nobody."""
+        store = FrameStore(self.data.root, annotations=str(backup))
+        nobody, restored, num_left = np.empty((0, len(self.names), 2)), {}, 0
+        for frame, saved in merged_instances(store).items():
+            restored[frame] = restore_point(self.instances.get(frame, nobody), saved)
+            num_left += np.isfinite(saved[:, 0, 0]).sum()
+            num_left -= np.isfinite(restored[frame][:, -1, 0]).sum()
+        return restored, num_left
 
     def rename_point(self, name: str, new_name: str) -> str:
         """Rename a keypoint, which keeps its labels and lines; return what was done.
@@ -177,7 +221,7 @@ class LabelProject:
             self._index(name)
             new = {name: self._check_new_name(new_name)}
             skeleton = [(new.get(a, a), new.get(b, b)) for a, b in self.skeleton]
-            self._save([new.get(each, each) for each in self.names], self.points)
+            self._save([new.get(each, each) for each in self.names], self.instances)
             self._set_unchecked(
                 {f: {new.get(each, each) for each in names} for f, names in self.unchecked.items()}
             )
@@ -196,14 +240,12 @@ class LabelProject:
             index, message = self._index(name), f"Removed {name}."
             if len(self.names) == 1:
                 raise ValueError(f"{name} is the only point. Rename it, or add another first.")
-            labels = {
-                f: xy[[index]] for f, xy in self.points.items() if np.isfinite(xy[index]).all()
-            }
+            labels = {f: xy for f, xy in self.instances.items() if np.isfinite(xy[:, index]).any()}
             if labels:
-                self.backups.append(back_up_point(self.data, name, labels))
+                self.backups.append(back_up_point(self.data, self.names, index, labels))
                 message += f" Its labels are in {self.backups[-1]}; add it again to get them back."
-            points = {frame: np.delete(xy, index, axis=0) for frame, xy in self.points.items()}
-            self._save([each for each in self.names if each != name], points)
+            instances = {f: np.delete(xy, index, axis=1) for f, xy in self.instances.items()}
+            self._save([each for each in self.names if each != name], instances)
             self._set_unchecked(self.unchecked)
             if any(name in edge for edge in self.skeleton):
                 self._set_skeleton([edge for edge in self.skeleton if name not in edge])
@@ -240,10 +282,10 @@ class LabelProject:
         return name
 
     def _still_missing(self, names: Mapping[FrameId, set[str]]) -> dict[FrameId, set[str]]:
-        """Return, by labelled frame, those of the names that have no label there."""
+        """Return, by labelled frame, those of the names that some instance lacks."""
         missing = {
-            frame: {n for n, x in zip(self.names, xy[:, 0]) if np.isnan(x)} & names[frame]
-            for frame, xy in self.points.items()
+            frame: {n for n, x in zip(self.names, xy[..., 0].T) if np.isnan(x).any()} & names[frame]
+            for frame, xy in self.instances.items()
             if frame in names
         }
         return {frame: each for frame, each in missing.items() if each}
@@ -260,11 +302,23 @@ class LabelProject:
         if not (0 <= clip < len(self.data.lengths) and 0 <= t < self.data.lengths[clip]):
             raise ValueError("there is no such frame")
 
-    def _save(self, names: Sequence[str], points: Mapping[FrameId, Array]) -> None:
+    def _check_count(self, frame: FrameId, count: int) -> None:
+        if count > 1 and not self.data.has_whole_frames:
+            raise ValueError(
+                f"'{self.data.name(frame[0])}/{self.data.frame_name(*frame)}' has {count} animals, "
+                f"but '{self.data.root}' holds crops of one. Label several on whole frames: "
+                "keypoint-zoo prepare video VIDEO --set autocrop=false"
+            )
+
+    def _save(self, names: Sequence[str], instances: Mapping[FrameId, Array]) -> None:
         """Write the table, and adopt its content only if that succeeds."""
-        points = {frame: xy for frame, xy in points.items() if np.isfinite(xy).any()}
-        if points:
-            write_label_table(self.file, format_label_table(self.data, names, points))
+        instances = {
+            frame: xy[is_placed]
+            for frame, xy in instances.items()
+            if (is_placed := np.isfinite(xy).any(axis=(1, 2))).any()
+        }
+        if instances:
+            write_label_table(self.file, format_label_table(self.data, names, instances))
         else:  # a table without rows could not be read again
             self.file.unlink(missing_ok=True)
-        self.names, self.points = tuple(names), points
+        self.names, self.instances = tuple(names), dict(instances)

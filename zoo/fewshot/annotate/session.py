@@ -5,19 +5,19 @@ from __future__ import annotations
 import re
 import threading
 from collections.abc import Callable, Sequence
-from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
 import cv2
 import numpy as np
 
-from components.data.motion.point_tracking import track_or_hold
 from components.data.store.reader import FrameStore
 from zoo.fewshot.annotate.frame_selection import select_frames
+from zoo.fewshot.annotate.instances import track_instances
 from zoo.fewshot.annotate.project import PREVIEW_SIZE_PX, LabelProject
 from zoo.fewshot.annotate.skeleton import named_edges
 from zoo.fewshot.annotate.suggestions import FeatureFunction, Suggester, Suggestion
+from zoo.fewshot.annotate.whole_frames import detect_instances, read_window, uses_detector
 from zoo.fewshot.batch_predict import predict_keypoints
 from zoo.fewshot.labels import Array
 from zoo.models.load import best_device, load
@@ -26,6 +26,14 @@ from zoo.models.model import Model
 PAGE = Path(__file__).with_name("page.html")
 MAX_TRACKING_FRAMES = 60  # over which placed keypoints are propagated
 PREFER_TRACKING_FRAMES = 3  # this near to a labelled frame, feature matching does not replace it
+NO_MATCHING_NOTE = (
+    "With several animals in a frame, points are only tracked from near frames. For suggestions "
+    "everywhere, run fit, then annotate --model."
+)
+NO_DETECTOR_NOTE = (
+    "This model finds one animal in a crop, so its points are not shown. Run fit on this set for "
+    "one that finds several."
+)
 
 # [x, y] per keypoint, as fractions of the frame's width and height; None where it is missing
 PagePoints = list[list[float] | None]
@@ -41,7 +49,8 @@ class AnnotationSession(LabelProject):
         model: as for ``zoo.load``. If it predicts these keypoints, its predictions are shown, and
             among similar frames the least confident one is proposed, in the recordings that need
             labels first. If it has discovered landmarks, they are shown to click on, and the
-            proposed frames differ in them.
+            proposed frames differ in them. In whole frames, one with an ``instance_detector``
+            places all animals.
         labels: a keypoint file to import, for the frames that have no keypoints yet.
         load_features: returns the features by which points are suggested without a model, such as
             ``suggestions.load_pretrained_features``; None for no feature matching. It is called
@@ -79,8 +88,8 @@ class AnnotationSession(LabelProject):
                 self.skeleton = named_edges(self.names, self.model.keypoints["edges"])
         if labels:
             self.save_imported()
-        selected = select_frames(self.data, num_frames, self.points, self.model)
-        self.proposed = sorted({*self.points, *selected})
+        selected = select_frames(self.data, num_frames, self.instances, self.model)
+        self.proposed = sorted({*self.instances, *selected})
         self._suggester = None
         if load_features is not None and self.model is None:
             self._suggester = Suggester(data, load_features)
@@ -95,9 +104,9 @@ class AnnotationSession(LabelProject):
 
         The paths are ``/state``, ``/{image,detail,points,suggestions}/CLIP/T`` and
         ``/keypoints/{add,rename,remove,connect}``. A body sent to ``/points`` replaces that frame's
-        keypoints: their list, or ``points`` with the ``names`` that the sender knows and those
-        that are ``unchecked``. One sent to ``/keypoints`` lists the arguments, and gets the new
-        state with a ``message``.
+        keypoints: their list, or ``points`` (or ``instances``, a list of such lists) with the
+        ``names`` that the sender knows and those that are ``unchecked``. One sent to ``/keypoints``
+        lists the arguments, and gets the new state with a ``message``.
         """
         if path == "/state":
             return self.state
@@ -124,22 +133,29 @@ class AnnotationSession(LabelProject):
                     if body.get("names") != list(self.names):
                         raise ValueError("the points were changed elsewhere. Reload the page.")
                     points, unchecked = body.get("points", ()), body.get("unchecked", ())
+                    if "instances" in body:
+                        return {"frames": self.set_instances(*frame, body["instances"], unchecked)}
                     return {"frames": self.set_points(*frame, points, unchecked)}
             if body is not None:
                 return {"frames": self.set_points(*frame, body)}
             self._check_frame(*frame)
             with self._store_lock:
-                size = self.data.size(*frame).tolist()  # images are served as squares
+                size = self.data.size(*frame).tolist()  # previews are served as squares
                 unchecked = sorted(self.unchecked.get(frame, ()))
-            landmarks = self._predict(*frame) if self.discovered else []
+            landmarks = _to_page_points(self._predict(*frame)) if self.discovered else []
             details = {"landmarks": landmarks, "size": size, "unchecked": unchecked}
+            details["note"] = NO_DETECTOR_NOTE if self._model_needs_crops else ""
             return {**self.get_points(*frame), **details}
+        self._check_frame(*frame)
         if resource == "detail":
             self._latest_detail = frame
             with self._detail_lock:
                 if self._latest_detail == frame:
                     store = FrameStore(self.data.root, PREVIEW_SIZE_PX)  # with its own connection
-                    return _encode_jpeg(store.detailed(*frame))
+                    if not store.has_whole_frames:
+                        return _encode_jpeg(store.detailed(*frame))
+                    if (image := read_window(store, frame)) is not None:
+                        return _encode_jpeg(image)
         with self._store_lock:
             return _encode_jpeg(self.data.image(*frame))
 
@@ -155,34 +171,51 @@ class AnnotationSession(LabelProject):
                     for name, length in zip(self.data.names(), self.data.lengths)
                 ],
                 "proposed": sorted({*self.proposed, *self.unchecked}),
-                "labelled": sorted(self.points),
+                "labelled": sorted(self.instances),
                 "incomplete": sorted(self.unchecked),
+                "whole_frames": self.data.has_whole_frames,
                 "model": self.model is not None,
                 "matching": self._suggester is not None,
             }
 
     def get_points(self, clip: int, t: int) -> dict[str, Any]:
-        """Return a frame's ``points``, and whether they are a ``guess`` rather than labels.
+        """Return a frame's ``instances``, and whether they are a ``guess`` rather than labels.
 
         The guess is the model's prediction or, without a model, tracked by optical flow from the
-        nearest labelled frame.
+        nearest labelled frame. There is at least one instance, possibly without points. ``points``
+        is the only one, and None if there are several.
         """
-        if (clip, t) in self.points:
-            return {"points": _to_page_points(self.points[clip, t]), "guess": False}
-        if self.model is not None and not self.discovered:
-            return {"points": self._predict(clip, t), "guess": True}
-        nearby = [i for c, i in self.points if c == clip and abs(i - t) <= MAX_TRACKING_FRAMES]
+        xy = self.instances.get((clip, t))
+        is_guess = xy is None
+        if xy is None:
+            xy = self._guess(clip, t)
+        instances = [_to_page_points(each) for each in xy] or [[None] * len(self.names)]
+        points = instances[0] if len(instances) == 1 else None
+        return {"instances": instances, "points": points, "guess": is_guess and len(xy) > 0}
+
+    def _guess(self, clip: int, t: int) -> Array:
+        """Return the keypoints (N, J, 2) in [-1, 1] of a frame without labels; N may be 0."""
+        if self.model is not None and not self.discovered and not self._model_needs_crops:
+            if uses_detector(self.model, self.data):
+                store = FrameStore(self.data.root, PREVIEW_SIZE_PX)  # with its own connection
+                return detect_instances(self.model, store, (clip, t))[0]
+            return self._predict(clip, t)[None]
+        labels = self.instances
+        nearby = [i for c, i in labels if c == clip and abs(i - t) <= MAX_TRACKING_FRAMES]
         if not nearby:
-            return {"points": [None] * len(self.names), "guess": False}
+            return np.empty((0, len(self.names), 2))
         start = min(nearby, key=lambda i: abs(i - t))
         step = 1 if t > start else -1
         with self._store_lock:
             images = [self.data.image(clip, i) for i in range(start, t + step, step)]
-        points = self.points[clip, start]
         grey = [cv2.cvtColor(image, cv2.COLOR_RGB2GRAY) for image in images]
-        for previous, current in pairwise(grey):
-            points = track_or_hold(previous, current, points)
-        return {"points": _to_page_points(points), "guess": True}
+        return track_instances(grey, labels[clip, start], drop_lost=self.has_several_instances)
+
+    @property
+    def _model_needs_crops(self) -> bool:
+        """Whether the model would spread one pose over the several animals of a frame."""
+        has_names = self.model is not None and not self.discovered
+        return has_names and self.has_several_instances and not uses_detector(self.model, self.data)
 
     def get_suggestions(self, clip: int, t: int) -> dict[str, Any]:
         """Return at once the ``points`` that feature matching suggests, or None; nothing is saved.
@@ -192,9 +225,9 @@ class AnnotationSession(LabelProject):
         self._check_frame(clip, t)
         answer = Suggestion()
         with self._store_lock:
-            labels = {
-                frame: self.points[frame] for frame in self._edit_order if frame in self.points
-            }
+            if self.has_several_instances:  # each point would be matched on any of the animals
+                return {"points": None, "pending": False, "note": NO_MATCHING_NOTE}
+            labels = {f: self.instances[f][0] for f in self._edit_order if f in self.instances}
             if self._suggester is not None:
                 done = labels.keys() - self.unchecked.keys()
                 upcoming = [f for f in self.proposed if f > (clip, t) and f not in done][:2]
@@ -209,10 +242,11 @@ class AnnotationSession(LabelProject):
         if self.model is not None and not self.discovered:
             raise ValueError("these are the model's points. To change them, leave out --model.")
 
-    def _predict(self, clip: int, t: int) -> PagePoints:
+    def _predict(self, clip: int, t: int) -> Array:
         with self._store_lock:
             image = self.data.image(clip, t)
-        return _to_page_points(predict_keypoints(self.model, [image])[0][0])
+        xy: Array = predict_keypoints(self.model, [image])[0][0]
+        return xy
 
 
 def _encode_jpeg(image: Array) -> bytes:

@@ -1,0 +1,36 @@
+"""Whole frames at the resolution of their recording, and what a model's detector finds in them."""
+
+from __future__ import annotations
+
+import cv2
+import numpy as np
+
+from components.data.media.resize import fit_affine, fit_image, to_normalized
+from components.data.store.reader import FrameStore
+from zoo.fewshot.labels import Array, FrameId
+from zoo.inference.instances.top_down import find_instances
+from zoo.models.model import Model
+
+
+def read_window(data: FrameStore, frame: FrameId) -> Array | None:
+    """Return a frame's window (H, W, 3) in the recording's own pixels; None if that is gone."""
+    image, window = data.source_frame(*frame), data.window(*frame)
+    if image is None or window == (0, 0, *image.shape[1::-1]):
+        return image
+    # the set was padded or cropped to squares
+    return fit_image(image, window[2], crop=window, border=cv2.BORDER_REPLICATE)[0]
+
+
+def uses_detector(model: Model | None, data: FrameStore) -> bool:
+    """Return whether a model looks for the instances in the frames of a set."""
+    return data.has_whole_frames and getattr(model, "instance_detector", None) is not None
+
+
+def detect_instances(model: Model, data: FrameStore, frame: FrameId) -> tuple[Array, Array]:
+    """Return the keypoints (N, J, 2) in [-1, 1] and their scores (N, J) of a frame's instances."""
+    size = data.window(*frame)[2:]
+    image = read_window(data, frame)
+    if image is None:
+        image = np.asarray(cv2.resize(data.image(*frame), size), np.uint8)
+    xy, scores = find_instances(model, image)
+    return to_normalized(xy, fit_affine(size)), scores
