@@ -247,7 +247,7 @@ def _write_slp(path: Path, tracks: Tracks) -> None:
         for instance in template[0].instances:
             instance.track = None
     sleap_io.save_slp(template, str(path), verbose=False)
-    present = np.isfinite(tracks.xy[..., 0]).any(axis=-1)
+    present = np.asarray(np.isfinite(tracks.xy[..., 0]).any(axis=-1))
     points = _stack_scores(tracks)[present].reshape(-1, 3)
     frame_of_instance, track_of_instance = present.nonzero()
     # The last frame is listed even if it is empty: readers take the recording's length from it.

@@ -148,7 +148,7 @@ def track(
 
 
 def _normalize(frames: Array, xy: Array, scores: Array, body_length: float) -> _Detections:
-    present = np.isfinite(xy).all(axis=-1)
+    present = np.asarray(np.isfinite(xy).all(axis=-1))
     xy = np.where(present[..., None], xy, 0).astype(np.float32, order="C", copy=False)
     points = xy.view(np.complex64)[..., 0]
     points /= body_length
@@ -160,7 +160,7 @@ def _normalize(frames: Array, xy: Array, scores: Array, body_length: float) -> _
 
 def _frame_bounds(frames: Array) -> Array:
     """Return the first detection of each frame that has any, and then their total."""
-    return np.r_[0, np.flatnonzero(np.diff(frames)) + 1, len(frames)]
+    return np.concatenate(([0], np.flatnonzero(np.diff(frames)) + 1, [len(frames)]))
 
 
 def _usual_step(detections: _Detections) -> float:
@@ -282,8 +282,8 @@ def _find_possible_swaps(
     for a, b in permutations(range(len(columns)), 2):
         for start in range(0, len(columns[a]) - 1, CHUNK):
             own = columns[a][start : start + CHUNK + 1]
-            doubts = _compare(detections, own, columns[b], step, memory)
-            found.setdefault((min(a, b), max(a, b)), []).extend(doubts)
+            compared = _compare(detections, own, columns[b], step, memory)
+            found.setdefault((min(a, b), max(a, b)), []).extend(compared)
     for pair, doubts in found.items():
         runs: list[list[tuple[int, float, str]]] = []
         for doubt in sorted(doubts):
