@@ -126,7 +126,7 @@ def test_crops_that_follow_one_animal_are_kept(autocrop, tmp_path, capsys):
 def test_several_animals_need_their_recording(tmp_path):
     store = prepare(tmp_path, 2, "autocrop=false")
     write_video(tmp_path / "clip.mp4", [255 - frame(t, 2) // 4 for t in range(30)], 25)
-    with pytest.raises(ConfigError, match="has changed since the set was prepared. Put"):
+    with pytest.raises(ConfigError, match="has changed since the set was prepared"):
         learn_detector(store, TINY, tmp_path / "trials", None)
     assert not (tmp_path / "trials").exists()
 

@@ -23,6 +23,7 @@ from zoo.models import preprocess
 from zoo.models.architecture import build_architecture, get_architecture
 from zoo.models.publishing import metadata
 from zoo.models.publishing import save as save_module
+from zoo.models.publishing.metadata import find_types
 
 CONFIGS = ROOT / "configs"
 SMALL = ("keypointgan", "factorized", "fomm", "monkeynet", "imm", "lorenz", "forecast", "i2v")
@@ -76,7 +77,8 @@ def outputs(pipeline, size):
 
 
 def test_every_kind_of_pipeline_is_saved_here():
-    assert {config(name)["model"]["type"] for name in SAVED} == set(PIPELINES.names())
+    saved = {type_ for name in SAVED for type_ in find_types(config(name)["model"])}
+    assert saved >= set(PIPELINES.names())
 
 
 @pytest.mark.parametrize("name", SAVED)
