@@ -68,6 +68,24 @@ def test_the_client_reads_the_front_matter():
     assert data.base_model is None
 
 
+@pytest.mark.parametrize(
+    ("pipeline", "semantics", "unsupervised"),
+    [
+        ("detector", "annotated", False),  # named_frames
+        ("ensemble", "annotated", False),
+        ("detector", "discovered", True),  # Thewlis et al.
+        ("reconstruction", "annotated", True),  # KeypointGAN
+    ],
+)
+def test_models_that_learn_from_labelled_images_are_not_tagged_unsupervised(
+    pipeline, semantics, unsupervised
+):
+    cfg = config()
+    cfg["architecture"] = {**cfg["architecture"], "type": f"pipelines/{pipeline}"}
+    cfg["keypoints"] = {**cfg["keypoints"], "semantics": semantics}
+    assert ("unsupervised" in front(render(cfg))["tags"]) == unsupervised
+
+
 def test_results_read_back_equal_to_the_evaluation():
     other = {
         "dataset": {"id": "hf:lab/people", "name": "People: walking", "split": None},

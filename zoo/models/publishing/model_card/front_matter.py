@@ -18,6 +18,8 @@ PIPELINE_TAGS = {
     "motion-transfer": "image-to-video",
     "forecasting": "video-to-video",
 }
+# these learn named keypoints from unpaired poses, not from labelled images
+POSE_PRIOR_PIPELINES = ("reconstruction", "feature_reconstruction", "pose_autoencoder")
 
 
 def render_front_matter(
@@ -35,11 +37,13 @@ def render_front_matter(
         *(f"hf:{row.get('hub_id')}" for row in get_backbones(config)),
     ]
     bases = [repo_id for base in base_refs for repo_id in _hub_ids(base)]
+    discovered = config["keypoints"]["semantics"] == "discovered"
+    supervision = ["unsupervised"] if discovered or pipeline_name in POSE_PRIOR_PIPELINES else []
     fields = {
         **license_fields,
         "library_name": "keypoint-zoo",
         "pipeline_tag": PIPELINE_TAGS.get(config["task"]),
-        "tags": list(dict.fromkeys(["keypoint-zoo", pipeline_name, "unsupervised", "landmarks"])),
+        "tags": list(dict.fromkeys(["keypoint-zoo", pipeline_name, *supervision, "landmarks"])),
         # our own names mean nothing on the Hub, so only names that are there
         "datasets": _hub_ids(training.get("dataset")),
         "base_model": list(dict.fromkeys(bases)),
