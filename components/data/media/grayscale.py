@@ -27,7 +27,7 @@ def squeeze_gray(image: NDArray[Any]) -> NDArray[Any]:
 
 
 class LumaCapture:
-    """A ``cv2.VideoCapture`` that reads only the luma plane, and returns it as (H, W, 3) uint8."""
+    """A ``cv2.VideoCapture`` that reads only the luma plane, and returns gray (H, W) uint8."""
 
     def __init__(self, path: Path) -> None:
         with openable_path(path) as name, _silence_opencv():
@@ -41,8 +41,7 @@ class LumaCapture:
         if not success or luma.ndim != 2:
             return False, None
         gain = 255 / (_WHITE - _BLACK)
-        gray = cv2.addWeighted(luma, gain, luma, 0, -_BLACK * gain)
-        return True, cv2.cvtColor(gray, cv2.COLOR_GRAY2BGR)
+        return True, cv2.addWeighted(luma, gain, luma, 0, -_BLACK * gain, dst=luma)
 
 
 def is_gray_444(path: Path, capture: Any) -> bool:
@@ -62,9 +61,10 @@ def is_gray_444(path: Path, capture: Any) -> bool:
     if pixel_format != b"444P" or codec.lower() not in (b"h264", b"avc1"):
         return False
     expected, actual = capture.read()[1], LumaCapture(path).read()[1]
-    if expected is None or actual is None or expected.shape != actual.shape:
+    if expected is None or actual is None or expected.shape[:2] != actual.shape:
         return False
-    if not expected.any() or (expected != actual).any():  # black is the same in either range
+    # a black frame cannot show whether the range of luma is the limited one
+    if not expected.any() or (expected != actual[..., None]).any():
         return False
     command: list[Any] = [get_ffmpeg_exe(), "-nostdin", "-loglevel", "quiet"]
     command += ["-skip_frame", "nokey", "-i", path.absolute(), "-map", "0:v:0"]

@@ -101,7 +101,7 @@ class VideoReader:
                 break
             checksums.append(_checksum(frame))
             times_ms.append(capture.get(cv2.CAP_PROP_POS_MSEC))
-            yield cv2.cvtColor(frame, cv2.COLOR_BGR2RGB)
+            yield _to_rgb(frame)
         if not checksums:
             raise OSError(f"'{self.path}' has no frame that can be decoded. {RECOPY_HINT}")
         self.finish_pass(times_ms)
@@ -113,7 +113,9 @@ class VideoReader:
         Frames are unchanged, except that color which appears in no keyframe is read as gray.
         """
         with contextlib.suppress(OSError):  # raised again when frames are read
-            self._luma_only = self._luma_only or is_gray_444(self.path, self._open())
+            if not self._luma_only and is_gray_444(self.path, self._open()):
+                self._luma_only, self._checksums = True, None
+                self.close()
 
     def finish_pass(self, times_ms: array[float]) -> None:
         """Record the times of all decoded frames; set `missing` and warn once if some are lost."""
@@ -220,7 +222,7 @@ class VideoReader:
         success, frame = self._capture.read()
         self._position += 1
         if success and _checksum(frame) == checksums[index]:
-            return cv2.cvtColor(frame, cv2.COLOR_BGR2RGB)
+            return _to_rgb(frame)
         if not self._seekable:
             raise OSError(f"frame {index} of '{self.path}' changed since the file was first read.")
         self._seekable = False
@@ -247,7 +249,7 @@ class VideoReader:
             if not success or frame is None:
                 raise OSError(f"'{self.path}' ends before frame {number}.")
             position += 1
-            yield cast(Frame, cv2.cvtColor(frame, cv2.COLOR_BGR2RGB))
+            yield _to_rgb(frame)
 
     def _seek(self, capture: Any, number: int) -> int | None:
         """Seek to shortly before a frame; return the next frame's number, or None if unknown."""
@@ -290,7 +292,7 @@ class VideoReader:
             success, frame = capture.read()
             if not success:
                 break
-            yield cv2.cvtColor(frame, cv2.COLOR_BGR2RGB)
+            yield _to_rgb(frame)
         if index < MAX_SCAN_FRAMES:
             yield from self.pick((index,))
 
@@ -318,6 +320,11 @@ class VideoReader:
     def _restart(self) -> None:
         self.close()
         self._capture, self._pid, self._position = self._open(), os.getpid(), 0
+
+
+def _to_rgb(frame: Frame) -> Frame:
+    code = cv2.COLOR_GRAY2RGB if frame.ndim == 2 else cv2.COLOR_BGR2RGB
+    return cast(Frame, cv2.cvtColor(frame, code))
 
 
 def _checksum(frame: Frame) -> int:

@@ -12,10 +12,9 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
+import cv2
 import numpy as np
 from numpy.typing import NDArray
-from scipy.ndimage import gaussian_filter1d
-from scipy.optimize import linear_sum_assignment
 
 from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.motion.background import inpaint_foreground
@@ -176,7 +175,7 @@ def link_tracks(
             distances = np.array(
                 [[np.hypot(k.last.x - b.x, k.last.y - b.y) for b in subjects] for k in active]
             )
-            for row, column in zip(*linear_sum_assignment(np.minimum(distances, 1e3))):
+            for row, column in _match_nearest(distances):
                 if distances[row, column] < max(length, 10) or not multiple:
                     matches[row] = column
         owners = {column: row for row, column in matches.items()}
@@ -207,6 +206,15 @@ def link_tracks(
         while track.blobs[-1] is None:
             track.blobs.pop()
     return sorted(finished + active, key=lambda track: track.start)
+
+
+def _match_nearest(distances: Array) -> Iterable[tuple[int, int]]:
+    """Return the pairs (row, column) with the least total distance."""
+    if distances.shape == (1, 1):
+        return [(0, 0)]
+    from scipy.optimize import linear_sum_assignment  # a slow import, which one subject can spare
+
+    return zip(*linear_sum_assignment(np.minimum(distances, 1e3)))
 
 
 def track_boxes(
@@ -249,7 +257,9 @@ def track_boxes(
         return _clamp_squares(static_center, max(side, 1.1 * extent, min(size) * 2 / 3), size, 1.0)
     if extent < 1.7 * length:
         return _clamp_squares(static_center, max(side, 1.1 * extent), size)
-    smoothed = gaussian_filter1d(path, max(0.3 * fps, 0.5), axis=0, mode="nearest")
+    sigma = max(0.3 * fps, 0.5)
+    kernel = cv2.getGaussianKernel(2 * round(4 * sigma) + 1, sigma)
+    smoothed = cv2.sepFilter2D(path, -1, np.ones(1), kernel, borderType=cv2.BORDER_REPLICATE)
     return _clamp_squares(path + np.clip(smoothed - path, -side / 16, side / 16), side, size)
 
 

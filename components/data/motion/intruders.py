@@ -7,13 +7,13 @@ and is no larger. Sizes are in downscaled pixels.
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Iterable, Sequence
 from typing import Any
 
 import cv2
 import numpy as np
 from numpy.typing import NDArray
-from scipy.cluster.hierarchy import DisjointSet
 
 from components.data.motion.foreground import (
     MIN_SUBJECT_AREA_RATIO,
@@ -162,16 +162,24 @@ def _follow_to_border(
 
 def _link_overlapping(detections: Iterable[Sequence[Blob]]) -> list[list[tuple[int, Blob]]]:
     """Return the groups of (frame, blob) that are connected by overlaps in consecutive frames."""
-    nodes = DisjointSet()
-    previous: Sequence[Blob] = ()
+    visits: dict[int, list[tuple[int, Blob]]] = {}
+    previous: dict[Blob, int] = {}  # the visit of each blob of the last frame
+    keys = itertools.count()
     for t, blobs in enumerate(detections):
+        current: dict[Blob, int] = {}
         for blob in blobs:
-            nodes.add((t, blob))
-            for other in previous:
-                if box_distance(blob, other) == 0:
-                    nodes.merge((t, blob), (t - 1, other))
-        previous = blobs
-    return [sorted(subset) for subset in nodes.subsets()]
+            joined = {key for other, key in previous.items() if box_distance(blob, other) == 0}
+            key = min(joined) if joined else next(keys)
+            visits.setdefault(key, []).append((t, blob))
+            for other_key in joined - {key}:
+                visits[key] += visits.pop(other_key)
+            previous, current = (
+                {other: key if k in joined else k for other, k in members.items()}
+                for members in (previous, current)
+            )
+            current[blob] = key
+        previous = current
+    return [sorted(visit) for visit in visits.values()]
 
 
 def _subject_color(frames: Iterable[Array], subjects: dict[int, Blob], background: Array) -> Array:
