@@ -86,6 +86,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 def run(device: str | None = None, **options: Any) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
+    from registry.runtime import shell
     from registry.runtime.device import use_device
     from zoo.inference.predict import predict_to_files
 
@@ -96,7 +97,8 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
             if result.individuals > 1:
                 summary += f", {result.individuals} individuals"
             if result.doubtful:
-                summary += f"; {result.doubtful} moments of doubtful identity"
+                review = f"keypoint-zoo annotate {shell.quote(str(result.table))}"
+                summary += f"; {result.doubtful} moments of doubtful identity, see `{review}`"
             if result.absent:
                 summary += f"; {result.absent} frames are empty, since no subject was detected"
             if result.smoothed is not None:

@@ -62,10 +62,11 @@ class Prediction:
 
 
 class Points(NamedTuple):
-    """x, y and score (T, N, K, 3) of a recording; the mean score of each crop; and any doubts."""
+    """x, y and score (T, N, K, 3) of a recording; each crop's mean score; as in ``Tracks``."""
 
     values: Array
     crop_scores: Array
+    tracked: bool = True
     doubtful: Sequence[DoubtfulMoment] = ()
 
 
@@ -139,9 +140,11 @@ class Predictor:
         """
         self.select_backend(source.stated_length())
         remarks: list[str] = []
-        points, scores, doubtful = self._find_points(source, resume_files, remarks)
+        points, scores, tracked, doubtful = self._find_points(source, resume_files, remarks)
         points[points[..., 2] < self.min_score, :2] = np.nan
-        tracks = replace(self._make_tracks(source, name, points), doubtful=doubtful)
+        tracks = replace(
+            self._make_tracks(source, name, points), tracked=tracked, doubtful=doubtful
+        )
         num_absent = int(np.isnan(tracks.xy[..., 0]).all(axis=(1, 2)).sum())
         distance = None
         if self.smooth > 1 and isinstance(source, ImageSource) and self.fps is None:

@@ -114,7 +114,7 @@ def instance_clips(labels: Annotations, folder: Path, scale: float) -> Iterator[
                 if has_images
                 else None,
                 split=split,
-                file=str(_containing_folder(folder, files) if has_images else folder),
+                file=str(_containing_folder(folder, files).absolute() if has_images else folder),
                 frames=[f"{k:06d}_{Path(name).stem}" for k, name in zip(indices, files)],
                 boxes=_own_boxes(xy, scale),
                 xy=xy,

@@ -222,7 +222,8 @@ def _open_for_writing(out: Path, about: dict[str, Any]) -> sqlite3.Connection:
 def _is_processed(database: sqlite3.Connection, clip: RawClip, out: Path) -> bool:
     """Return whether an earlier run wrote a clip, or left it out."""
     row = database.execute("SELECT file FROM clips WHERE name = ?", (clip.name,)).fetchone()
-    if row and row[0] != clip.file:
+    # earlier releases stored some paths as they were typed
+    if row and Path(row[0]).absolute() != Path(clip.file).absolute():
         raise ConfigError(
             f"'{out}' has a clip '{clip.name}' of another file, '{row[0]}'. Rename one of them, "
             "or choose another --out."

@@ -109,7 +109,9 @@ def test_unrelated_images_have_as_many_columns_as_the_fullest(tmp_path, capsys):
     poses = [[(x + 28, 70), (x, 70)] for x in (20, 100, 180)]
     for count in (0, 3, 1):
         cv2.imwrite(str(tmp_path / f"{count}.png"), draw(poses[:count])[..., ::-1])
-    xy = zoo.predict(make_model(), tmp_path).xy
+    tracks = zoo.predict(make_model(), tmp_path)
+    xy = tracks.xy
+    assert not tracks.tracked
     assert np.isfinite(xy[:, :, 0, 0]).sum(axis=1).tolist() == [0, 1, 3]
     np.testing.assert_allclose(xy[2, xy[2, :, 0, 0].argsort()], poses, atol=1)
     assert np.isnan(zoo.predict(make_model(), tmp_path / "0.png").xy).all()

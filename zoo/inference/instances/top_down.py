@@ -23,6 +23,7 @@ from zoo.inference.instances.tracking import track
 from zoo.inference.predictor import Points, Predictor, frames_to_check, thread_map
 from zoo.inference.resume_file import collect_resumably
 from zoo.inference.temporal_decoding import choose_peaks
+from zoo.inference.tracks import DoubtfulMoment
 from zoo.models.model import Model
 
 Array = NDArray[Any]
@@ -154,7 +155,7 @@ class TopDownPredictor(Predictor):
             write_line(f"{source.path}: no animal was found. If it shows one, it needs labels.")
         is_video = self.fps is not None or source.is_from_video()
         columns = np.arange(len(frames)) - np.searchsorted(frames, frames)  # by confidence
-        doubtful: Sequence[Any] = ()
+        doubtful: Sequence[DoubtfulMoment] = ()
         if is_video and len(rows) and self.num_individuals != 1:
             tracking = track(
                 frames,
@@ -174,7 +175,7 @@ class TopDownPredictor(Predictor):
                 points[frames[run], column] = (
                     choose_peaks(peaks[run]) if decode else peaks[run, :, 0]
                 )
-        return Points(points, peaks[columns >= 0, :, 0, 2].mean(axis=1), doubtful)
+        return Points(points, peaks[columns >= 0, :, 0, 2].mean(axis=1), is_video, doubtful)
 
     def _iter_rows(
         self, source: FrameSource, zoom: float, remarks: list[str], start: int
