@@ -18,7 +18,12 @@ from numpy.typing import NDArray
 
 from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.motion.background import inpaint_foreground
-from components.data.motion.crop_notes import LABELS_HINT, describe_disturbances, format_frames
+from components.data.motion.crop_notes import (
+    LABELS_HINT,
+    UNSTEADY_NOTE,
+    describe_disturbances,
+    format_frames,
+)
 from components.data.motion.foreground import (
     MAX_STATIC_SHIFT,
     MIN_SUBJECT_AREA_RATIO,
@@ -350,6 +355,7 @@ def _autocrop(
             "harder to find, and methods that learn a background expect a static camera. "
             + LABELS_HINT
         )
+    is_unsteady = may_move and is_static  # as when frames have too little in common to be aligned
     gains: list[float] = []
     occluders: dict[int, list[Blob]] = {}
     intruders: dict[int, list[Blob]] = {}
@@ -368,7 +374,8 @@ def _autocrop(
         detections = list(camera_compensated_blobs(frames, fps))
     if not any(detections):
         moves = "only light and shadows change" if occluders else "nothing moves"
-        notes.append(f"{moves} in it, so the whole image is used.")
+        note = f"{moves} in it, so the whole image is used."
+        notes.append(UNSTEADY_NOTE if is_unsteady and not occluders else note)
         return AutocropResult(None, notes, num_frames)
     size = background.shape[1], background.shape[0]
     patience = max(round(0.5 * fps), 2)
@@ -389,7 +396,8 @@ def _autocrop(
         boxes = track_boxes(track, size, fps, crop_scale, not multiple)
         crops.append(Crop(track.start, boxes, track.blobs if multiple else None))
     if not multiple and min(crop.boxes[0, 2] for crop in crops) > 0.9 * max(size):
-        notes.append("the subject fills the image, so the whole image is used.")
+        note = "the subject fills the image, so the whole image is used."
+        notes.append(UNSTEADY_NOTE if is_unsteady else note)
         inpainted = inpaint_foreground(background, samples) if is_static else None
         return AutocropResult(None, notes, num_frames, inpainted)
     notes += _describe_tracks(tracks, multiple, num_frames, frames.scale, bool(occluders))

@@ -14,6 +14,10 @@ LABELS_HINT = (
     "With a few labels, `fit` learns a detector instead: run `prepare video` with "
     "--set autocrop=false, then `annotate` and `fit`."
 )
+UNSTEADY_NOTE = (
+    "much of the image changes, as when the camera moves or the subject is very close, so the "
+    f"whole image is used. {LABELS_HINT}"
+)
 
 
 def format_frames(frames: Iterable[int]) -> str:

@@ -256,7 +256,7 @@ def subtract_background(frame: Array, background: Array, threshold: float) -> Fo
     ]
     if not soft:
         return Foreground(mask, gain, [])
-    shadow = cv2.drawContours(np.zeros_like(mask), soft, -1, (1,), cv2.FILLED)
+    shadow: Array = cv2.drawContours(np.zeros_like(mask), soft, -1, (1,), cv2.FILLED)
     mask = (mask & ~shadow) | find_sharp_regions(frame, background, shadow, threshold)
     return Foreground(mask, gain, mask_blobs(shadow))
 

@@ -198,6 +198,8 @@ def _blobs_of_color(frame: Array, background: Array, threshold: float, color: Ar
     foreground = subtract_background(frame, background, threshold)
     plain = np.tile(color, (*frame.shape[:2], 1))
     distance = color_difference(apply_gain(frame, 1 / foreground.gain), plain)
-    mask = foreground.mask & (distance < COLOR_TOLERANCE * color_difference(background, plain))
+    mask: Array = foreground.mask & (
+        distance < COLOR_TOLERANCE * color_difference(background, plain)
+    )
     # without the intruder's outline, where it blends with the background
     return mask_blobs(cv2.morphologyEx(mask, cv2.MORPH_OPEN, np.ones((3, 3), np.uint8)))

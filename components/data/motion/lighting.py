@@ -99,4 +99,4 @@ def find_sharp_regions(frame: Array, background: Array, shadow: Array, threshold
     if count > 1:  # the shadow may leave nothing outside
         is_light[1 + np.bincount(labels.ravel())[1:].argmax()] = True
     # the gradient widens each outline by a pixel
-    return np.asarray(cv2.erode((~is_light).astype(np.uint8)[labels], _SQUARE) & shadow)
+    return np.asarray(cv2.erode((~is_light).astype(np.uint8)[np.asarray(labels)], _SQUARE) & shadow)

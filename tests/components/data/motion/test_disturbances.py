@@ -190,3 +190,12 @@ def test_frames_are_listed_briefly():
     assert format_frames([5, 3, 4, 9, 11, 12, 20, 30, 31, 40]) == (
         "frames 3-5, 9, 11-12, 20 and 3 more"
     )
+
+
+def test_a_scene_that_is_new_in_every_frame_points_to_labels():
+    rng = np.random.default_rng(0)
+    tiles = rng.integers(60, 220, (20, 15, 20, 3), np.uint8)
+    result = run(list(tiles.repeat(6, axis=1).repeat(6, axis=2)))
+    assert result.crops is None
+    assert "the camera moves" in result.notes[0]
+    assert "--set autocrop=false, then `annotate` and `fit`" in result.notes[0]
