@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import errno
 import itertools
+import math
 import os
 import subprocess
 import tempfile
@@ -18,6 +19,8 @@ from PIL import GifImagePlugin, Image
 
 from components.data.media.images import Frame
 from registry.io.atomic import atomic_write
+
+PALETTE_PIXELS = 5000  # at most about so many choose the colours of a GIF's frame
 
 
 def write_video(
@@ -98,7 +101,7 @@ def write_gif(path: str | os.PathLike[str], frames: Iterable[Frame], fps: float)
         for index, frame in enumerate(frames):
             rgb = Image.fromarray(frame)
             # a subsample of the pixels suffices to choose the palette
-            step = 1 + min(frame.shape[:2]) // 128
+            step = 1 + math.isqrt(rgb.width * rgb.height // PALETTE_PIXELS)
             palette = Image.fromarray(frame[::step, ::step]).quantize(256)
             image = rgb.quantize(palette=palette, dither=Image.Dither.NONE)
             if index == 0:
