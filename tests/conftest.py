@@ -3,6 +3,7 @@
 Datasets in their official layout, and prepared from it, are made once for all tests.
 """
 
+import atexit
 import gc
 import os
 import sys
@@ -38,6 +39,8 @@ def pytest_collection():
     finally:
         gc.collect()
         gc.freeze()
+        atexit.register(gc.unfreeze)  # or extension modules report what was frozen as leaked
+        gc.set_threshold(*gc.get_threshold()[:2], 200)  # full collections took 5 % of the time
         gc.enable()
 
 

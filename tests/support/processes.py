@@ -22,7 +22,7 @@ from subprocess import PIPE
 
 # Not mmengine.runner: it imports huggingface_hub, which reads HF_ENDPOINT and HF_HOME only once, so
 # that a fork would talk to the real Hub instead of the test's own.
-LIBRARIES = ["torch", "torch._dynamo", "torch.distributed.run", "torchvision"]
+LIBRARIES = ["torch", "torch._dynamo", "torch.distributed.run", "torchvision", "mmengine.config"]
 
 
 def _hub_variables(env):
@@ -116,6 +116,7 @@ def _read(stream):
 def _interpret(words, env, cwd, out, err):
     """Do in the fork what ``python WORDS`` does."""
     assert "huggingface_hub" not in sys.modules, "a fork would ignore HF_ENDPOINT; see LIBRARIES"
+    sys.modules["transformers"] = None  # a test dependency, which mmengine would spend a second on
     gc.freeze()  # a collection would copy every page of the server
     for number, end in enumerate((out, err), 1):
         with end:

@@ -12,7 +12,14 @@ from registry.evaluation.evaluator import evaluate
 from registry.io import checkpoint
 from registry.training.work_dir import load_pipeline
 from tests.support import processes
-from tests.support.runs import CONFIG, ROOT, environment, train_command, write_config
+from tests.support.runs import (
+    CONFIG,
+    ROOT,
+    environment,
+    start_two_ranks,
+    train_command,
+    write_config,
+)
 
 TORCHRUN = ("-m", "torch.distributed.run", "--standalone", "--nproc_per_node=2")
 # local code named in the config: float64, and batch norm with fixed statistics, since those
@@ -44,6 +51,7 @@ def config_text() -> str:
     text = CONFIG.replace("history=6", "history=0").replace(
         'taps=("input", "conv1_2")', 'taps=("input", "conv1_2"), tap_weights=(1.0, 1.0)'
     )
+    text = text.replace("clips=2)", "clips=2, frames_per_clip=4)")  # as many as are scored
     head, _, tail = text.partition("    transforms=[")
     text = head + tail.partition("    ],\n")[2]
     text = text.replace(
@@ -58,11 +66,21 @@ def trainer(tmp_path, text):
     (tmp_path / "two_ranks_plugin.py").write_text(PLUGIN)
     env = {**environment(), "PYTHONPATH": str(tmp_path)}
 
-    def run(name, iterations, batch_size, *options, start=()):
+    def run(name, iterations, batch_size, *options, start=(), two_ranks=False):
         options += (f"train.iterations={iterations}", f"train.batch_size={batch_size}")
         options += ("train.lr_factors=()",)  # they would follow the number of iterations
         words = train_command(config, tmp_path / name, "--resume", "--cfg-options", *options)
         words = [sys.executable, *start, *words[1:]]
+        if two_ranks:  # without torchrun, whose processes would each import torch
+            ranks = start_two_ranks([*words, "--launcher", "pytorch"], PYTHONPATH=str(tmp_path))
+            try:
+                for process in ranks:
+                    _, said = process.communicate(timeout=300)
+                    assert process.returncode == 0, said
+            finally:
+                for process in ranks:
+                    process.kill()
+            return None
         done = processes.run(words, env=env, cwd=ROOT)
         assert done.returncode == 0, done.stdout + done.stderr
         return done
@@ -104,7 +122,7 @@ def test_one_process_then_two_with_shares_then_one_equal_one(tmp_path):
     run = trainer(tmp_path, config_text().replace("ema=0.9,", ""))
     run("shared", 2, 4)
     options = ("train.fsdp=true", "train.checkpointing=true", "train.micro_batches=2")
-    run("shared", 4, 4, *options, start=TORCHRUN)
+    run("shared", 4, 4, *options, two_ranks=True)
     for rank in range(2):  # half of the numbers each, but for odd sizes
         assert 0.4 < float((tmp_path / "shared" / f"held_{rank}").read_text()) < 0.6
     # the first process has scored the weights that both have learned

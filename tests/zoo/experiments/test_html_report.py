@@ -54,8 +54,9 @@ def test_useless_landmarks_are_reported():
 
 def test_the_page_of_a_run_and_of_an_entry(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
-    words = ["train", str(write_config(tmp_path)), "--work-dir", "run<1>"]
-    assert main([*words, "--cfg-options", "train.iterations=2"]) == 0
+    monkeypatch.setattr("zoo.experiments.label_free_scores.MAX_FRAMES", 24)
+    words = ["train", str(write_config(tmp_path)), "--work-dir", "run<1>", "--cfg-options"]
+    assert main([*words, "train.iterations=2", "data.test.frames_per_clip=6"]) == 0
     assert main(["report", "run<1>"]) == 0
     assert main(["report", "keypointgan-puppets", "--out", "entry.html"]) == 0
     for file, title, num_images in (

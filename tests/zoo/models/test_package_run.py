@@ -99,8 +99,7 @@ def finished(tmp_path_factory):
     lines = [json.dumps({"iteration": i, "seconds_per_iteration": s}) for i, s in records]
     (work / "scalars.jsonl").write_text("\n".join([*lines, '{"iteration": 3, "val_psnr": 2}']))
     (work / "log.txt").write_text(f"10:00:00 {work}: 0.1 M trained parameters on cpu, iterations")
-    rng = np.random.default_rng(0)
-    write_gif(work / "held_out.gif", rng.integers(0, 256, (4, 160, 480, 3), np.uint8), fps=12)
+    write_gif(work / "held_out.gif", np.zeros((4, 160, 480, 3), np.uint8), fps=12)
     return work
 
 
@@ -203,7 +202,11 @@ def test_places_of_someones_files_are_left_out():
     }
 
 
-def test_the_preview_is_three_frames_and_small(package):
+def test_the_preview_is_three_frames_and_small(finished, tmp_path):
+    work = shutil.copytree(finished, tmp_path / finished.name)
+    noise = np.random.default_rng(0).integers(0, 256, (4, 160, 480, 3), np.uint8)
+    write_gif(work / "held_out.gif", noise, fps=12)
+    package = package_run.package_run(work, tmp_path / "package", license="apache-2.0")
     data = (package / "assets/preview.png").read_bytes()
     assert len(data) <= 100_000  # of noise: shrunk until it fits
     with Image.open(io.BytesIO(data)) as image:
