@@ -143,6 +143,7 @@ def small(path):
     numbers = SMALL if skeleton else SMALL | {"num_landmarks": 4}
     if "pipelines/motion_transfer" in text or "/embedding" in text:
         numbers = numbers | {"image_size": 128}  # halved again and again
+    numbers = numbers | {"context": 2}  # frames before a forecast
     cfg = load_config(path, {key: value for key, value in numbers.items() if key in names})
     clips = "length" in (cfg["data"].get("test") or {})
     for _, node in nodes(cfg["data"]):
@@ -157,6 +158,9 @@ def small(path):
     metrics = cfg.get("evaluate", {}).get("metrics", {})
     if clips:  # each frame is drawn several times
         model = cfg["model"]
+        if (spare := model.get("train_context", 0) - 3) > 0:  # a clip that was too short stays so
+            model["train_context"] -= spare
+            cfg["data"]["train"]["length"] -= spare
         cfg["data"]["test"]["length"] = (
             model.get("train_context", model["predictor"].get("train_context")) + 3
         )
