@@ -29,8 +29,9 @@ from zoo.models.model import Model
 Array = NDArray[Any]
 Image = NDArray[np.uint8]
 
-MIN_SCORE = 0.3  # of a detection
+MIN_SCORE = 0.25  # of an instance
 MIN_SCORE_IF_EXPECTED = 0.15  # while fewer than the known number of animals have been found
+SURE_SCORE = 0.6
 MIN_POSE_DISTANCE = 0.1  # two crops with nearer poses show one animal; in sides of a crop
 FRAMES_PER_TASK, MAX_TASK_PIXELS = 8, 2**23  # whole frames that one thread takes at a time
 ZOOMS = (0.35, 0.5, 0.7, 1.4, 2.0, 2.8, 4.0)
@@ -87,7 +88,7 @@ class TopDownPredictor(Predictor):
             found = self.model.instance_detector.detect(image, MIN_SCORE_IF_EXPECTED, zoom)
             count = int((found[:, 3] >= MIN_SCORE).sum())
             if (limit := self.num_individuals) is not None:
-                num_surplus += int((found[limit:, 3] >= 2 * MIN_SCORE).any())
+                num_surplus += int((found[limit:, 3] >= SURE_SCORE).any())
                 # one more may stand in for a duplicate
                 count = max(min(count, limit + (limit > 1)), limit * self.is_count_given)
             detections.append(found[:count])
@@ -99,10 +100,25 @@ class TopDownPredictor(Predictor):
             sample = sample or (pixels, landmarks)
         ends = np.cumsum([len(rows) for rows in detections])
         instances = [
-            _drop_duplicates(Instances(rows[:, 3], rows[:, 2], its_peaks), self.num_individuals)
+            self._select(Instances(rows[:, 3], rows[:, 2], its_peaks))
             for rows, its_peaks in zip(detections, np.split(np.concatenate(peaks), ends[:-1]))
         ]
         return instances, sample, num_surplus
+
+    def _select(self, candidates: Instances) -> Instances:
+        """Lower the scores of crops with unclear keypoints, and keep the best of each animal."""
+        if self.min_mean_score:
+            clarity = candidates.peaks[:, :, 0, 2].mean(axis=1) / self.min_mean_score
+            candidates = candidates._replace(
+                scores=candidates.scores * np.sqrt(clarity.clip(max=1))
+            )
+        xy, kept = candidates.peaks[:, :, 0, :2], list[int]()
+        for index in np.argsort(-candidates.scores, kind="stable"):
+            distances = np.median(np.linalg.norm(xy[kept] - xy[index], axis=-1), axis=-1)
+            is_new = not (distances < MIN_POSE_DISTANCE * candidates.sides[index]).any()
+            if is_new and (self.is_count_given or candidates.scores[index] >= MIN_SCORE):
+                kept.append(index)
+        return Instances(*(field[kept[: self.num_individuals]] for field in candidates))
 
     def _crop(self, image: Image, detection: Array) -> Frame:
         side = max(round(float(detection[2])), 2)
@@ -119,7 +135,7 @@ class TopDownPredictor(Predictor):
                 found = self.model.instance_detector.detect(image, MIN_SCORE_IF_EXPECTED, zoom)[:2]
                 if len(found):
                     peaks = self._predict_batch([self._crop(image, row) for row in found])[2]
-                    shown = np.minimum(found[:, 3] / (2 * MIN_SCORE), 1)
+                    shown = np.minimum(found[:, 3] / SURE_SCORE, 1)
                     best.append((shown * peaks[:, :, 0, 2].mean(axis=1)).max())
             # of the better half, since the animal may be absent
             count = (len(images) + 1) // 2
@@ -209,16 +225,6 @@ def find_instances(model: Model, image: Image) -> tuple[Array, Array]:
     """
     [instances] = TopDownPredictor(model, "the model").find([image])
     return instances.peaks[:, :, 0, :2], instances.peaks[:, :, 0, 2]
-
-
-def _drop_duplicates(instances: Instances, limit: int | None) -> Instances:
-    """Keep the first of those whose crops have led to the same animal."""
-    xy, kept = instances.peaks[:, :, 0, :2], list[int]()
-    for index, side in enumerate(instances.sides):
-        distances = np.median(np.linalg.norm(xy[kept] - xy[index], axis=-1), axis=-1)
-        if not (distances < MIN_POSE_DISTANCE * side).any():
-            kept.append(index)
-    return Instances(*(field[kept[:limit]] for field in instances))
 
 
 def _to_rows(instances: Instances) -> Array:
