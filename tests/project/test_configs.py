@@ -89,6 +89,17 @@ def own_data(name, root, release):
         ]
         for split in ("fit", "test"):
             (root / f"{split}.csv").write_text("\n".join([f"file,{names}", *rows]))
+    elif name in ("treadmill", "worm", "bees"):  # as tools/zoo/recordings.py writes them
+        names = ",".join(f"p{j}_x,p{j}_y" for j in range(7))
+        rows = [
+            f"a/{t}.png," + ",".join(f"{8 + t + 4 * j},{20 + j * t % 5}" for j in range(7))
+            for t in range(29)
+        ]
+        for split in ("train", "test", "labelled_fit", "labelled_test", "poses"):
+            (root / split / "a").mkdir(parents=True)
+            for t in range(29):
+                cv2.imwrite(str(root / split / f"a/{t}.png"), deeplabcut.scene(t))
+            (root / f"{split}.csv").write_text("\n".join([f"file,{names}", *rows]))
     else:  # videos, labelled frames and poses: four points on something that walks
         frames = root.parent / f"{name}_raw/walk"
         frames.mkdir(parents=True)

@@ -1,4 +1,8 @@
 """What the bundled models are expected to score."""
 
 PUPPETS = ("keypointgan-puppets", "factorized-puppets", "fomm-puppets", "forecast-puppets")
-EXPECTED = {*PUPPETS, "named-treadmill"}
+WITHOUT_LABELS = (
+    "factorized-treadmill",
+    "forecast-treadmill",
+)
+EXPECTED = {*PUPPETS, *WITHOUT_LABELS, "named-treadmill"}

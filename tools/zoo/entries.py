@@ -1,0 +1,128 @@
+"""The bundled entries of real recordings: how each is trained, and what its card says.
+
+Each also has a row in zoo/index.json, with its package and the licence of its weights.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+from registry.training.runner import train_and_evaluate
+from zoo.catalog.index import find_entry
+
+
+def train_config(name: str) -> Path:
+    """Train and evaluate the config of an entry, or resume it; return the folder of the run."""
+    config = find_entry(name).config
+    assert config is not None
+    return train_and_evaluate(config, Path("runs", config.stem), resume="auto").work_dir
+
+
+@dataclass(frozen=True, kw_only=True)
+class BundledEntry:
+    """How an entry is made, and its notes.
+
+    Attributes:
+        recording: a key of ``RECORDINGS``.
+        purpose: what it is for.
+        split: what it learned from, and what it is scored on.
+        failures: what it will fail on.
+        train: takes the entry's name and returns a finished run with its metrics.json. It is called
+            in the work folder, once data/RECORDING is prepared.
+    """
+
+    recording: str
+    purpose: str
+    split: str
+    failures: tuple[str, ...]
+    train: Callable[[str], Path] = train_config
+
+
+OTHER_RIG = (
+    "Another rig, view, animal or light: it knows one recording. Train its config on your own."
+)
+
+ENTRIES = {
+    # Trained from a config, without labels.
+    "factorized-treadmill": BundledEntry(
+        recording="treadmill",
+        purpose="It follows the paws and the tail of a walking mouse, seen from the side and, in a "
+        "mirror, from below. Give it whole frames of this rig.",
+        split="It learned from the first 700 frames of the video, without labels. For the score, a "
+        "linear map from its landmarks to the eight paw points is fitted on 45 of the separate "
+        "labelled frames, and tested on the other 15.",
+        failures=(
+            OTHER_RIG,
+            "The side view: its landmarks there do not keep to one leg, and one stays on the "
+            "wheel. Those of the view from below follow the four paws and the base of the tail, "
+            "but that of a forepaw can jump to a hind paw nearby.",
+            "Precise work: it sees 64 pixels. `named-treadmill`, which learned from labels, is "
+            "several times as accurate.",
+        ),
+    ),
+    "forecast-treadmill": BundledEntry(
+        recording="treadmill",
+        purpose="From 10 frames of a walking mouse it predicts where the landmarks of "
+        "`factorized-treadmill` go next, and renders the frames. The picture plots their x over "
+        "time: detected in grey, forecast in colour.",
+        split="It learned from the first 700 frames of the video, without labels. It is scored on "
+        "19 frames after the first 10, in ten clips cut from the rest of the same video.",
+        failures=(
+            OTHER_RIG,
+            "Another frame rate or pace: it counts in frames of this video.",
+            "Stops, starts and obstacles: it predicts one future, and expects the gait to go on.",
+            "Pictures: its frames have 64 pixels and are blurred. In PSNR and SSIM they are no "
+            "better than those rendered at constant velocity; only its landmarks beat every "
+            "baseline.",
+        ),
+    ),
+    "fomm-treadmill-flow": BundledEntry(
+        recording="treadmill",
+        purpose="It moves one frame of a mouse on a treadmill as the mouse of another clip moves: "
+        "`keypoint-zoo animate`. It was trained with the optical flow loss, on estimated flow.",
+        split="It learned from the first 700 frames of the video, without labels. The rest of the "
+        "same video is cut into ten clips of 29 frames, each reconstructed from its first frame.",
+        failures=(
+            OTHER_RIG,
+            "Large changes of pose: it learned from frames at most 16 apart.",
+            "Detail: its frames have 64 pixels, and paws that move far are blurred.",
+            "Tracking: its landmarks describe motion, and need not lie on a part of the body.",
+        ),
+    ),
+    "keypointgan-worm": BundledEntry(
+        recording="worm",
+        purpose="It finds seven evenly spaced points on the centre line of a dark nematode, in the "
+        "middle of a plain grey square that is about one and a half times as wide as the worm is "
+        "long. It never saw an image together with its pose.",
+        split="Its unpaired poses are those of frames 0 to 349, rotated and mirrored; its images "
+        "are frames 350 to 699. It is scored on the frames from 700 on that have a centre line, of "
+        "the same worm; prior, labels and baselines all start at the upper left end. The score is "
+        "agreement with a tracker, not accuracy.",
+        failures=(
+            "Head and tail: `p0` is the end nearer to the upper left corner of the image, so the "
+            "order reverses as the worm turns.",
+            "Worms whose ends are about equally far from that corner: the points may leave the "
+            "body and bunch up.",
+            "Coils that touch themselves, which are neither in its prior nor in its test.",
+            "Other worms, backgrounds or magnifications: it knows one recording.",
+        ),
+    ),
+    "distilled-bees": BundledEntry(
+        recording="bees",
+        purpose="It finds sixteen landmarks on a crop around one honey bee, seen from above and "
+        "heading anywhere. They were discovered on DINOv2 features, and distilled into a small "
+        "network that needs no backbone.",
+        split="Teacher and student learned from 217 crops of four days, without their points, "
+        "though these chose and centred the crops. For the score, a linear map from the landmarks "
+        "to the five labelled points is fitted on those crops, and tested on 60 of a fifth day.",
+        failures=(
+            "Whole frames: it needs crops about one and a half times as wide as the bee is long.",
+            "Crowds: landmarks may move to a neighbour.",
+            "Antennae and legs, which are finer than the teacher's features.",
+            "Another hive, ground or camera: all five days show the same blue ramp.",
+        ),
+    ),
+    # Made by `keypoint-zoo fit`: add them here, each with its own `train`.
+}

@@ -1,0 +1,134 @@
+"""Make a bundled entry from its public recording: prepare, train, evaluate and publish.
+
+    python tools/zoo/make_entry.py NAME RECORDINGS [--work DIR]
+
+RECORDINGS has a folder for each recording; recordings.py says where they come from and what they
+hold. Prepared data and runs are kept in --work, and the same command resumes. The package replaces
+zoo/bundled/NAME, unless its first score is no better than a baseline.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import os
+import shutil
+import textwrap
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import torch
+from entries import ENTRIES
+from previews import draw_preview
+from recordings import RECORDINGS
+
+from registry import load_config
+from registry.build import build
+from registry.errors import ConfigError
+from registry.training.work_dir import load_pipeline
+from zoo.catalog.index import find_entry
+from zoo.models.publishing.package_run import package_run
+
+
+def prepare(recording: str, raw: Path) -> None:
+    """Write data/RECORDING, which only exists once it is complete."""
+    out, partial = Path("data", recording), Path("data", f"{recording}.partial")
+    if not out.exists():
+        shutil.rmtree(partial, ignore_errors=True)
+        partial.mkdir(parents=True)
+        RECORDINGS[recording].prepare(raw, partial)
+        partial.rename(out)
+
+
+def unbeaten_baselines(row: Mapping[str, Any]) -> list[str]:
+    """Describe the baselines in a row of metrics.json that are at least as good as the model.
+
+    A student need not beat its teacher.
+    """
+    return [
+        f"{row['protocol']} is {row['value']:.4g}, and {value:.4g} for {name}"
+        for name, value in row["baselines"].items()
+        if value is not None and name != "teacher"
+        if not (row["value"] > value if row["higher_is_better"] else row["value"] < value)
+    ]
+
+
+def render_notes(name: str, licence_text: str) -> str:
+    """Return the notes of an entry's card; they quote the licence of its recording."""
+    entry = ENTRIES[name]
+    recording = RECORDINGS[entry.recording]
+    quoted = textwrap.indent(licence_text.strip(), "> ", lambda line: True).replace("> \n", ">\n")
+    paragraphs = [
+        entry.purpose,
+        "The picture shows only what the model predicts on its test data.",
+        "### Where it fails",
+        "\n".join(f"- {failure}" for failure in entry.failures),
+        "### Data",
+        f"The data are {recording.credit}: {recording.source}. {entry.split}",
+        "In a checkout of the library, this prepares the data, trains, scores and publishes it; "
+        "`tools/zoo/recordings.py` says what RECORDINGS holds. The commands under Results run in "
+        "the folder of `--work`.",
+        f"```bash\npython tools/zoo/make_entry.py {name} RECORDINGS --work DIR\n```",
+        f"The data's licence is {recording.licence}, with this notice:",
+        quoted,
+    ]
+    return "\n\n".join(paragraphs)
+
+
+def publish(name: str, run: Path, notes: str) -> Path:
+    """Write a run as the entry's package, in float16 and scored as such."""
+    cfg, entry = load_config(run / "config.json"), find_entry(name)
+    if entry.folder is None:
+        raise ConfigError(f'zoo/index.json: give {name} "package": "bundled/{name}" and "license".')
+    if origin := cfg["train"].get("init", {}).get("image_pipeline"):
+        # a forecaster's own statistics have one image per clip: too few to tell what is unusual
+        shutil.copyfile(run.parent / origin.partition(":")[0] / "usual.json", run / "usual.json")
+    model = load_pipeline(cfg, run / "last.pth").cpu().eval()
+    preview = run / "preview.png"
+    draw_preview(model, build(cfg["data"]["test"], "data.test", "datasets")).save(preview)
+    return package_run(
+        run,
+        entry.folder,
+        name=name,
+        dtype=torch.float16,
+        image=preview,
+        license=entry.license,
+        notes=notes,
+        overwrite=True,
+    )
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("name", metavar="NAME", choices=ENTRIES, help=", ".join(ENTRIES))
+    parser.add_argument("recordings", metavar="RECORDINGS", type=Path)
+    parser.add_argument(
+        "--work", metavar="DIR", type=Path, default="work_dirs/zoo", help="default: %(default)s"
+    )
+    args = parser.parse_args()
+    entry = ENTRIES[args.name]
+    recording = RECORDINGS[entry.recording]
+    raw = args.recordings.absolute() / recording.folder
+    if not (raw / "LICENSE.txt").is_file():
+        parser.error(
+            f"there is no {raw / 'LICENSE.txt'}. Fill that folder from {recording.source}, as "
+            "tools/zoo/recordings.py says."
+        )
+    notes = render_notes(args.name, (raw / "LICENSE.txt").read_text("utf-8"))
+    args.work.mkdir(parents=True, exist_ok=True)
+    os.chdir(args.work)  # configs name their data by relative paths
+    try:
+        prepare(entry.recording, raw)
+        run = entry.train(args.name)
+        if unbeaten := unbeaten_baselines(json.loads((run / "metrics.json").read_bytes())[0]):
+            raise SystemExit(f"{args.name} was not published: {'; '.join(unbeaten)}.")
+        print(publish(args.name, run, notes))
+    except (ConfigError, OSError) as error:
+        raise SystemExit(f"{args.name}: {error}") from error
+
+
+if __name__ == "__main__":
+    main()
