@@ -46,6 +46,7 @@ API_OBJECTS = (
     "zoo.models.preprocess.PreprocessedImages",
     "zoo.catalog.model_refs.Access",
     "zoo.experiments.evaluate.score",
+    "zoo.experiments.instance_scores.score_instances",
     "registry.runtime.device.select_device",
     "registry.runtime.device.use_device",
 )

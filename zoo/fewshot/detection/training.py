@@ -110,13 +110,13 @@ def _targets(patch: Example, size: int, input_side: float) -> Array:
 
 def _draw_patch(examples: Sequence[Example], rotation: float, rng: np.random.Generator) -> Example:
     """Return an augmented patch; in half of them, one more instance is pasted."""
-    example = examples[rng.integers(len(examples))]
+    example, other = (examples[i] for i in rng.integers(len(examples), size=2).tolist())
     center = rng.uniform(0, example.image.shape[1::-1])
     if len(example.crops) and rng.random() < 0.6:
         center = rng.choice(example.crops)[:2]
     patch = _warp(example, center, rng.uniform(0, PATCH_SIZE, 2), rotation, rng)
     if rng.random() < 0.5:
-        patch = _paste(patch, examples[rng.integers(len(examples))], rotation, rng)
+        patch = _paste(patch, other, rotation, rng)
     return patch._replace(image=_change_light(patch.image, rng))
 
 
@@ -164,7 +164,7 @@ def _paste(patch: Example, source: Example, rotation: float, rng: np.random.Gene
 
 def _change_light(image: Array, rng: np.random.Generator) -> Array:
     """Change exposure, colour and sharpness, and add a shadow and noise."""
-    pixels = image.astype(np.float32) / 255
+    pixels: Array = image.astype(np.float32) / 255
     pixels += rng.uniform(-0.3, 1) * (pixels @ np.full((3, 3), 1 / 3, np.float32) - pixels)
     pixels = cv2.pow(pixels.clip(1e-4), float(np.exp(rng.uniform(-0.5, 0.5))))
     gain = np.exp(rng.normal(0, 0.15, (3, 3, 1)) + rng.normal(0, 0.07, 3) + rng.uniform(-0.4, 0.3))

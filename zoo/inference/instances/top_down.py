@@ -251,7 +251,7 @@ def _sample_frames(source: FrameSource) -> list[Image]:
     """Return a few frames from all over a recording; where a seek lands does not matter."""
     if (reader := source.reader) is None:
         return [source.read_image(t) for t in evenly_spaced(len(source.images), NUM_ZOOM_FRAMES)]
-    images = []
+    images: list[Image] = []
     for t in evenly_spaced(reader.stated_length or 1, NUM_ZOOM_FRAMES):
         try:
             images += islice(reader.iter_candidates(t), 1)
