@@ -4,5 +4,6 @@ PUPPETS = ("keypointgan-puppets", "factorized-puppets", "fomm-puppets", "forecas
 WITHOUT_LABELS = (
     "factorized-treadmill",
     "forecast-treadmill",
+    "keypointgan-worm",
 )
 EXPECTED = {*PUPPETS, *WITHOUT_LABELS, "named-treadmill"}
