@@ -38,7 +38,7 @@ from zoo.fewshot.labels import (
     open_labelled,
     write_label_table,
 )
-from zoo.fewshot.linear_probe import LinearProbe
+from zoo.fewshot.linear_probe import LinearProbe, load_landmark_model
 from zoo.fewshot.model_selection import Candidate, best_candidates, calibrate
 from zoo.fewshot.plan import Plan, make_plan
 from zoo.fewshot.self_training import TRIALS_DIR
@@ -162,6 +162,8 @@ def fit(
     if init is not None:
         initial = load(init)
         warm_start.check_compatible(initial, init, load_config(BASE_CONFIG, _base_options(given)))
+    if model is not None:
+        load_landmark_model(model)  # a wrong one is refused before anything is trained
     detection = None
     if (out / TRIALS_DIR / DETECTOR_FILE).is_file() or not saved_labels.is_file():
         old_detector = None if init is None else getattr(initial, "instance_detector", None)

@@ -23,9 +23,26 @@ from registry.io import checkpoint
 from registry.io.atomic import atomic_write
 from zoo.fewshot.labels import locate_frames
 from zoo.models.load import best_device, load
+from zoo.models.model import Model
 from zoo.models.publishing.as_part import describe_as_part
 
 Array = NDArray[Any]
+
+
+def load_landmark_model(ref: str | Path) -> Model:
+    """Load a model for a probe.
+
+    Raises:
+        ConfigError: it finds no landmarks of its own in images.
+    """
+    model = load(ref, device=best_device())
+    size = model.preprocess and model.preprocess.image_size
+    if not size or not hasattr(model, "predict") or hasattr(model, "image_pipeline"):
+        raise ConfigError(
+            f"'{ref}' has no landmarks of its own in images. Give a model such as "
+            "factorized_video, or leave out --model."
+        )
+    return model
 
 
 class LinearProbe:
@@ -44,13 +61,9 @@ class LinearProbe:
     """
 
     def __init__(self, ref: str | Path, labelled: Mapping[str, Any]) -> None:
-        self.ref, self.model = ref, load(ref, device=best_device())
-        size = self.model.preprocess and self.model.preprocess.image_size
-        if not size or not hasattr(self.model, "predict") or hasattr(self.model, "image_pipeline"):
-            raise ConfigError(
-                f"'{ref}' has no landmarks of its own in images. Give a model such as "
-                "factorized_video, or leave out --model."
-            )
+        self.ref, self.model = ref, load_landmark_model(ref)
+        assert self.model.preprocess is not None
+        size = self.model.preprocess.image_size
         self.dataset_cfg = {**labelled, "image_size": size}
         store = FrameStore(labelled["root"], size, annotations=labelled["annotations"])
         self.names = store.keypoint_names

@@ -315,10 +315,9 @@ def isolate_subject(
             mask, gain, _ = subtract_background(downscale(frame), background, threshold)
             _, labels, stats, _ = cv2.connectedComponentsWithStats(mask)
             left, top, width, height, area = stats.T
-            # the blob comes from a compressed copy of the frame, so its box may differ a little
             x, y, w, h = subject[:4]
-            is_subject = (left >= x - 2) & (left + width <= x + w + 2)
-            is_subject &= (top >= y - 2) & (top + height <= y + h + 2)
+            is_subject = (left >= x) & (left + width <= x + w)
+            is_subject &= (top >= y) & (top + height <= y + h)
             overlaps = np.bincount(labels[y : y + h, x : x + w].ravel(), minlength=len(stats))
             overlaps[0] = 0
             is_subject |= overlaps > subject.area / 2  # also if a hand touches it

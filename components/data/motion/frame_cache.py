@@ -14,15 +14,14 @@ from numpy.typing import NDArray
 from components.data.media.grayscale import squeeze_gray
 from components.data.motion.foreground import downscale
 
-MAX_CACHE_BYTES = 2**31  # one to two hours at 30 frames per second
-_JPEG_OPTIONS = (cv2.IMWRITE_JPEG_QUALITY, 95, cv2.IMWRITE_JPEG_SAMPLING_FACTOR, 0x111111)  # 4:4:4
+MAX_CACHE_BYTES = 2**31  # at 30 frames per second, 5 minutes in colour or 15 in gray
 
 
 class DownscaledFrames:
     """The downscaled frames (h, w, 3) uint8 of a recording, for one pass after another.
 
-    The first pass stores them as JPEG. If they exceed `MAX_CACHE_BYTES` or the free space, every
-    pass reads the recording instead.
+    The first pass stores them without loss, since compression would move some crops by a pixel.
+    If they exceed `MAX_CACHE_BYTES` or the free space, every pass reads the recording instead.
 
     Args:
         read: returns a new iterator over the frames (H, W, 3) uint8.
@@ -64,7 +63,7 @@ class DownscaledFrames:
     def _store(self, frame: NDArray[Any]) -> None:
         if self._file is None:
             return
-        data = cv2.imencode(".jpg", squeeze_gray(frame), _JPEG_OPTIONS)[1].tobytes()
+        data = cv2.imencode(".bmp", squeeze_gray(frame))[1].tobytes()
         with contextlib.suppress(OSError):
             self._file.write(len(data).to_bytes(4, "little") + data)
             self._file.flush()

@@ -110,10 +110,10 @@ def test_an_interruption_costs_one_batch(model, clip, tmp_path, monkeypatch, pre
     (result,) = predict_to_files(model, [given], tmp_path / "cut", batch_size=8)
     assert counts == steps
     assert result.table.read_bytes() == whole.table.read_bytes()
-    assert {path.name for path in (tmp_path / "cut").iterdir()} == {
-        "clip_landmarks.csv",
-        "clip_landmarks.mp4",
-    }
+    assert {path.name for path in (tmp_path / "cut").iterdir()} - {
+        "clip_doubtful.csv",  # of several individuals
+        "clip_tracks.npz",
+    } == {"clip_landmarks.csv", "clip_landmarks.mp4"}
 
 
 def test_threads_change_neither_order_nor_points(model, clip, tmp_path):
