@@ -168,7 +168,9 @@ def fit(
     if (out / TRIALS_DIR / DETECTOR_FILE).is_file() or not saved_labels.is_file():
         old_detector = None if init is None else getattr(initial, "instance_detector", None)
         with use_device(device):
-            detection = learn_detector(store, _base_options(given), out / TRIALS_DIR, old_detector)
+            detection = learn_detector(
+                store, _base_options(given), out / TRIALS_DIR, old_detector, model is not None
+            )
     if detection is not None and detection.crops is not None:
         data, labels, store = detection.crops, None, FrameStore(detection.crops)
     cfg_options = default_options(data, labels, given)

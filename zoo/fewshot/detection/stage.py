@@ -66,7 +66,11 @@ class Detection(NamedTuple):
 
 
 def learn_detector(
-    store: FrameStore, options: Mapping[str, Any], folder: Path, initial: CenterNet | None
+    store: FrameStore,
+    options: Mapping[str, Any],
+    folder: Path,
+    initial: CenterNet | None,
+    keep_frames: bool = False,
 ) -> Detection | None:
     """Train a detector in ``folder``, or take the one that is there.
 
@@ -78,6 +82,7 @@ def learn_detector(
         options: the user's overrides of the keypoint network's config.
         folder: for `DETECTOR_FILE` and `CROPS_DIR`.
         initial: a detector to start from.
+        keep_frames: cut no new crops of a single animal, since another model knows the stored ones.
 
     Returns:
         None if the subject fills its frames, or if these are gone and the stored crops can serve.
@@ -90,7 +95,7 @@ def learn_detector(
     crops = _labelled_crops(frames)
     is_cropped = any(_is_cropped(store, frames[key]) for key in crops)
     single = all(_count_instances(frames[key], is_cropped) == 1 for key in crops)
-    needs_crops = not single or _gains_from_crops(frames, crops, is_cropped)
+    needs_crops = not single or (not keep_frames and _gains_from_crops(frames, crops, is_cropped))
     if not (needs_crops or is_cropped):
         return None
     poses = np.stack([xy for frame in frames.values() for xy in frame.poses])
