@@ -1,41 +1,44 @@
 """Animates a mouse on a treadmill: the first order motion model with the optical flow loss.
 
 Paper: Lee et al., Unsupervised Landmark Detection for Video Generation. It has no results on this
-recording. This is fomm_puppets_flow.py with estimated flow, on the first 700 frames of Lightning
-Pose's example video. The rest is cut into ten clips, each reconstructed from its first frame.
+recording. This is fomm_puppets.py with the loss of fomm_puppets_flow.py on estimated flow. It
+starts from the detector of factorized_treadmill.py: in so short a run, the paper's detector misses
+the paws. It learns from the first 700 frames of Lightning Pose's example video; the rest is cut
+into ten clips, each reconstructed from its first frame.
 Expects data/treadmill. This command prepares it, trains, and publishes the entry:
 python tools/zoo/make_entry.py fomm-treadmill-flow RECORDINGS
 """
 
 image_size = 64
 num_landmarks = 10
-width = 12
+width = 16
+motion_width = 12
 
 model = dict(
     type="pipelines/motion_transfer",
     encoder=dict(
-        type="encoders/keypoint_hourglass",
+        type="encoders/anchored",
         num_landmarks=num_landmarks,
-        stride=2,
-        width=16,
-        max_width=128,
-        depth=4,
-        padding=3,
+        encoder=dict(type="encoders/light_unet", num_landmarks=num_landmarks, width=width),
     ),
-    bottleneck=dict(type="bottlenecks/affine", num_landmarks=num_landmarks, temperature=0.5),
+    bottleneck=dict(
+        type="bottlenecks/gaussian", covariance="fixed", variance=0.0025, temperature=0.33
+    ),
     motion=dict(
         type="motions/dense_motion",
         num_landmarks=num_landmarks,
         stride=2,
-        width=width,
-        max_width=8 * width,
+        width=motion_width,
+        max_width=8 * motion_width,
         depth=4,
-        variance=0.01,
+        variance=0.005,
+        radius=0.25,
+        prior_std=0.12,
     ),
     decoder=dict(
         type="decoders/occlusion_aware",
-        width=16,
-        max_width=64,
+        width=width,
+        max_width=4 * width,
         num_down_blocks=1,
         blocks=3,
         blend=True,
@@ -53,9 +56,7 @@ losses = dict(
         scales=(1, 0.5, 0.25),
     ),
     deformed=dict(type="losses/pixel", output_key="deformed", weight=10.0),
-    equivariance=dict(type="losses/equivariance_points", weight=10.0),
-    jacobian=dict(type="losses/equivariance_jacobian", weight=10.0),
-    flow=dict(type="losses/flow_agreement", weight=5.0, warmup=200),
+    flow=dict(type="losses/flow_agreement", weight=5.0, warmup=50),
 )
 data = dict(
     train=dict(
@@ -72,22 +73,17 @@ data = dict(
             type="datasets/frames", root="data/treadmill/test", image_size=image_size
         ),
     ),
-    transforms=[
-        dict(
-            type="transforms/second_view",
-            padding="reflection",
-            driving_warp=dict(type="warps/tps_l1"),
-        ),
-    ],
 )
 train = dict(
-    iterations=700,
+    init=dict(encoder="factorized_treadmill"),
+    groups=dict(detector=dict(lr=1e-4)),
+    iterations=420,
     batch_size=8,
-    lr=1e-3,
-    betas=(0.5, 0.999),
+    lr=2e-3,
+    betas=(0.5, 0.99),
     amp=True,
-    ema=0.99,
-    lr_factors=((450, 1.0), (700, 0.02)),
+    ema=0.95,
+    lr_factors=((280, 1.0), (420, 0.02)),
     panels_every=250,
     checkpoint_every=250,
 )

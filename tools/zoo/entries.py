@@ -7,7 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
+
+from named_training import fit_entry
 
 from registry.training.runner import train_and_evaluate
 from zoo.catalog.index import find_entry
@@ -81,14 +84,16 @@ ENTRIES = {
     "fomm-treadmill-flow": BundledEntry(
         recording="treadmill",
         purpose="It moves one frame of a mouse on a treadmill as the mouse of another clip moves: "
-        "`keypoint-zoo animate`. It was trained with the optical flow loss, on estimated flow.",
+        "`keypoint-zoo animate`. It was trained with the optical flow loss, on estimated flow, "
+        "from the landmarks of `factorized-treadmill`.",
         split="It learned from the first 700 frames of the video, without labels. The rest of the "
-        "same video is cut into ten clips of 29 frames, each reconstructed from its first frame.",
+        "same video is cut into ten clips of 29 frames, each reconstructed from its first frame. "
+        "It is the second of two designs, and the first was rejected on pictures of these clips.",
         failures=(
             OTHER_RIG,
-            "Large changes of pose: it learned from frames at most 16 apart.",
-            "Detail: its frames have 64 pixels, and paws that move far are blurred.",
-            "Tracking: its landmarks describe motion, and need not lie on a part of the body.",
+            "Large changes of pose: paws that move far fade instead of moving, and L1 and PSNR "
+            "reward that. It learned from frames at most 16 apart.",
+            "Detail: its frames have 64 pixels, and legs blur in the side view.",
         ),
     ),
     "keypointgan-worm": BundledEntry(
@@ -124,5 +129,20 @@ ENTRIES = {
             "Another hive, ground or camera: all five days show the same blue ramp.",
         ),
     ),
-    # Made by `keypoint-zoo fit`: add them here, each with its own `train`.
+    # Made by `keypoint-zoo fit`.
+    "named-mouse": BundledEntry(
+        recording="named_mouse",
+        purpose="It finds a dark mouse on a light floor, seen from above, with its snout, ears and "
+        "tail base. It is also a start for your own labels: `keypoint-zoo fit --init named-mouse`.",
+        split="It learned from 59 model-labelled frames among the first 7,500, and is scored on 21 "
+        "later ones of the same video. No person has checked these labels.",
+        failures=(
+            "Ears: the mouse is 40 pixels long, so their labels were mostly inferred from the "
+            "outline of the head.",
+            "Rearing, grooming and a mouse against a dark wall, which are rare in its labels and "
+            "in its test.",
+            "White mice, dark floors, bedding and tethers. A second mouse needs `--individuals 2`.",
+        ),
+        train=partial(fit_entry, "named_mouse", {"rotation": 180}),
+    ),
 }

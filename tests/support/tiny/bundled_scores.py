@@ -4,6 +4,7 @@ PUPPETS = ("keypointgan-puppets", "factorized-puppets", "fomm-puppets", "forecas
 WITHOUT_LABELS = (
     "factorized-treadmill",
     "forecast-treadmill",
+    "fomm-treadmill-flow",
     "keypointgan-worm",
 )
 EXPECTED = {*PUPPETS, *WITHOUT_LABELS, "named-treadmill"}
