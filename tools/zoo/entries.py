@@ -141,6 +141,9 @@ ENTRIES = {
             "outline of the head.",
             "Rearing, grooming and a mouse against a dark wall, which are rare in its labels and "
             "in its test.",
+            "Another lab's mouse: in the 58 labelled frames of DeepLabCut's open field example, "
+            "where the mouse is almost three times as large, 48 poses are within half a body "
+            "length, at 12 pixels on average. In others, head and tail are confused.",
             "White mice, dark floors, bedding and tethers. A second mouse needs `--individuals 2`.",
         ),
         train=partial(fit_entry, "named_mouse", {"rotation": 180}),

@@ -20,8 +20,10 @@ from typing import Any
 
 import torch
 from entries import ENTRIES
+from named_recordings import NAMED_RECORDINGS
+from named_training import NOTES_FILE
 from previews import draw_preview
-from recordings import RECORDINGS
+from recordings import RECORDINGS as UNLABELLED_RECORDINGS
 
 from registry import load_config
 from registry.build import build
@@ -29,6 +31,8 @@ from registry.errors import ConfigError
 from registry.training.work_dir import load_pipeline
 from zoo.catalog.index import find_entry
 from zoo.models.publishing.package_run import package_run
+
+RECORDINGS = UNLABELLED_RECORDINGS | NAMED_RECORDINGS
 
 
 def prepare(recording: str, raw: Path) -> None:
@@ -125,6 +129,10 @@ def main() -> None:
         run = entry.train(args.name)
         if unbeaten := unbeaten_baselines(json.loads((run / "metrics.json").read_bytes())[0]):
             raise SystemExit(f"{args.name} was not published: {'; '.join(unbeaten)}.")
+        if (run / NOTES_FILE).is_file():
+            notes = notes.replace(
+                "### Where", f"{(run / NOTES_FILE).read_text('utf-8')}\n\n### Where"
+            )
         print(publish(args.name, run, notes))
     except (ConfigError, OSError) as error:
         raise SystemExit(f"{args.name}: {error}") from error

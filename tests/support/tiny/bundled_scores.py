@@ -7,4 +7,4 @@ WITHOUT_LABELS = (
     "fomm-treadmill-flow",
     "keypointgan-worm",
 )
-EXPECTED = {*PUPPETS, *WITHOUT_LABELS, "named-treadmill"}
+EXPECTED = {*PUPPETS, *WITHOUT_LABELS, "named-treadmill", "named-mouse"}

@@ -166,7 +166,7 @@ def _change_light(image: Array, rng: np.random.Generator) -> Array:
     """Change exposure, colour and sharpness, and add a shadow and noise."""
     pixels: Array = image.astype(np.float32) / 255
     pixels += rng.uniform(-0.3, 1) * (pixels @ np.full((3, 3), 1 / 3, np.float32) - pixels)
-    pixels = cv2.pow(pixels.clip(1e-4), float(np.exp(rng.uniform(-0.5, 0.5))))
+    pixels = pixels.clip(1e-4) ** float(np.exp(rng.uniform(-0.5, 0.5)))
     gain = np.exp(rng.normal(0, 0.15, (3, 3, 1)) + rng.normal(0, 0.07, 3) + rng.uniform(-0.4, 0.3))
     pixels *= cv2.resize(gain.astype(np.float32), image.shape[1::-1])
     if rng.random() < 0.3:

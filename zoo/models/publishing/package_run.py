@@ -285,7 +285,17 @@ def _find_overrides(cfg: Mapping[str, Any], config: Path) -> dict[str, Any]:
         for key in {**expected, **actual}  # options of init configs follow from the others
         if actual.get(key) != expected.get(key) and not key.startswith("origins.")
     ]
-    return {**variables, **{key: _redact_paths(actual.get(key)) for key in keys}}
+    options = {key: actual.get(key) for key in keys}
+    for section in ("model", "losses", "train"):  # an option can replace one, but not add a part
+        if any(key.startswith(f"{section}.") for key in keys if _is_new_part(key, expected)):
+            options = {k: v for k, v in options.items() if not k.startswith(f"{section}.")}
+            options[section] = cfg[section]
+    return {**variables, **_redact_paths(options)}
+
+
+def _is_new_part(key: str, expected: Mapping[str, Any]) -> bool:
+    parent = key[: key.rfind(".") + 1]
+    return not any(other.startswith(parent) for other in expected)
 
 
 def _flatten(node: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:

@@ -1,0 +1,109 @@
+"""Labelled whole frames for the named-point entries.
+
+Each function writes the folders ``train`` and ``test`` with a subfolder of frames per recording,
+and ``train.csv`` and ``test.csv`` with a row per animal. Training frames may lack labels.
+"""
+
+from __future__ import annotations
+
+import csv
+import shutil
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+import numpy as np
+from PIL import Image
+from recordings import RECORDINGS, TRAIN_FRAMES, Array, Recording, read_labels
+
+from components.data.media.video import VideoReader
+
+MODEL_LABELS = Path(__file__).absolute().with_name("labels")
+NUM_UNLABELLED = 150  # frames of a video's training part
+FIRST_TEST_FRAME = {"mouse": 7500, "people": 900, "worm": TRAIN_FRAMES}
+
+
+def prepare_mouse(raw: Path, out: Path) -> None:
+    """Split video.mp4, the repository's file, with the labels of labels/mouse_top.csv."""
+    names, poses = _read_by_frame(MODEL_LABELS / "mouse_top.csv")
+    _split_video(raw / "video.mp4", names, poses, FIRST_TEST_FRAME["mouse"], out)
+
+
+def prepare_people(raw: Path, out: Path) -> None:
+    """Split video.mp4, the repository's file, between two visitors; labels/people.csv labels it."""
+    names, poses = _read_by_frame(MODEL_LABELS / "people.csv")
+    _split_video(raw / "video.mp4", names, poses, FIRST_TEST_FRAME["people"], out)
+
+
+def prepare_worm(raw: Path, out: Path) -> None:
+    """Split the files that ``recordings.prepare_worm`` describes."""
+    names, poses = _read_by_frame(raw / "labels.csv")
+    _split_video(raw / "video.mp4", names, poses, FIRST_TEST_FRAME["worm"], out)
+
+
+def prepare_hive(raw: Path, out: Path) -> None:
+    """Split multi/images/DAY/*.jpg, whole frames of 640 x 360; the test is the day v170624.
+
+    multi/labels.csv has a column ``individual``, and each bee once.
+    """
+    names, files, xy = read_labels(raw / "multi/labels.csv")
+    rows: dict[str, list[tuple[str, Array]]] = {"train": [], "test": []}
+    for file, pose in zip(map(Path, files), xy):
+        split, name = "test" if file.parent.name == "v170624" else "train", Path(*file.parts[-2:])
+        (out / split / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copyfile(raw / "multi" / file, out / split / name)
+        rows[split].append((name.as_posix(), pose))
+    for split, its_rows in rows.items():
+        _write_instances(out / f"{split}.csv", names, its_rows)
+
+
+NAMED_RECORDINGS = {
+    "named_hive": replace(RECORDINGS["bees"], prepare=prepare_hive),
+    "named_worm": replace(RECORDINGS["worm"], prepare=prepare_worm),
+    "named_mouse": Recording(
+        folder="video_mouse_tracktor",
+        source="github.com/vivekhsridhar/tracktor, `videos/mouse_video.mp4` at 3a2537aada17",
+        licence="MIT",
+        credit="an example video of Tracktor (Vivek Hari Sridhar), model-labelled for this project",
+        prepare=prepare_mouse,
+    ),
+    "named_people": Recording(
+        folder="video_people_intel",
+        source="github.com/intel-iot-devkit/sample-videos, `one-by-one-person-detection.mp4` at "
+        "579788908228",
+        licence="CC-BY-4.0",
+        credit="a sample video of Intel's IoT Developer Kit, model-labelled for this project",
+        prepare=prepare_people,
+    ),
+}
+
+
+def _read_by_frame(file: Path) -> tuple[Sequence[str], dict[int, Array]]:
+    names, files, xy = read_labels(file)
+    return names, {int(Path(name).stem): pose[None] for name, pose in zip(files, xy)}
+
+
+def _split_video(
+    video: Path, names: Sequence[str], poses: Mapping[int, Array], first_test: int, out: Path
+) -> None:
+    """Write the frames with poses (N, J, 2), and further ones of the training part."""
+    numbers = sorted({*poses, *np.linspace(0, first_test - 1, NUM_UNLABELLED).astype(int).tolist()})
+    rows: dict[str, list[tuple[str, Array]]] = {"train": [], "test": []}
+    for number, frame in zip(numbers, VideoReader(video).pick(numbers)):
+        split, name = "train" if number < first_test else "test", f"video/{number:05d}.png"
+        (out / split / "video").mkdir(parents=True, exist_ok=True)
+        Image.fromarray(frame).save(out / split / name, compress_level=1)
+        rows[split] += [(name, pose) for pose in poses.get(number, ())]
+    for split, its_rows in rows.items():
+        _write_instances(out / f"{split}.csv", names, its_rows)
+
+
+def _write_instances(file: Path, names: Sequence[str], rows: Sequence[tuple[str, Array]]) -> None:
+    counts: dict[str, int] = {}
+    with file.open("w", newline="", encoding="utf-8") as stream:
+        writer = csv.writer(stream)
+        writer.writerow(["file", "individual", *(f"{n}_{axis}" for n in names for axis in "xy")])
+        for image, xy in rows:
+            counts[image] = counts.get(image, 0) + 1
+            cells = ("" if np.isnan(value) else f"{value:.2f}" for value in xy.flat)
+            writer.writerow([image, counts[image], *cells])
