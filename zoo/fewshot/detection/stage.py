@@ -173,9 +173,9 @@ def _gains_from_crops(frames: Frames, crops: Mapping[FrameKey, Array], is_croppe
     motion = np.hypot(*((own[:, :2] - stored[:, :2]) / own[:, 2:]).std(axis=0))
     if is_cropped:  # crops that follow a body with a long tail are off its centre too
         return bool(share < MAX_CROP_SHARE and motion > 2 * MIN_MOTION)
-    # In unrelated photographs, a detector from ten labels would lose more than squeezing does.
-    is_video = all(frames[key].file is None for key in crops)
-    is_squeezed = is_video and np.median(stored[:, 2] / windows[:, 2:].min(axis=1)) > MAX_ASPECT
+    # In photographs of many sizes, a detector from ten labels would lose more than squeezing does.
+    is_filmed = all(frames[key].file is None for key in crops) or not np.ptp(windows, axis=0).any()
+    is_squeezed = is_filmed and np.median(stored[:, 2] / windows[:, 2:].min(axis=1)) > MAX_ASPECT
     is_small = share < MAX_CROP_SHARE / 2
     return bool(share < MAX_CROP_SHARE and (is_small or is_squeezed or motion > MIN_MOTION))
 

@@ -173,4 +173,4 @@ def _change_light(image: Array, rng: np.random.Generator) -> Array:
         pixels = cv2.GaussianBlur(pixels, (0, 0), rng.uniform(0.3, 1.0))
     noise = rng.standard_normal((*image.shape[:2], 1), np.float32)
     pixels += rng.uniform(-0.1, 0.1) + rng.uniform(0, 0.02) * noise
-    return (255 * pixels).clip(0, 255).astype(np.uint8)
+    return np.asarray((255 * pixels).clip(0, 255), np.uint8)
