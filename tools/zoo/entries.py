@@ -124,7 +124,8 @@ ENTRIES = {
         "to the five labelled points is fitted on those crops, and tested on 60 of a fifth day.",
         failures=(
             "Whole frames: it needs crops about one and a half times as wide as the bee is long.",
-            "Crowds: landmarks may move to a neighbour.",
+            "Crowds: three or four landmarks move to a neighbour if there is one.",
+            "Bees that head down: some landmarks keep to a side of the image instead of the body.",
             "Antennae and legs, which are finer than the teacher's features.",
             "Another hive, ground or camera: all five days show the same blue ramp.",
         ),

@@ -2,6 +2,7 @@
 
 PUPPETS = ("keypointgan-puppets", "factorized-puppets", "fomm-puppets", "forecast-puppets")
 WITHOUT_LABELS = (
+    "distilled-bees",
     "factorized-treadmill",
     "forecast-treadmill",
     "fomm-treadmill-flow",
