@@ -25,6 +25,7 @@ OURS = {
     "people",
     "frames",
     "aflw",
+    *("bees", "treadmill", "worm"),
 }  # data that no paper trains on alone
 PUBLISHED = sorted(name for name in CONFIGS if not OURS & set(name.split("_")))
 STATEMENT = re.compile(r"^(Text differs|As the text)\b(.*)\Z", re.MULTILINE | re.DOTALL)

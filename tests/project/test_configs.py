@@ -172,6 +172,8 @@ def small(path):
         if (spare := model.get("train_context", 0) - 3) > 0:  # a clip that was too short stays so
             model["train_context"] -= spare
             cfg["data"]["train"]["length"] -= spare
+            if model.get("context"):
+                model["context"] = min(model["context"], 3)
         cfg["data"]["test"]["length"] = (
             model.get("train_context", model["predictor"].get("train_context")) + 3
         )

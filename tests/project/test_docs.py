@@ -63,7 +63,7 @@ WRITTEN = {  # files that a page says its commands write
             f"work_dirs/keypointgan_puppets/{name}"
             for name in ("metrics.json", "log.txt", "scalars.jsonl", "usual.json")
         ),
-        *("scores.json", "work_dirs/clip/curve.png"),
+        "work_dirs/clip/curve.png",
     ],
     "docs/guides/own-video.md": [
         *(f"work_dirs/mine/{name}" for name in ("curve.png", "training_frames.gif")),

@@ -381,6 +381,8 @@ def test_predict_takes_every_kind_of_model(ask, answer, model, tmp_path):
         "absent": 0,
         "smoothed": None,
         "needs_labels": False,
+        "individuals": 1,
+        "doubtful": 0,
         "landmarks": keypoints["count"],
     }
     head, line = (tmp_path / "one/a_landmarks.csv").read_text().splitlines()
