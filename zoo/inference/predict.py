@@ -106,7 +106,7 @@ def predict(
     """
     path = Path(source)
     check_input(path)
-    predictor = _make_predictor(model, device, batch_size, fps, min_score, smooth, num_individuals)
+    predictor = make_predictor(model, device, batch_size, fps, min_score, smooth, num_individuals)
     with closing(_iter_sources(predictor, path, crop)) as sources:
         recording = next(sources)
         is_part = isinstance(recording, PreparedSource) and not recording.is_whole_set
@@ -136,7 +136,7 @@ def predict_recordings(
     """
     path = Path(source)
     check_input(path)
-    predictor = _make_predictor(model, device, batch_size, fps, min_score, smooth, num_individuals)
+    predictor = make_predictor(model, device, batch_size, fps, min_score, smooth, num_individuals)
     with closing(_iter_sources(predictor, path, crop)) as sources:
         for recording in sources:
             yield predictor.run(recording, recording.path.stem).tracks
@@ -186,7 +186,7 @@ def predict_to_files(
         raise NotADirectoryError(f"--out '{out}' is a file. Give a folder for the results.")
     check_formats(formats)
     rank, world_size = init_independent_ranks(launcher)
-    predictor = _make_predictor(ref, None, batch_size, fps, min_score, smooth, num_individuals)
+    predictor = make_predictor(ref, None, batch_size, fps, min_score, smooth, num_individuals)
     predictor.amp = amp and fast_bfloat16(best_device())
     if amp and not predictor.amp:
         write_line("--amp is ignored: this device would only emulate bfloat16, which is slower.")
@@ -204,7 +204,7 @@ def predict_to_files(
             yield _write_results(predictor, path, source, folder, formats, video)
 
 
-def _make_predictor(
+def make_predictor(
     model: Model | str | Path,
     device: str | None,
     batch_size: int,
@@ -213,6 +213,7 @@ def _make_predictor(
     smooth: int,
     num_individuals: int | None,
 ) -> Predictor:
+    """Return the predictor that suits a model; arguments and errors are those of `predict`."""
     if isinstance(model, Model):
         loaded, name = model, "the model"
         if device is not None:

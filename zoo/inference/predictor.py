@@ -173,6 +173,15 @@ class Predictor:
     def _accelerated_model(self) -> Model:
         return accelerate(self._given_model)
 
+    def find_peaks(self, images: Sequence[NDArray[np.uint8]]) -> Array:
+        """Return the peaks (B, K, P, 3) of images (H, W, 3) that each show one individual."""
+        return self._predict_batch([(image, None) for image in images])[2]
+
+    def check_min_score(self, peaks: Array) -> None:
+        """Raise ConfigError if ``min_score`` is set, but peaks (..., 3) have no scores."""
+        if self.min_score and np.isnan(peaks[..., 2]).all():
+            raise ConfigError("this model has no confidence scores. Leave out --min-score.")
+
     def _find_points(
         self, source: FrameSource, resume_files: Mapping[int, Path] | None, remarks: list[str]
     ) -> Points:
@@ -212,8 +221,7 @@ class Predictor:
         frames = source.iter_frames(clip, start)
         batches = iter(lambda: list(islice(frames, self.batch_size)), [])
         for images, landmarks, peaks in thread_map(self._predict_batch, batches):
-            if self.min_score and np.isnan(peaks[..., 2]).all():
-                raise ConfigError("this model has no confidence scores. Leave out --min-score.")
+            self.check_min_score(peaks)
             yield peaks
             rows = [row for row in range(len(images)) if start + row in to_check]
             remarks += self._check(images, landmarks, rows)

@@ -1,0 +1,119 @@
+"""Frame by frame: the points of ``zoo.predict``, rows that stay with their animals, bad frames."""
+
+import cv2
+import numpy as np
+import pytest
+
+import zoo
+from registry.errors import ConfigError
+from tests.support.tiny.colour_animals import draw, make_model, truth
+from zoo.inference.live.identities import MEMORY_FRAMES, Identities
+
+pytestmark = pytest.mark.filterwarnings("ignore:.*unlike those that the model was trained on")
+
+
+@pytest.fixture(scope="module")
+def live():
+    return zoo.LivePredictor("named-treadmill", device="cpu")
+
+
+def blob(t):
+    """A dark ellipse of the size of the mouse of named-mouse, on a bright floor."""
+    frame = np.random.default_rng(t).integers(130, 140, (120, 160, 3), np.uint8)
+    return cv2.ellipse(frame, (60 + 9 * t, 60), (19, 9), 40 * t, 0, 360, (30, 25, 20), -1)
+
+
+@pytest.mark.parametrize("name", ["named-treadmill", "named-mouse"])
+def test_points_are_those_of_predict_without_decoding_over_time(name, tmp_path):
+    model, frames = zoo.load(name, device="cpu"), [blob(t) for t in range(4)]
+    model.min_mean_score = 0.0  # so that neither looks for another zoom
+    for t, frame in enumerate(frames):
+        cv2.imwrite(str(tmp_path / f"{t}.png"), frame[..., ::-1])
+    expected, live = zoo.predict(model, tmp_path), zoo.LivePredictor(model)
+    xy, confidence = map(np.stack, zip(*map(live, frames)))
+    assert np.isfinite(expected.xy).all()
+    assert live.names == list(expected.names)
+    np.testing.assert_allclose(xy, expected.xy, atol=0.02)
+    np.testing.assert_allclose(confidence, expected.confidence, atol=1e-3)
+
+
+def test_gray_frames_and_views_give_the_points_of_their_rgb_copies(live):
+    frame = blob(1)
+    gray, bgr = frame[..., 0], frame[..., ::-1].copy()
+    for given in gray, gray[..., None], bgr[..., ::-1], frame[::-1, ::2], bgr[::2, :, ::-1]:
+        rgb = np.broadcast_to(np.atleast_3d(given), (*given.shape[:2], 3)).copy()
+        np.testing.assert_array_equal(live(given).xy, live(rgb).xy)
+
+
+@pytest.mark.parametrize(
+    ("frame", "advice"),
+    [
+        (None, "not NoneType. Check that the camera"),
+        ("a.png", "use zoo.predict"),
+        (np.zeros((0, 8, 3), np.uint8), "empty"),
+        (np.zeros((8, 8, 4), np.uint8), "alpha"),
+        (np.zeros((3, 8, 8), np.uint8), "Move the channels"),
+        (np.zeros((2, 8, 8, 3), np.uint8), "one frame at a time"),
+        (np.zeros((8, 8, 3)), r"not \(8, 8, 3\) float64. Scale it"),
+        (np.zeros((8, 8), np.uint16), "Scale it"),
+    ],
+)
+def test_what_is_no_frame_is_refused(live, frame, advice):
+    with pytest.raises(ValueError, match=advice):
+        live(frame)
+
+
+@pytest.mark.parametrize("count", [None, 2])
+def test_animals_keep_their_rows_and_absent_ones_are_empty(count):
+    live = zoo.LivePredictor(make_model(), num_individuals=count)
+    xy = np.stack([live(draw(poses[np.isfinite(poses[:, 0, 0])])).xy for poses in truth()])
+    np.testing.assert_allclose(xy[:, xy[0, :, 0, 1].argsort()], truth(), atol=1)
+    live.reset()
+    empty = live(draw([]))
+    assert empty.xy.shape == (count or 1, 2, 2)
+    assert np.isnan(empty.xy).all()
+    assert np.isnan(empty.confidence).all()
+
+
+def test_an_example_tells_the_size_of_the_animals():
+    pose = np.array([(74, 40), (46, 40)])
+    frame = draw([pose], (120, 80), zoom=4)
+    live = zoo.LivePredictor(make_model(single=True, min_mean_score=0.6), example=frame)
+    assert live.zoom > 2
+    np.testing.assert_allclose(live(frame).xy[0], 4 * pose, atol=3)
+
+
+def test_points_of_low_score_are_left_out_if_there_are_scores(live):
+    every = live(blob(0))
+    limit = float(np.median(every.confidence))
+    some = zoo.LivePredictor("named-treadmill", min_score=limit, device="cpu")(blob(0))
+    np.testing.assert_array_equal(np.isnan(some.xy[..., 0]), every.confidence < limit)
+    with pytest.raises(ConfigError, match="no confidence scores"):
+        zoo.LivePredictor("fomm-puppets", min_score=0.5)
+
+
+def rows_at(identities, *places):
+    poses = np.array([[(x, 0), (x, 10)] for x in places], float).reshape(-1, 2, 2)
+    return identities.assign(poses, np.full(len(places), 10.0)).tolist()
+
+
+def test_velocity_tells_two_apart_that_cross():
+    identities = Identities(2)
+    for t in range(10):
+        assert rows_at(identities, 6 * t, 63 - 6 * t) == [0, 1]
+
+
+def test_a_known_number_of_rows_takes_a_lost_animal_wherever_it_reappears():
+    identities = Identities(2)
+    assert rows_at(identities, 0) == [0]
+    assert rows_at(identities, 500) == [1]
+    assert rows_at(identities, 502, 900) == [1, 0]
+
+
+def test_a_newcomer_takes_a_row_only_after_it_has_long_been_empty():
+    identities = Identities(None)
+    rows_at(identities, 0)
+    assert rows_at(identities, 500) == [1]
+    for _ in range(MEMORY_FRAMES):
+        rows_at(identities, 500)
+    assert rows_at(identities, 900, 500, 200) == [0, 1, 2]

@@ -1,0 +1,1 @@
+"""Prediction frame by frame, for closed-loop experiments."""
