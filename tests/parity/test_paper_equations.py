@@ -20,6 +20,7 @@ from zoo.commands.where import ROOT, find_citations
 CONFIGS = {path.stem: path for path in (Path(ROOT) / "configs").glob("*.py")}
 OURS = {
     "puppets",
+    "mouse",
     "video",
     "faces",
     "people",

@@ -14,11 +14,10 @@ from pathlib import Path
 
 import numpy as np
 from PIL import Image
-from recordings import RECORDINGS, TRAIN_FRAMES, Array, Recording, read_labels
+from recordings import MODEL_LABELS, RECORDINGS, TRAIN_FRAMES, Array, Recording, read_labels
 
 from components.data.media.video import VideoReader
 
-MODEL_LABELS = Path(__file__).absolute().with_name("labels")
 NUM_UNLABELLED = 150  # frames of a video's training part
 FIRST_TEST_FRAME = {"mouse": 7500, "people": 900, "worm": TRAIN_FRAMES}
 
@@ -60,13 +59,7 @@ def prepare_hive(raw: Path, out: Path) -> None:
 NAMED_RECORDINGS = {
     "named_hive": replace(RECORDINGS["bees"], prepare=prepare_hive),
     "named_worm": replace(RECORDINGS["worm"], prepare=prepare_worm),
-    "named_mouse": Recording(
-        folder="video_mouse_tracktor",
-        source="github.com/vivekhsridhar/tracktor, `videos/mouse_video.mp4` at 3a2537aada17",
-        licence="MIT",
-        credit="an example video of Tracktor (Vivek Hari Sridhar), model-labelled for this project",
-        prepare=prepare_mouse,
-    ),
+    "named_mouse": replace(RECORDINGS["mouse_arena"], prepare=prepare_mouse),
     "named_people": Recording(
         folder="video_people_intel",
         source="github.com/intel-iot-devkit/sample-videos, `one-by-one-person-detection.mp4` at "

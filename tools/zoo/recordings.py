@@ -21,9 +21,11 @@ from PIL import Image
 from components.data.formats.annotations import MISSING
 from components.data.formats.detect_format import read_annotations
 from components.data.media.video import VideoReader
+from zoo.cli import main as keypoint_zoo
 
 Array = NDArray[Any]
 
+MODEL_LABELS = Path(__file__).absolute().with_name("labels")
 TRAIN_FRAMES = 700  # of the treadmill's 994 and the worm's 1000; the rest is the test
 TEST_CLIP_LENGTH = 29  # the treadmill's test is ten such clips
 LABELLED_FIT_FRAMES = 45  # of the treadmill's 60, as for named-treadmill
@@ -100,6 +102,17 @@ def prepare_bees(raw: Path, out: Path) -> None:
         write_labels(out / f"{split}.csv", names, copies, xy[rows])
 
 
+def prepare_mouse_arena(raw: Path, out: Path) -> None:
+    """Crop video.mp4, the repository's file, to the mouse; labels/mouse_top.csv labels it.
+
+    Configs split the video into halves.
+    """
+    arguments = [str(raw / "video.mp4"), "--out", str(out), "--size", "128", "--workers", "0"]
+    labels = f"annotations={MODEL_LABELS / 'mouse_top.csv'}"
+    if status := keypoint_zoo(["prepare", "video", *arguments, "--set", labels]):
+        raise SystemExit(status)
+
+
 # by the folder that configs expect below data/
 RECORDINGS = {
     "treadmill": Recording(
@@ -126,6 +139,13 @@ RECORDINGS = {
         credit="the data of BeePose (Ivan Felipe Rodriguez), labelled by I. Rodriguez, J. Chan and "
         "R. Megret",
         prepare=prepare_bees,
+    ),
+    "mouse_arena": Recording(
+        folder="video_mouse_tracktor",
+        source="github.com/vivekhsridhar/tracktor, `videos/mouse_video.mp4` at 3a2537aada17",
+        licence="MIT",
+        credit="an example video of Tracktor (Vivek Hari Sridhar), model-labelled for this project",
+        prepare=prepare_mouse_arena,
     ),
 }
 

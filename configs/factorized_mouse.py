@@ -1,0 +1,96 @@
+"""Twelve landmarks of a dark mouse seen from above, learned without labels.
+
+Paper: Dundar, Shih et al., Unsupervised Disentanglement of Pose, Appearance and Background from
+Images and Videos, ECCV 2020. It has no results on this recording. This is factorized_video.py on
+crops that follow the mouse of Tracktor's example video: it learns from the first half. A regressor
+from landmarks to four model-labelled points is fitted on that half and scored on the second.
+Expects data/mouse_arena. This command prepares it, trains, and publishes the entry:
+python tools/zoo/make_entry.py factorized-mouse RECORDINGS
+"""
+
+image_size = 64
+num_landmarks = 12
+width = 16
+rotation = 180.0  # degrees by which images are rotated to either side in training
+
+model = dict(
+    type="pipelines/reconstruction",
+    symmetric_pairs=True,
+    encoder=dict(
+        type="encoders/anchored",
+        num_landmarks=num_landmarks,
+        encoder=dict(type="encoders/light_unet", num_landmarks=num_landmarks, width=width),
+    ),
+    bottleneck=dict(
+        type="bottlenecks/gaussian", covariance="fixed", variance=0.0025, temperature=0.33
+    ),
+    rasterizer=dict(
+        type="rasterizers/gaussian",
+        image_size=image_size,
+        stride=2,
+        kernel="exponential",
+        scale=2.0,
+    ),
+    appearance_encoder=dict(type="encoders/landmark_features", features=width, out_channels=16),
+    decoder=dict(
+        type="decoders/light_unet", num_landmarks=num_landmarks, appearance_channels=16, width=width
+    ),
+    compositor=dict(type="compositors/opacity", num_landmarks=num_landmarks),
+)
+losses = dict(
+    layers=dict(type="losses/layers"),
+    on_moving=dict(type="losses/on_moving"),
+    covering=dict(type="losses/covering"),
+    equivariance=dict(type="losses/equivariance_points", weight=1.0),
+)
+data = dict(
+    train=dict(
+        type="datasets/frames",
+        root="data/mouse_arena",
+        image_size=image_size,
+        half="first",
+        scene=True,
+    ),
+    fit=dict(
+        type="datasets/frames",
+        root="data/mouse_arena",
+        image_size=image_size,
+        half="first",
+        labelled_only=True,
+        pair="same",
+    ),
+    test=dict(
+        type="datasets/frames",
+        root="data/mouse_arena",
+        image_size=image_size,
+        half="second",
+        labelled_only=True,
+        pair="same",
+    ),
+    transforms=[
+        # the same for both frames, so that a few clips are not memorised
+        dict(
+            type="transforms/tps_pair",
+            driving_warp=dict(type="warps/similarity", rotation=rotation),
+        ),
+        dict(type="transforms/color_jitter", hue=0.1, pair=True),
+        dict(type="transforms/both_ways"),
+        dict(
+            type="transforms/second_view",
+            driving_warp=dict(type="warps/similarity", rotation=rotation),
+        ),
+    ],
+)
+train = dict(
+    iterations=1200,
+    batch_size=8,
+    lr=5e-3,
+    betas=(0.9, 0.99),
+    amp=True,
+    ema=0.98,
+    clip=1.0,
+    lr_factors=((600, 1.0), (1200, 0.02)),
+    panels_every=250,
+    checkpoint_every=250,
+)
+evaluate = dict(metrics=dict(regression=dict(type="metrics/regression")), crop="tracker")
