@@ -17,7 +17,7 @@ from components.data.media.images import Frame
 from components.data.media.resize import fit_image
 from components.data.media.video import VideoReader
 
-MIN_PIXELS = 1280 * 720  # smaller frames gain little
+MIN_PIXELS = 640 * 480  # smaller frames gain little
 MAX_MEAN_DIFFERENCE = 3.0  # grey levels between the two decoders; rounding causes 1 or 2
 
 
