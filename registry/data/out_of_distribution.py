@@ -9,18 +9,20 @@ from __future__ import annotations
 import json
 import math
 import warnings
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
+from itertools import cycle
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 import torch
 from torch import Tensor
 
 from registry.build import build
 from registry.config.sections import parse_section
 from registry.contract import Batch, Outputs, need
-from registry.data.loader import iter_batches, to_batch, training_subset
+from registry.data.loader import collate, evenly_spaced, iter_batches, to_batch, training_subset
 from registry.io.atomic import atomic_write
 from registry.runtime import shell
 
@@ -153,9 +155,7 @@ def fit_ood_detector(
     indices = training_subset(len(dataset), data.train_size, images)
     pipeline.eval()
     try:
-        for arrays in iter_batches(dataset, indices, NUM_CHECKED_IMAGES):
-            batch = to_batch(arrays, device)
-            frames = need(batch, "driving") if batch.frames is None else batch.frames[:, 0]
+        for frames in _iter_images(dataset, indices, images, device):
             for name, values in image_statistics(pipeline, frames).items():
                 statistics.setdefault(name, []).append(values.cpu().double())
     finally:
@@ -166,7 +166,26 @@ def fit_ood_detector(
         return None
     rounded = {k: [float(f"{value:.5g}") for value in row] for k, row in quantiles.items()}
     crop_scale = getattr(dataset, "crop_scale", None)
-    return OodDetector(len(indices), rounded, crop_scale) if rounded else None
+    num_images = sum(map(len, next(iter(statistics.values()), [])))
+    return OodDetector(num_images, rounded, crop_scale) if rounded else None
+
+
+def _iter_images(
+    dataset: Any, indices: Sequence[int], limit: int, device: torch.device
+) -> Iterator[Tensor]:
+    """Yield batches of images (B, 3, H, W) of the items, at most ``limit`` images in all."""
+    is_clips = False
+    for arrays in iter_batches(dataset, indices, NUM_CHECKED_IMAGES):
+        batch = to_batch(arrays, device)
+        is_clips = batch.frames is not None
+        yield need(batch, "driving") if batch.frames is None else batch.frames[:, 0]
+    # a whole video is one item, so one frame of each says too little: add further windows
+    rng, remaining, clips = np.random.default_rng(0), limit - len(indices), cycle(indices)
+    while is_clips and remaining > 0:
+        [window] = need(to_batch(collate([dataset.sample(next(clips), rng)]), device), "frames")
+        chosen = evenly_spaced(len(window), min(remaining, NUM_CHECKED_IMAGES))
+        remaining -= len(chosen)
+        yield window[chosen]
 
 
 def save_ood_detector(detector: OodDetector | None, work_dir: Path) -> None:

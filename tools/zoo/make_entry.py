@@ -59,10 +59,13 @@ def unbeaten_baselines(row: Mapping[str, Any]) -> list[str]:
 
 
 def render_notes(name: str, licence_text: str) -> str:
-    """Return the notes of an entry's card; they quote the licence of its recording."""
+    """Return the notes of an entry's card; they quote or link the licence of its recording."""
     entry = ENTRIES[name]
     recording = RECORDINGS[entry.recording]
     quoted = textwrap.indent(licence_text.strip(), "> ", lambda line: True).replace("> \n", ">\n")
+    terms = f", with this notice:\n\n{quoted}"
+    if recording.licence == "CC-BY-4.0":  # it asks for a link, and has no notice of the owner
+        terms = ": <https://creativecommons.org/licenses/by/4.0/>. No frame of it is included."
     paragraphs = [
         entry.purpose,
         "The picture shows only what the model predicts on its test data.",
@@ -74,8 +77,7 @@ def render_notes(name: str, licence_text: str) -> str:
         "`tools/zoo/recordings.py` says what RECORDINGS holds. The commands under Results run in "
         "the folder of `--work`.",
         f"```bash\npython tools/zoo/make_entry.py {name} RECORDINGS --work DIR\n```",
-        f"The data's licence is {recording.licence}, with this notice:",
-        quoted,
+        f"The data's licence is {recording.licence}{terms}",
     ]
     return "\n\n".join(paragraphs)
 
@@ -85,9 +87,6 @@ def publish(name: str, run: Path, notes: str) -> Path:
     cfg, entry = load_config(run / "config.json"), find_entry(name)
     if entry.folder is None:
         raise ConfigError(f'zoo/index.json: give {name} "package": "bundled/{name}" and "license".')
-    if origin := cfg["train"].get("init", {}).get("image_pipeline"):
-        # a forecaster's own statistics have one image per clip: too few to tell what is unusual
-        shutil.copyfile(run.parent / origin.partition(":")[0] / "usual.json", run / "usual.json")
     model = load_pipeline(cfg, run / "last.pth").cpu().eval()
     preview = run / "preview.png"
     draw_preview(model, build(cfg["data"]["test"], "data.test", "datasets")).save(preview)

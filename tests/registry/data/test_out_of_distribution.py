@@ -262,3 +262,17 @@ def test_predict_warns_once_per_file_and_writes_scores(tmp_path):
         expected = ready.to_original(landmarks.xy)
         assert back.xy == pytest.approx(expected, abs=1e-3)
         assert (back.visible == 2).all()
+
+
+def test_the_statistics_of_a_forecaster_span_its_one_video(tmp_path):
+    (tmp_path / "video").mkdir()
+    for t in range(60):  # it gets brighter, from 0.2 to 0.66
+        cv2.imwrite(str(tmp_path / f"video/{t:02d}.png"), np.full((8, 8, 3), 51 + 2 * t, np.uint8))
+    frames = {"type": "datasets/frames", "root": str(tmp_path), "image_size": 8}
+    cfg = {"data": {"train": {"type": "datasets/clips", "length": 4, "frame_dataset": frames}}}
+    forecaster = torch.nn.Linear(1, 1)
+    forecaster.image_pipeline = Redrawing()
+    detector = fit_ood_detector(forecaster, cfg)
+    assert detector.images == 256
+    _, low, median, high, _ = detector.quantiles["brightness"]
+    assert (low, median, high) == pytest.approx((0.2, 0.43, 0.66), abs=0.04)
