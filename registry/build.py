@@ -215,13 +215,15 @@ def protocol_mismatch(cls: Any, protocol: Any) -> str:
     arguments need a default. Networks are called by position, so those of ``forward`` may have
     other names, unless these suggest another order or another protocol of the role.
     """
-    from torch import nn
-
     from registry.protocols import PROTOCOLS, get_role, required_methods
 
     for name, method in required_methods(protocol).items():
-        # calling a network calls its forward
-        method_name = "forward" if name == "__call__" and issubclass(cls, nn.Module) else name
+        method_name = name
+        if name == "__call__":
+            from torch import nn  # not for readers, which need no torch
+
+            if issubclass(cls, nn.Module):  # calling a network calls its forward
+                method_name = "forward"
         implementation = getattr(cls, method_name, None)
         expected = list(inspect.signature(method).parameters)[1:]
         expected_call = f"{method_name}({', '.join(expected)})"

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import cv2
 import numpy as np
-from torch import Tensor
 
 from registry.io.atomic import atomic_write
+
+if TYPE_CHECKING:  # preparing data needs no torch
+    from torch import Tensor
 
 MAX_ASPECT_RATIO = 16.0  # bounds the size of a panel of line-scan images
 

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 import cv2
 import numpy as np
-from torch import Tensor
 
-from components.ops.grid import to_pixels
+from components.ops.pixel_coordinates import to_pixel
 from components.visualization.images import enlarge
 from components.visualization.text import draw_text, text_width
+
+if TYPE_CHECKING:  # preparing data needs no torch
+    from torch import Tensor
 
 
 def make_palette(count: int) -> np.ndarray:
@@ -98,6 +101,5 @@ def overlay(
     """Draw landmarks in contract coordinates on one image (3, H, W), enlarged as by `enlarge`."""
     canvas = enlarge(image, scale, aspect)
     height, width = canvas.shape[:2]
-    return draw_landmarks(
-        canvas, to_pixels(xy.detach().float().cpu(), height, width).numpy(), edges
-    )
+    xy = xy.detach().float().cpu()
+    return draw_landmarks(canvas, to_pixel(xy, xy.new_tensor((width, height))).numpy(), edges)
