@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
@@ -19,6 +20,7 @@ from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.media.video import DEFAULT_FPS
 from components.data.motion.autocrop import Crop, autocrop
 from components.data.motion.foreground import isolate_subject
+from components.data.motion.frame_cache import CachedVideoFrames, FrameCache
 from components.data.sources.file_frames import match_frames
 from components.data.sources.find_clips import (
     Clip,
@@ -115,44 +117,49 @@ class Video:
         """Yield ``<recording>`` or, with several subjects or gaps, ``<recording>/1`` ..."""
         self.notes += describe_skipped(self._skipped_files)
         for number, clip in enumerate(self.recordings):
-            crops: list[Crop] | None = None
-            background, threshold = None, 0.0
-            if self.autocrop:
-                if clip.reader is not None:
-                    clip.reader.skip_color_if_gray()
-                result = autocrop(
-                    partial(self._iter_readable, clip), _get_fps(clip), self.crop_scale
-                )
-                self.notes += [f"{clip.name}: {note}" for note in result.notes]
-                crops, num_frames, background = result.crops, result.frames, result.scene
-                threshold = result.threshold
-            else:
-                num_frames = sum(1 for _ in self._iter_readable(clip))
-            rows = self.rows[number] if self.rows else {}
-            if late_frames := [frame for frame in rows if frame >= num_frames]:
-                self.notes.append(
-                    f"{clip.name}: it has {num_frames} frames, so the labels of {len(late_frames)} "
-                    f"later frames, such as {min(late_frames)}, are left out."
-                )
-            rows = {frame: matched for frame, matched in rows.items() if frame < num_frames}
-            assigned, remaining = self._assign(rows, crops)
-            for crop_index, crop in enumerate(crops or [Crop(0, np.empty((0, 4)))], 1):
-                # if nothing was readable, the first frame's error becomes the reason for skipping
-                length = len(crop.boxes) if crops else max(num_frames, 1)
-                frames = range(crop.start, crop.start + length)
-                images = _make_image_source(clip, frames)
-                if crop.blobs:
-                    images = partial(_iter_isolated, images, crop.blobs, background, threshold)
-                yield RecordedClip(
-                    name=clip.name if not crops or len(crops) == 1 else f"{clip.name}/{crop_index}",
-                    images=images,
-                    split=self.split,
-                    **_source_fields(clip, frames),
-                    boxes=crop.boxes if crops else None,
-                    scene=background,
-                    **self._keypoint_fields(assigned[crop_index - 1], frames),
-                )
-            yield from self._instance_clips(clip, remaining)
+            with contextlib.closing(FrameCache(_get_stated_length(clip))) as cache:
+                if clip.reader is None or not self.autocrop:  # workers read these in parallel
+                    cache.close()
+                yield from self._cut(clip, self.rows[number] if self.rows else {}, cache)
+
+    def _cut(self, clip: Clip, rows: dict[int, list[int]], cache: FrameCache) -> Iterator[RawClip]:
+        """Yield the clips of one recording, given the annotation rows of its frames."""
+        crops: list[Crop] | None = None
+        background, threshold = None, 0.0
+        read = partial(self._iter_readable, clip, cache)
+        if self.autocrop:
+            if clip.reader is not None:
+                clip.reader.skip_color_if_gray()
+            result = autocrop(read, _get_fps(clip), self.crop_scale)
+            self.notes += [f"{clip.name}: {note}" for note in result.notes]
+            crops, num_frames, background = result.crops, result.frames, result.scene
+            threshold = result.threshold
+        else:
+            num_frames = sum(1 for _ in read())
+        if late_frames := [frame for frame in rows if frame >= num_frames]:
+            self.notes.append(
+                f"{clip.name}: it has {num_frames} frames, so the labels of {len(late_frames)} "
+                f"later frames, such as {min(late_frames)}, are left out."
+            )
+        rows = {frame: matched for frame, matched in rows.items() if frame < num_frames}
+        assigned, remaining = self._assign(rows, crops)
+        for crop_index, crop in enumerate(crops or [Crop(0, np.empty((0, 4)))], 1):
+            # if nothing was readable, the first frame's error becomes the reason for skipping
+            length = len(crop.boxes) if crops else max(num_frames, 1)
+            frames = range(crop.start, crop.start + length)
+            images = _make_image_source(clip, frames, cache)
+            if crop.blobs:
+                images = partial(_iter_isolated, images, crop.blobs, background, threshold)
+            yield RecordedClip(
+                name=clip.name if not crops or len(crops) == 1 else f"{clip.name}/{crop_index}",
+                images=images,
+                split=self.split,
+                **_source_fields(clip, frames),
+                boxes=crop.boxes if crops else None,
+                scene=background,
+                **self._keypoint_fields(assigned[crop_index - 1], frames),
+            )
+        yield from self._instance_clips(clip, remaining, cache)
 
     def _get_xy(self, rows: Sequence[int]) -> Any:
         """Return the keypoints (T, J, 2) of annotation rows, NaN where missing."""
@@ -192,7 +199,9 @@ class Video:
             remaining += [(frame, row) for row in points]
         return assigned, remaining
 
-    def _instance_clips(self, clip: Clip, instances: list[tuple[int, int]]) -> Iterator[RawClip]:
+    def _instance_clips(
+        self, clip: Clip, instances: list[tuple[int, int]], cache: FrameCache
+    ) -> Iterator[RawClip]:
         """Yield ``<recording>/instances/<individual>``, cropped around their own keypoints."""
         groups: dict[str, dict[int, int]] = defaultdict(dict)
         counts: Counter[tuple[int, str]] = Counter()
@@ -214,17 +223,23 @@ class Video:
             xy = self._get_xy(list(rows.values()))
             yield RecordedClip(
                 name=f"{clip.name}{INSTANCE_CLIPS}{name}",
-                images=_make_image_source(clip, frames),
+                images=_make_image_source(clip, frames, cache),
                 split=self.split,
                 boxes=instance_boxes(xy, self.crop_scale) if self.autocrop else None,
                 **_source_fields(clip, frames),
                 **self._keypoint_fields(rows, frames),
             )
 
-    def _iter_readable(self, clip: Clip) -> Iterator[Any]:
-        """Yield the frames; an unreadable image of a folder is replaced by its neighbour."""
+    def _iter_readable(self, clip: Clip, cache: FrameCache) -> Iterator[Any]:
+        """Yield and cache the frames, gray or RGB; a neighbour replaces an unreadable image."""
+        if len(cache):
+            yield from map(cache.read, range(len(cache)))
+            return
         frame, missing, reported = None, 0, set(self.notes)
-        images = iter_images(clip.paths) if clip.reader is None else iter_video_frames(clip.reader)
+        if clip.reader is None:
+            images = iter_images(clip.paths)
+        else:
+            images = iter_video_frames(clip.reader, keep_gray=True)
         for image in images:
             if isinstance(image, Exception):
                 note = f"{clip.name}: {image}"
@@ -237,7 +252,7 @@ class Video:
                         f"the images of {clip.name} have different sizes, so they are not frames "
                         "of one recording. Take whole images with --set autocrop=false."
                     )
-                yield from [image] * (missing + 1)
+                yield from [cache.append(image)] * (missing + 1)
                 frame, missing = image, 0
         if frame is not None:
             yield from [frame] * missing
@@ -265,6 +280,14 @@ def _get_fps(clip: Clip) -> float:
         return DEFAULT_FPS
 
 
+def _get_stated_length(clip: Clip) -> int:
+    """Return the number of frames in a video's header; 0 if it is unknown."""
+    try:
+        return 0 if clip.reader is None else clip.reader.stated_length
+    except OSError:
+        return 0
+
+
 def _source_fields(clip: Clip, frames: Sequence[int]) -> dict[str, Any]:
     """Return the file, the frame names and the reader of a `RecordedClip`."""
     file = clip.paths[0] if clip.one_file else clip.paths[0].parent
@@ -272,9 +295,9 @@ def _source_fields(clip: Clip, frames: Sequence[int]) -> dict[str, Any]:
     return {"file": str(file.absolute()), "frames": names, "reader": clip.reader}
 
 
-def _make_image_source(clip: Clip, frames: Sequence[int]) -> Any:
+def _make_image_source(clip: Clip, frames: Sequence[int], cache: FrameCache) -> Any:
     if clip.reader is not None:
-        return partial(iter_video_frames, clip.reader, frames)
+        return CachedVideoFrames(cache, clip.reader, frames)
     return partial(iter_images, [clip.paths[t] for t in frames])
 
 

@@ -20,15 +20,22 @@ def iter_images(paths: Sequence[str | Path]) -> Iterator[Any]:
 
 
 def iter_video_frames(
-    video: str | Path | VideoReader, numbers: Sequence[int] | None = None
+    video: str | Path | VideoReader,
+    numbers: Sequence[int] | None = None,
+    *,
+    keep_gray: bool = False,
 ) -> Iterator[Any]:
     """Yield the frames of a video with these ascending numbers, or all of them.
 
     A reader that has made a full pass seeks to late frames instead of decoding the earlier ones.
+    With `keep_gray` and without `numbers`, frames are those of `VideoReader.iter_gray_or_rgb`.
     """
     try:
         reader = video if isinstance(video, VideoReader) else VideoReader(video, warn=False)
-        yield from reader if numbers is None else reader.pick(numbers)
+        if numbers is not None:
+            yield from reader.pick(numbers)
+        else:
+            yield from reader.iter_gray_or_rgb() if keep_gray else reader
     except (OSError, ValueError) as error:
         yield error
         return

@@ -18,6 +18,11 @@ _NEUTRAL_CHROMA = b"\x80"
 _BLACK, _WHITE = 16, 235  # luma of video in the limited range. Source: ITU-R BT.601
 
 
+def expand_gray(image: NDArray[Any]) -> NDArray[Any]:
+    """Return an image (H, W) as (H, W, 3), and any other unchanged; inverts `squeeze_gray`."""
+    return cv2.cvtColor(image, cv2.COLOR_GRAY2RGB) if image.ndim == 2 else image
+
+
 def squeeze_gray(image: NDArray[Any]) -> NDArray[Any]:
     """Return an image (H, W, 3) as (H, W) if its channels are equal, and unchanged otherwise."""
     if image.ndim == 2 or image[0, 0, 0] != image[0, 0, 2]:

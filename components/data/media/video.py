@@ -28,7 +28,7 @@ from components.data.media.files import (
     is_still_image,
     natural_sort_key,
 )
-from components.data.media.grayscale import LumaCapture, is_gray_444
+from components.data.media.grayscale import LumaCapture, expand_gray, is_gray_444
 from components.data.media.images import Frame, read_frame, read_image
 from components.data.media.timestamps import clean_timestamps
 from components.data.media.video_container import (
@@ -94,6 +94,10 @@ class VideoReader:
         return True  # without counting the frames
 
     def __iter__(self) -> Iterator[Frame]:
+        yield from map(expand_gray, self.iter_gray_or_rgb())
+
+    def iter_gray_or_rgb(self) -> Iterator[Frame]:
+        """Yield all frames, as (H, W) where `skip_color_if_gray` applies and else as (H, W, 3)."""
         capture, checksums, times_ms = self._open(), array("I"), array("d")
         while True:
             success, frame = capture.read()
@@ -101,7 +105,7 @@ class VideoReader:
                 break
             checksums.append(_checksum(frame))
             times_ms.append(capture.get(cv2.CAP_PROP_POS_MSEC))
-            yield _to_rgb(frame)
+            yield frame if frame.ndim == 2 else _to_rgb(frame)
         if not checksums:
             raise OSError(f"'{self.path}' has no frame that can be decoded. {RECOPY_HINT}")
         self.finish_pass(times_ms)

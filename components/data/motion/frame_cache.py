@@ -1,57 +1,86 @@
-"""Keep downscaled frames in a temporary file, so that a recording is decoded only once."""
+"""Keep decoded frames in temporary files, so that a recording is decoded only once."""
 
 from __future__ import annotations
 
 import contextlib
+import math
+import shutil
 import tempfile
-from collections.abc import Callable, Iterable, Iterator
+from array import array
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from typing import IO, Any
 
-import cv2
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.media.grayscale import squeeze_gray
+from components.data.media.frame_iterators import iter_video_frames
+from components.data.media.grayscale import expand_gray, squeeze_gray
+from components.data.media.video import VideoReader
 from components.data.motion.foreground import downscale
 
-MAX_CACHE_BYTES = 2**31  # at 30 frames per second, 5 minutes in colour or 15 in gray
+Array = NDArray[Any]
+
+# At 30 frames per second, 15 minutes of downscaled gray frames, or 4 minutes at 640 x 480 pixels.
+# Color takes three times the space.
+MAX_CACHE_BYTES = 2**31
+MAX_FREE_SPACE_FRACTION = 0.25  # the temporary folder may be in memory
 
 
-class DownscaledFrames:
-    """The downscaled frames (h, w, 3) uint8 of a recording, for one pass after another.
+class FrameCache:
+    """Frames of one size in a temporary file, uncompressed, since any loss would move some crops.
 
-    The first pass stores them without loss, since compression would move some crops by a pixel.
-    If they exceed `MAX_CACHE_BYTES` or the free space, every pass reads the recording instead.
+    The cache closes itself when the frames exceed `MAX_CACHE_BYTES` or a part of the free space.
+    The file has no name, so that a killed process leaves nothing behind; a pickled copy is closed.
 
     Args:
-        read: returns a new iterator over the frames (H, W, 3) uint8.
-
-    Attributes:
-        scale: original pixels per downscaled pixel; known after the first frame.
+        expected_length: number of frames, if known; the cache then closes at the first frame if
+            they will not fit.
     """
 
-    def __init__(self, read: Callable[[], Iterable[NDArray[Any]]]) -> None:
-        self.scale = 1.0
-        self._read = read
+    def __init__(self, expected_length: int = 0) -> None:
+        self._expected_length = expected_length
+        self._offsets = array("q", [0])
+        self._size: tuple[int, ...] = ()
         self._file: IO[bytes] | None = None
-        self._is_complete = False
         with contextlib.suppress(OSError):
+            free = shutil.disk_usage(tempfile.gettempdir()).free
+            self._max_bytes = min(MAX_CACHE_BYTES, MAX_FREE_SPACE_FRACTION * free)
             self._file = tempfile.TemporaryFile()  # noqa: SIM115
 
-    def __iter__(self) -> Iterator[NDArray[Any]]:
-        if self._file is not None and self._is_complete:
-            self._file.seek(0)
-            while size := int.from_bytes(self._file.read(4), "little"):
-                data = np.frombuffer(self._file.read(size), np.uint8)
-                image: Any = cv2.imdecode(data, cv2.IMREAD_COLOR)
-                yield image
-            return
-        for frame in self._read():
-            small = downscale(frame)
-            self.scale = frame.shape[1] / small.shape[1]
-            self._store(small)
-            yield small
-        self._is_complete = True
+    def __getstate__(self) -> dict[str, Any]:
+        return {"_file": None, "_offsets": array("q", [0])}
+
+    def __len__(self) -> int:
+        """Return the number of frames that can be read; 0 once the cache is closed."""
+        return 0 if self._file is None else len(self._offsets) - 1
+
+    def append(self, frame: Array) -> Array:
+        """Store a frame (H, W, 3) or (H, W) uint8; return it, as (H, W) if it was stored gray."""
+        if self._file is None:
+            return frame
+        frame = np.ascontiguousarray(squeeze_gray(frame))
+        self._size = self._size or frame.shape[:2]
+        remaining = max(self._expected_length - len(self), 1)
+        fits = self._offsets[-1] + remaining * frame.nbytes <= self._max_bytes
+        if fits and frame.shape[:2] == self._size:
+            with contextlib.suppress(OSError):  # the disk is full
+                self._file.seek(self._offsets[-1])
+                self._file.write(frame.data)
+                self._file.flush()
+                self._offsets.append(self._offsets[-1] + frame.nbytes)
+                return frame
+        self.close()
+        return frame
+
+    def read(self, t: int) -> Array:
+        """Return frame `t`, as (H, W) if it is gray and otherwise as (H, W, 3)."""
+        file: Any = self._file
+        is_gray = self._offsets[t + 1] - self._offsets[t] == math.prod(self._size)
+        frame = np.empty(self._size if is_gray else (*self._size, 3), np.uint8)
+        file.seek(self._offsets[t])
+        file.readinto(frame.data)
+        return frame
 
     def close(self) -> None:
         """Delete the temporary file."""
@@ -60,13 +89,67 @@ class DownscaledFrames:
                 self._file.close()
         self._file = None
 
-    def _store(self, frame: NDArray[Any]) -> None:
-        if self._file is None:
-            return
-        data = cv2.imencode(".bmp", squeeze_gray(frame))[1].tobytes()
-        with contextlib.suppress(OSError):
-            self._file.write(len(data).to_bytes(4, "little") + data)
-            self._file.flush()
-            if self._file.tell() <= MAX_CACHE_BYTES:
+
+@dataclass(frozen=True)
+class CachedVideoFrames:
+    """A `RawClip.images` that reads from a cache while it is open, and otherwise from the video.
+
+    Args:
+        cache: all frames of the video.
+        reader: the video.
+        numbers: of the frames to yield, ascending.
+    """
+
+    cache: FrameCache
+    reader: VideoReader
+    numbers: Sequence[int]
+
+    def __call__(self) -> Iterator[Any]:
+        """Yield each frame (H, W, 3) uint8 RGB, or the error that reading it raised."""
+        for frame in self.iter_gray_or_rgb():
+            yield frame if isinstance(frame, Exception) else expand_gray(frame)
+
+    def iter_gray_or_rgb(self) -> Iterator[Any]:
+        """Yield the same, except that gray frames may be (H, W)."""
+        for index, t in enumerate(self.numbers):
+            if t >= len(self.cache):
+                yield from iter_video_frames(self.reader, self.numbers[index:])
                 return
-        self.close()
+            yield self.cache.read(t)
+
+
+class DownscaledFrames:
+    """The downscaled frames (h, w, 3) uint8 of a recording, for one pass after another.
+
+    The first pass stores them in a `FrameCache`. If they do not fit, every pass reads them again.
+
+    Args:
+        read: returns a new iterator over the frames (H, W, 3) or (H, W) uint8.
+
+    Attributes:
+        scale: original pixels per downscaled pixel; known after the first frame.
+    """
+
+    def __init__(self, read: Callable[[], Iterable[Array]]) -> None:
+        self.scale = 1.0
+        self._read = read
+        self._cache = FrameCache()
+        self._is_complete = False
+
+    def __iter__(self) -> Iterator[Array]:
+        return map(expand_gray, self.iter_gray_or_rgb())
+
+    def iter_gray_or_rgb(self) -> Iterator[Array]:
+        """Yield the frames; gray ones may be (h, w)."""
+        if self._is_complete and len(self._cache):
+            yield from map(self._cache.read, range(len(self._cache)))
+            return
+        for frame in self._read():
+            small = downscale(frame)
+            self.scale = frame.shape[1] / small.shape[1]
+            yield self._cache.append(small)
+        self._is_complete = True
+
+    def close(self) -> None:
+        """Delete the temporary file."""
+        self._cache.close()

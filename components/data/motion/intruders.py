@@ -15,14 +15,13 @@ import cv2
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.motion.foreground import (
+from components.data.motion.blobs import (
     MIN_SUBJECT_AREA_RATIO,
     Blob,
     box_distance,
-    color_difference,
     mask_blobs,
-    subtract_background,
 )
+from components.data.motion.foreground import color_difference, subtract_background
 from components.data.motion.lighting import apply_gain, estimate_gain
 
 Array = NDArray[Any]

@@ -26,21 +26,24 @@ def estimate_gain(frame: Array, background: Array) -> Array:
     """Return the brightness of each channel (3,) relative to the background; 1 if it is the same.
 
     This is the median ratio, so subjects that cover less than half of the frame do not change it.
+    Both images may also be gray, (H, W).
     """
     values, reference = _sample_grid(frame), _sample_grid(background)
     # an overexposed pixel only counts if it has become darker
-    is_clipped = (np.minimum(values, reference) > MAX_LEVEL).any(axis=0)
-    usable = (reference.max(axis=0) >= MIN_LEVEL) & ~is_clipped
-    if usable.mean() < 0.25:
+    is_clipped = np.minimum(values, reference).max(axis=0) > MAX_LEVEL
+    usable = np.flatnonzero((reference.max(axis=0) >= MIN_LEVEL) & ~is_clipped)
+    if len(usable) < 0.25 * len(is_clipped):
         return np.ones(3)
-    ratios = np.sort((values[:, usable] + 1.0) / (reference[:, usable] + 1.0))
-    gain = ratios[:, ratios.shape[1] // 2]
-    return gain if np.abs(gain - 1).max() > GAIN_TOLERANCE else np.ones(3)
+    ratios = ((values + 1.0) / (reference + 1.0)).take(usable, axis=1)
+    ratios.sort()
+    gain = ratios[:, len(usable) // 2]
+    return np.ones(3) * (gain if np.abs(gain - 1).max() > GAIN_TOLERANCE else 1)
 
 
 def _sample_grid(image: Array) -> Array:
+    """Return a grid of pixels, (channels, N)."""
     grid = cv2.resize(image, _GRID_SIZE, interpolation=cv2.INTER_NEAREST)
-    return np.ascontiguousarray(grid.reshape(-1, 3).T)
+    return np.ascontiguousarray(grid.reshape(_GRID_SIZE[0] * _GRID_SIZE[1], -1).T)
 
 
 def apply_gain(image: Array, gain: Array) -> Array:
@@ -76,7 +79,10 @@ def has_soft_outline(contour: Array, difference: Array) -> bool:
     x, y = contour[:, 0].T
     height, width = difference.shape
     inside = (x > 0) & (y > 0) & (x < width - 1) & (y < height - 1)
-    steps = cv2.morphologyEx(difference, cv2.MORPH_GRADIENT, _SQUARE)[y[inside], x[inside]]
+    left, top, w, h = cv2.boundingRect(contour)
+    left, top = max(left - 1, 0), max(top - 1, 0)
+    window = difference[top : top + h + 2, left : left + w + 2]
+    steps = cv2.morphologyEx(window, cv2.MORPH_GRADIENT, _SQUARE)[y[inside] - top, x[inside] - left]
     return bool(2 * np.count_nonzero(steps < MAX_SOFT_STEP) >= len(steps))
 
 

@@ -16,7 +16,9 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.formats.annotations import MISSING, VISIBLE
+from components.data.media.grayscale import squeeze_gray
 from components.data.media.resize import fit_image, source_window
+from components.data.motion.frame_cache import CachedVideoFrames
 from components.data.sources.find_clips import RecordedClip
 from registry.raw import RawClip
 
@@ -100,7 +102,10 @@ def encode_clip(
     rows = RowBuffer(spool_dir if spool_dir is not None and spool_dir.is_dir() else None)
     skipped: list[tuple[str, str]] = []
     length = len(clip.frames) or (0 if clip.boxes is None else len(clip.boxes))
-    images: Iterable[Any] = [None] * length if clip.images is None else clip.images()
+    read = (
+        clip.images.iter_gray_or_rgb if isinstance(clip.images, CachedVideoFrames) else clip.images
+    )
+    images: Iterable[Any] = [None] * length if read is None else read()
     num_read, original_size, sizes_differ = 0, None, False
     for t, image in enumerate(images):
         name = clip.frames[t] if t < len(clip.frames) else f"{t:06d}"
@@ -148,8 +153,9 @@ def encode_clip(
 
 def _encode_image(image: Any, suffix: str) -> bytes:
     options = () if suffix == ".png" else JPEG_OPTIONS
-    bgr = cv2.cvtColor(image, cv2.COLOR_RGB2BGR)
-    return cv2.imencode(suffix, bgr, options)[1].tobytes()
+    image = squeeze_gray(image)  # the same pixels, in less time and space
+    pixels = image if image.ndim == 2 else cv2.cvtColor(image, cv2.COLOR_RGB2BGR)
+    return cv2.imencode(suffix, pixels, options)[1].tobytes()
 
 
 def _encode_points(clip: RawClip, t: int) -> str | None:

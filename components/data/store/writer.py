@@ -11,7 +11,7 @@ import signal
 import sqlite3
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import BrokenExecutor, ProcessPoolExecutor
+from concurrent.futures import BrokenExecutor, Future, ProcessPoolExecutor
 from functools import partial
 from itertools import chain, islice
 from pathlib import Path
@@ -21,6 +21,7 @@ import cv2
 import numpy as np
 
 from components.data.media.resize import FIT_MODES
+from components.data.motion.frame_cache import CachedVideoFrames
 from components.data.store.encode import EncodedClip, encode_clip
 from components.data.store.reader import FORMAT_VERSION, OPTIONAL_TABLES, STORE_FILE, TABLES
 from registry._compat.configs import translate_component
@@ -156,10 +157,17 @@ def _make_mapper(workers: int, world_size: int) -> Iterator[Mapper]:
         yield map_distributed if world_size > 1 else map_local
         return
 
+    def submit(function: Callable[[Any], Any], clip: RawClip) -> Future[Any]:
+        if not (isinstance(clip.images, CachedVideoFrames) and len(clip.images.cache)):
+            return pool.submit(function, clip)
+        job: Future[Any] = Future()  # a worker would have to decode the frames again
+        job.set_result(function(clip))
+        return job
+
     def map_pooled(
         function: Callable[[Any], Any], clips: Iterable[Any]
     ) -> Iterator[tuple[Any, Any]]:
-        jobs = ((clip, pool.submit(function, clip)) for clip in clips)
+        jobs = ((clip, submit(function, clip)) for clip in clips)
         in_flight = deque(islice(jobs, 2 * workers))
         while in_flight:
             clip, job = in_flight.popleft()

@@ -16,7 +16,8 @@ from components.data.media.resize import fit_image
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
 from components.data.motion.autocrop import autocrop
-from components.data.motion.foreground import estimate_alignment, estimate_background
+from components.data.motion.camera import estimate_alignment
+from components.data.motion.foreground import estimate_background
 from components.data.store.reader import FrameStore
 from registry.config.loader import load_config
 from registry.data.out_of_distribution import fit_ood_detector

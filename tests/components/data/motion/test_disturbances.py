@@ -9,8 +9,9 @@ from scipy import ndimage
 
 from components.data.motion import frame_cache
 from components.data.motion.autocrop import autocrop
+from components.data.motion.blobs import mask_blobs
 from components.data.motion.crop_notes import format_frames
-from components.data.motion.foreground import isolate_subject, mask_blobs
+from components.data.motion.foreground import isolate_subject
 from components.data.motion.lighting import estimate_gain
 from tests.support.tiny.recordings import HEIGHT, WIDTH, animal, floor
 
