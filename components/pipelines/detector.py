@@ -78,8 +78,10 @@ class Detector(nn.Module):
 
     def _mean_over_rotations(self, images: Tensor) -> Tensor:
         maps = self._encode_maps(images)
-        if self.tta_rotations == 1:
-            return maps
+        return maps if self.tta_rotations == 1 else self._add_rotations(images, maps)
+
+    def _add_rotations(self, images: Tensor, maps: Tensor) -> Tensor:
+        """Return the mean of the images' own maps and those of their rotations."""
         for rotation in range(1, self.tta_rotations):
             rotated_maps = self._encode_maps(torch.rot90(images, rotation, (-2, -1)))
             maps = maps + torch.rot90(rotated_maps, -rotation, (-2, -1))

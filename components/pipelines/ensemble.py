@@ -44,10 +44,15 @@ class Ensemble(Detector):
         instance_detector: such as ``pipelines/centernet``. The commands and ``zoo.predict`` cut the
             images for this pipeline out of whole frames with it; its own methods take such crops.
 
+    Attributes:
+        sure_mass: an image is not rotated if each of its own heatmaps has this much probability
+            around its peak; None rotates all. ``predict`` sets it for videos, on a copy.
+
     Source: none
     """
 
     decode_over_time = True
+    sure_mass: float | None = None
 
     def __init__(
         self,
@@ -107,6 +112,15 @@ class Ensemble(Detector):
             )
             for weight, maps in members
         ]
+
+    def _add_rotations(self, images: Tensor, maps: Tensor) -> Tensor:
+        if self.sure_mass is None:
+            return super()._add_rotations(images, maps)
+        mass = mass_around(spatial_softmax(maps, 1.0), self.bottleneck(maps).xy)
+        unsure = mass.amin(dim=1) < self.sure_mass
+        if not unsure.any():
+            return maps
+        return maps.index_put((unsure,), super()._add_rotations(images[unsure], maps[unsure]))
 
     def decode(self, members: Members) -> Landmarks:
         """Return the landmarks, with calibrated scores, of the result of :meth:`members`."""

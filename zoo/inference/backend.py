@@ -2,13 +2,15 @@
 
 These networks are narrow, so torch spends much of their time between the convolutions. Wide
 networks stay as they are: theirs goes into the arithmetic, which ``layers/conv.py`` reduces.
+Batches run side by side in threads.
 """
 
 from __future__ import annotations
 
 import copy
 from collections import defaultdict, deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
 from importlib.util import find_spec
 from typing import Any, TypeVar
 
@@ -21,9 +23,12 @@ from components.layers.networks.light_unet import LightUNet
 from registry.runtime.progress import write_line
 
 Module = TypeVar("Module", bound=nn.Module)
+Item = TypeVar("Item")
+Result = TypeVar("Result")
 Forward = Callable[[Tensor], tuple[Tensor, Tensor]]
 
 MIN_PASSES = 1500  # through a network; each saves about 1 ms, and importing onnx can take 1 s
+MAX_PARALLEL_BATCHES = 4  # bounds the memory; a single decoding thread cannot feed more
 OPSET, IR_VERSION = 17, 8  # fixed, since onnx's defaults can be newer than the runtime
 TOLERANCE = 1e-3  # relative to the largest output; rounding causes about 1e-6
 
@@ -60,6 +65,28 @@ def accelerate(model: Module) -> Module:
 
     accelerated: Module = swap(model)
     return accelerated
+
+
+def thread_map(function: Callable[[Item], Result], items: Iterable[Item]) -> Iterator[Result]:
+    """Yield ``function(item)`` in order, computed ahead by threads that divide torch's cores.
+
+    Networks of this size run faster with one core per batch than with all cores on one batch.
+    """
+    num_cores = torch.get_num_threads()
+    num_workers = min(num_cores, MAX_PARALLEL_BATCHES)
+    cores_per_worker = max(num_cores // num_workers, 1)
+    pending = deque[Future[Result]]()
+    pool = ThreadPoolExecutor(num_workers, "predict", torch.set_num_threads, (cores_per_worker,))
+    try:
+        for item in items:
+            pending.append(pool.submit(function, item))
+            if len(pending) > num_workers:
+                yield pending.popleft().result()
+        while pending:
+            yield pending.popleft().result()
+    finally:
+        pool.shutdown(cancel_futures=True)
+        torch.set_num_threads(num_cores)  # the workers' setting would apply to later threads
 
 
 class OnnxUNet:

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import contextlib
-import hashlib
 from abc import ABC, abstractmethod
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from pathlib import Path
 from typing import Any
@@ -13,14 +11,13 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.media.downscale import iter_downscaled
+from components.data.media.downscale import MIN_PIXELS, iter_downscaled
 from components.data.media.files import VIDEO_SUFFIXES, is_image, is_video, natural_sort_key
 from components.data.media.images import image_size, read_frame, read_image
-from components.data.media.resize import DEFAULT_CROP_SCALE, fit_affine
+from components.data.media.resize import fit_affine
 from components.data.media.video import VideoReader
-from components.data.sources.find_clips import Clip, describe_skipped, find_clips
+from components.data.sources.find_clips import describe_skipped, find_clips
 from components.data.store.reader import AUTOCROP_READERS, STORE_FILE, FrameStore, is_prepared
-from registry.io.atomic import atomic_write
 from registry.runtime.progress import track_progress, write_line
 from zoo.inference.tracks import FrameNames, assign_individuals
 from zoo.models.preprocess import Preprocess
@@ -29,8 +26,6 @@ Array = NDArray[Any]
 # (H, W, 3) uint8 RGB. With an affine (2, 3) from pixels of the recording to [-1, 1], the image
 # already has the model's size; with None, it has yet to be preprocessed.
 Frame = tuple[NDArray[np.uint8], Array | None]
-
-FINGERPRINT_FILE = "recordings.sha256"  # beside the crops: identifies the files they were made of
 
 
 class FrameSource(ABC):
@@ -91,9 +86,14 @@ class FrameSource(ABC):
 
 
 class VideoSource(FrameSource):
-    """A video file or multi-page TIFF, decoded in one pass."""
+    """A video file or multi-page TIFF, decoded in one pass.
+
+    Attributes:
+        on_frame: is given each frame that a pass yields at its full size.
+    """
 
     reader: VideoReader
+    on_frame: Callable[[NDArray[np.uint8]], None] | None = None
 
     def __init__(self, path: Path, preprocess: Preprocess) -> None:
         self.path, self.preprocess = path, preprocess
@@ -102,13 +102,22 @@ class VideoSource(FrameSource):
 
     def iter_frames(self, clip: int, start: int) -> Iterator[Frame]:
         """Yield the frames; those before ``start`` are decoded too, for their timestamps."""
-        images: Any = self.reader
-        affine = None
-        if self.preprocess.fit == "stretch" and self.preprocess.crop is None:
-            images = iter_downscaled(self.reader, self.preprocess.image_size)
-            affine = fit_affine(self.size)
+        is_stretched = self.preprocess.fit == "stretch" and self.preprocess.crop is None
+        if not is_stretched or self.size[0] * self.size[1] < MIN_PIXELS:
+            return ((image, None) for image in self.iter_whole_frames(start))
+        images = iter_downscaled(self.reader, self.preprocess.image_size)
         images = track_progress(images, self.reader.stated_length, str(self.path))
+        affine = fit_affine(self.size)
         return ((image, affine) for image in islice(images, start, None))
+
+    def iter_whole_frames(self, start: int) -> Iterator[NDArray[np.uint8]]:
+        """Yield the frames as `iter_frames` does, but at their full size."""
+        self.reader.skip_color_if_gray()
+        images = track_progress(self.reader, self.reader.stated_length, str(self.path))
+        for image in islice(images, start, None):
+            if self.on_frame is not None:
+                self.on_frame(image)
+            yield image
 
     def frame_names(self, name: str, num_frames: int) -> Sequence[str]:
         """Return ``name/000000``, ..."""
@@ -311,65 +320,6 @@ def list_recordings(path: Path, crop: bool) -> list[Path]:
         return [Path(store.file(clip)) for clip in range(len(store.lengths))]
     clips = find_clips(path) if crop else []
     return [path, *(clip.paths[0] if clip.one_file else clip.paths[0].parent for clip in clips)]
-
-
-def crop_recording(path: Path, folder: Path, size: int, crop_scale: float | None) -> None:
-    """Crop a recording to its moving subjects, as ``keypoint-zoo prepare video`` does.
-
-    Args:
-        path: a video, a folder of frames, or a folder of either.
-        folder: of the prepared set. One that was made with the same options is used as it is,
-            unless a recording has changed since.
-        size: side of the stored crops.
-        crop_scale: side of a crop in lengths of its subject; None for the default.
-
-    Raises:
-        ValueError: the path is a single image.
-    """
-    from components.data.store.writer import prepare
-    from registry.build import build
-
-    if is_single_image(path):
-        raise ValueError(f"--crop finds what moves, and '{path}' is one image. Leave it out.")
-    options = {"raw": str(path.absolute()), "crop_scale": crop_scale or DEFAULT_CROP_SCALE}
-    reader = build({"type": "readers/video", **options}, "readers/video", "readers")
-    # --out may lie inside the input folder
-    reader.recordings = [c for c in reader.recordings if not _is_overlay(c, path, folder.parent)]
-    _discard_outdated_crops(folder, path, reader.recordings)
-    with contextlib.suppress(OSError, ValueError):  # missing, or interrupted
-        store = FrameStore(folder)
-        if (store.about["options"].get("raw"), store.crop_scale) == tuple(options.values()):
-            return
-    prepare(reader, folder, origin={"reader": "video", "options": options}, image_size=size)
-    for note in reader.notes:
-        write_line(note)
-
-
-def _is_overlay(clip: Clip, input_path: Path, out: Path) -> bool:
-    """Return whether a clip that was found in an input folder is a result of an earlier call."""
-    file = clip.paths[0] if clip.one_file else clip.paths[0].parent
-    is_result = file.stem.endswith("_landmarks") and file.resolve().parent == out.resolve()
-    return is_result and file.resolve() != input_path.resolve()
-
-
-def _discard_outdated_crops(folder: Path, input_path: Path, recordings: Sequence[Clip]) -> None:
-    """Delete the crops of an input whose files were changed, added or removed; record its state."""
-    digest = hashlib.sha256()
-    for clip in recordings:
-        for file in clip.paths[:1] if clip.one_file else clip.paths:
-            status = file.stat()
-            digest.update(repr((str(file), status.st_size, status.st_mtime_ns)).encode())
-    prefix = f"{str(input_path.absolute())!a} "
-    fingerprint, fingerprint_file = prefix + digest.hexdigest(), folder / FINGERPRINT_FILE
-    if fingerprint_file.is_file() and (folder / STORE_FILE).is_file():
-        stored = fingerprint_file.read_text(encoding="ascii", errors="replace")
-        if stored == fingerprint or not stored.startswith(prefix):  # `prepare` refuses the latter
-            return
-        write_line(f"{input_path} has changed since it was cropped, so it is cropped again.")
-        for file in folder.glob(f"{STORE_FILE}*"):  # with the journal of an interrupted write
-            file.unlink()
-    with atomic_write(fingerprint_file) as temporary:
-        temporary.write_text(fingerprint, encoding="ascii")
 
 
 def _report_skipped_files(folder: Path, images: Sequence[Path]) -> None:

@@ -49,6 +49,12 @@ class OutputFolder:
         return name
 
     def reserve(self, file_name: str) -> Path:
+        """Return the path of a result, which no other may take; see :meth:`check_free`."""
+        path = self.check_free(file_name)
+        self.protect([path])
+        return path
+
+    def check_free(self, file_name: str) -> Path:
         """Return the path of a result.
 
         Raises:
@@ -60,7 +66,6 @@ class OutputFolder:
                 f"'{path}' is an input, or the result of another one. Give another --out, or "
                 "rename the input."
             )
-        self.protect([path])
         return path
 
     def write(

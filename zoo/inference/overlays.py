@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
+from typing import Any
 
 import numpy as np
 from numpy.typing import NDArray
@@ -18,6 +19,8 @@ from zoo.inference.frame_sources import FrameSource, ImageSource
 from zoo.inference.output_folder import OutputFolder
 from zoo.inference.tracks import Tracks
 
+Array = NDArray[Any]
+Edges = Sequence[Sequence[int]]
 Image = NDArray[np.uint8]  # (H, W, 3) RGB
 
 CROP_SIZE_IN_POSES = 3  # markers are sized for an image this many times as wide as a pose
@@ -30,10 +33,7 @@ def write_overlays(
     """Write ``NAME_landmarks.mp4``, or a PNG per image; nothing if the recording is gone."""
     if source.reader is not None:
         path = folder.reserve(f"{name}_landmarks.mp4")
-        # At the mean rate, a recording with a variable rate keeps its duration.
-        frames, fps = _iter_overlays(source.reader, tracks), tracks.fps or source.reader.fps
-        if fps >= MAX_PLAYBACK_FPS:  # high-speed recordings are shown in slow motion
-            fps = DEFAULT_FPS
+        frames, fps = _iter_overlays(source.reader, tracks), playback_fps(source.reader, tracks.fps)
         write_video(path, frames, fps, pixel_aspect_ratio=source.reader.pixel_aspect_ratio)
         return (path,)
     size, paths = marker_reference_size(tracks), []
@@ -52,9 +52,14 @@ def write_overlays(
 
 def marker_reference_size(tracks: Tracks) -> int:
     """Return the side in pixels of an image that one individual would fill; 0 if none is seen."""
+    return reference_size(tracks.xy)
+
+
+def reference_size(xy: Array) -> int:
+    """As :func:`marker_reference_size`, for poses (T, N, K, 2)."""
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", RuntimeWarning)  # frames that are all NaN
-        extents = np.nanmax(tracks.xy, axis=2) - np.nanmin(tracks.xy, axis=2)
+        extents = np.nanmax(xy, axis=2) - np.nanmin(xy, axis=2)
         pose_length = float(np.nanmedian(extents.max(axis=-1)))
     return round(CROP_SIZE_IN_POSES * pose_length) if pose_length > 0 else 0
 
@@ -72,17 +77,30 @@ def draw_tracks(
         size: from :func:`marker_reference_size`.
         trail: number of earlier frames that a trail covers.
     """
-    history = tracks.xy[max(t - trail, 0) : t + 1]
+    return draw_poses(image, tracks.xy[max(t - trail, 0) : t + 1], tracks.names, tracks.edges, size)
+
+
+def draw_poses(
+    image: Image, history: Array, names: Sequence[str], edges: Edges, size: int
+) -> Image:
+    """Draw the last of the poses (T, N, K, 2), and the others as trails."""
     num_individuals = history.shape[1]
     for index in range(num_individuals):
-        names = tracks.names if num_individuals == 1 else [f"#{index + 1}"]
+        labels = names if num_individuals == 1 else [f"#{index + 1}"]
         image = draw_landmarks(
-            image, history[-1, index], tracks.edges, names=names, past=history[:, index], size=size
+            image, history[-1, index], edges, names=labels, past=history[:, index], size=size
         )
     return image
 
 
+def playback_fps(reader: VideoReader, mean_fps: float | None) -> float:
+    """Return the mean rate, at which a recording keeps its duration; a high one is slowed down."""
+    fps = mean_fps or reader.fps
+    return DEFAULT_FPS if fps >= MAX_PLAYBACK_FPS else fps
+
+
 def _iter_overlays(reader: VideoReader, tracks: Tracks) -> Iterator[Image]:
+    reader.skip_color_if_gray()
     size, num_frames = marker_reference_size(tracks), len(tracks.xy)
     for t, image in enumerate(track_progress(reader, num_frames, "drawing")):
         yield draw_tracks(image, tracks, t, size) if t < num_frames else image

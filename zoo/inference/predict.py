@@ -17,15 +17,18 @@ from registry.errors import ConfigError
 from registry.runtime.device import fast_bfloat16, select_device
 from registry.runtime.distributed import init_independent_ranks
 from registry.runtime.progress import write_line
+from zoo.inference.cropping import crop_recording
 from zoo.inference.frame_sources import (
     FrameSource,
     ImageSource,
     PreparedSource,
+    VideoSource,
     check_input,
-    crop_recording,
     list_recordings,
     open_sources,
 )
+from zoo.inference.instances.top_down import TopDownPredictor
+from zoo.inference.live.overlay import LiveOverlay
 from zoo.inference.output_folder import OutputFolder
 from zoo.inference.overlays import write_overlays
 from zoo.inference.predictor import Predictor
@@ -171,7 +174,8 @@ def predict_to_files(
         batch_size, smooth, min_score, fps, num_individuals: as for :func:`predict`.
         formats: keys of `zoo.inference.track_formats.FORMATS` to write beside the CSV.
         crop: as for :func:`predict`, but the crops are kept in ``out`` and reused.
-        video: also write overlays of videos and prepared sets.
+        video: also write overlays of videos and prepared sets. That of a video with a single
+            individual is drawn meanwhile, unless the points are smoothed or the call resumes.
         amp: autocast to bfloat16, unless the device would only emulate it.
         launcher: none, pytorch (torchrun), slurm or mpi; its processes share the inputs.
 
@@ -224,8 +228,6 @@ def make_predictor(
         loaded, name = load(model, device=str(select_device(device))), str(model)
     options: dict[str, Any] = {"fps": fps, "min_score": min_score, "smooth": smooth}
     if getattr(loaded, "instance_detector", None) is not None:
-        from zoo.inference.instances.top_down import TopDownPredictor  # it imports SciPy's solver
-
         options["num_individuals"] = num_individuals
         return TopDownPredictor(loaded, name, batch_size=batch_size, **options)
     if num_individuals is not None:
@@ -281,14 +283,26 @@ def _write_results(
         for clip in source.clips:
             stem = f"{name}_{clip}" if is_clips else name
             resume_files[clip] = folder.reserve(f"{stem}_landmarks.unfinished")
-    prediction = predictor.run(source, name, resume_files)
+    overlays: tuple[Path, ...] = ()
+    # Tracking and smoothing need all frames, and a resumed run does not see the earlier ones.
+    is_final_soon = predictor.is_single and predictor.smooth < 2
+    resumes = any(file.exists() for file in resume_files.values())
+    if video and isinstance(source, VideoSource) and is_final_soon and not resumes:
+        path = folder.check_free(f"{name}_landmarks.mp4")
+        with closing(LiveOverlay(path, source, predictor)) as overlay:
+            prediction = predictor.run(source, name, resume_files, overlay.add_peaks)
+            if overlay.finish(prediction.tracks):
+                overlays = (folder.reserve(path.name),)
+    else:
+        prediction = predictor.run(source, name, resume_files)
     tracks = prediction.tracks
     if tracks.times is None and (source.reader or FORMATS_WITH_TIMES.intersection(formats)):
         write_line(
             f"{source.path} states no frame rate, so its results have no times. Add --fps with "
             "its frames per second."
         )
-    overlays = write_overlays(source, tracks, folder, name) if video or is_images else ()
+    if not overlays and (video or is_images):
+        overlays = write_overlays(source, tracks, folder, name)
     # Programs read the CSV by position, and that of a prepared set has no width and height.
     table, *files = folder.write(name, tracks, formats, size_columns=not is_clips)
     for file in resume_files.values():

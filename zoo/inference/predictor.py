@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 import contextlib
+import copy
 import hashlib
 import math
-from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from concurrent.futures import Future, ThreadPoolExecutor
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from itertools import islice
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import numpy as np
 import torch
@@ -28,7 +27,7 @@ from registry.data.out_of_distribution import NUM_CHECKED_IMAGES, warn_out_of_di
 from registry.errors import ConfigError
 from registry.runtime import shell
 from registry.runtime.progress import write_line
-from zoo.inference.backend import MIN_PASSES, accelerate
+from zoo.inference.backend import MIN_PASSES, accelerate, thread_map
 from zoo.inference.frame_sources import (
     Frame,
     FrameSource,
@@ -38,15 +37,14 @@ from zoo.inference.frame_sources import (
     is_single_image,
 )
 from zoo.inference.resume_file import collect_resumably
-from zoo.inference.temporal_decoding import NUM_PEAKS, choose_peaks, find_peaks
+from zoo.inference.temporal_decoding import NUM_PEAKS, PeakChooser, find_peaks
 from zoo.inference.tracks import DoubtfulMoment, Tracks
 from zoo.models.model import Model
 
 Array = NDArray[Any]
-Item = TypeVar("Item")
-Result = TypeVar("Result")
+OnPeaks = Callable[[Array], None]
 
-MAX_PARALLEL_BATCHES = 4  # bounds the memory; a single decoding thread cannot feed more
+SURE_MASS = 0.8  # see `Ensemble.sure_mass`; above it, rotations refine a point but rarely move it
 TIMESTAMP_RESOLUTION_S = 1e-3  # of the coarsest common container, Matroska
 
 
@@ -119,13 +117,22 @@ class Predictor:
         return getattr(self.model, "instance_detector", None) is not None
 
     @property
+    def is_single(self) -> bool:
+        """Whether it finds at most one individual in a frame, and so needs no tracking."""
+        return True
+
+    @property
     def crop_scale(self) -> float | None:
         """Side of the training crops in lengths of their subject; None if it saw whole frames."""
         detector = self.model.ood_detector
         return None if detector is None else detector.room
 
     def run(
-        self, source: FrameSource, name: str, resume_files: Mapping[int, Path] | None = None
+        self,
+        source: FrameSource,
+        name: str,
+        resume_files: Mapping[int, Path] | None = None,
+        on_peaks: OnPeaks | None = None,
     ) -> Prediction:
         """Find the landmarks in all frames of a recording.
 
@@ -134,13 +141,17 @@ class Predictor:
             name: begins the names of its frames.
             resume_files: by clip, a file to which points are appended as they are found, and from
                 which an interrupted call resumes. The caller deletes them.
+            on_peaks: is given the peaks (B, K, P, 3) of each batch in turn, NaN without an animal.
+                Only for one clip that does not resume, and if :attr:`is_single`.
 
         Raises:
             ConfigError: ``min_score`` is set, but the model has no scores.
         """
-        self.select_backend(source.stated_length())
+        self.select_backend(source.stated_length(), self._is_video(source))
         remarks: list[str] = []
-        points, scores, tracked, doubtful = self._find_points(source, resume_files, remarks)
+        points, scores, tracked, doubtful = self._find_points(
+            source, resume_files, remarks, on_peaks
+        )
         points[points[..., 2] < self.min_score, :2] = np.nan
         tracks = replace(
             self._make_tracks(source, name, points), tracked=tracked, doubtful=doubtful
@@ -158,16 +169,23 @@ class Predictor:
             warn_out_of_distribution(remarks, str(source.path), hint)
         return Prediction(tracks, num_absent, distance, remarks, needs_labels)
 
-    def select_backend(self, num_frames: int | None) -> None:
+    def select_backend(self, num_frames: int | None, is_video: bool = False) -> None:
         """Set ``self.model`` to the given model, or to its accelerated copy if that saves time.
 
         Args:
             num_frames: of the whole recording, so that a resumed run computes the same points;
                 None if it is unknown, or to accelerate in any case.
+            is_video: frames are many and alike, so only those that leave doubt are rotated.
         """
         passes_per_frame = getattr(self._given_model, "tta_rotations", 1)
         is_long = num_frames is None or num_frames * passes_per_frame >= MIN_PASSES
         self.model = self._accelerated_model if is_long and not self.amp else self._given_model
+        if is_video and getattr(self.model, "sure_mass", 0) is None:
+            self.model = copy.copy(self.model)
+            vars(self.model)["sure_mass"] = SURE_MASS
+
+    def _is_video(self, source: FrameSource) -> bool:
+        return self.fps is not None or source.is_from_video()
 
     @cached_property
     def _accelerated_model(self) -> Model:
@@ -183,12 +201,16 @@ class Predictor:
             raise ConfigError("this model has no confidence scores. Leave out --min-score.")
 
     def _find_points(
-        self, source: FrameSource, resume_files: Mapping[int, Path] | None, remarks: list[str]
+        self,
+        source: FrameSource,
+        resume_files: Mapping[int, Path] | None,
+        remarks: list[str],
+        on_peaks: OnPeaks | None,
     ) -> Points:
         clip_points, scores = [], []
-        decode = self.num_peaks > 1 and (self.fps is not None or source.is_from_video())
+        decode = self.num_peaks > 1 and self._is_video(source)
         for clip in source.clips:
-            iter_peaks = partial(self._iter_peaks, source, clip, remarks)
+            iter_peaks = partial(self._iter_peaks, source, clip, remarks, on_peaks)
             if resume_files and clip in resume_files:
                 key = self._resume_key(source, clip)
                 shape = self.model.keypoints["count"], self.num_peaks, 3
@@ -196,7 +218,7 @@ class Predictor:
             else:
                 peaks = np.concatenate(list(iter_peaks(0)))
             scores.append(peaks[:, :, 0, 2].mean(axis=1))
-            clip_points.append(choose_peaks(peaks) if decode else peaks[:, :, 0])
+            clip_points.append(PeakChooser().add(peaks, is_last=True) if decode else peaks[:, :, 0])
         return Points(source.merge_clips(clip_points), np.concatenate(scores))
 
     def _report_low_score(self, source: FrameSource, scores: Array) -> bool:
@@ -214,7 +236,12 @@ class Predictor:
         return True
 
     def _iter_peaks(
-        self, source: FrameSource, clip: int, remarks: list[str], start: int
+        self,
+        source: FrameSource,
+        clip: int,
+        remarks: list[str],
+        on_peaks: OnPeaks | None,
+        start: int,
     ) -> Iterator[Array]:
         """Yield peaks (B, K, P, 3) from frame ``start`` on; add the OOD check to ``remarks``."""
         to_check = frames_to_check(source)
@@ -223,6 +250,8 @@ class Predictor:
         for images, landmarks, peaks in thread_map(self._predict_batch, batches):
             self.check_min_score(peaks)
             yield peaks
+            if on_peaks is not None:
+                on_peaks(peaks)
             rows = [row for row in range(len(images)) if start + row in to_check]
             remarks += self._check(images, landmarks, rows)
             start += len(images)
@@ -339,25 +368,3 @@ def _frame_rate(times: Array, declared_fps: float | None) -> float | None:
         if abs(duration - (len(times) - 1) / declared_fps) <= tolerance:
             return declared_fps
     return float(f"{(len(times) - 1) / duration:.9g}") if duration > 0 else None
-
-
-def thread_map(function: Callable[[Item], Result], items: Iterable[Item]) -> Iterator[Result]:
-    """Yield ``function(item)`` in order, computed ahead by threads that divide torch's cores.
-
-    Networks of this size run faster with one core per batch than with all cores on one batch.
-    """
-    num_cores = torch.get_num_threads()
-    num_workers = min(num_cores, MAX_PARALLEL_BATCHES)
-    cores_per_worker = max(num_cores // num_workers, 1)
-    pending = deque[Future[Result]]()
-    pool = ThreadPoolExecutor(num_workers, "predict", torch.set_num_threads, (cores_per_worker,))
-    try:
-        for item in items:
-            pending.append(pool.submit(function, item))
-            if len(pending) > num_workers:
-                yield pending.popleft().result()
-        while pending:
-            yield pending.popleft().result()
-    finally:
-        pool.shutdown(cancel_futures=True)
-        torch.set_num_threads(num_cores)  # the workers' setting would apply to later threads

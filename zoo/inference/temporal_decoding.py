@@ -12,7 +12,6 @@ import cv2
 import numpy as np
 from numpy.lib.stride_tricks import sliding_window_view
 from numpy.typing import NDArray
-from scipy.ndimage import median_filter
 
 Array = NDArray[Any]
 
@@ -20,12 +19,13 @@ NUM_PEAKS = 3
 PEAK_RADIUS = 0.05  # of the map's side; what lies within it is one mode
 MIN_RELATIVE_SCORE = 0.05  # of the first peak's; a weaker peak never replaces it
 MIN_STEP_PX = 1.0  # floor of the typical step, for a point at rest
-SPEED_WINDOW_FRAMES = 3  # motion that fills most of it is real, however fast
 FREE_STEPS = 2.0  # a move of up to so many typical steps is free, or still peaks would be preferred
 TAIL_EXPONENT = 3.0  # the probability of a longer move falls with this power of its length
 MAX_MOVE_COST = 5.0  # in nats; after a cut or an occlusion, a point can be anywhere
 MIN_POSE_POINTS = 3  # whose median tells how the whole pose has moved
 CHUNK_FRAMES = 1024  # whose moves are in memory at a time
+# A recording is decided in steps of so many frames, each with some earlier and later ones in view.
+STEP_FRAMES, BEHIND_FRAMES, AHEAD_FRAMES = 32, 128, 32
 
 
 def find_peaks(xy: Array, score: Array, prob: Array) -> Array:
@@ -78,6 +78,46 @@ def find_peaks(xy: Array, score: Array, prob: Array) -> Array:
         keep = exists & (scaled > MIN_RELATIVE_SCORE * first_score)
         peaks[keep, rank] = np.column_stack((centroid, scaled))[keep]
     return peaks.reshape(*score.shape, NUM_PEAKS, 3)
+
+
+class PeakChooser:
+    """Applies :func:`choose_peaks` to a sliding window, so that points are final soon.
+
+    The result does not depend on how the frames are divided among the calls.
+    """
+
+    def __init__(self) -> None:
+        self._peaks: Array | None = None
+        self._num_behind = 0  # of those peaks, which are decided already
+
+    def add(self, peaks: Array, is_last: bool = False) -> Array:
+        """Take the next frames' peaks, NaN without an animal; return the points that become final.
+
+        Shapes:
+            (B, K, P, 3) -> (M, K, 3), which are all the remaining ones if ``is_last``
+        """
+        peaks = peaks if self._peaks is None else np.concatenate((self._peaks, peaks))
+        start, chosen = self._num_behind, [peaks[:0, :, 0]]
+        while start + (1 if is_last else STEP_FRAMES + AHEAD_FRAMES) <= len(peaks):
+            first, stop = max(start - BEHIND_FRAMES, 0), start + STEP_FRAMES
+            if np.isnan(peaks[start:stop, :, 1:, 2]).all():  # there is no choice
+                chosen.append(peaks[start:stop, :, 0])
+            else:
+                window = _choose_between_gaps(peaks[first : stop + AHEAD_FRAMES])
+                chosen.append(window[start - first : stop - first].copy())
+            start = stop
+        self._num_behind = min(start, BEHIND_FRAMES)
+        self._peaks = peaks[start - self._num_behind :]
+        return np.concatenate(chosen)
+
+
+def _choose_between_gaps(peaks: Array) -> Array:
+    """Apply :func:`choose_peaks` to each run of frames that show the animal."""
+    chosen = peaks[:, :, 0].copy()
+    shown = np.flatnonzero(np.isfinite(chosen[..., 0]).any(axis=1))
+    for run in np.split(shown, np.flatnonzero(np.diff(shown) > 1) + 1):
+        chosen[run] = choose_peaks(peaks[run])
+    return chosen
 
 
 def choose_peaks(peaks: Array) -> Array:
@@ -142,6 +182,8 @@ def _iter_move_costs(xy: Array) -> Iterator[Array]:
 
 
 def _sustained(motion: Array) -> Array:
-    """Return the running median of (T, N), which drops jumps and keeps motion that goes on."""
-    median: Array = median_filter(motion, (SPEED_WINDOW_FRAMES, 1), mode="mirror")
+    """Return the running median of three of (T, N): it drops jumps, and keeps lasting motion."""
+    padded = np.pad(motion, ((1, 1), (0, 0)), mode="reflect")
+    before, after = padded[:-2], padded[2:]
+    median: Array = np.clip(motion, np.minimum(before, after), np.maximum(before, after))
     return median

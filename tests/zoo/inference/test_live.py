@@ -3,8 +3,10 @@
 import cv2
 import numpy as np
 import pytest
+import torch
 
 import zoo
+from registry.contract import Landmarks, Outputs
 from registry.errors import ConfigError
 from tests.support.tiny.colour_animals import draw, make_model, truth
 from zoo.inference.live.identities import MEMORY_FRAMES, Identities
@@ -27,9 +29,10 @@ def blob(t):
 def test_points_are_those_of_predict_without_decoding_over_time(name, tmp_path):
     model, frames = zoo.load(name, device="cpu"), [blob(t) for t in range(4)]
     model.min_mean_score = 0.0  # so that neither looks for another zoom
+    model.decode_over_time = False
     for t, frame in enumerate(frames):
         cv2.imwrite(str(tmp_path / f"{t}.png"), frame[..., ::-1])
-    expected, live = zoo.predict(model, tmp_path), zoo.LivePredictor(model)
+    expected, live = zoo.predict(model, tmp_path, fps=30), zoo.LivePredictor(model)
     xy, confidence = map(np.stack, zip(*map(live, frames)))
     assert np.isfinite(expected.xy).all()
     assert live.names == list(expected.names)
@@ -88,8 +91,10 @@ def test_points_of_low_score_are_left_out_if_there_are_scores(live):
     limit = float(np.median(every.confidence))
     some = zoo.LivePredictor("named-treadmill", min_score=limit, device="cpu")(blob(0))
     np.testing.assert_array_equal(np.isnan(some.xy[..., 0]), every.confidence < limit)
+    model = make_model()
+    model.predict = lambda images: Outputs(landmarks=Landmarks(xy=torch.zeros(len(images), 2, 2)))
     with pytest.raises(ConfigError, match="no confidence scores"):
-        zoo.LivePredictor("fomm-puppets", min_score=0.5)
+        zoo.LivePredictor(model, min_score=0.5)
 
 
 def rows_at(identities, *places):

@@ -229,3 +229,23 @@ def test_the_generic_warning_stays_only_where_it_adds_something(model, folder, c
     model.ood_detector = OodDetector(9, quantiles, room=1.25)
     with pytest.warns(UserWarning, match="Add --crop"):
         predict(model, folder / "clip.avi")
+
+
+@pytest.mark.parametrize("batch_size", [1, 50, 300])
+def test_a_sliding_window_undoes_swaps_wherever_they_lie_and_however_frames_come(batch_size):
+    path = np.stack((np.arange(300.0), np.zeros(300)), axis=-1)
+    peaks = np.empty((300, 1, 2, 3), np.float32)
+    peaks[:, 0, 0, :2], peaks[:, 0, 1, :2], peaks[..., 2] = (
+        path,
+        path + np.array([0, 80]),
+        (0.6, 0.3),
+    )
+    for start in (30, 62, 100, 191, 290):  # most span two steps
+        peaks[start : start + 3, ..., :2] = peaks[start : start + 3, :, ::-1, :2]
+    peaks[140:150] = path[140:150] = np.nan
+    chooser, chosen = temporal_decoding.PeakChooser(), []
+    for start in range(0, 300, batch_size):
+        chosen += list(chooser.add(peaks[start : start + batch_size]))
+        assert start + batch_size - len(chosen) < 64
+    chosen += list(chooser.add(peaks[:0], is_last=True))
+    np.testing.assert_array_equal(np.array(chosen)[:, 0, :2], path)

@@ -17,12 +17,13 @@ from components.data.media.resize import fit_image
 from registry.contract import Landmarks
 from registry.data.loader import evenly_spaced
 from registry.errors import ConfigError
-from registry.runtime.progress import track_progress, write_line
+from registry.runtime.progress import write_line
+from zoo.inference.backend import thread_map
 from zoo.inference.frame_sources import Frame, FrameSource, PreparedSource, VideoSource
-from zoo.inference.instances.tracking import track
-from zoo.inference.predictor import Points, Predictor, frames_to_check, thread_map
+from zoo.inference.instances.keyframes import detect_in_keyframes, find_missed_frames
+from zoo.inference.predictor import OnPeaks, Points, Predictor, frames_to_check
 from zoo.inference.resume_file import collect_resumably
-from zoo.inference.temporal_decoding import choose_peaks
+from zoo.inference.temporal_decoding import PeakChooser
 from zoo.inference.tracks import DoubtfulMoment
 from zoo.models.model import Model
 
@@ -33,7 +34,7 @@ MIN_SCORE = 0.25  # of an instance
 MIN_SCORE_IF_EXPECTED = 0.15  # while fewer than the known number of animals have been found
 SURE_SCORE = 0.6
 MIN_POSE_DISTANCE = 0.1  # two crops with nearer poses show one animal; in sides of a crop
-FRAMES_PER_TASK, MAX_TASK_PIXELS = 8, 2**23  # whole frames that one thread takes at a time
+FRAMES_PER_TASK, MAX_TASK_PIXELS = 16, 2**23  # whole frames that one thread takes at a time
 ZOOMS = (0.35, 0.5, 0.7, 1.4, 2.0, 2.8, 4.0)
 NUM_ZOOM_FRAMES = 6
 MIN_ZOOM_GAIN = 1.3  # of the score, for another size than that of the training to be believed
@@ -51,11 +52,18 @@ class Instances(NamedTuple):
     peaks: Array
 
 
+class _Found(NamedTuple):
+    instances: list[Instances]  # of each frame
+    sample: tuple[Tensor, Landmarks] | None  # a batch of crops, with its landmarks
+    num_surplus: int  # frames with more animals than expected
+
+
 class TopDownPredictor(Predictor):
     """Runs a model with an ``instance_detector``; the crops of a prepared set are used as they are.
 
     If the animals of a recording score too low at the size that they had in training, other sizes
-    are tried on a few of its frames.
+    are tried on a few of its frames. In a video of a single animal that is decoded over time, the
+    detector sees only keyframes; see :mod:`zoo.inference.instances.keyframes`.
 
     Args:
         model, name, options: as for :class:`Predictor`.
@@ -75,17 +83,39 @@ class TopDownPredictor(Predictor):
         self.is_count_given = num_individuals is not None
         self.num_individuals = num_individuals or (1 if model.instance_detector.single else None)
 
+    @property
+    def is_single(self) -> bool:
+        """Whether it finds at most one individual in a frame, and so needs no tracking."""
+        return self.num_individuals == 1
+
     def find(self, images: Sequence[Image], zoom: float = 1.0) -> list[Instances]:
         """Return the instances of each frame (H, W, 3); see ``CenterNet.detect`` for ``zoom``."""
-        return self._find(images, zoom)[0]
+        return self._find(images, zoom).instances
 
-    def _find(
-        self, images: Sequence[Image], zoom: float
-    ) -> tuple[list[Instances], tuple[Tensor, Landmarks] | None, int]:
-        """Also return a batch of crops with its landmarks, and how many frames had a surplus."""
+    def _detect(self, image: Image, zoom: float) -> Array:
+        found: Array = self.model.instance_detector.detect(image, MIN_SCORE_IF_EXPECTED, zoom)
+        return found
+
+    def _find(self, images: Sequence[Image], zoom: float) -> _Found:
+        return self._find_in_crops(images, [self._detect(image, zoom) for image in images])
+
+    def _follow(self, images: Sequence[Image], zoom: float) -> _Found:
+        """Like `_find`, for consecutive frames of a single animal; the detector sees only some."""
+        if any(image.shape != images[0].shape for image in images):
+            return self._find(images, zoom)
+        detections, is_keyframe = detect_in_keyframes(
+            lambda t: self._detect(images[t], zoom), len(images)
+        )
+        found = self._find_in_crops(images, detections)
+        scores = [each.peaks[:, :, 0, 2].mean(axis=1).sum() for each in found.instances]
+        if len(missed := find_missed_frames(np.array(scores), is_keyframe)):
+            for t, instances in zip(missed, self.find([images[t] for t in missed], zoom)):
+                found.instances[t] = instances
+        return found
+
+    def _find_in_crops(self, images: Sequence[Image], candidates: Sequence[Array]) -> _Found:
         detections, num_surplus = [], 0
-        for image in images:
-            found = self.model.instance_detector.detect(image, MIN_SCORE_IF_EXPECTED, zoom)
+        for found in candidates:
             count = int((found[:, 3] >= MIN_SCORE).sum())
             if (limit := self.num_individuals) is not None:
                 num_surplus += int((found[limit:, 3] >= SURE_SCORE).any())
@@ -103,7 +133,7 @@ class TopDownPredictor(Predictor):
             self._select(Instances(rows[:, 3], rows[:, 2], its_peaks))
             for rows, its_peaks in zip(detections, np.split(np.concatenate(peaks), ends[:-1]))
         ]
-        return instances, sample, num_surplus
+        return _Found(instances, sample, num_surplus)
 
     def _select(self, candidates: Instances) -> Instances:
         """Lower the scores of crops with unclear keypoints, and keep the best of each animal."""
@@ -132,7 +162,7 @@ class TopDownPredictor(Predictor):
         def score(zoom: float) -> float:
             best = []
             for image in images:
-                found = self.model.instance_detector.detect(image, MIN_SCORE_IF_EXPECTED, zoom)[:2]
+                found = self._detect(image, zoom)[:2]
                 if len(found):
                     peaks = self._predict_batch([self._crop(image, row) for row in found])[2]
                     shown = np.minimum(found[:, 3] / SURE_SCORE, 1)
@@ -147,14 +177,18 @@ class TopDownPredictor(Predictor):
         return zoom if best_score > max(MIN_ZOOM_GAIN * unzoomed, self.min_mean_score / 3) else 1.0
 
     def _find_points(
-        self, source: FrameSource, resume_files: Mapping[int, Path] | None, remarks: list[str]
+        self,
+        source: FrameSource,
+        resume_files: Mapping[int, Path] | None,
+        remarks: list[str],
+        on_peaks: OnPeaks | None,
     ) -> Points:
         if isinstance(source, PreparedSource):
-            return super()._find_points(source, resume_files, remarks)
+            return super()._find_points(source, resume_files, remarks, on_peaks)
         if (zoom := self.choose_zoom(_sample_frames(source))) != 1:
             write_line(f"{source.path}: the animals seem {zoom:g} times as large as in training.")
         shape = self.model.keypoints["count"], self.num_peaks, 3
-        iter_rows = partial(self._iter_rows, source, zoom, remarks)
+        iter_rows = partial(self._iter_rows, source, zoom, remarks, on_peaks)
         if resume_files:
             key = (
                 f"{self._resume_key(source, 0)} {zoom} {self.num_individuals} {self.is_count_given}"
@@ -169,10 +203,12 @@ class TopDownPredictor(Predictor):
         peaks = rows[:, PEAKS:].reshape(-1, *shape)
         if not len(rows):
             write_line(f"{source.path}: no animal was found. If it shows one, it needs labels.")
-        is_video = self.fps is not None or source.is_from_video()
+        is_video = self._is_video(source)
         columns = np.arange(len(frames)) - np.searchsorted(frames, frames)  # by confidence
         doubtful: Sequence[DoubtfulMoment] = ()
-        if is_video and len(rows) and self.num_individuals != 1:
+        if is_video and len(rows) and not self.is_single:
+            from zoo.inference.instances.tracking import track  # SciPy is slow to import
+
             tracking = track(
                 frames,
                 peaks[:, :, 0, :2],
@@ -185,31 +221,38 @@ class TopDownPredictor(Predictor):
         count = self.num_individuals or int(columns.max(initial=0)) + 1
         points = np.full((int(ends.sum()), count, shape[0], 3), np.nan, np.float32)
         for column in range(count):
-            mine = np.flatnonzero(columns == column)
-            for run in np.split(mine, np.flatnonzero(np.diff(frames[mine]) > 1) + 1):
-                decode = is_video and self.num_peaks > 1
-                points[frames[run], column] = (
-                    choose_peaks(peaks[run]) if decode else peaks[run, :, 0]
-                )
+            mine = columns == column
+            its_peaks = np.full((len(points), *shape), np.nan, np.float32)
+            its_peaks[frames[mine]] = peaks[mine]
+            points[:, column] = (
+                PeakChooser().add(its_peaks, is_last=True) if is_video else its_peaks[:, :, 0]
+            )
         return Points(points, peaks[columns >= 0, :, 0, 2].mean(axis=1), is_video, doubtful)
 
     def _iter_rows(
-        self, source: FrameSource, zoom: float, remarks: list[str], start: int
+        self,
+        source: FrameSource,
+        zoom: float,
+        remarks: list[str],
+        on_peaks: OnPeaks | None,
+        start: int,
     ) -> Iterator[Array]:
         """Yield the rows from frame ``start`` on; add the OOD check to ``remarks``."""
-        images: Iterator[Image] = (image for image, _ in source.iter_frames(0, start))
-        if isinstance(source, VideoSource):  # whose own frames are downscaled
-            shown = track_progress(source.reader, source.reader.stated_length, str(source.path))
-            images = islice(shown, start, None)
-        to_check, num_surplus, t = frames_to_check(source), 0, start
-        for instances, sample, surplus in thread_map(
-            partial(self._find, zoom=zoom), _tasks(images)
-        ):
-            yield np.concatenate([_to_rows(each) for each in instances])
+        follows = self.is_single and self.num_peaks > 1 and self._is_video(source)
+        find = partial(self._follow if follows else self._find, zoom=zoom)
+        to_check, num_surplus = frames_to_check(source), 0
+        first, tasks = _split_into_tasks(source, start)
+        t = first
+        for instances, sample, surplus in thread_map(find, tasks):
+            rows = np.concatenate([_to_rows(each) for each in instances])
+            num_stored = max(start - t, 0)
+            yield rows[np.cumsum(_ends_frame(rows)) - _ends_frame(rows) >= num_stored]
+            if on_peaks is not None:
+                on_peaks(rows[:, PEAKS:].reshape(len(rows), -1, self.num_peaks, 3))
             if sample is not None and to_check.intersection(range(t, t + len(instances))):
                 remarks += self._check(*sample, [0])
             num_surplus, t = num_surplus + surplus, t + len(instances)
-        if num_surplus > 0.05 * (t - start):
+        if num_surplus > 0.05 * (t - first):
             write_line(
                 f"{source.path}: {num_surplus} frames seem to show more than "
                 f"{self.num_individuals} animals. To keep the others, give their number with "
@@ -241,10 +284,21 @@ def _ends_frame(rows: Array) -> Array:
     return ends
 
 
-def _tasks(images: Iterator[Image]) -> Iterator[list[Image]]:
-    for first in images:
-        count = min(FRAMES_PER_TASK, max(MAX_TASK_PIXELS // first[..., 0].size, 1))
-        yield [first, *islice(images, count - 1)]
+def _split_into_tasks(source: FrameSource, start: int) -> tuple[int, Iterator[list[Image]]]:
+    """Return the first frame of the task that holds frame ``start``, and the tasks from there on.
+
+    Those of a video begin at the same frames in a resumed run, whose keyframes are thus the same.
+    """
+
+    def length(num_pixels: int) -> int:
+        return min(FRAMES_PER_TASK, max(MAX_TASK_PIXELS // num_pixels, 1))
+
+    if isinstance(source, VideoSource):
+        start -= start % length(source.size[0] * source.size[1])
+        images = source.iter_whole_frames(start)
+    else:
+        images = (image for image, _ in source.iter_frames(0, start))
+    return start, ([image, *islice(images, length(image[..., 0].size) - 1)] for image in images)
 
 
 def _sample_frames(source: FrameSource) -> list[Image]:

@@ -1,1 +1,1 @@
-"""Prediction frame by frame, for closed-loop experiments."""
+"""Work on each frame as it comes: prediction for closed-loop experiments, and its overlay."""

@@ -75,7 +75,7 @@ class LivePredictor:
         frame = None if example is None else _to_rgb(example)
         predictor = make_predictor(model, device, 16, None, min_score, 0, num_individuals)
         predictor.num_peaks = 1  # the others serve only to decode over time
-        predictor.select_backend(None)
+        predictor.select_backend(None, is_video=True)
         self._predictor = predictor
         self.names: list[str] = list(predictor.model.keypoints["names"])
         self.zoom = 1.0

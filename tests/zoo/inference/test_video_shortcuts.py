@@ -1,0 +1,144 @@
+"""What a video spares: detections between keyframes, rotations, and a pass for its overlay."""
+
+import threading
+
+import numpy as np
+import pytest
+import torch
+
+import zoo
+from components.data.media.video import VideoReader
+from components.data.media.video_writer import write_video
+from components.pipelines.centernet import CenterNet
+from tests.support.tiny.colour_animals import draw, make_model
+from zoo.inference import predict as predict_module
+from zoo.inference.frame_sources import VideoSource
+from zoo.inference.instances.top_down import TopDownPredictor
+from zoo.inference.output_folder import OutputFolder
+from zoo.inference.overlays import write_overlays
+from zoo.inference.predictor import Predictor
+
+LENGTH, SIZE = 72, (128, 96)
+
+
+def walk():
+    """(T, 2, 2): it walks slowly, but hides in one frame, leaps away in one, and later for good."""
+    x = 25 + np.arange(LENGTH) // 2
+    poses = np.stack(([x + 14, 0 * x + 24], [x - 14, 0 * x + 24])).transpose(2, 0, 1).astype(float)
+    poses[5] = np.nan
+    poses[22] += (50, 45)
+    poses[41:] += (30, 40)
+    return poses
+
+
+@pytest.fixture(scope="module")
+def clip(tmp_path_factory):
+    file = tmp_path_factory.mktemp("walk") / "clip.mp4"
+    write_video(file, [draw(pose[np.isfinite(pose)], SIZE) for pose in walk()], 25)
+    return file
+
+
+@pytest.fixture
+def predict_to_files(clip, tmp_path, monkeypatch):
+    monkeypatch.setattr(predict_module, "load", lambda *_, **__: make_model(single=True))
+    return lambda **options: next(
+        predict_module.predict_to_files("colours", [clip], tmp_path / "out", **options)
+    )
+
+
+def count_calls(monkeypatch, owner, name):
+    calls, function = [], getattr(owner, name)
+
+    def counted(*args, **kwargs):
+        calls.append(args)
+        return function(*args, **kwargs)
+
+    monkeypatch.setattr(owner, name, counted)
+    return calls
+
+
+def test_the_detector_skips_frames_but_misses_no_leap_and_no_absence(clip, monkeypatch):
+    calls = count_calls(monkeypatch, CenterNet, "detect")
+    xy = zoo.predict(make_model(single=True), clip).xy[:, 0]
+    np.testing.assert_allclose(xy, walk(), atol=2)
+    assert len(calls) < LENGTH / 2
+
+
+@pytest.mark.parametrize("num_stored", [3, 37, LENGTH])
+def test_neither_resuming_nor_the_batch_size_changes_the_keyframes(clip, tmp_path, num_stored):
+    file = tmp_path / "unfinished"
+
+    def run(batch_size):
+        predictor = TopDownPredictor(make_model(single=True), "colours", batch_size=batch_size)
+        return predictor.run(VideoSource(clip, predictor.preprocess), "clip", {0: file}).tracks.xy
+
+    expected, stored = run(16), file.read_bytes()
+    file.write_bytes(stored[: 32 + (len(stored) - 32) // LENGTH * num_stored])
+    np.testing.assert_allclose(run(5), expected, atol=1e-4)
+
+
+def test_only_unclear_frames_of_a_video_are_rotated():
+    model, clear = make_model(), draw([[(38, 20), (10, 27)]], (48, 48))
+    model.tta_rotations, model.encoder.offset = 4, torch.linspace(0, 12, 24)  # rotations differ
+    images = [clear, clear // 12, clear[::-1].copy()]
+
+    def find(is_video):
+        predictor = Predictor(model, "colours")
+        predictor.select_backend(1, is_video)
+        return predictor.find_peaks(images)[:, :, 0]
+
+    in_video, rotated = find(is_video=True), find(is_video=False)
+    model.tta_rotations = 1
+    unrotated = find(is_video=False)
+    assert (np.abs(rotated - unrotated).max(axis=(1, 2)) > 1e-3).all()
+    np.testing.assert_allclose(in_video, [unrotated[0], rotated[1], unrotated[2]], atol=1e-4)
+
+
+@pytest.mark.parametrize(("kept_pixels", "passes"), [(10**6, 1), (0, 2)])
+def test_the_overlay_drawn_meanwhile_is_that_of_a_later_pass(
+    predict_to_files, clip, tmp_path, monkeypatch, kept_pixels, passes
+):
+    model = make_model(single=True)
+    source, tracks = VideoSource(clip, model.preprocess), zoo.predict(model, clip, min_score=0.5)
+    [expected] = write_overlays(source, tracks, OutputFolder(tmp_path, ()), "later")
+    monkeypatch.setattr("zoo.inference.live.overlay.MAX_KEPT_PIXELS", kept_pixels)
+    monkeypatch.setattr(predict_module, "write_overlays", None)
+    full_passes = count_calls(monkeypatch, VideoReader, "finish_pass")
+    [actual] = predict_to_files(min_score=0.5).drawn
+    assert len(full_passes) <= passes
+    assert actual.read_bytes() == expected.read_bytes()
+
+
+@pytest.mark.parametrize("cause", ["smoothing", "rate"])
+def test_an_overlay_that_would_differ_from_the_table_is_drawn_later(
+    predict_to_files, monkeypatch, cause
+):
+    later = count_calls(monkeypatch, predict_module, "write_overlays")
+    if cause == "rate":
+        monkeypatch.setattr(VideoReader, "native_fps", 50.0)
+    [overlay] = predict_to_files(smooth=3 * (cause == "smoothing")).drawn
+    assert len(later) == 1
+    assert (len(VideoReader(overlay)), VideoReader(overlay).fps) == (LENGTH, 25)
+    assert len(list(overlay.parent.iterdir())) == 2
+
+
+@pytest.mark.parametrize(
+    ("target", "error"),
+    [
+        ("zoo.inference.predictor.Predictor._make_tracks", KeyboardInterrupt),
+        ("zoo.inference.live.overlay.draw_poses", OSError),
+    ],
+)
+def test_a_failure_on_either_side_leaves_only_the_file_to_resume_from(
+    predict_to_files, tmp_path, monkeypatch, target, error
+):
+    def fail(*_):
+        raise error
+
+    with monkeypatch.context() as patch:
+        patch.setattr(target, fail)
+        with pytest.raises(error):
+            predict_to_files()
+    assert [file.name for file in (tmp_path / "out").iterdir()] == ["clip_landmarks.unfinished"]
+    assert not [thread for thread in threading.enumerate() if thread.name.startswith("overlay")]
+    assert len(VideoReader(predict_to_files().drawn[0])) == LENGTH
