@@ -128,7 +128,8 @@ def fit(
     labelled frame is learned as hidden.
 
     The expected error is the cross-validation error, less what the held-out labels usually gain
-    (11 % for a third). It leaves out a keypoint in a fold that holds most of its labels.
+    (11 % for a third). It leaves out a keypoint in a fold that holds most of its labels, and scores
+    at most 50 evenly spaced crops of a fold.
 
     Everything but the feature cache is written inside ``out``. Repeat the call to resume after an
     interruption, also after moving ``data`` and ``out``. The runs may use several processes, so a

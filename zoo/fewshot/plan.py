@@ -29,6 +29,7 @@ from zoo.fewshot.labels import (
 from zoo.fewshot.self_training import NUM_PSEUDO_LABEL_FRAMES, TRIALS_DIR
 
 NUM_UNLABELLED_WITH_FEATURES = 200  # fewer than without: the backbone takes 0.2 s for each
+MAX_HELD_OUT = 50  # crops that a trial is tested on, for the same reason
 INIT_DIR = "init"  # beside the runs: the weights that they start from
 
 Points = dict[FrameId, Array]  # (J, 2) in [-1, 1], NaN where a keypoint is missing
@@ -120,7 +121,10 @@ def make_plan(
     for fold in np.unique(folds):
         name = f"without_{fold + 1}"
         labels = {frame: xy for (frame, xy), k in zip(points.items(), folds) if k != fold}
-        held_out = {frame: xy for frame, xy in testable.items() if frame not in labels}
+        others = [frame for frame in testable if frame not in labels]
+        held_out = {
+            others[i]: testable[others[i]] for i in evenly_spaced(len(others), MAX_HELD_OUT)
+        }
         files = {split: folder / f"{name}_{split}.csv" for split in ("train", "test")}
         for file, table in zip(files.values(), (labels, held_out)):
             write_label_table(file, format_label_table(store, store.keypoint_names, table))

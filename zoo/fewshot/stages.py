@@ -95,7 +95,8 @@ def _pseudo_labels(plan: Plan, run: Run, teacher: Design) -> Points:
         confident = mass >= thresholds.clip(MIN_MASS, CONFIDENT_MASS)[:, None]
         for frame, its_xy, keep in zip(frames, xy, confident):
             points[frame] = np.where(keep, its_xy, points.get(frame, np.nan))
-    return {f: xy for f, xy in points.items() if f not in run.held_out and np.isfinite(xy).any()}
+    left_out = plan.final.labels.keys() - run.labels.keys()
+    return {f: xy for f, xy in points.items() if f not in left_out and np.isfinite(xy).any()}
 
 
 def _missing_share(run: Run, points: Points) -> Array:
