@@ -7,6 +7,11 @@ operations), train (steps of the published networks), infer (landmarks,
 animation), zoo (time to the first prediction), data (pairs of frames from sets,
 files, videos).
 
+`benchmark commands` is not part of `all`, and takes minutes. It times whole
+commands in fresh processes: prepare and predict on a video beside decoding
+alone, predict of one image, steps of keypointgan_puppets, and the latency of
+zoo.LivePredictor. With --baseline, another checkout runs in turns with this one.
+
 `benchmark serve CONFIG` trains a config step by step on request, so that
 another program can be timed alternately with it. It reads the lines info, time
 N, flops, peak, quit; and answers each with a line of JSON.
@@ -16,9 +21,11 @@ from __future__ import annotations
 
 import argparse
 import json
+import math
 import sys
 from collections.abc import Sequence
 from dataclasses import asdict
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from zoo.cli.output import (
@@ -33,16 +40,43 @@ from zoo.cli.output import (
 if TYPE_CHECKING:
     from zoo.benchmark.timing import Setup
 
+# the columns of each table of `benchmark commands`: key, heading, factor, format
+RATIOS = [("speedup", "speed-up", 1, "{:.2f} x"), ("processor_speedup", "in CPU", 1, "{:.2f} x")]
+COLUMNS: dict[str, Sequence[tuple[str, str, float, str]]] = {
+    "commands": [
+        ("frames_per_second", "frames/s", 1, "{:.0f}"),
+        ("frames_per_processor_second", "per CPU s", 1, "{:.0f}"),
+        ("seconds", "time", 1, "{:.1f} s"),
+        ("processor", "CPU time", 1, "{:.1f} s"),
+        ("mib", "memory", 1, "{:.0f} MiB"),
+        *RATIOS,
+    ],
+    "training": [
+        ("seconds_per_step", "step", 1, "{:.3f} s"),
+        ("steps", "steps", 1, "{:.0f}"),
+        ("seconds", "time", 1 / 60, "{:.1f} min"),
+        ("processor", "CPU time", 1 / 60, "{:.1f} min"),
+        ("mib", "memory", 1, "{:.0f} MiB"),
+        *RATIOS,
+    ],
+    "latency": [
+        ("seconds", "median", 1000, "{:.1f} ms"),
+        ("seconds_p99", "99th percentile", 1000, "{:.1f} ms"),
+        ("processor", "CPU time", 1000, "{:.1f} ms"),
+        ("found", "frames with an animal", 100, "{:.0f} %"),
+    ],
+}
+
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
-    suites = ("all", "ops", "train", "infer", "zoo", "data", "serve")
+    suites = ("all", "ops", "train", "infer", "zoo", "data", "commands", "serve")
     parser.add_argument(
         "suite", nargs="?", choices=suites, default="all", help="what to measure (default: all)"
     )
     parser.add_argument("config", nargs="?", metavar="CONFIG", help="for serve: a name or a file")
     parser.add_argument(
-        "--rounds", type=int, default=7, metavar="N", help="repetitions (default: 7)"
+        "--rounds", type=int, metavar="N", help="repetitions (default: 7; for commands: 3)"
     )
     parser.add_argument("--device", **DEVICE_OPTION)
     parser.add_argument(
@@ -61,24 +95,49 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "--json", nargs="?", const=True, metavar="FILE", help="print JSON, or write it to FILE"
     )
     parser.add_argument("--cfg-options", **CFG_OPTIONS)
+    parser.add_argument(
+        "--video", metavar="FILE", help="for commands; default: a generated clip of 640 x 480"
+    )
+    parser.add_argument(
+        "--model", metavar="REF", help="for commands: a model from `fit`; default: named-mouse"
+    )
+    parser.add_argument(
+        "--baseline", metavar="DIR", help="for commands: another checkout to compare with"
+    )
 
 
 def run(
     suite: str,
     config: str | None,
-    rounds: int,
+    rounds: int | None,
     device: str | None,
     threads: int | None,
     batch: int | None,
     dtype: str | None,
     compile: bool,
     cfg_options: Sequence[str],
+    video: str | None = None,
+    model: str | None = None,
+    baseline: str | None = None,
 ) -> CommandResult:
     """Run the command."""
     if any(count is not None and count < 1 for count in (rounds, threads, batch)):
         raise ValueError("--rounds, --threads and --batch must be at least 1.")
     if (suite == "serve") is (config is None) or (cfg_options and config is None):
         raise UsageError("CONFIG and --cfg-options belong to `benchmark serve CONFIG`.")
+    if suite == "commands":
+        if device or batch or dtype or compile:
+            raise UsageError(
+                "`benchmark commands` runs each command with its defaults. Leave out --device, "
+                "--batch, --dtype and --compile."
+            )
+        from zoo.benchmark.whole_commands import measure_commands
+
+        progress = partial(notice, passing=True)
+        document = measure_commands(rounds or 3, threads, video, model, baseline, progress)
+        return CommandResult(document, _format_commands(document))
+    if video or model or baseline:
+        raise UsageError("--video, --model and --baseline belong to `benchmark commands`.")
     notice("importing torch ...", passing=True)
     import torch
 
@@ -101,7 +160,7 @@ def run(
 
     with use_device(device) as selected:
         amp = dtype == "bfloat16" if dtype else fast_bfloat16(selected.type)
-        return _measure(suite, rounds, Setup(selected.type, batch, amp, compile))
+        return _measure(suite, rounds or 7, Setup(selected.type, batch, amp, compile))
 
 
 def _measure(suite: str, rounds: int, setup: Setup) -> CommandResult:
@@ -137,3 +196,20 @@ def _measure(suite: str, rounds: int, setup: Setup) -> CommandResult:
         lines += ["", *format_table(rows)]
         document[group] = {name: asdict(cost) for name, cost in costs.items()}
     return CommandResult(document, lines)
+
+
+def _format_commands(document: dict[str, Any]) -> list[str]:
+    video = "video: {name}, {frames} frames of {width} x {height}".format(**document["video"])
+    lines = [f"{video}; rounds: {document['rounds']}"]
+    for group, columns in COLUMNS.items():
+        rows = [[group, *(heading for _, heading, _, _ in columns)]]
+        for title, variants in document[group].items():
+            for name, figures in variants.items():
+                row = [title if name == "current" else f"  {name}"]
+                for key, _, factor, template in columns:
+                    value = factor * figures.get(key, math.nan)
+                    row.append("" if math.isnan(value) else template.format(value))
+                rows.append(row)
+        filled = [column for column in zip(*rows) if any(column[1:])]
+        lines += ["", *format_table(list(zip(*filled)))]
+    return [*lines, "", *document["notes"]]

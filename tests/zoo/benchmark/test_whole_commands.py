@@ -1,0 +1,97 @@
+"""`benchmark commands`: which commands run, in which order, and what is made of their times."""
+
+import contextlib
+import io
+import json
+import runpy
+import sys
+import tempfile
+
+import pytest
+
+import zoo
+from registry import load_config
+from tests.support.runs import ROOT
+from zoo.benchmark import probes, whole_commands
+from zoo.benchmark.processes import Checkout, Finished
+from zoo.cli import main
+from zoo.errors import ZooError
+
+
+def test_the_real_commands_run_and_fill_the_tables(tmp_path, monkeypatch, capsys):
+    """They run in this process, which saves importing torch; each is said to take half a second."""
+    steps = {}
+
+    def run_here(_, *words, stdin=""):
+        words, out = list(map(str, words)), io.StringIO()
+        with monkeypatch.context() as patch, contextlib.redirect_stdout(out):
+            patch.chdir(tempfile.mkdtemp(dir=tmp_path))
+            patch.setattr(sys, "stdin", io.StringIO(stdin))
+            patch.setattr(sys, "argv", words)
+            if words[0] == "-m":
+                assert main(words[2:]) == 0
+            else:
+                runpy.run_path(words[0], run_name="__main__")
+        if "serve" in words:
+            (steps[words[-1]],) = json.loads(out.getvalue().splitlines()[-1])["seconds"]
+        return Finished(out.getvalue(), 0.5, 0.7, 300)
+
+    monkeypatch.setattr(Checkout, "run", run_here)
+    for name, value in {"NUM_CLIP_FRAMES": 12, "NUM_WARM_UP_STEPS": 0, "NUM_STEPS": 1}.items():
+        monkeypatch.setattr(whole_commands, name, value)
+    assert main(["benchmark", "commands", "--rounds", "1", "--json", str(tmp_path / "b.json")]) == 0
+
+    document = json.loads((tmp_path / "b.json").read_text())
+    assert document["video"] == {"name": "generated", "frames": 12, "width": 640, "height": 480}
+    rates = [row["current"].get("frames_per_second") for row in document["commands"].values()]
+    assert rates == [24] * 5 + [None]
+    cfg = load_config("keypointgan_puppets")
+    configs = {"keypointgan_puppets": cfg, **cfg.get("origins", {})}
+    total = sum(config["train"]["iterations"] * steps[name] for name, config in configs.items())
+    training = document["training"]["train keypointgan_puppets"]["current"]
+    assert training["seconds"] == pytest.approx(total)
+    assert training["seconds_per_step"] == steps["keypointgan_puppets"]
+    # if the detector missed the generated animal, the times would lack the landmarks
+    assert document["latency"]["zoo.LivePredictor"]["current"]["found"] == 1
+    text = " ".join(capsys.readouterr().out.split())
+    assert "prepare video 24 17 0.5 s 0.7 s 300 MiB" in text
+    assert "speed-up" not in text
+
+
+def test_variants_take_turns_and_their_medians_are_compared():
+    order, times = [], iter([2, 9, 50, 6, 1, 3])
+
+    def measure(name):
+        order.append(name)
+        seconds = next(times)
+        return {"seconds": seconds, "processor": seconds + 2}
+
+    row = {name: lambda name=name: measure(name) for name in ("current", "baseline")}
+    results = whole_commands.run_in_turns({"row": row}, 3, lambda _: None)
+    assert order == ["current", "baseline"] * 3
+    assert results["row"] == {
+        "current": {"seconds": 2, "processor": 4, "speedup": 3, "processor_speedup": 2},
+        "baseline": {"seconds": 6, "processor": 8},
+    }
+
+
+def test_an_unknown_model_is_replaced_only_on_request(tmp_path):
+    with pytest.raises(ZooError):
+        probes.few_label_model("no-such-entry")
+    substitute = str(tmp_path / "untrained")
+    assert probes.few_label_model("no-such-entry", substitute)["ref"] == substitute
+    assert zoo.load(substitute).keypoints["count"] == load_config("named_frames")["num_landmarks"]
+
+
+@pytest.mark.parametrize(
+    ("words", "message"),
+    [
+        (["commands", "--video", "missing.mp4"], "'missing.mp4' is not a file"),
+        (["commands", "--baseline", str(ROOT / "docs")], "Give the folder of a checkout"),
+        (["commands", "--batch", "4"], "Leave out"),
+        (["ops", "--video", "clip.mp4"], "belong to `benchmark commands`"),
+    ],
+)
+def test_bad_options_are_refused(words, message, capsys):
+    assert main(["benchmark", *words]) == 2
+    assert message in capsys.readouterr().err

@@ -1,0 +1,185 @@
+"""``keypoint-zoo benchmark commands``: what users wait for, each command in a fresh process."""
+
+from __future__ import annotations
+
+import json
+import statistics
+import tempfile
+from collections.abc import Callable, Mapping
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from zoo.benchmark.processes import Checkout, Finished
+
+Figures = dict[str, float]
+Measurement = Callable[[], Figures]
+
+ROOT = Path(__file__).resolve().parents[2]
+PROBES = Path(__file__).resolve().with_name("probes.py")
+FIRST_CONFIG = "keypointgan_puppets"  # that of the README's first command
+WHOLE_FRAME_MODEL = "named-treadmill"
+FEW_LABEL_MODEL = "named-mouse"
+NUM_CLIP_FRAMES = 1000
+NUM_WARM_UP_STEPS, NUM_STEPS = 3, 10
+
+
+def measure_commands(
+    rounds: int,
+    threads: int | None = None,
+    video: str | None = None,
+    model: str | None = None,
+    baseline: str | None = None,
+    progress: Callable[[str], None] = lambda _: None,
+) -> dict[str, Any]:
+    """Time whole commands, in turns with those of a baseline.
+
+    Args:
+        rounds: how often each runs.
+        threads: for torch; None for its choice.
+        video: a file; None for a generated clip.
+        model: a few-label model, as for ``zoo.load``; None for ``FEW_LABEL_MODEL``.
+        baseline: the folder of another checkout or release.
+        progress: is told what runs next.
+
+    Returns:
+        ``video`` (``name``, ``frames``, ``width``, ``height``), ``rounds``, ``notes``, and the
+        results of :func:`run_in_turns` in three groups. ``commands`` have ``seconds`` of wall time,
+        ``processor`` seconds, ``mib`` and, on the video, ``frames_per_second`` and
+        ``frames_per_processor_second``. ``training`` has the times of all steps, and ``steps`` and
+        ``seconds_per_step`` of the config itself. ``latency`` has the times of one frame, with
+        ``seconds_p99`` and the share of frames in which an animal was ``found``.
+
+    Raises:
+        FileNotFoundError: the video does not exist, or the baseline is no checkout.
+        ZooError: a command failed.
+    """
+    checkouts = {"current": Checkout(ROOT, threads)}
+    if baseline is not None:
+        if not Path(baseline, "zoo", "__main__.py").is_file():
+            raise FileNotFoundError(
+                f"the baseline '{baseline}' has no zoo/__main__.py. Give the folder of a checkout, "
+                "such as one from `git worktree add FOLDER COMMIT`."
+            )
+        checkouts["baseline"] = Checkout(Path(baseline).resolve(), threads)
+    if video is not None and not Path(video).is_file():
+        raise FileNotFoundError(f"the video '{video}' is not a file.")
+    current, model = checkouts["current"], model or FEW_LABEL_MODEL
+    ref = str(Path(model).resolve()) if Path(model).exists() else model
+    notes = []
+    with tempfile.TemporaryDirectory() as folder:
+        progress("preparing")
+        clip, image = Path(video or Path(folder, "clip.mp4")).absolute(), Path(folder, "frame.png")
+        if video is None:
+            _probe(current, "write_clip", clip, str(NUM_CLIP_FRAMES))
+        width, height = _probe(current, "write_first_frame", clip, image)
+        frames = _probe(current, "decode", clip)
+        if not frames:
+            raise ValueError(f"OpenCV cannot decode '{video}'. Give another video.")
+
+        commands: dict[str, dict[str, Measurement]] = {
+            "decoding alone": {"current": partial(_time, current, frames, PROBES, "decode", clip)}
+        }
+        training = {}
+        for name, checkout in checkouts.items():
+            # this also fills the caches of bytecode and files, so that no round is needed for that
+            substitute = Path(folder, "untrained") if name == "baseline" else ""
+            few_label = _probe(checkout, "few_label_model", ref, substitute)
+            if few_label["ref"] != ref:
+                notes.append(
+                    f"The baseline cannot load {model}. It runs its own named_frames with "
+                    "rotation=180 and --crop instead, untrained, which takes as long as trained."
+                )
+            crop = [] if few_label["detector"] else ["--crop"]
+            on_video: dict[str, list[str | Path]] = {
+                "prepare video": ["prepare", "video", clip],
+                "predict, whole frames": ["predict", WHOLE_FRAME_MODEL, clip, "--no-video"],
+                "predict, whole frames, overlay": ["predict", WHOLE_FRAME_MODEL, clip],
+                "predict, few labels, crop": [
+                    *("predict", few_label["ref"], clip, "--no-video", *crop)
+                ],
+            }
+            on_image: dict[str, list[str | Path]] = {
+                "predict, one image": ["predict", WHOLE_FRAME_MODEL, image]
+            }
+            for title, words in (on_video | on_image).items():
+                count = frames if title in on_video else 0
+                run = partial(_time, checkout, count, "-m", "zoo", *words, "--out", "out")
+                commands.setdefault(title, {})[name] = run
+            steps = _probe(checkout, "count_steps", FIRST_CONFIG)
+            training[name] = partial(_time_training, checkout, steps)
+
+        live = {"current": partial(_probe, current, "latency", ref, clip)}
+        groups: dict[str, Mapping[str, Mapping[str, Measurement]]] = {
+            "commands": commands,
+            "training": {f"train {FIRST_CONFIG}": training},
+            "latency": {"zoo.LivePredictor": live},
+        }
+        results = {key: run_in_turns(group, rounds, progress) for key, group in groups.items()}
+    notes += [
+        f"Whole frames and the image: {WHOLE_FRAME_MODEL}. Few labels and latency: {model}.",
+        "Commands include their start-up; memory is that of their largest process.",
+        f"Training is extrapolated from {NUM_STEPS} steps of the config and of each that it trains "
+        "first, without start-up, data loading and evaluation.",
+    ]
+    source = {"name": video or "generated", "frames": frames, "width": width, "height": height}
+    return {"video": source, "rounds": rounds, **results, "notes": notes}
+
+
+def run_in_turns(
+    rows: Mapping[str, Mapping[str, Measurement]], rounds: int, progress: Callable[[str], None]
+) -> dict[str, dict[str, Figures]]:
+    """Run each variant of each row once per round; return the medians of their figures.
+
+    Beside a variant ``baseline``, ``current`` also gets ``speedup`` and ``processor_speedup``: the
+    baseline's wall and CPU time over its own.
+    """
+    results: dict[str, dict[str, Figures]] = {}
+    for title, variants in rows.items():
+        samples: dict[str, list[Figures]] = {name: [] for name in variants}
+        for number in range(rounds):
+            for name, measure in variants.items():
+                progress(f"{title}: {name}, round {number + 1} of {rounds}")
+                samples[name].append(measure())
+        medians = results[title] = {
+            name: {key: statistics.median(run[key] for run in runs) for key in runs[0]}
+            for name, runs in samples.items()
+        }
+        if "baseline" in medians:
+            current, baseline = medians["current"], medians["baseline"]
+            current["speedup"] = baseline["seconds"] / current["seconds"]
+            current["processor_speedup"] = baseline["processor"] / current["processor"]
+    return results
+
+
+def _probe(checkout: Checkout, function: str, *arguments: str | Path) -> Any:
+    return _last_reply(checkout.run(PROBES, function, *arguments))
+
+
+def _last_reply(finished: Finished) -> Any:
+    return json.loads(finished.stdout.splitlines()[-1])
+
+
+def _time(checkout: Checkout, frames: int, *words: str | Path) -> Figures:
+    _, seconds, processor, mib = checkout.run(*words)
+    figures = {"seconds": seconds, "processor": processor, "mib": mib}
+    if frames:
+        figures["frames_per_second"] = frames / seconds
+        figures["frames_per_processor_second"] = frames / processor
+    return figures
+
+
+def _time_training(checkout: Checkout, steps: Mapping[str, int]) -> Figures:
+    """Return the time that a few steps of each config imply for all of its ``steps``."""
+    figures = {"seconds": 0.0, "processor": 0.0, "mib": 0.0}
+    for config, count in steps.items():
+        requests = f"time {NUM_WARM_UP_STEPS}\ntime {NUM_STEPS}\n"
+        finished = checkout.run("-m", "zoo", "benchmark", "serve", config, stdin=requests)
+        reply = _last_reply(finished)
+        seconds = statistics.mean(reply["seconds"])
+        figures["seconds"] += count * seconds
+        figures["processor"] += count * statistics.mean(reply["processor_seconds"])
+        figures["mib"] = max(finished.mib, figures["mib"])
+        if config == FIRST_CONFIG:
+            figures |= {"steps": count, "seconds_per_step": seconds}
+    return figures
