@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import fields, replace
+from typing import Any
 
 import torch
 from torch import Tensor
@@ -45,8 +46,9 @@ class Ensemble(Detector):
             images for this pipeline out of whole frames with it; its own methods take such crops.
 
     Attributes:
-        sure_mass: an image is not rotated if each of its own heatmaps has this much probability
-            around its peak; None rotates all. ``predict`` sets it for videos, on a copy.
+        sure_mass: if each heatmap of an image has this much probability around its peak, the
+            image gets neither rotations nor the prior. None, or a model without rotations or with
+            a ``feature_encoder``, spares nothing. ``zoo.predict`` sets it for videos, on a copy.
 
     Source: none
     """
@@ -89,7 +91,16 @@ class Ensemble(Detector):
         Shapes:
             (B, 3, H, W) in [0, 1] -> Outputs with landmarks
         """
-        return Outputs(landmarks=self.decode(self.members(images)))
+        if self.sure_mass is None or self.tta_rotations == 1 or self.feature_encoder is not None:
+            return Outputs(landmarks=self.decode(self.members(images)))
+        maps = self._encode_maps(images).contiguous()
+        found = self.bottleneck(maps)
+        mass, score = self._score([(1.0, maps)], found.xy)
+        found, unsure = replace(found, score=score), mass.amin(dim=1) < self.sure_mass
+        if unsure.any():
+            better = self.decode([(1.0, self._add_rotations(images[unsure], maps[unsure]))])
+            found = _replace_rows(found, unsure, better)
+        return Outputs(landmarks=found)
 
     def members(self, images: Tensor) -> Members:
         """Return the weight and the logits of each encoder and view of images (B, 3, H, W)."""
@@ -113,26 +124,30 @@ class Ensemble(Detector):
             for weight, maps in members
         ]
 
-    def _add_rotations(self, images: Tensor, maps: Tensor) -> Tensor:
-        if self.sure_mass is None:
-            return super()._add_rotations(images, maps)
-        mass = mass_around(spatial_softmax(maps, 1.0), self.bottleneck(maps).xy)
-        unsure = mass.amin(dim=1) < self.sure_mass
-        if not unsure.any():
-            return maps
-        return maps.index_put((unsure,), super()._add_rotations(images[unsure], maps[unsure]))
-
     def decode(self, members: Members) -> Landmarks:
         """Return the landmarks, with calibrated scores, of the result of :meth:`members`."""
         members = [(weight, maps.contiguous()) for weight, maps in members]
         weighted = [maps if weight == 1 else weight * maps for weight, maps in members]
         logits = sum(weighted[1:], weighted[0])
         landmarks = self.bottleneck(logits if self.prior is None else self.prior(logits))
-        with torch.no_grad(), torch.autocast(logits.device.type, enabled=False):
+        return replace(landmarks, score=self._score(members, landmarks.xy)[1])
+
+    def _score(self, members: Members, xy: Tensor) -> tuple[Tensor, Tensor]:
+        """Return the members' probability around points (B, K, 2), and their calibrated scores."""
+        with torch.no_grad(), torch.autocast(xy.device.type, enabled=False):
             masses = [
-                weight * mass_around(spatial_softmax(maps, 1.0), landmarks.xy)
-                for weight, maps in members
+                weight * mass_around(spatial_softmax(maps, 1.0), xy) for weight, maps in members
             ]
             mass = torch.stack(masses).sum(dim=0)
             score = calibrated_logits(mass, mass.new_tensor(self.calibration)).sigmoid()
-        return replace(landmarks, score=score.clamp_min(MIN_SCORE))
+        return mass, score.clamp_min(MIN_SCORE)
+
+
+def _replace_rows(landmarks: Landmarks, rows: Tensor, others: Landmarks) -> Landmarks:
+    """Return the landmarks with ``others`` in the images that a mask (B,) selects."""
+    changes: dict[str, Any] = {
+        field.name: old.index_put((rows,), getattr(others, field.name).to(old))
+        for field in fields(landmarks)
+        if isinstance(old := getattr(landmarks, field.name), Tensor)
+    }
+    return replace(landmarks, **changes)

@@ -23,8 +23,8 @@ from zoo.inference.tracks import FrameNames, assign_individuals
 from zoo.models.preprocess import Preprocess
 
 Array = NDArray[Any]
-# (H, W, 3) uint8 RGB. With an affine (2, 3) from pixels of the recording to [-1, 1], the image
-# already has the model's size; with None, it has yet to be preprocessed.
+# uint8, (H, W, 3) RGB or (H, W) gray. With an affine (2, 3) from pixels of the recording to
+# [-1, 1], the image already has the model's size; with None, it has yet to be preprocessed.
 Frame = tuple[NDArray[np.uint8], Array | None]
 
 
@@ -111,9 +111,11 @@ class VideoSource(FrameSource):
         return ((image, affine) for image in islice(images, start, None))
 
     def iter_whole_frames(self, start: int) -> Iterator[NDArray[np.uint8]]:
-        """Yield the frames as `iter_frames` does, but at their full size."""
+        """Yield the frames as `iter_frames` does, but at their full size; some as gray (H, W)."""
         self.reader.skip_color_if_gray()
-        images = track_progress(self.reader, self.reader.stated_length, str(self.path))
+        images = track_progress(
+            self.reader.iter_gray_or_rgb(), self.reader.stated_length, str(self.path)
+        )
         for image in islice(images, start, None):
             if self.on_frame is not None:
                 self.on_frame(image)

@@ -19,6 +19,7 @@ import torch
 from numpy.typing import NDArray
 from torch import Tensor
 
+from components.data.media.grayscale import expand_gray
 from components.data.media.resize import to_pixels
 from components.pipelines.detector import Detector
 from registry.contract import Landmarks, Outputs
@@ -44,7 +45,7 @@ from zoo.models.model import Model
 Array = NDArray[Any]
 OnPeaks = Callable[[Array], None]
 
-SURE_MASS = 0.8  # see `Ensemble.sure_mass`; above it, rotations refine a point but rarely move it
+SURE_MASS = 0.8  # see `Ensemble.sure_mass`; above it, more work refines a peak but picks no other
 TIMESTAMP_RESOLUTION_S = 1e-3  # of the coarsest common container, Matroska
 
 
@@ -175,7 +176,7 @@ class Predictor:
         Args:
             num_frames: of the whole recording, so that a resumed run computes the same points;
                 None if it is unknown, or to accelerate in any case.
-            is_video: frames are many and alike, so only those that leave doubt are rotated.
+            is_video: frames are many and alike, so only unclear ones get rotations and the prior.
         """
         passes_per_frame = getattr(self._given_model, "tta_rotations", 1)
         is_long = num_frames is None or num_frames * passes_per_frame >= MIN_PASSES
@@ -275,8 +276,10 @@ class Predictor:
             for image, affine in frames
         ]
         parameter = next(self.model.parameters())
-        pixels = torch.from_numpy(np.stack([image for image, _ in resized])).to(parameter.device)
-        images = (pixels.permute(0, 3, 1, 2).float() / 255).to(parameter.dtype)
+        pixels = torch.from_numpy(np.stack([expand_gray(image) for image, _ in resized]))
+        images = (
+            pixels.to(parameter.device).permute(0, 3, 1, 2).float().div_(255).to(parameter.dtype)
+        )
         with contextlib.ExitStack() as stack:
             if self.amp:  # autocast is thread-local, so each worker enters it
                 stack.enter_context(torch.autocast(images.device.type, torch.bfloat16))

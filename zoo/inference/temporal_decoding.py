@@ -43,19 +43,26 @@ def find_peaks(xy: Array, score: Array, prob: Array) -> Array:
     Returns:
         (B, K, NUM_PEAKS, 3) float32: x, y in [-1, 1] and score; NaN for absent or weak modes.
     """
+    peaks = np.full((*score.shape, NUM_PEAKS, 3), np.nan, np.float32)
+    peaks[:, :, 0, :2], peaks[:, :, 0, 2] = xy, score
+    if (is_open := 1 - score > MIN_RELATIVE_SCORE * score).any():
+        peaks[is_open] = _add_rivals(peaks[is_open], prob[is_open])
+    return peaks
+
+
+def _add_rivals(peaks: Array, prob: Array) -> Array:
+    """Fill in and return peaks (M, NUM_PEAKS, 3), given the first ones and the maps (M, h, w)."""
     height, width = prob.shape[-2:]
     size = np.array([width, height])
     radius = max(round(PEAK_RADIUS * max(height, width)), 1)
-    maps = np.zeros((score.size, height + 2 * radius, width + 2 * radius), np.float32)
-    maps[:, radius:-radius, radius:-radius] = prob.reshape(-1, height, width)
+    maps = np.zeros((len(prob), height + 2 * radius, width + 2 * radius), np.float32)
+    maps[:, radius:-radius, radius:-radius] = prob
     modes = _local_maxima(maps)
     index, offsets = np.arange(len(maps)), np.arange(-radius, radius + 1, dtype=np.float32)
     map_windows, mode_windows = (
         sliding_window_view(each, (len(offsets),) * 2, (1, 2), writeable=True)
         for each in (maps, modes)
     )
-    peaks = np.full((len(maps), NUM_PEAKS, 3), np.nan, np.float32)
-    peaks[:, 0, :2], peaks[:, 0, 2] = xy.reshape(-1, 2), score.ravel()
 
     def take(cell: Array) -> tuple[Array, Array]:
         """Remove the windows around cells (M, 2); return their mass, and centroid in [-1, 1]."""
@@ -77,7 +84,7 @@ def find_peaks(xy: Array, score: Array, prob: Array) -> Array:
         scaled = np.minimum(first_score * np.minimum(mass / first_mass, 1), 1 - first_score)
         keep = exists & (scaled > MIN_RELATIVE_SCORE * first_score)
         peaks[keep, rank] = np.column_stack((centroid, scaled))[keep]
-    return peaks.reshape(*score.shape, NUM_PEAKS, 3)
+    return peaks
 
 
 class PeakChooser:

@@ -77,9 +77,10 @@ def test_neither_resuming_nor_the_batch_size_changes_the_keyframes(clip, tmp_pat
     np.testing.assert_allclose(run(5), expected, atol=1e-4)
 
 
-def test_only_unclear_frames_of_a_video_are_rotated():
+def test_only_unclear_frames_of_a_video_get_rotations_and_the_prior():
     model, clear = make_model(), draw([[(38, 20), (10, 27)]], (48, 48))
     model.tta_rotations, model.encoder.offset = 4, torch.linspace(0, 12, 24)  # rotations differ
+    model.prior = torch.nn.ConstantPad2d((1, -1, 0, 0), 0.0)  # it moves all peaks
     images = [clear, clear // 12, clear[::-1].copy()]
 
     def find(is_video):
@@ -88,7 +89,7 @@ def test_only_unclear_frames_of_a_video_are_rotated():
         return predictor.find_peaks(images)[:, :, 0]
 
     in_video, rotated = find(is_video=True), find(is_video=False)
-    model.tta_rotations = 1
+    model.tta_rotations, model.prior = 1, None
     unrotated = find(is_video=False)
     assert (np.abs(rotated - unrotated).max(axis=(1, 2)) > 1e-3).all()
     np.testing.assert_allclose(in_video, [unrotated[0], rotated[1], unrotated[2]], atol=1e-4)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from itertools import islice
@@ -13,6 +14,7 @@ import numpy as np
 from numpy.typing import NDArray
 from torch import Tensor
 
+from components.data.media.grayscale import expand_gray
 from components.data.media.resize import fit_image
 from registry.contract import Landmarks
 from registry.data.loader import evenly_spaced
@@ -93,7 +95,9 @@ class TopDownPredictor(Predictor):
         return self._find(images, zoom).instances
 
     def _detect(self, image: Image, zoom: float) -> Array:
-        found: Array = self.model.instance_detector.detect(image, MIN_SCORE_IF_EXPECTED, zoom)
+        found: Array = self.model.instance_detector.detect(
+            expand_gray(image), MIN_SCORE_IF_EXPECTED, zoom
+        )
         return found
 
     def _find(self, images: Sequence[Image], zoom: float) -> _Found:
@@ -144,8 +148,7 @@ class TopDownPredictor(Predictor):
             )
         xy, kept = candidates.peaks[:, :, 0, :2], list[int]()
         for index in np.argsort(-candidates.scores, kind="stable"):
-            distances = np.median(np.linalg.norm(xy[kept] - xy[index], axis=-1), axis=-1)
-            is_new = not (distances < MIN_POSE_DISTANCE * candidates.sides[index]).any()
+            is_new = not kept or not _is_near(xy[index], xy[kept], candidates.sides[index])
             if is_new and (self.is_count_given or candidates.scores[index] >= MIN_SCORE):
                 kept.append(index)
         return Instances(*(field[kept[: self.num_individuals]] for field in candidates))
@@ -270,6 +273,12 @@ def find_instances(model: Model, image: Image) -> tuple[Array, Array]:
     return instances.peaks[:, :, 0, :2], instances.peaks[:, :, 0, 2]
 
 
+def _is_near(pose: Array, others: Array, side: float) -> bool:
+    """Return whether a pose (K, 2) in a crop of this side is one of the others (N, K, 2)."""
+    distances = np.median(np.linalg.norm(others - pose, axis=-1), axis=-1)
+    return bool((distances < MIN_POSE_DISTANCE * side).any())
+
+
 def _to_rows(instances: Instances) -> Array:
     count, values = len(instances.scores), int(np.prod(instances.peaks.shape[1:]))
     rows = np.full((max(count, 1), PEAKS + values), np.nan, np.float32)
@@ -290,15 +299,15 @@ def _split_into_tasks(source: FrameSource, start: int) -> tuple[int, Iterator[li
     Those of a video begin at the same frames in a resumed run, whose keyframes are thus the same.
     """
 
-    def length(num_pixels: int) -> int:
-        return min(FRAMES_PER_TASK, max(MAX_TASK_PIXELS // num_pixels, 1))
+    def length(*sides: int) -> int:
+        return min(FRAMES_PER_TASK, max(MAX_TASK_PIXELS // math.prod(sides), 1))
 
     if isinstance(source, VideoSource):
-        start -= start % length(source.size[0] * source.size[1])
+        start -= start % length(*source.size)
         images = source.iter_whole_frames(start)
     else:
         images = (image for image, _ in source.iter_frames(0, start))
-    return start, ([image, *islice(images, length(image[..., 0].size) - 1)] for image in images)
+    return start, ([image, *islice(images, length(*image.shape[:2]) - 1)] for image in images)
 
 
 def _sample_frames(source: FrameSource) -> list[Image]:

@@ -12,6 +12,7 @@ from queue import Full, Queue
 
 import numpy as np
 
+from components.data.media.grayscale import expand_gray
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
 from zoo.inference.frame_sources import VideoSource
@@ -124,7 +125,7 @@ class LiveOverlay:
             while (item := self._queue.get()) is not None and not self._is_cancelled:
                 image, pose, size = item
                 history.append(pose)
-                image = next(decoded) if image is None else image
+                image = next(decoded) if image is None else expand_gray(image)
                 yield draw_poses(image, np.stack(history), names, edges, size)
         if self._is_cancelled:
             raise CancelledError  # so that the writer discards its file

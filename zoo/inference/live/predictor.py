@@ -72,7 +72,7 @@ class LivePredictor:
         device: str | None = None,
         num_individuals: int | None = None,
     ) -> None:
-        frame = None if example is None else _to_rgb(example)
+        frame = None if example is None else _check_frame(example)
         predictor = make_predictor(model, device, 16, None, min_score, 0, num_individuals)
         predictor.num_peaks = 1  # the others serve only to decode over time
         predictor.select_backend(None, is_video=True)
@@ -108,7 +108,7 @@ class LivePredictor:
         Raises:
             ValueError: the frame is of another type or shape.
         """
-        image, predictor = _to_rgb(frame), self._predictor
+        image, predictor = _check_frame(frame), self._predictor
         if isinstance(predictor, TopDownPredictor):
             [found] = predictor.find([image], self.zoom)
             rows = self._identities.assign(found.peaks[:, :, 0, :2], BODY_LENGTH * found.sides)
@@ -120,8 +120,8 @@ class LivePredictor:
         return Poses(points[..., :2], points[..., 2])
 
 
-def _to_rgb(frame: Any) -> Array:
-    """Return a frame as contiguous (H, W, 3) uint8; raise ValueError if it is none."""
+def _check_frame(frame: Any) -> Array:
+    """Return a frame as contiguous (H, W, 3) or (H, W) uint8; raise ValueError if it is none."""
     expected = "a frame must be a NumPy array of uint8, (H, W, 3) RGB or (H, W) gray"
     if not isinstance(frame, np.ndarray):
         if frame is None:
@@ -142,7 +142,7 @@ def _to_rgb(frame: Any) -> Array:
     elif frame.dtype != np.uint8:
         advice = "Scale it to 0 ... 255, alike in all frames, and convert it: astype(np.uint8)."
     elif frame.shape[2:] != (3,):
-        return cv2.cvtColor(frame, cv2.COLOR_GRAY2RGB)
+        return np.ascontiguousarray(frame.reshape(frame.shape[:2]))
     elif frame.strides[2] < 0:  # a view of BGR, which NumPy takes milliseconds to copy
         return cv2.cvtColor(frame[..., ::-1], cv2.COLOR_BGR2RGB)
     else:
