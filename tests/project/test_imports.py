@@ -9,6 +9,7 @@ import sys
 
 import pytest
 
+from tests.support import processes
 from tests.support.paths import ROOT
 
 
@@ -20,9 +21,10 @@ def python(code, *folders):
     )
 
 
-def modules_after(code):
+def modules_after(code, *, with_torch=False):
+    """Return the modules of a new interpreter, or of one that has imported torch, after code."""
     code += "\nimport json, sys\nsys.stdout.write(json.dumps(sorted(sys.modules)))"
-    result = python(code, ROOT)
+    result = processes.run([sys.executable, "-c", code]) if with_torch else python(code, ROOT)
     assert result.returncode == 0, result.stderr
     return set(json.loads(result.stdout))
 
@@ -59,12 +61,13 @@ def test_importing_the_zoo_loads_neither_torch_nor_mmengine():
     ],
 )
 def test_building_a_component_imports_its_file_and_no_other(node, files):
-    found = modules_after(f"import registry\nregistry.build({node!r})")
+    is_network = not node["type"].startswith("datasets/")
+    found = modules_after(f"import registry\nregistry.build({node!r})", with_torch=is_network)
     shared = ("components.ops", "components.layers")
     parts = {name for name in found if name.count(".") == 2 and name.startswith("components.")}
     assert {name for name in parts if not name.startswith(shared)} == files
     assert "registry.training.runner" not in found
-    assert ("torch" in found) == (not node["type"].startswith("datasets/"))
+    assert ("torch" in found) == is_network
 
 
 @pytest.mark.parametrize("name", ["registry", "components"])

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.venvs import OFFLINE, ROOT, make_venv, pip, run
+from tests.support.venvs import OFFLINE, ROOT, make_venv, pip, run, run_forked
 
 TEMPLATE = ROOT / "examples" / "plugin"
 ENTRY, PART = "example-convnext-regressor", "encoders/example/convnext"
@@ -93,8 +93,14 @@ def told(tmp_path_factory):
     pip(python, "install", *OFFLINE, wheel)
     # away from its sources: what is tested is what was installed
     shutil.copytree(home / "copy" / "tests", home / "tests")
-    tested = run(python, "-m", "pytest", "-p", "no:cacheprovider", "tests", cwd=home)
-    installed = json.loads(run(python, "-c", LIST + USE, cwd=home))
+
+    def ask(code):
+        """Only a new interpreter shows what listing imports."""
+        listed = run(python, "-c", LIST + "print(json.dumps(answer))", cwd=home)
+        return json.loads(run_forked(python, "-c", LIST + code, cwd=home)) | json.loads(listed)
+
+    tested = run_forked(python, "-m", "pytest", "-p", "no:cacheprovider", "tests", cwd=home)
+    installed = ask(USE)
 
     find = "from importlib.util import find_spec as f; print(f('keypoint_zoo_example').origin)"
     inside = Path(run(python, "-c", find).strip()).parent
@@ -104,10 +110,10 @@ def told(tmp_path_factory):
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(text)
     pip(python, "install", *OFFLINE, home / "broken")
-    broken = json.loads(run(python, "-c", LIST + LACK, cwd=home))
+    broken = ask(LACK)
 
     pip(python, "uninstall", "--yes", "keypoint-zoo-example", "kp-broken")
-    removed = json.loads(run(python, "-c", LIST + LACK, cwd=home))
+    removed = ask(LACK)
     command = run(python, "-m", "zoo", "list", "*", cwd=home)
     return {
         "wheel": wheel.name,

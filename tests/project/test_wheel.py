@@ -205,6 +205,7 @@ COMMANDS = """
 import sys
 from zoo.cli.app import main
 
+sys.stdout.write(chr(0))
 for command in sys.argv[1:]:
     assert main(command.split()) == 0, command
     sys.stdout.write(chr(0))
@@ -218,9 +219,6 @@ def test_a_run_from_start_to_end_in_an_empty_folder(python, tmp_path, monkeypatc
     monkeypatch.setenv("OMP_NUM_THREADS", "1")
     options = repr(dict(option.split("=") for option in SMALL))
     options = re.sub(r"'(\d+)'", r"\1", options)
-    said = run(python, "-c", SCRIPT.replace("SMALL", options), cwd=tmp_path)
-    assert said.splitlines()[-1] == "regression (4, 16, 2) 64"
-
     commands = [
         " ".join(("train factorized_puppets --cfg-options", *SMALL)),
         "evaluate runs/script --json",
@@ -228,8 +226,10 @@ def test_a_run_from_start_to_end_in_an_empty_folder(python, tmp_path, monkeypatc
         "animate runs/script face.png clip.mp4 --out moved.gif",
         "publish runs/script me/mine --license apache-2.0 --dry-run",
     ]
-    answers = run(python, "-c", COMMANDS, *commands, cwd=tmp_path).split("\0")
-    said, scores, _, _, plan, _ = answers
+    code = SCRIPT.replace("SMALL", options) + COMMANDS
+    answers = run(python, "-c", code, *commands, cwd=tmp_path).split("\0")
+    printed, said, scores, _, _, plan, _ = answers
+    assert printed.splitlines()[-1] == "regression (4, 16, 2) 64"
     assert "keypoint-zoo predict work_dirs/factorized_puppets YOUR_VIDEO" in said
     for file in ("last.pth", "metrics.json", "curve.png", "held_out.gif", "config.json"):
         assert (tmp_path / "work_dirs/factorized_puppets" / file).is_file()

@@ -7,7 +7,7 @@ import json
 
 import pytest
 
-from tests.support.venvs import OFFLINE, ROOT, make_venv, pip, run
+from tests.support.venvs import OFFLINE, ROOT, make_venv, pip, run, run_forked
 
 PYPROJECT = """
 [build-system]
@@ -248,7 +248,7 @@ def test_an_entry_point_whose_class_registers_another_name(found):
 def test_a_config_trains_with_the_plugin(python, tmp_path):
     (tmp_path / "acme_grey.py").write_text(CONFIG)
     train = ROOT / "tools" / "train.py"
-    run(python, train, "acme_grey.py", "--work-dir", "run", cwd=tmp_path)
+    run_forked(python, train, "acme_grey.py", "--work-dir", "run", cwd=tmp_path)
     lines = (tmp_path / "run" / "scalars.jsonl").read_text().splitlines()
     assert json.loads(lines[-1])["iteration"] == 1
     saved = json.loads((tmp_path / "run" / "config.json").read_text())

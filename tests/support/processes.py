@@ -8,7 +8,6 @@ packages and imports, or a variable that a library reads when it is imported.
 from __future__ import annotations
 
 import ctypes
-import gc
 import multiprocessing
 import os
 import runpy
@@ -17,12 +16,12 @@ import subprocess
 import sys
 import types
 from concurrent.futures import ThreadPoolExecutor
+from multiprocessing import forkserver
 from multiprocessing.connection import Connection
 from subprocess import PIPE
+from unittest.mock import patch
 
-# Not mmengine.runner: it imports huggingface_hub, which reads HF_ENDPOINT and HF_HOME only once, so
-# that a fork would talk to the real Hub instead of the test's own.
-LIBRARIES = ["torch", "torch._dynamo", "torch.distributed.run", "torchvision", "mmengine.config"]
+from tests.support.paths import ROOT
 
 
 def _hub_variables(env):
@@ -61,7 +60,9 @@ class Fork:
         self.args = words
         (self.stdout, out), (self.stderr, err) = _ends(stdout), _ends(stderr)
         context = multiprocessing.get_context("forkserver")
-        context.set_forkserver_preload(LIBRARIES)
+        context.set_forkserver_preload(["tests.support.preload"])
+        with patch.dict(os.environ, PYTHONPATH=str(ROOT)):  # the server ignores our sys.path
+            forkserver.ensure_running()
         self._process = context.Process(target=_interpret, args=(words[1:], env, cwd, out, err))
         with out, err:
             self._process.start()
@@ -115,9 +116,7 @@ def _read(stream):
 
 def _interpret(words, env, cwd, out, err):
     """Do in the fork what ``python WORDS`` does."""
-    assert "huggingface_hub" not in sys.modules, "a fork would ignore HF_ENDPOINT; see LIBRARIES"
-    sys.modules["transformers"] = None  # a test dependency, which mmengine would spend a second on
-    gc.freeze()  # a collection would copy every page of the server
+    assert "huggingface_hub" not in sys.modules, "a fork would ignore HF_ENDPOINT; see preload.py"
     for number, end in enumerate((out, err), 1):
         with end:
             os.dup2(end.fileno(), number)
@@ -143,5 +142,4 @@ def _interpret(words, env, cwd, out, err):
             raise
         code = int(stop.code or 0)
     # multiprocessing would skip the interpreter's shutdown, which can print, hang or crash
-    gc.unfreeze()  # or extension modules report what was frozen as leaked
     ctypes.pythonapi.Py_Exit(code)

@@ -9,6 +9,7 @@ import venv
 from importlib.util import find_spec
 from pathlib import Path
 
+from tests.support import processes
 from tests.support.paths import ROOT
 
 OFFLINE = ("--no-deps", "--no-build-isolation", "--no-index")
@@ -22,10 +23,14 @@ def make_venv(folder: Path) -> Path:
     """
     venv.create(folder, with_pip=find_spec("pip") is None, symlinks=os.name != "nt")
     python = folder / ("Scripts" if os.name == "nt" else "bin") / "python"
-    purelib = run(python, "-c", "import sysconfig; print(sysconfig.get_path('purelib'))")
     borrowed = [str(ROOT), *(path for path in sys.path if Path(path).is_dir())]
-    Path(purelib.strip(), "borrowed.pth").write_text("\n".join(borrowed))
+    Path(site_packages(python), "borrowed.pth").write_text("\n".join(borrowed))
     return python
+
+
+def site_packages(python: Path) -> str:
+    """Return the folder into which pip installs."""
+    return run(python, "-c", "import sysconfig; print(sysconfig.get_path('purelib'))").strip()
 
 
 def pip(python: Path, command: str, *words: str | Path) -> None:
@@ -36,5 +41,13 @@ def pip(python: Path, command: str, *words: str | Path) -> None:
 def run(python: Path, *words: str | Path, cwd: Path | None = None) -> str:
     """Run the interpreter, which has to succeed, and return what it prints."""
     result = subprocess.run([python, *words], cwd=cwd, capture_output=True, text=True)
+    assert result.returncode == 0, result.stdout + result.stderr
+    return result.stdout
+
+
+def run_forked(python: Path, *words: str | Path, cwd: Path) -> str:
+    """Like ``run``, in a process that has imported torch and sees what pip has installed."""
+    env = {**os.environ, "PYTHONPATH": site_packages(python)}
+    result = processes.run([sys.executable, *words], env=env, cwd=cwd)
     assert result.returncode == 0, result.stdout + result.stderr
     return result.stdout

@@ -1,13 +1,13 @@
 """The GPU kernel for skeletons: run by Triton's interpreter, and compiled for real cards."""
 
 import os
-import subprocess
 import sys
 
 import pytest
 import torch
 
 from components.ops import segments
+from tests.support import processes
 from tests.support.paths import ROOT
 
 triton = pytest.importorskip("triton", reason="torch comes with Triton on Linux only")
@@ -38,8 +38,7 @@ compare_with_all_distances("cpu")
 print(watched.call_count)
 """
     env = {**os.environ, "TRITON_INTERPRET": "1"}  # read when Triton is imported
-    root, words = ROOT, [sys.executable, "-c", script]
-    done = subprocess.run(words, env=env, cwd=root, capture_output=True, text=True, check=False)
+    done = processes.run([sys.executable, "-c", script], env=env, cwd=ROOT)
     assert done.stdout.split() == ["2"], done.stderr
 
 
