@@ -30,10 +30,24 @@ NAMES = sorted(
 )
 
 
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory):
+    """A folder with what the examples of datasets read."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.chdir(tmp_path_factory.mktemp("examples"))
+        write_files()
+        return Path.cwd()
+
+
 @pytest.fixture
-def files(tmp_path, monkeypatch):
-    """What the examples of datasets read, in the current folder."""
+def files(folder, tmp_path, monkeypatch):
+    """Those files, in an otherwise empty current folder."""
     monkeypatch.chdir(tmp_path)
+    for path in folder.iterdir():
+        Path(path.name).symlink_to(path)
+
+
+def write_files():
     Path("frames/walk").mkdir(parents=True)
     for n in range(3):
         cv2.imwrite(f"frames/walk/{n}.png", np.full((20, 24, 3), 40 * n, np.uint8))

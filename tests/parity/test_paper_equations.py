@@ -120,9 +120,14 @@ def parameters(config: str, *parts: str) -> int:
 # equations
 
 
+@pytest.fixture(scope="module")
+def citations():
+    return find_citations(ROOT)
+
+
 @pytest.mark.parametrize("paper", EQUATIONS)
-def test_every_numbered_equation_leads_to_its_code(paper):
-    found = {(p.number, p.code.split()[-1]) for p in find_citations(ROOT) if p[:2] == (paper, "eq")}
+def test_every_numbered_equation_leads_to_its_code(paper, citations):
+    found = {(p.number, p.code.split()[-1]) for p in citations if p[:2] == (paper, "eq")}
     assert {number for number, _ in found} == set(EQUATIONS[paper])
     assert set(EQUATIONS[paper].items()) <= found
 

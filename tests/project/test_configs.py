@@ -31,9 +31,10 @@ from tests.support.readers import deeplabcut, ibug_300w
 from zoo.catalog import index
 
 CONFIGS = sorted((ROOT / "configs").glob("*.py"))
-WIDTHS = ("width", "critic_width", "image_critic_width", "regressor_width")
-# three scales of the patch critic need 96 pixels
-SMALL = {"image_size": 96} | dict.fromkeys(WIDTHS, 4)
+WIDTHS = ("width", "critic_width", "image_critic_width", "motion_width", "regressor_width")
+SMALL = {"image_size": 64} | dict.fromkeys(WIDTHS, 4)
+# their widths follow no variable, and no other part depends on them
+WIDE = ("critics/clip", "predictors/gru", "predictors/lstm")
 LITERAL = (
     *(ast.Constant, ast.Tuple, ast.List, ast.Dict, ast.Starred, ast.Name, ast.keyword),
     *(ast.BinOp, ast.UnaryOp, ast.operator, ast.unaryop, ast.expr_context),
@@ -152,8 +153,10 @@ def small(path):
     text = path.read_text()
     skeleton = "edges" in names or "metrics/keypoint_error" in text
     numbers = SMALL if skeleton else SMALL | {"num_landmarks": 4}
-    if "pipelines/motion_transfer" in text or "/embedding" in text:
-        numbers = numbers | {"image_size": 128}  # halved again and again
+    if "critics/multiscale_patch" in text and "scales=2" not in text:  # three scales
+        numbers = numbers | {"image_size": 96}
+    if "pipelines/motion_transfer" in text or "/embedding" in text:  # halved again and again
+        numbers = numbers | {"image_size": min(128, load_config(path)["image_size"])}
     numbers = numbers | {"context": 2}  # frames before a forecast
     cfg = load_config(path, {key: value for key, value in numbers.items() if key in names})
     clips = "length" in (cfg["data"].get("test") or {})
@@ -190,6 +193,8 @@ def small(path):
     for _, node in nodes(cfg["model"]):
         if node["type"] == "encoders/pretrained":  # as many patches and features, in a tiny network
             node |= {"name": "test_vit", "layers": [0, 1], "input_size": 256}
+        if node["type"] in WIDE:
+            node["width"] = 4
         if node["type"] == "encoders/thewlis":  # its configs have no variable for the width
             node["widths"] = [4] * len(node.get("widths", range(5)))
     for loss in cfg["losses"].values():
@@ -197,14 +202,17 @@ def small(path):
             loss["weights"] = "random"
         elif loss["type"] in VGG:
             loss |= {"weights": "random", "width": 4}
+            if loss.get("input_size"):
+                loss["input_size"] = 48
         if loss["type"] == "losses/flow_agreement" and loss.get("weights"):
             loss |= {"weights": "random", "updates": 1}
     cfg["data"] |= {"val": None, "workers": 0}
     cfg["train"] |= {"init": {}, "iterations": 1, "batch_size": 2}
     if cfg.get("evaluate"):
-        each = "activities" in path.read_text()  # of which none may be missing
-        few = 12 if "metrics/jitter" in text else 6  # it needs consecutive frames
-        cfg["evaluate"] |= {"fit_items": 6, "max_items": 1 if clips else 40 if each else few}
+        activities = sum(len(metric.get("activities", ())) for metric in metrics.values())
+        few = 12 if "metrics/jitter" in text else 4  # it needs consecutive frames
+        few = max(few, 2 * activities)  # of which none may be missing
+        cfg["evaluate"] |= {"fit_items": 6, "max_items": 1 if clips else few}
     return json.loads(json.dumps(cfg))
 
 
@@ -238,11 +246,11 @@ def test_every_type_exists_and_takes_its_arguments(path):
 def test_one_number_changes_every_image_size(path):
     sizes = [
         node["image_size"]
-        for _, node in nodes(load_config(path, {"image_size": 64}))
+        for _, node in nodes(load_config(path, {"image_size": 192}))
         if "image_size" in node
     ]
     assert sizes
-    assert set(sizes) == {64}
+    assert set(sizes) == {192}
 
 
 @every_config

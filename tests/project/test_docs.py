@@ -108,6 +108,8 @@ def shorten(node):
         node["batch_size"] = min(node["batch_size"], 2)
     if node.get("type") == "datasets/puppets":
         node |= {"clips": 2, "frames_per_clip": 6, "pair_range": None}
+    if node.get("type") == "pipelines/detector" and "tta_rotations" in node:  # trained by fit
+        node["encoder"] |= {"width": 4, "levels": 2}
     if node.get("type") == "losses/perceptual" and "name" in node:
         node["weights"] = "random"  # no download
     if "metrics" in node and "type" not in node:

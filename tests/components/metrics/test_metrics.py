@@ -465,7 +465,7 @@ def test_the_distance_of_videos_by_scipy(tmp_path):
     wanted = F.relu(F.conv3d(padded, unit.conv3d.weight, stride=2) / (1 + 1e-3) ** 0.5)
     assert torch.allclose(unit(video), wanted, atol=1e-5)
 
-    clips, predicted = torch.rand(5, 3, 3, 16, 16), torch.rand(5, 2, 3, 16, 16)
+    clips, predicted = torch.rand(3, 3, 3, 16, 16), torch.rand(3, 2, 3, 16, 16)
     save_file(network.state_dict(), tmp_path / "i3d.safetensors")
     m = metric("fvd", weights=str(tmp_path / "i3d.safetensors"))
     m.update(Outputs(frames=predicted[:2]), Batch(frames=clips[:2]))
@@ -479,7 +479,7 @@ def test_the_distance_of_videos_by_scipy(tmp_path):
     eigenvalues = np.linalg.eigvals(c1.astype(float) @ c2).real.clip(0)
     wanted = ((m1 - m2) ** 2).sum() + np.trace(c1 + c2) - 2 * np.sqrt(eigenvalues).sum()
     assert row["value"] == pytest.approx(wanted, rel=1e-3)
-    assert (row["metric"], row["n"]) == ("fvd", 5)
+    assert (row["metric"], row["n"]) == ("fvd", 3)
     assert metric("fvd", weights="random").metric == "fvd-random-network"
 
     torch.save({"other": torch.ones(1)}, tmp_path / "other.pt")

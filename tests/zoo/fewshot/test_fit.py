@@ -59,6 +59,8 @@ def tiny_backbone(tmp_path_factory):
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("zoo.fewshot.head_training.BACKBONE", {**BACKBONE, "weights": str(file)})
         patch.setattr("zoo.fewshot.fit.VIDEO_TOLERANCE", 0.0)  # the model keeps its backbone
+        # each one costs a model per trial and stage; the manual's example tries them all
+        patch.setattr("zoo.fewshot.model_selection.FEATURE_WEIGHTS", (0.5,))
         yield
 
 

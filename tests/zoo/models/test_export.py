@@ -56,7 +56,7 @@ SMALL = {
         "model.decoder.depth": 2,
     },
     "imm_puppets": {"width": 4},
-    "hourglass_puppets": {"width": 8},
+    "hourglass_puppets": {"width": 8, "model.encoder.depth": 1},
     "dve_puppets": {"num_landmarks": 8},
     "lorenz_puppets": {"width": 8},
     "factorized_puppets_timm": {"width": 4},
