@@ -120,7 +120,7 @@ class PeakChooser:
 
 def _choose_between_gaps(peaks: Array) -> Array:
     """Apply :func:`choose_peaks` to each run of frames that show the animal."""
-    chosen = peaks[:, :, 0].copy()
+    chosen: Array = peaks[:, :, 0].copy()
     shown = np.flatnonzero(np.isfinite(chosen[..., 0]).any(axis=1))
     for run in np.split(shown, np.flatnonzero(np.diff(shown) > 1) + 1):
         chosen[run] = choose_peaks(peaks[run])

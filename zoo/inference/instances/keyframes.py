@@ -35,8 +35,9 @@ def detect_in_keyframes(
         if last - first < 2:
             continue
         if _is_steady(keyframes[first], keyframes[last]):
-            path = np.linspace(keyframes[first][:1], keyframes[last][:1], last - first + 1)
-            between.update(zip(range(first + 1, last), path[1:]))
+            start = keyframes[first][:1]
+            step = (keyframes[last][:1] - start) / (last - first)
+            between |= {t: start + (t - first) * step for t in range(first + 1, last)}
         else:
             middle = (first + last) // 2
             keyframes[middle] = detect(middle)

@@ -31,7 +31,7 @@ from zoo.inference.tracks import Tracks
 MAX_KEPT_PIXELS = 800 * 600  # about 130 frames wait for their points; larger ones are read again
 MAX_QUEUED_FRAMES = 32
 POLL_INTERVAL_S = 0.1  # at which a full queue is checked for a writer that has failed
-MAX_RATE_ERROR = 1e-3  # relative, between the overlay's frame rate and the recording's mean rate
+MAX_RATE_ERROR = 0.02  # of the stated rate, as after a few dropped frames; no viewer notices it
 
 
 class LiveOverlay:
@@ -80,8 +80,7 @@ class LiveOverlay:
         """
         self._add_points(self._chooser.add(self._no_peaks, is_last=True))
         fps = playback_fps(self._source.reader, tracks.fps)
-        # up to a frame at the end is no error: containers state the last one's duration freely
-        is_in_time = abs(self._fps / fps - 1) <= max(MAX_RATE_ERROR, 1 / len(tracks.xy))
+        is_in_time = abs(self._fps / fps - 1) <= MAX_RATE_ERROR
         is_same = self._digest.digest() == hashlib.sha256(_to_bytes(tracks.xy)).digest()
         if self._writing is None or not (is_same and is_in_time):
             return False
