@@ -3,13 +3,15 @@
 Paper: Jakab et al., Self-supervised Learning of Interpretable Keypoints from Unlabelled Videos,
 CVPR 2020. It has no results on puppets; the goal here is 0.3 of the error of predicting the mean
 pose. keypointgan_h36m.py has the published size.
+Unlike the paper, so that a few minutes suffice: the skeleton is kept on the pixels that differ
+between the two frames (losses/frame_difference), and convolutions are trained with Muon.
 """
 
 image_size = 64
 num_landmarks = 15
 width = 16
 regressor_width = 8
-critic_width = 32
+critic_width = 12
 edges = (
     *((0, 1), (1, 2), (1, 3), (3, 5), (5, 7), (1, 4), (4, 6)),
     *((6, 8), (0, 9), (9, 11), (11, 13), (0, 10), (10, 12), (12, 14)),
@@ -50,7 +52,7 @@ losses = dict(
     perceptual=dict(
         type="losses/perceptual",
         weights="random",
-        width=16,
+        width=8,
         weight=10.0,
         taps=("input", "conv1_2", "conv2_2", "conv3_2"),
     ),
@@ -58,6 +60,7 @@ losses = dict(
     critic=dict(type="losses/critic"),
     redraw=dict(type="losses/redraw", weight=0.1),
     points=dict(type="losses/prior_points", weight=0.9),
+    frame_difference=dict(type="losses/frame_difference", weight=200.0),
 )
 data = dict(
     train=dict(type="datasets/puppets", split="train", image_size=image_size),
@@ -67,14 +70,15 @@ data = dict(
     test=dict(type="datasets/puppets", split="test", clips=64, image_size=image_size),
 )
 train = dict(
-    iterations=2400,
-    batch_size=8,
-    lr=3e-4,
-    betas=(0.5, 0.999),
+    iterations=900,
+    batch_size=4,
+    lr=2e-3,
+    muon=5.0,
+    betas=(0.7, 0.99),
     clip=1.0,
     amp=True,
-    ema=0.99,
-    lr_factors=((1650, 1.0), (2400, 0.02)),
+    ema=0.95,
+    lr_factors=((200, 1.0), (700, 0.02), (700, 0.5), (900, 0.02)),
     init=dict(bottleneck="keypointgan_puppets_regressor"),
     panels_every=300,
     checkpoint_every=250,

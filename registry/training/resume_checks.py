@@ -21,6 +21,7 @@ from registry.config import init_from
 from registry.config.sections import Train, parse_section
 from registry.errors import ConfigError
 from registry.io import checkpoint
+from registry.training.former_recipe import has_added_loss, with_stored_recipe
 from registry.training.lr_schedule import lr_factor
 
 # Keys of the train section that must not change when a run is resumed.
@@ -108,13 +109,16 @@ def untrained_init_configs(
 def config_to_resume(cfg: Mapping[str, Any], file: Path) -> Mapping[str, Any]:
     """Return the config with which a checkpoint continues.
 
-    It is ``cfg`` itself, unless the run began with a random VGG where ``cfg`` has a timm model.
+    It is ``cfg`` itself, unless the run began with a random VGG where ``cfg`` has a timm model,
+    or with the former settings of ``keypointgan_puppets``.
     """
-    if former_losses(cfg):  # other checkpoints, which may be large, are not read twice
+    # other checkpoints, which may be large, are not read twice
+    if former_losses(cfg) or has_added_loss(cfg):
         state = checkpoint.load(file)
         # check_resumable reports a config that cannot be read
         with suppress(TypeError, ValueError, LookupError, AttributeError, RecursionError):
-            return with_stored_losses(cfg, json.loads(state["config"]))
+            restore = with_stored_losses if former_losses(cfg) else with_stored_recipe
+            return restore(cfg, json.loads(state["config"]))
     return cfg
 
 

@@ -25,6 +25,7 @@ from mmengine.model import MMDistributedDataParallel
 from mmengine.runner import Runner
 from torch.optim.swa_utils import AveragedModel, get_ema_multi_avg_fn
 
+from registry._compat.configs import former_losses
 from registry.build import build
 from registry.config import init_from
 from registry.config.loader import load_config
@@ -193,8 +194,12 @@ def _train(
     progress = build({"type": "hooks/progress", "every": log_every, "folder": folder}, "train")
     messages = []
     if resume_file is not None and (former := config_to_resume(cfg, resume_file)) is not cfg:
+        log_rank_zero(
+            "losses: this run began with a random VGG, and keeps it"
+            if former_losses(cfg)
+            else "this run began with an earlier version of its config, and keeps those settings"
+        )
         cfg = former
-        log_rank_zero("losses: this run began with a random VGG, and keeps it")
     check_inputs(cfg, work_dir, resuming=resume_file is not None, init_root=init_root)
     if resume_file is None:
         for name, init_dir, init_cfg in untrained_init_configs(cfg, work_dir, init_root):

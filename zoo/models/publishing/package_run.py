@@ -286,8 +286,11 @@ def _find_overrides(cfg: Mapping[str, Any], config: Path) -> dict[str, Any]:
         if actual.get(key) != expected.get(key) and not key.startswith("origins.")
     ]
     options = {key: actual.get(key) for key in keys}
-    for section in ("model", "losses", "train"):  # an option can replace one, but not add a part
-        if any(key.startswith(f"{section}.") for key in keys if _is_new_part(key, expected)):
+    added = [key for key in keys if _is_new_part(key, expected)]
+    removed = [key for key in keys if key.startswith("losses.") and _is_new_part(key, actual)]
+    # an option can replace a section, but not add a part or remove a loss
+    for section in ("model", "losses", "train"):
+        if any(key.startswith(f"{section}.") for key in (*added, *removed)):
             options = {k: v for k, v in options.items() if not k.startswith(f"{section}.")}
             options[section] = cfg[section]
     return {**variables, **_redact_paths(options)}
