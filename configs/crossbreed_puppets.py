@@ -3,7 +3,7 @@
 KeypointGAN's unpaired pose prior and skeleton bottleneck (Jakab et al., CVPR 2020) with the
 background net and the mask compositor of the factorized model (Dundar, Shih et al., ECCV 2020): the
 drawn skeleton determines the mask, and the background comes from the source. It needs no new code,
-only one more part than keypointgan_puppets.py, its comparison. About twelve minutes on 2 CPU cores.
+only one more part than the model of keypointgan_puppets.py. About twelve minutes on 2 CPU cores.
 """
 
 image_size = 64

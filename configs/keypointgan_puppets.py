@@ -78,7 +78,7 @@ train = dict(
     clip=1.0,
     amp=True,
     ema=0.95,
-    lr_factors=((200, 1.0), (700, 0.02), (700, 0.5), (900, 0.02)),
+    lr_factors=((200, 1.0), (900, 0.02)),
     init=dict(bottleneck="keypointgan_puppets_regressor"),
     panels_every=300,
     checkpoint_every=250,

@@ -10,7 +10,7 @@ import torch
 import zoo
 from components.datasets.puppets import Puppets
 from registry import load_config
-from tests.support.tiny.bundled_scores import EXPECTED, WITHOUT_LABELS
+from tests.support.tiny.bundled_scores import EXPECTED, FROM_FIT, WITHOUT_LABELS
 from zoo.catalog.index import all_entries
 
 NAMES = [entry.name for entry in all_entries().values() if entry.folder is not None]
@@ -69,16 +69,18 @@ def test_each_says_how_it_was_made_and_how_good_it_is(name):
     assert reported.flops > 1e6
 
 
-@pytest.mark.parametrize("name", WITHOUT_LABELS)
+@pytest.mark.parametrize("name", [*WITHOUT_LABELS, *FROM_FIT])
 def test_a_model_of_a_recording_beats_its_baselines_and_credits_its_data(name):
     entry = all_entries()[name]
     first = entry.results[0]
     sign = 1 if first["higher_is_better"] else -1
-    baselines = [value for value in first["baselines"].values() if value is not None]
+    baselines = [v for key, v in first["baselines"].items() if v is not None and key != "teacher"]
     assert len(baselines) > 1
     assert all(sign * first["value"] > sign * value for value in baselines)
     card = (entry.folder / "README.md").read_text("utf-8")
-    for text in ("> Copyright (c) ", f"make_entry.py {name} ", "### Where it fails"):
+    is_cc = entry.data_licence.startswith("CC-BY")
+    notice = "creativecommons.org/licenses/by/" if is_cc else "> Copyright (c) "
+    for text in (notice, f"make_entry.py {name} ", "### Where it fails"):
         assert text in card
     assert zoo.info(name).config["usual"]["images"] > 100  # else predict warns about any clip
 

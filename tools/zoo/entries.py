@@ -131,6 +131,23 @@ ENTRIES = {
         ),
     ),
     # Made by `keypoint-zoo fit`.
+    "named-bees": BundledEntry(
+        recording="named_hive",
+        purpose="It finds every honey bee on the ramp of a hive, seen from above, with its tail, "
+        "head, thorax and antennae. It is also a start for your own labels: `keypoint-zoo fit "
+        "--init named-bees`.",
+        split="It learned from 1,002 bees in 77 frames of four days, at 640 x 360 pixels, and is "
+        "scored on 264 bees in 24 frames of a fifth day. That day has no labels for the bees at "
+        "the edge, which count against its precision.",
+        failures=(
+            "Antennae: they are a pixel or two wide, and left and right are not always consistent "
+            "in the labels.",
+            "Bees that climb over each other, or walk upside down.",
+            "Identities: its data are single frames, so tracking was not scored.",
+            "Another hive, ground or camera: all five days show the same blue ramp.",
+        ),
+        train=partial(fit_entry, "named_hive", {"rotation": 180}),
+    ),
     "named-mouse": BundledEntry(
         recording="named_mouse",
         purpose="It finds a dark mouse on a light floor, seen from above, with its snout, ears and "
@@ -148,5 +165,35 @@ ENTRIES = {
             "White mice, dark floors, bedding and tethers. A second mouse needs `--individuals 2`.",
         ),
         train=partial(fit_entry, "named_mouse", {"rotation": 180}),
+    ),
+    "named-people": BundledEntry(
+        recording="named_people",
+        purpose="It finds a person who stands or walks in a room, seen from behind, with the head, "
+        "shoulders, elbows, wrists, hips, knees and ankles. It is a small example and a start for "
+        "your own labels (`keypoint-zoo fit --init named-people`), not a general pose estimator.",
+        split="It learned from 32 model-labelled frames among the first 900, and is scored on 18 "
+        "later ones of the same video, which show other visitors. No person has checked these "
+        "labels.",
+        failures=(
+            "People seen from the front or the side: left and right will be wrong.",
+            "Wrists, knees and ankles, which are often hidden in its labels.",
+            "Sitting, lying and sport, other rooms, and several people at once.",
+        ),
+        train=partial(fit_entry, "named_people", {"rotation": 15}),
+    ),
+    "named-worm": BundledEntry(
+        recording="named_worm",
+        purpose="It finds seven evenly spaced points on the centre line of a dark nematode, from "
+        "one end to the other, in the middle of a plain grey square that is about one and a half "
+        "times as wide as the worm is long. It has no detector, since the worm fills these frames: "
+        "give larger ones with `--crop`.",
+        split="It learned from the centre lines of every third frame before 700, and is scored on "
+        "the later ones, of the same worm. The score is agreement with a tracker, not accuracy.",
+        failures=(
+            "Coils that touch themselves, for which the tracker gave no line.",
+            "Other worms, backgrounds or magnifications: it knows one recording, and may exchange "
+            "head and tail in another.",
+        ),
+        train=partial(fit_entry, "named_worm", {"rotation": 180}),
     ),
 }

@@ -57,7 +57,10 @@ def best_candidates(plan: Plan, *, second_stage: bool) -> tuple[Candidate, Candi
         stage = trial.second_stage if second_stage else trial.first_stage
         both = Design(0.5 if plan.backbone else 0.0, final=second_stage)
         model = assemble(plan, trial, both, stage, [stage])
-        decoders = {design: assemble(plan, trial, design, stage, []) for design in designs}
+        # designs that differ only in a positive weight decode alike
+        kinds = {(d.feature_weight > 0, d.prior): d for d in designs}
+        built = {kind: assemble(plan, trial, design, stage, []) for kind, design in kinds.items()}
+        decoders = {design: built[design.feature_weight > 0, design.prior] for design in designs}
         for images in iter_batches(plan, list(trial.held_out)):
             with use_feature_cache(feature_cache(plan)):
                 members = model.members(images)

@@ -3,9 +3,12 @@
 PUPPETS = ("keypointgan-puppets", "factorized-puppets", "fomm-puppets", "forecast-puppets")
 WITHOUT_LABELS = (
     "distilled-bees",
+    "distilled-mouse",
+    "factorized-mouse",
     "factorized-treadmill",
     "forecast-treadmill",
     "fomm-treadmill-flow",
     "keypointgan-worm",
 )
-EXPECTED = {*PUPPETS, *WITHOUT_LABELS, "named-treadmill", "named-mouse"}
+FROM_FIT = ("named-bees", "named-mouse", "named-people", "named-worm")
+EXPECTED = {*PUPPETS, *WITHOUT_LABELS, *FROM_FIT, "named-treadmill"}

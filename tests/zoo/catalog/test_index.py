@@ -265,7 +265,7 @@ def test_every_config_has_a_row_and_every_row_a_config():
             load_config(find_entry(name).config),
         )
         count = row["options"]["num_landmarks"]
-        assert name.rsplit("-", 1)[1] in (str(count), "treadmill", "mouse")
+        assert name.rsplit("-", 1)[1] == str(count) or name.startswith("named-")
         assert (cfg["num_landmarks"], cfg["model"]["encoder"]["num_landmarks"]) == (count, count)
         assert base["num_landmarks"] != count or name == "named-mouse"
         assert find_entry(name).summary == row["summary"]

@@ -60,7 +60,7 @@ class Fork:
         self.args = words
         (self.stdout, out), (self.stderr, err) = _ends(stdout), _ends(stderr)
         context = multiprocessing.get_context("forkserver")
-        context.set_forkserver_preload(["tests.support.preload"])
+        context.set_forkserver_preload(["tests.support.processes.preload"])
         with patch.dict(os.environ, PYTHONPATH=str(ROOT)):  # the server ignores our sys.path
             forkserver.ensure_running()
         self._process = context.Process(target=_interpret, args=(words[1:], env, cwd, out, err))
