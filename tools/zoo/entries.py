@@ -46,6 +46,15 @@ class BundledEntry:
 OTHER_RIG = (
     "Another rig, view, animal or light: it knows one recording. Train its config on your own."
 )
+MOUSE_SPLIT = (
+    "It learned from crops of the first 5,000 frames, without labels. For the score, a linear map "
+    "from its landmarks to four points is fitted on 38 model-labelled frames among these, and "
+    "tested on 42 of the second half of the same video."
+)
+STILL_MOUSE = (
+    "A short clip in which the mouse stays in one place: the crop is then too wide, and landmarks "
+    "leave the body."
+)
 
 ENTRIES = {
     # Trained from a config, without labels.
@@ -130,6 +139,27 @@ ENTRIES = {
             "Another hive, ground or camera: all five days show the same blue ramp.",
         ),
     ),
+    "factorized-mouse": BundledEntry(
+        recording="mouse_arena",
+        purpose="It follows a dark mouse on a light floor, seen from above, with twelve landmarks, "
+        "a mask and the background. Give it a video with `--crop`.",
+        split=MOUSE_SPLIT,
+        failures=(
+            OTHER_RIG,
+            "Body parts: seven landmarks lie together in the middle of the body, and five on its "
+            "outline keep to their side of the image as the mouse turns. They give its position "
+            "and shape, and none is on the tail. `named-mouse` is far more accurate.",
+            STILL_MOUSE,
+        ),
+    ),
+    "distilled-mouse": BundledEntry(
+        recording="mouse_arena",
+        purpose="It finds eight landmarks on a dark mouse on a light floor, seen from above; give "
+        "it a video with `--crop`. They were discovered on DINOv2 features, and distilled into a "
+        "small network that needs no backbone.",
+        split=MOUSE_SPLIT,
+        failures=(OTHER_RIG, "DFAIL"),
+    ),
     # Made by `keypoint-zoo fit`.
     "named-bees": BundledEntry(
         recording="named_hive",
@@ -176,7 +206,7 @@ ENTRIES = {
         "labels.",
         failures=(
             "People seen from the front or the side: left and right will be wrong.",
-            "Wrists, knees and ankles, which are often hidden in its labels.",
+            "Wrists, which are often hidden in its labels. It puts a hidden one near the elbow.",
             "Sitting, lying and sport, other rooms, and several people at once.",
         ),
         train=partial(fit_entry, "named_people", {"rotation": 15}),
