@@ -54,6 +54,7 @@ data = dict(
         half="first",
         pair="same",
     ),
+    train_size=600,
     fit=dict(
         type="datasets/frames",
         root="data/mouse_arena",

@@ -17,14 +17,17 @@ from components.pipelines.ensemble import Ensemble
 from registry.build import build
 from registry.config.loader import load_config
 from registry.data import out_of_distribution
+from registry.data.loader import evenly_spaced
 from registry.io import checkpoint
 from registry.io.atomic import atomic_write
 from registry.runtime.device import select_device
+from zoo.fewshot.batch_norm import correct_batch_norm
 from zoo.fewshot.config_options import mirrored_pairs
 from zoo.fewshot.head_training import HEAD_FILE, encoder_config
 from zoo.fewshot.plan import Plan, Run
 
 NUM_ROTATIONS, NUM_EXEMPLARS, NUM_UPRIGHT_EXEMPLARS = 12, 6, 20
+NUM_BATCH_NORM_FRAMES = 24
 
 
 @dataclass(frozen=True)
@@ -95,6 +98,8 @@ def save_model(plan: Plan, design: Design, folder: Path) -> None:
     """Save the final run's second stage, with the heads of all runs, as a finished run."""
     stage, heads = plan.final.second_stage, [run.second_stage for run in plan.runs]
     model = assemble(plan, plan.final, design, stage, heads).cpu()
+    if not design.feature_weight:  # beside a backbone, it sees resampled images as in training
+        correct_batch_norm(model, *_labelled_batch(plan))
     cfg = load_config(stage / "config.json")
     cfg["model"] = model_config(plan, design, len(heads))
     if plan.detection is not None:
@@ -115,3 +120,12 @@ def save_model(plan: Plan, design: Design, folder: Path) -> None:
         out_of_distribution.save_ood_detector(replace(detector, quantiles=quantiles), folder)
     with atomic_write(folder / "config.json") as temporary:
         temporary.write_text(text + "\n", encoding="utf-8")
+
+
+def _labelled_batch(plan: Plan) -> tuple[torch.Tensor, torch.Tensor]:
+    """Return some labelled images (F, 3, S, S) in [0, 1], and their keypoints (F, J, 2)."""
+    labelled = list(plan.final.labels)
+    frames = [labelled[i] for i in evenly_spaced(len(labelled), NUM_BATCH_NORM_FRAMES)]
+    images = torch.from_numpy(np.stack([plan.store.image(*frame) for frame in frames]))
+    labels = torch.from_numpy(np.stack([plan.final.labels[frame] for frame in frames]))
+    return images.movedim(-1, 1) / 255, labels.float()
