@@ -51,10 +51,6 @@ MOUSE_SPLIT = (
     "from its landmarks to four points is fitted on 38 model-labelled frames among these, and "
     "tested on 42 of the second half of the same video."
 )
-STILL_MOUSE = (
-    "A short clip in which the mouse stays in one place: the crop is then too wide, and landmarks "
-    "leave the body."
-)
 
 ENTRIES = {
     # Trained from a config, without labels.
@@ -149,7 +145,8 @@ ENTRIES = {
             "Body parts: seven landmarks lie together in the middle of the body, and five on its "
             "outline keep to their side of the image as the mouse turns. They give its position "
             "and shape, and none is on the tail. `named-mouse` is far more accurate.",
-            STILL_MOUSE,
+            "A short clip in which the mouse stays in one place: the crop is then too wide, and "
+            "landmarks leave the body.",
         ),
     ),
     "distilled-mouse": BundledEntry(
@@ -158,7 +155,13 @@ ENTRIES = {
         "it a video with `--crop`. They were discovered on DINOv2 features, and distilled into a "
         "small network that needs no backbone.",
         split=MOUSE_SPLIT,
-        failures=(OTHER_RIG, "DFAIL"),
+        failures=(
+            OTHER_RIG,
+            "Body parts: one landmark keeps to the tail, but the others to their side of the image "
+            "as the mouse turns. `named-mouse` is far more accurate.",
+            "A mouse at the dark wall: landmarks move onto its shadow.",
+            "A short clip in which the mouse stays in one place, since the crop is then too wide.",
+        ),
     ),
     # Made by `keypoint-zoo fit`.
     "named-bees": BundledEntry(
