@@ -54,6 +54,7 @@ def describe_metric(result: Mapping[str, Any]) -> str:
 def describe_best_baseline(result: Mapping[str, Any]) -> str:
     """Return the best baseline of a result, ``6.711 (ridge pixels)``; '' if none can be ranked."""
     values = {name: v for name, v in result.get("baselines", {}).items() if v is not None}
+    values.pop("teacher", None)  # what a student aims at, not what it must beat
     if not values or result["higher_is_better"] is None:
         return ""
     name = (max if result["higher_is_better"] else min)(values, key=values.__getitem__)

@@ -10,7 +10,7 @@ files, videos).
 `benchmark commands` is not part of `all`, and takes minutes. It times whole
 commands in fresh processes: prepare and predict on a video beside decoding
 alone, predict of one image, steps of keypointgan_puppets, and the latency of
-zoo.LivePredictor. With --baseline, another checkout runs in turns with this one.
+zoo.LivePredictor. With --baseline, another checkout runs in turns with it.
 
 `benchmark serve CONFIG` trains a config step by step on request, so that
 another program can be timed alternately with it. It reads the lines info, time

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import copy
+from typing import cast
 
 import torch
-from torch import Tensor
+from torch import Tensor, nn
 from torch.optim.swa_utils import update_bn
 
 from components.pipelines.detector import Detector
@@ -30,14 +31,15 @@ def correct_batch_norm(model: Detector, images: Tensor, labels: Tensor) -> bool:
         Whether the new statistics were kept.
     """
 
-    def error() -> Tensor:
+    def error() -> float:
         landmarks = model.predict(images).landmarks
         assert landmarks is not None
-        return (landmarks.xy - labels).norm(dim=-1).nanmean()
+        return float((landmarks.xy - labels).norm(dim=-1).nanmean())
 
-    before, state = error(), copy.deepcopy(model.encoder.state_dict())
-    update_bn([images], model.encoder)
+    encoder = cast(nn.Module, model.encoder)
+    before, state = error(), copy.deepcopy(encoder.state_dict())
+    update_bn([images], encoder)
     if error() < MAX_ERROR_RATIO * before:
         return True
-    model.encoder.load_state_dict(state)
+    encoder.load_state_dict(state)
     return False
