@@ -82,11 +82,12 @@ def few_label_model(ref: str, substitute: str = "") -> dict[str, Any]:
     """
     import zoo
     from registry import build, load_config
+    from registry.errors import ConfigError
     from zoo.errors import ZooError
 
     try:
         model = zoo.load(ref)
-    except ZooError:
+    except (ConfigError, ZooError):  # a run may have parts that a release lacks
         if not substitute:
             raise
         cfg = load_config("named_frames", {"rotation": 180})

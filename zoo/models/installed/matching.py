@@ -44,15 +44,14 @@ def check_package(package: Package, entry: Entry, origin: str, advice: str) -> N
         )
     else:
         signature = _model_signature(model, package.config["preprocess"]["image_size"])
-        differences = _find_differences(signature, _config_signature(_load_entry_config(entry)))
+        differences = _compare_with_entry(signature, entry)
     _raise_on_differences(differences, entry, origin, advice)
 
 
 def check_config(cfg: Mapping[str, Any], entry: Entry, origin: str) -> None:
     """Check a run's resolved config as :func:`check_package` would check its package."""
     if entry.config is not None:
-        expected = _config_signature(_load_entry_config(entry))
-        differences = _find_differences(_config_signature(cfg), expected)
+        differences = _compare_with_entry(_config_signature(cfg), entry)
         _raise_on_differences(differences, entry, origin, NOTHING_INSTALLED)
 
 
@@ -109,6 +108,23 @@ def _raise_on_differences(differences: list[str], entry: Entry, origin: str, adv
             f"The weights from {origin} do not fit '{entry.name}': "
             f"{'; '.join(differences[:2])}{suffix}. {advice}"
         )
+
+
+def _compare_with_entry(signature: Mapping[str, Any], entry: Entry) -> list[str]:
+    """Return how a model differs from that of an entry's config.
+
+    ``fit`` builds another pipeline around its config's encoder, with parts that it chooses on the
+    data. Of such an entry, only the pipeline's type and that encoder are known.
+    """
+    expected = _config_signature(_load_entry_config(entry))
+    if expected["model"]["type"] != entry.architecture:
+        expected["model"] = {
+            "type": entry.architecture,
+            "encoder": expected["model"].get("encoder"),
+        }
+        model = {key: signature["model"].get(key) for key in expected["model"]}
+        signature = {**signature, "model": model}
+    return _find_differences(signature, expected)
 
 
 def _load_entry_config(entry: Entry) -> dict[str, Any]:
