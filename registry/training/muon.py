@@ -9,7 +9,7 @@ from torch import Tensor
 
 # Newton-Schulz iteration: a s + b s^3 + c s^5 drives the singular values s towards 1.
 NS_COEFFICIENTS = (3.4445, -4.775, 2.0315)
-NS_STEPS = 5
+NS_STEPS = (2, 3)  # five in a row would amplify the rounding errors of TF32 too much
 
 
 class Muon(torch.optim.Adam):
@@ -51,9 +51,20 @@ class Muon(torch.optim.Adam):
 
 def orthogonalize(matrix: Tensor) -> Tensor:
     """Return a matrix (M, N) with the same singular vectors, and values from about 0.7 to 1.2."""
-    a, b, c = NS_COEFFICIENTS
     x: Tensor = matrix / (matrix.norm() + 1e-7)
-    for _ in range(NS_STEPS):
-        gram = x @ x.T
-        x = torch.addmm(x, torch.addmm(gram, gram, gram, beta=b, alpha=c), x, beta=a)
+    for num_steps in NS_STEPS:
+        x = _newton_schulz_factor(x @ x.T, num_steps) @ x
     return x
+
+
+def _newton_schulz_factor(gram: Tensor, num_steps: int) -> Tensor:
+    """Return the matrix (M, M) by which these steps multiply x (M, N), given ``x @ x.T``.
+
+    For a kernel, N is about 9 M, so this takes half the time of multiplying x in each step.
+    """
+    a, b, c = NS_COEFFICIENTS
+    factor = torch.addmm(gram, gram, gram, beta=b, alpha=c)
+    factor.diagonal().add_(a)
+    if num_steps == 1:
+        return factor
+    return _newton_schulz_factor(factor @ gram @ factor, num_steps - 1) @ factor

@@ -151,7 +151,8 @@ def _check_batch(images: Tensor, size: int, any_size: bool = False) -> None:
     elif not images.numel():
         advice = "The batch is empty."
     else:
-        low, high = (value.item() for value in images.detach().aminmax())
+        # not aminmax, which copies a channels-last batch and takes ten times as long
+        low, high = images.detach().amin().item(), images.detach().amax().item()
         if low >= -RANGE_TOLERANCE and high <= 1 + RANGE_TOLERANCE:
             return
         actual += f" from {low:.3g} to {high:.3g}"

@@ -7,7 +7,7 @@ import torch
 
 from registry.config.loader import load_config
 from registry.errors import ConfigError
-from registry.training.muon import Muon
+from registry.training.muon import Muon, orthogonalize
 from registry.training.runner import train
 from tests.support.runs import write_config
 
@@ -28,6 +28,19 @@ def test_kernels_move_along_the_orthogonalised_momentum_and_the_rest_as_with_ada
     values = u.T @ (before - kernel.detach()).flatten(1) @ v.T / 0.3
     torch.testing.assert_close(values, values.diag().diag(), atol=1e-4, rtol=0)
     assert values.diag().tolist() == pytest.approx([0.95] * 4, abs=0.3)
+
+
+@pytest.mark.parametrize(("dtype", "tolerance"), [(torch.float32, 1e-4), (torch.float16, 0.1)])
+@pytest.mark.parametrize("shape", [(16, 147), (48, 16)])
+def test_five_quintic_steps_act_on_each_singular_value(shape, dtype, tolerance):
+    """float16 rounds as TF32 does; most of these values are as small as its errors."""
+    matrix = torch.randn(shape, generator=torch.Generator().manual_seed(0))
+    u, _, v = torch.linalg.svd(matrix, full_matrices=False)
+    values = torch.nn.functional.normalize(torch.logspace(0, -6, 16), dim=0)
+    actual = orthogonalize((u * values @ v).to(dtype)).float()
+    for _ in range(5):
+        values = 3.4445 * values - 4.775 * values**3 + 2.0315 * values**5
+    torch.testing.assert_close(actual, u * values @ v, atol=tolerance, rtol=0)
 
 
 def test_a_run_resumes_to_the_last_bit_also_with_recomputation(tmp_path):
