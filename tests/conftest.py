@@ -8,7 +8,7 @@ import gc
 import os
 import sys
 import tempfile
-from functools import cache
+from functools import cache, partial
 from importlib import import_module
 from pathlib import Path
 
@@ -47,6 +47,21 @@ def pytest_collection():
 def pytest_unconfigure():
     """Remove the folder for installed weights."""
     ZOO_HOME.cleanup()
+
+
+@pytest.fixture(scope="module")
+def short_summaries():
+    """Let runs measure 8 training images and draw 2 frames; this takes longer than a few steps."""
+    from components.hooks import summary
+    from registry.data import out_of_distribution
+
+    with pytest.MonkeyPatch.context() as patch:
+        for module, name, size in (
+            (out_of_distribution, "fit_ood_detector", {"images": 8}),
+            (summary, "draw_dataset_frames", {"frames": 2}),
+        ):
+            patch.setattr(module, name, partial(getattr(module, name), **size))
+        yield
 
 
 @pytest.fixture(scope="session")

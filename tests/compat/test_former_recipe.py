@@ -13,6 +13,8 @@ from registry.training.runner import train
 from tests.support.paths import ROOT
 from zoo.models.publishing.package_run import _find_overrides
 
+pytestmark = pytest.mark.usefixtures("short_summaries")
+
 NAME = "keypointgan_puppets"
 RELEASED = json.loads(
     gzip.decompress((ROOT / "tests/compat/releases/0.2.0/configs.json.gz").read_bytes())

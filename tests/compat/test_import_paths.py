@@ -104,10 +104,18 @@ def is_old(module, name):
     return module in MOVED or name in RENAMED.get(module, ())
 
 
-def test_no_old_module_or_name_is_imported():
+@pytest.fixture(scope="module")
+def syntax():
+    """The imports, calls and dicts of each source file."""
+    kinds = ast.Import, ast.ImportFrom, ast.Call, ast.Dict
+    trees = ((file, ast.parse(file.read_text("utf-8"))) for file in SOURCES)
+    return {file: [n for n in ast.walk(tree) if isinstance(n, kinds)] for file, tree in trees}
+
+
+def test_no_old_module_or_name_is_imported(syntax):
     used = []
-    for file in SOURCES:
-        for node in ast.walk(ast.parse(file.read_text("utf-8"))):
+    for file, nodes in syntax.items():
+        for node in nodes:
             pairs = []
             if isinstance(node, ast.ImportFrom):
                 pairs = [(node.module, alias.name) for alias in node.names]
@@ -119,10 +127,10 @@ def test_no_old_module_or_name_is_imported():
     assert used == []
 
 
-def test_no_old_component_or_argument_is_configured():
+def test_no_old_component_or_argument_is_configured(syntax):
     used = []
-    for file in SOURCES:
-        for node in ast.walk(ast.parse(file.read_text("utf-8"))):
+    for file, nodes in syntax.items():
+        for node in nodes:
             items = {}
             if isinstance(node, ast.Call):
                 items = {keyword.arg: keyword.value for keyword in node.keywords}
@@ -138,8 +146,8 @@ def test_no_old_component_or_argument_is_configured():
 def test_no_text_names_an_old_module_command_or_flag():
     gone = [module for module in MOVED if not (ROOT / module.replace(".", "/")).is_dir()]
     patterns = [
-        *(rf"(?<![\w.]){re.escape(module)}(?![\w(])" for module in gone),
-        *(rf"(?<![\w/]){module.replace('.', '/')}\.py" for module in MOVED),
+        rf"(?<![\w.])({'|'.join(map(re.escape, gone))})(?![\w(])",
+        rf"(?<![\w/])({'|'.join(MOVED).replace('.', '/')})\.py",
         *(rf"keypoint-zoo {command}(?![\w-])" for command in zoo_tables.COMMANDS),
         *(
             rf"(keypoint-zoo |`){command} [^`\n]*{flag}(?![\w-])"

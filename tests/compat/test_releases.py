@@ -24,6 +24,8 @@ from registry.typecheck import check_arguments, get_arguments
 from tests.compat.freeze_release import images, landmarks
 from tests.support import processes
 
+pytestmark = pytest.mark.usefixtures("short_summaries")
+
 RELEASES = Path(__file__).parent / "releases"
 VERSIONS = sorted(folder.name for folder in RELEASES.iterdir())
 each_release = pytest.mark.parametrize("version", VERSIONS)

@@ -34,6 +34,8 @@ from tests.support.tiny.discovery import BACKBONE
 from zoo.cli import main
 from zoo.cli.app import _parsed
 
+pytestmark = pytest.mark.usefixtures("short_summaries")
+
 README = ROOT / "README.md"
 DOCS = ROOT / "docs"
 GENERATED = [

@@ -19,6 +19,8 @@ from tests.support.tiny import discovery
 from tests.support.tiny.compare_checkpoints import assert_same
 from zoo.cli import main
 
+pytestmark = pytest.mark.usefixtures("short_summaries")
+
 UNSEEN = range(100, 116)
 
 

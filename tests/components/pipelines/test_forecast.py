@@ -31,6 +31,8 @@ from tests.support.platforms import needs_symlinks
 from tests.support.runs import ROOT, train_command, write_config
 from tests.support.tiny.forecast import FORECAST, ORIGIN
 
+pytestmark = pytest.mark.usefixtures("short_summaries")
+
 
 def read(folder: Path, text: str = FORECAST) -> dict:
     return load_config(write_config(folder, "forecast.py", text))

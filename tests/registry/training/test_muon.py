@@ -11,6 +11,8 @@ from registry.training.muon import Muon, orthogonalize
 from registry.training.runner import train
 from tests.support.runs import write_config
 
+pytestmark = pytest.mark.usefixtures("short_summaries")
+
 
 def test_kernels_move_along_the_orthogonalised_momentum_and_the_rest_as_with_adam():
     torch.manual_seed(0)

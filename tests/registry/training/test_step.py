@@ -20,6 +20,8 @@ from registry.training.runner import train
 from registry.training.step import ClippingOptimWrapper
 from tests.support.runs import write_config
 
+pytestmark = pytest.mark.usefixtures("short_summaries")
+
 
 def run(folder, **options):
     cfg = load_config(write_config(folder), {f"train.{k}": v for k, v in options.items()})

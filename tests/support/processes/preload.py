@@ -6,13 +6,14 @@ from importlib import import_module
 
 # Not mmengine.runner: it imports huggingface_hub, which reads HF_ENDPOINT and HF_HOME only once, so
 # that a fork would talk to the real Hub instead of the test's own.
-LIBRARIES = ["torch", "torch._dynamo", "torch.distributed.run", "torchvision", "mmengine.config"]
+LIBRARIES = ["torch", "torch._dynamo", "torch.distributed.run", "torchvision", "mmengine.hooks"]
+LIBRARIES += ["cv2", "scipy.optimize", "scipy.stats", "tifffile", "torchvision.transforms.v2"]
 
 gc.disable()
 sys.modules["triton"] = None  # at exit, it would report its frozen objects as leaked
+sys.modules["transformers"] = None  # a test dependency, which mmengine would spend a second on
 for name in LIBRARIES:
     import_module(name)
 del sys.modules["triton"]
-sys.modules["transformers"] = None  # a test dependency, which mmengine would spend a second on
 gc.freeze()  # or each fork's collections, those at exit too, would copy every page of the server
 gc.enable()

@@ -14,6 +14,8 @@ from zoo.cli import main
 from zoo.experiments import sweep
 from zoo.experiments.result_tables import comparison_tables, label_free_agreement, plot_settings
 
+pytestmark = pytest.mark.usefixtures("short_summaries")
+
 
 def test_every_value_between_commas_is_a_choice_and_a_list_has_brackets():
     words = ["a=1e-3,2", "b=(8,4),[16]", "c='x,y',z", "d=true", "e={'type': 'f', 'g': 1},none"]

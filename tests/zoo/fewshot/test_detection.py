@@ -21,6 +21,8 @@ from zoo.fewshot.detection.frames import crops_around
 from zoo.fewshot.detection.stage import learn_detector
 from zoo.fewshot.labels import labelled_points, open_labelled
 
+pytestmark = pytest.mark.usefixtures("short_summaries")
+
 TINY = {"image_size": 32, "width": 4, "model.encoder.levels": 2, "train.iterations": 2}
 LABELLED = (0, 7, 14, 21, 28)
 

@@ -46,6 +46,8 @@ from zoo.fewshot.labels import open_labelled
 from zoo.fewshot.linear_probe import LinearProbe
 from zoo.fewshot.self_training import track_labels
 
+pytestmark = pytest.mark.usefixtures("short_summaries")
+
 NAMES = ("body", "tail")
 TINY = {"image_size": 32, "width": 4, "model.encoder.levels": 2, "train.iterations": 2}
 TINY_ARGS = ["--cfg-options", *(f"{key}={value}" for key, value in TINY.items())]
@@ -666,11 +668,13 @@ def test_the_model_with_a_backbone_has_a_small_one_beside_it(fitted, tmp_path):
     assert scores.max() < 0.5  # after two steps, it does not claim to be right
 
 
-def test_the_model_can_be_exported(fitted, tmp_path):
+def test_the_model_can_be_exported(fitted, tmp_path, monkeypatch):
     onnxruntime = pytest.importorskip("onnxruntime")
-    file = tmp_path / "model.onnx"
-    assert main(["export", str(fitted.folder), "--format", "onnx", "--out", str(file)]) == 0
-    model, session = zoo.load(fitted.folder), onnxruntime.InferenceSession(file)
+    model = zoo.load(fitted.folder)
+    # these repeat the same operations, whose number sets the exporter's time
+    monkeypatch.setattr("components.priors.exemplar_poses.SEARCH_STEPS", 1)
+    del model.feature_encoder.heads[1:]
+    session = onnxruntime.InferenceSession(zoo.export(model, tmp_path / "model.onnx", "onnx").path)
     images = model.preprocess(FrameStore(fitted.folder.with_name("set"), 64).image(0, 7)).images
     xy = session.run(None, {session.get_inputs()[0].name: images.numpy()})[0]
     np.testing.assert_allclose(xy, model.predict(images).landmarks.xy, atol=1e-3)

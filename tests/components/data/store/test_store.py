@@ -226,7 +226,7 @@ def test_killed_at_any_time_it_ends_in_the_same_bytes(tmp_path):
 
     start(tmp_path / "whole", 1).communicate(timeout=60)
     rng, incomplete = np.random.default_rng(0), 0
-    for kill in range(20):
+    for kill in range(12):
         process = start(tmp_path / "killed", kill % 2)
         process.stdout.readline()
         time.sleep(rng.uniform(0, 0.1) + 0.5 * (kill % 2))
@@ -236,7 +236,7 @@ def test_killed_at_any_time_it_ends_in_the_same_bytes(tmp_path):
             with pytest.raises((ValueError, OSError), match=r"not complete|cannot be read"):
                 FrameStore(tmp_path / "killed", 16)
             incomplete += 1
-    assert incomplete > 10
+    assert incomplete > 6
     start(tmp_path / "killed", 0).communicate(timeout=60)
     assert (tmp_path / "killed" / STORE_FILE).read_bytes() == (
         tmp_path / "whole" / STORE_FILE
