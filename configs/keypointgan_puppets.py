@@ -70,7 +70,7 @@ data = dict(
     test=dict(type="datasets/puppets", split="test", clips=64, image_size=image_size),
 )
 train = dict(
-    iterations=900,
+    iterations=800,
     batch_size=4,
     lr=2e-3,
     muon=5.0,
@@ -78,7 +78,7 @@ train = dict(
     clip=1.0,
     amp=True,
     ema=0.95,
-    lr_factors=((200, 1.0), (900, 0.02)),
+    lr_factors=((200, 1.0), (800, 0.02)),
     init=dict(bottleneck="keypointgan_puppets_regressor"),
     panels_every=300,
     checkpoint_every=250,
