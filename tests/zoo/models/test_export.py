@@ -42,7 +42,7 @@ SMALL = {
         "regressor_width": 4,
         "critic_width": 4,
     },
-    "factorized_puppets": {"width": 4},
+    "factorized_puppets": {"width": 4, "model.encoder.encoder.levels": 1},
     "fomm_puppets_flow": {
         "width": 4,
         "model.encoder.depth": 2,
@@ -60,7 +60,11 @@ SMALL = {
     "dve_puppets": {"num_landmarks": 8},
     "lorenz_puppets": {"width": 8},
     "factorized_puppets_timm": {"width": 4},
-    "i2v_puppets": {"width": 4, "motion_width": 4},
+    "i2v_puppets": {
+        "width": 4,
+        "motion_width": 4,
+        "model.image_pipeline.encoder.encoder.levels": 1,
+    },
 }
 CONFIGS = ROOT / "configs"
 
