@@ -152,6 +152,7 @@ LOSSES = Role("losses")
 PRIORS = Role("priors")
 CRITICS = Role("critics")
 PREDICTORS = Role("predictors")
+DETECTORS = Role("detectors")
 PIPELINES = Role("pipelines")
 DATASETS = Role("datasets")
 READERS = Role("readers")
@@ -164,7 +165,8 @@ ROLES: dict[str, Role] = {
     role.name: role
     for role in (
         *(ENCODERS, BOTTLENECKS, RASTERIZERS, DECODERS, COMPOSITORS, MOTIONS, LOSSES, PRIORS),
-        *(CRITICS, PREDICTORS, PIPELINES, DATASETS, READERS, TRANSFORMS, WARPS, METRICS, HOOKS),
+        *(CRITICS, PREDICTORS, DETECTORS, PIPELINES),
+        *(DATASETS, READERS, TRANSFORMS, WARPS, METRICS, HOOKS),
     )
 }
 

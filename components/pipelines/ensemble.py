@@ -16,7 +16,7 @@ from components.ops.gaussians import spatial_softmax
 from components.ops.stats.calibration import UNCALIBRATED, calibrated_logits, mass_around
 from components.pipelines.detector import Detector
 from registry.contract import Batch, Landmarks, Outputs, as_encoding, need
-from registry.protocols import Bottleneck, Encoder, HeatmapPrior, Pipeline
+from registry.protocols import Bottleneck, Encoder, HeatmapPrior, InstanceDetector
 from registry.roles import PIPELINES
 
 Members = list[tuple[float, Tensor]]  # weights that sum to 1, and logits (B, K, h, w)
@@ -42,7 +42,7 @@ class Ensemble(Detector):
             change places; None if it does not.
         calibration: coefficients of :func:`components.ops.stats.calibration.calibrated_logits`.
         min_mean_score: ``predict`` says that a recording with a lower mean score needs labels.
-        instance_detector: such as ``pipelines/centernet``. The commands and ``zoo.predict`` cut the
+        instance_detector: such as ``detectors/centernet``. The commands and ``zoo.predict`` cut the
             images for this pipeline out of whole frames with it; its own methods take such crops.
 
     Attributes:
@@ -68,7 +68,7 @@ class Ensemble(Detector):
         tta_flip_pairs: Sequence[Sequence[int]] | None = None,
         calibration: tuple[float, float, float] = UNCALIBRATED,
         min_mean_score: float = 0.0,
-        instance_detector: Pipeline | None = None,
+        instance_detector: InstanceDetector | None = None,
     ) -> None:
         super().__init__(encoder=encoder, bottleneck=bottleneck, tta_rotations=tta_rotations)
         if not 0 <= feature_weight <= 1:

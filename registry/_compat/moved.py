@@ -86,6 +86,7 @@ MOVED_MODULES = {
     "components.ops.statistics": "components.ops.stats.aggregate",
     "components.ops.tracing": "components.ops.backend.tracing",
     "components.ops.winograd": "components.ops.backend.winograd",
+    "components.pipelines.centernet": "components.detectors.centernet",
     "components.steps.adversarial": "components.steps.gan_single_backward",
     "components.steps.limbs": "components.steps.select_limbs",
     "components.steps.transfer": "components.steps.relative_motion",

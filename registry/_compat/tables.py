@@ -13,6 +13,7 @@ from typing import Any
 COMPONENTS: dict[str, str] = {
     "compositors/dense_motion": "motions/dense_motion",
     "compositors/monkeynet_motion": "motions/monkeynet",
+    "pipelines/centernet": "detectors/centernet",
     "transforms/tps_gaussian": "warps/tps_gaussian",
     "transforms/tps_l1": "warps/tps_l1",
     "transforms/tps_solved": "warps/tps_solved",

@@ -20,6 +20,7 @@ from registry.protocols.data import (
     Transform,
     Warp,
 )
+from registry.protocols.instances import InstanceDetector
 from registry.protocols.lookup import PROTOCOLS, get_role, required_methods, role_defaults
 from registry.protocols.metrics import Competitors, Metric
 from registry.protocols.networks import (
@@ -58,6 +59,7 @@ __all__ = [
     "HeatmapPrior",
     "Hook",
     "ImageDataset",
+    "InstanceDetector",
     "Loss",
     "Metric",
     "MotionDecoder",

@@ -12,6 +12,7 @@ from registry.protocols.data import (
     Transform,
     Warp,
 )
+from registry.protocols.instances import InstanceDetector
 from registry.protocols.metrics import Metric
 from registry.protocols.networks import (
     AppearanceEncoder,
@@ -43,6 +44,7 @@ PROTOCOLS: dict[str, tuple[type, ...]] = {
     "priors": (Prior, HeatmapPrior),
     "critics": (Critic,),
     "predictors": (Predictor, FramePredictor),
+    "detectors": (InstanceDetector,),
     "pipelines": (Pipeline,),
     "datasets": (Dataset, ImageDataset, ClipDataset),
     "readers": (Reader,),

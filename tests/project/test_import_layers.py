@@ -71,7 +71,7 @@ ROWS = {
     "components/data": ["media", "binary", "formats", "motion", "sources", "store", ""],
     "zoo": [
         *("", "package", "catalog", "hub", "models", "convert", "inference", "experiments"),
-        *("fewshot", "benchmark", "cli", "commands"),
+        *("fewshot", "annotate", "benchmark", "cli", "commands"),
     ],
 }
 

@@ -6,7 +6,7 @@ A module that still exists and has a row in ``RENAMED`` calls ``keep_old_names(_
 # old module -> present module
 MOVED_MODULES = {
     "zoo.animation": "zoo.inference.animate",
-    "zoo.annotating": "zoo.fewshot.annotate",
+    "zoo.annotating": "zoo.annotate",
     "zoo.answer": "zoo.cli.output",
     "zoo.benchmarks": "zoo.benchmark.suites",
     "zoo.bounds": "zoo.models.resource_limits",

@@ -91,9 +91,9 @@ def run(
     if video is not None:
         raise UsageError("--video is for a result of predict, NAME_landmarks.csv. Leave it out.")
     from registry.runtime.device import use_device
+    from zoo.annotate import PAGE, AnnotationSession
+    from zoo.annotate.suggestions import load_pretrained_features
     from zoo.cli.web_server import create_server, run_server
-    from zoo.fewshot.annotate import PAGE, AnnotationSession
-    from zoo.fewshot.annotate.suggestions import load_pretrained_features
     from zoo.models.load import best_device
 
     names = [name.strip() for name in points.split(",") if name.strip()]
@@ -118,8 +118,8 @@ def run(
 
 
 def _proofread(table: str, video: str | None, port: int, no_browser: bool) -> CommandResult:
+    from zoo.annotate.proofreading import PAGE, ProofreadingSession
     from zoo.cli.web_server import create_server, run_server
-    from zoo.inference.instances.proofreading import PAGE, ProofreadingSession
 
     with closing(ProofreadingSession(table, video)) as session:
         run_server(create_server(PAGE, session.handle_request, port), browser=not no_browser)

@@ -15,7 +15,6 @@ from registry.config.loader import load_config
 from registry.data.loader import evenly_spaced
 from registry.runtime.progress import track_progress, write_line
 from zoo.fewshot import cross_validation as cv
-from zoo.fewshot.annotate.unchecked import read_unchecked
 from zoo.fewshot.config_options import BASE_CONFIG
 from zoo.fewshot.detection.stage import Detection
 from zoo.fewshot.labels import (
@@ -27,6 +26,7 @@ from zoo.fewshot.labels import (
     write_label_table,
 )
 from zoo.fewshot.self_training import NUM_PSEUDO_LABEL_FRAMES, TRIALS_DIR
+from zoo.fewshot.unchecked import read_unchecked
 
 NUM_UNLABELLED_WITH_FEATURES = 200  # fewer than without: the backbone takes 0.2 s for each
 MAX_HELD_OUT = 50  # crops that a trial is tested on, for the same reason

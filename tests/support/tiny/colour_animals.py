@@ -6,7 +6,7 @@ import torch
 from torch import nn
 from torch.nn import functional as F
 
-from components.pipelines.centernet import CenterNet
+from components.detectors.centernet import CenterNet
 from components.pipelines.ensemble import Ensemble
 from registry.build import build
 from registry.contract import Encoding

@@ -220,7 +220,7 @@ EXAMPLES = {
     "pipelines/distillation": dict(
         **STUDENT, input_size=32, teacher=dict(type="pipelines/detector", **STUDENT)
     ),
-    "pipelines/centernet": CENTERNET,
+    "detectors/centernet": CENTERNET,
     "pipelines/ensemble": ENSEMBLE,
     "pipelines/feature_reconstruction": dict(
         encoder=dict(type="encoders/feature_head", **HEAD),

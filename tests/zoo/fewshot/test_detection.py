@@ -69,7 +69,7 @@ def test_the_detector_finds_animals_in_frames_without_labels(pair, tmp_path, mon
     encoder = {"type": "encoders/light_unet", "num_landmarks": 2, "width": 8, "levels": 2}
     monkeypatch.setattr("zoo.fewshot.detection.training.ENCODER", encoder)
     detection = learn_detector(pair, {**TINY, "train.iterations": 200}, tmp_path, None)
-    detector = build(detection.config, "detector", "pipelines").eval()
+    detector = build(detection.config, "detector", "detectors").eval()
     detector.load_state_dict(detection.weights)
     assert not detector.single
     for t in (3, 10, 24):

@@ -34,11 +34,11 @@ from tests.support.tiny.discovery import BACKBONE
 from tests.support.tiny.recordings import animal, floor, walk
 from tests.support.zoo_packages import loadable_package
 from zoo._compat.released_fit import find_failed_trials
+from zoo.annotate import PAGE, AnnotationSession
 from zoo.cli import main
 from zoo.cli.web_server import create_server
 from zoo.experiments.label_free_scores import score_without_labels
 from zoo.fewshot import self_training
-from zoo.fewshot.annotate import PAGE, AnnotationSession
 from zoo.fewshot.batch_predict import predict_keypoints
 from zoo.fewshot.config_options import default_options, rotation_spread
 from zoo.fewshot.cross_validation import mask_unlearnable, mean_baseline_errors

@@ -9,7 +9,7 @@ import torch
 import zoo
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
-from components.pipelines.centernet import CenterNet
+from components.detectors.centernet import CenterNet
 from tests.support.tiny.colour_animals import draw, make_model
 from zoo.inference import predict as predict_module
 from zoo.inference.frame_sources import VideoSource

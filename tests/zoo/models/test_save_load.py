@@ -41,7 +41,7 @@ def config(name):
     if name == "ensemble":  # keypoint-zoo fit writes this one
         cfg = load_config("named_frames", {"image_size": 64, "num_landmarks": 3})
         model = {"type": "pipelines/ensemble", **ENSEMBLE}
-        model["instance_detector"] = {"type": "pipelines/centernet", **CENTERNET}
+        model["instance_detector"] = {"type": "detectors/centernet", **CENTERNET}
         return {**cfg, "model": json.loads(json.dumps(model))}
     if name in ("discovery_frames", "distilled_frames"):
         cfg = load_config(name, {"image_size": 64})

@@ -9,7 +9,7 @@ import numpy as np
 
 from components.data.store.reader import FrameStore
 from components.data.store.writer import prepare
-from components.pipelines.centernet import CenterNet
+from components.detectors.centernet import CenterNet
 from registry.raw import About, RawClip
 from registry.runtime.progress import track_progress
 from zoo.fewshot.detection.frames import (

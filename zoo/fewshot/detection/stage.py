@@ -16,7 +16,7 @@ import torch
 from components.data.media.images import image_size
 from components.data.media.resize import source_window
 from components.data.store.reader import FrameStore
-from components.pipelines.centernet import CenterNet, resize
+from components.detectors.centernet import CenterNet, resize
 from registry.build import build
 from registry.config.loader import load_config
 from registry.errors import ConfigError
@@ -114,7 +114,7 @@ def learn_detector(
         if about["labels"] != digest:
             raise other_labels_error(folder.parent)
         if about["new_crops"] and not _is_complete(folder / CROPS_DIR):
-            detector = build(about["detector"], "detector", "pipelines")
+            detector = build(about["detector"], "detector", "detectors")
             detector.load_state_dict(state["model"])
             reader = InstanceCrops(store, frames, crops, detector.eval().to(select_device()))
             reader.write(folder / CROPS_DIR, 2 * cfg["image_size"])
@@ -222,7 +222,7 @@ def _train(
         examples.append(_example(image, *targets[key], frames[key].poses, scale))
     seed = cfg["train"].get("seed", 0)
     torch.manual_seed(seed)
-    detector: CenterNet = build(config, "detector", "pipelines")
+    detector: CenterNet = build(config, "detector", "detectors")
     if initial is not None:
         detector.load_state_dict(initial.state_dict())
     iterations = math.ceil(ITERATION_RATIO * cfg["train"]["iterations"])

@@ -11,7 +11,7 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
-from components.pipelines.centernet import CenterNet
+from components.detectors.centernet import CenterNet
 from registry.contract import Batch
 from registry.runtime.device import select_device
 from registry.runtime.progress import track_progress
@@ -50,7 +50,7 @@ def detector_config(sides: Array, frame_pixels: int, single: bool) -> dict[str, 
     low, typical, high = (round(float(side), 1) for side in np.percentile(sides, (0, 50, 100)))
     input_side = np.clip(typical * np.sqrt(INPUT_PIXELS / frame_pixels), *INPUT_SIDES)
     return {
-        "type": "pipelines/centernet",
+        "type": "detectors/centernet",
         "encoder": ENCODER,
         "input_side": round(float(input_side), 1),
         "crop_sides": [low, typical, high],

@@ -13,9 +13,9 @@ import pytest
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
 from tests.support.browser import opened
+from zoo.annotate.proofreading import ProofreadingSession
 from zoo.cli import main, web_server
 from zoo.inference import track_formats
-from zoo.inference.instances.proofreading import ProofreadingSession
 from zoo.inference.output_folder import OutputFolder
 from zoo.inference.tracks import DoubtfulMoment, FrameNames, Tracks
 

@@ -14,10 +14,10 @@ from registry.errors import ConfigError
 from tests.support.browser import opened
 from tests.support.tiny import groups
 from tests.support.tiny.groups import HEIGHT, LABELS, NAMES, WIDTH, poses
+from zoo.annotate import PAGE, AnnotationSession
+from zoo.annotate.instances import track_instances
 from zoo.cli import main
 from zoo.cli.web_server import create_server
-from zoo.fewshot.annotate import PAGE, AnnotationSession
-from zoo.fewshot.annotate.instances import track_instances
 from zoo.fewshot.labels import labelled_instances, open_labelled
 
 
@@ -165,8 +165,8 @@ def test_a_detector_sees_the_original_frames_and_its_doubts_are_proposed(data, m
 
     keypoints = {"semantics": "named", "names": NAMES, "edges": []}
     model = SimpleNamespace(keypoints=keypoints, instance_detector=object(), min_mean_score=0.5)
-    monkeypatch.setattr("zoo.fewshot.annotate.session.load", lambda *_, **__: model)
-    monkeypatch.setattr("zoo.fewshot.annotate.whole_frames.find_instances", find_instances)
+    monkeypatch.setattr("zoo.annotate.session.load", lambda *_, **__: model)
+    monkeypatch.setattr("zoo.annotate.whole_frames.find_instances", find_instances)
     session = AnnotationSession(data, NAMES, 1, "model")
     assert session.proposed == [(0, 7)]
     assert session.get_points(0, 7)["instances"] == [[None, None]]

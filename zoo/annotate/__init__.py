@@ -1,7 +1,7 @@
 """The page on which a person places keypoints on frames, and its server side."""
 
-from zoo.fewshot.annotate.project import PREVIEW_SIZE_PX
-from zoo.fewshot.annotate.session import (
+from zoo.annotate.project import PREVIEW_SIZE_PX
+from zoo.annotate.session import (
     MAX_TRACKING_FRAMES,
     PAGE,
     PREFER_TRACKING_FRAMES,

@@ -10,15 +10,14 @@ from typing import Any
 import numpy as np
 
 from components.data.store.reader import FrameStore
-from zoo.fewshot.annotate.instances import first_copies, merged_instances, restore_point
-from zoo.fewshot.annotate.skeleton import (
+from zoo.annotate.instances import first_copies, merged_instances, restore_point
+from zoo.annotate.skeleton import (
     SKELETON_FILE,
     Skeleton,
     named_edges,
     read_skeleton,
     write_skeleton,
 )
-from zoo.fewshot.annotate.unchecked import read_unchecked, write_unchecked
 from zoo.fewshot.labels import (
     LABELS_FILE,
     Array,
@@ -29,6 +28,7 @@ from zoo.fewshot.labels import (
     locate_frames,
     write_label_table,
 )
+from zoo.fewshot.unchecked import read_unchecked, write_unchecked
 
 PREVIEW_SIZE_PX = 512
 

@@ -18,12 +18,12 @@ from components.data.media.video_writer import write_video
 from components.data.store.reader import FrameStore
 from tests.support.browser import opened
 from tests.support.tiny.recordings import animal, floor, walk
+from zoo.annotate import PAGE, AnnotationSession
+from zoo.annotate.feature_matching import VIEWS, match_keypoints
+from zoo.annotate.frame_selection import find_blank_frames, select_frames
+from zoo.annotate.suggestions import load_pretrained_features
 from zoo.cli import main
 from zoo.cli.web_server import create_server
-from zoo.fewshot.annotate import PAGE, AnnotationSession
-from zoo.fewshot.annotate.feature_matching import VIEWS, match_keypoints
-from zoo.fewshot.annotate.frame_selection import find_blank_frames, select_frames
-from zoo.fewshot.annotate.suggestions import load_pretrained_features
 from zoo.fewshot.labels import open_labelled
 
 NAMES = ("nose", "left_ear", "right_ear", "tail")

@@ -12,12 +12,12 @@ import cv2
 import numpy as np
 
 from components.data.store.reader import FrameStore
-from zoo.fewshot.annotate.frame_selection import select_frames
-from zoo.fewshot.annotate.instances import track_instances
-from zoo.fewshot.annotate.project import PREVIEW_SIZE_PX, LabelProject
-from zoo.fewshot.annotate.skeleton import named_edges
-from zoo.fewshot.annotate.suggestions import FeatureFunction, Suggester, Suggestion
-from zoo.fewshot.annotate.whole_frames import detect_instances, read_window, uses_detector
+from zoo.annotate.frame_selection import select_frames
+from zoo.annotate.instances import track_instances
+from zoo.annotate.project import PREVIEW_SIZE_PX, LabelProject
+from zoo.annotate.skeleton import named_edges
+from zoo.annotate.suggestions import FeatureFunction, Suggester, Suggestion
+from zoo.annotate.whole_frames import detect_instances, read_window, uses_detector
 from zoo.fewshot.batch_predict import predict_keypoints
 from zoo.fewshot.labels import Array
 from zoo.models.load import best_device, load

@@ -18,7 +18,7 @@ from components.encoders.pretrained import Pretrained
 from registry.errors import format_error
 from registry.io.downloads import MissingWeightsError
 from registry.runtime.progress import write_line
-from zoo.fewshot.annotate.feature_matching import VIEWS, View, match_keypoints
+from zoo.annotate.feature_matching import VIEWS, View, match_keypoints
 from zoo.fewshot.labels import Array, FrameId
 
 IMAGE_SIZE_PX = 224

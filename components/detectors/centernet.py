@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 import cv2
 import numpy as np
 import torch
 from numpy.typing import NDArray
-from torch import Tensor, nn
+from torch import Tensor
 
+from components._compat.centernet import ReleasedCenterNet
 from registry.contract import Batch, Outputs, as_encoding, need
+from registry.instances import Detections
 from registry.protocols import Encoder
-from registry.roles import PIPELINES
+from registry.roles import DETECTORS
 
 Array = NDArray[Any]
 
@@ -23,8 +26,8 @@ MAX_INSTANCES = 256  # in one frame
 MIN_SEPARATION = 0.15  # of two centres, in sides of a crop
 
 
-@PIPELINES.register_module("pipelines/centernet")
-class CenterNet(nn.Module):
+@DETECTORS.register_module("detectors/centernet")
+class CenterNet(ReleasedCenterNet):
     """encoder -> a heatmap of centres and a map of sizes -> a square crop around each instance.
 
     Args:
@@ -35,11 +38,10 @@ class CenterNet(nn.Module):
             pixels.
         single: whether every training frame showed one instance.
 
+    Shapes:
+        Batch with driving (B, 3, H, W) -> Outputs with center_logits and log_sides (B, h, w)
     Source: none; after Zhou et al. 2019, "Objects as Points"
     """
-
-    task = "object-detection"
-    fills: frozenset[str] = frozenset()
 
     def __init__(
         self,
@@ -64,22 +66,14 @@ class CenterNet(nn.Module):
         logits, log_sides = need(as_encoding(self.encoder(images)), "maps").unbind(dim=1)
         return Outputs(extra={"center_logits": logits + PRIOR_LOGIT, "log_sides": log_sides})
 
-    def parameter_groups(self) -> dict[str, list[nn.Parameter]]:
-        """Return all parameters as the only group."""
-        return {"detector": [p for p in self.parameters() if p.requires_grad]}
+    def find_instances(
+        self, frames: Sequence[NDArray[np.uint8]], min_score: float, zoom: float = 1.0
+    ) -> list[Detections]:
+        """Return the instances of each frame; see :class:`registry.protocols.InstanceDetector`."""
+        return [self._find_in_frame(frame, min_score, zoom) for frame in frames]
 
     @torch.no_grad()
-    def detect(self, frame: NDArray[np.uint8], min_score: float, zoom: float = 1.0) -> Array:
-        """Return the instances of a frame, the most confident first.
-
-        Args:
-            frame: (H, W, 3) uint8 RGB.
-            min_score: of an instance, from 0 to 1.
-            zoom: how many times as large the instances are as in the training frames.
-
-        Returns:
-            (N, 4): centre x and y, and side of the crop, in pixels of the frame; and score.
-        """
+    def _find_in_frame(self, frame: NDArray[np.uint8], min_score: float, zoom: float) -> Detections:
         size = np.array(frame.shape[1::-1])
         scale = min(self.input_side / (zoom * self.crop_sides[1]), MAX_INPUT_SIDE / size.max())
         width, height = input_size = np.maximum(np.rint(scale * size).astype(int), 1)
@@ -98,7 +92,7 @@ class CenterNet(nn.Module):
         sides = self.input_side / scale * np.exp(log_sides.clip(-3, 3))
         sides = sides.clip(zoom * self.crop_sides[0], zoom * self.crop_sides[2])
         xy = (centers + 0.5) * stride * size / input_size - 0.5
-        return np.column_stack((xy, sides, heatmap[cells])).astype(np.float32)
+        return Detections(xy, sides, heatmap[cells])
 
 
 def resize(frame: NDArray[np.uint8], width: int, height: int) -> Array:

@@ -10,7 +10,7 @@ import numpy as np
 from components.data.store.reader import FrameStore
 from registry.data.loader import evenly_spaced
 from registry.runtime.progress import progress_bar, write_line
-from zoo.fewshot.annotate.whole_frames import detect_instances, uses_detector
+from zoo.annotate.whole_frames import detect_instances, uses_detector
 from zoo.fewshot.batch_predict import BATCH_SIZE, predict_keypoints
 from zoo.fewshot.labels import Array, FrameId
 from zoo.models.model import Model
