@@ -8,6 +8,7 @@ import warnings
 import zlib
 from array import array
 from collections.abc import Iterable, Iterator
+from itertools import islice
 from pathlib import Path
 from typing import Any, cast
 
@@ -254,6 +255,24 @@ class VideoReader:
                 raise OSError(f"'{self.path}' ends before frame {number}.")
             position += 1
             yield _to_rgb(frame)
+
+    def sample(self, count: int) -> list[Frame]:
+        """Return up to `count` frames (H, W, 3) from all over the video, without a full pass.
+
+        They are evenly spaced as far as seeking is exact. A file that does not state its length
+        gives only its first frame. Damage shortens the list; a full pass reports it.
+
+        Raises:
+            OSError: the file is not a video, or its frames exceed the size limit.
+        """
+        length = self.stated_length or 1
+        frames: list[Frame] = []
+        for index in np.linspace(0, length - 1, min(count, length)):
+            try:
+                frames += islice(self.iter_candidates(round(index)), 1)
+            except OSError:
+                break
+        return frames
 
     def _seek(self, capture: Any, number: int) -> int | None:
         """Seek to shortly before a frame; return the next frame's number, or None if unknown."""

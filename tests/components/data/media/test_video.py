@@ -99,6 +99,14 @@ def test_video_round_trip_and_random_access(tmp_path, suffix):
         reader.read(40)
 
 
+def test_a_sample_spans_the_video(tmp_path):
+    write_video(tmp_path / "clip.mp4", clip(), fps=25)
+    reader = video.VideoReader(tmp_path / "clip.mp4")
+    np.testing.assert_allclose([number(one) for one in reader.sample(4)], [0, 13, 26, 39], atol=2)
+    assert len(reader.sample(100)) == 40
+    assert reader._checksums is None  # not decoded for that
+
+
 SHOWN = """async () => {
     const video = document.querySelector("video"), canvas = document.createElement("canvas")
     await video.play()
