@@ -27,6 +27,7 @@ from registry.roles import (
     RASTERIZERS,
     READERS,
     ROLES,
+    TRACKERS,
     TRANSFORMS,
     WARPS,
 )
@@ -52,6 +53,7 @@ __all__ = [
     "RASTERIZERS",
     "READERS",
     "ROLES",
+    "TRACKERS",
     "TRANSFORMS",
     "WARPS",
     "ConfigError",

@@ -5,6 +5,8 @@ Pixel centres are at integers, and y points down. Importing this module does not
 
 from __future__ import annotations
 
+import math
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -45,3 +47,81 @@ class Detections:
     def __getitem__(self, rows: slice | NDArray[Any] | list[int]) -> Detections:
         """Return the instances that a slice, a mask or a list of indices selects."""
         return Detections(self.centers[rows], self.sides[rows], self.scores[rows])
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Instances:
+    """The poses of M instances, in one frame or in all frames of a recording.
+
+    Attributes:
+        frames: (M,) int64 in ascending order, the index of each instance's frame. Within a frame,
+            the most confident instance comes first.
+        xy: (M, K, 2) float32, the keypoints; NaN for a missing one.
+        scores: (M, K) float32 in [0, 1], the score of each keypoint; NaN if the model has none.
+        sides: (M,) float32, the side of the crop in which each pose was found.
+        fps: the frames per second of the recording; None if unknown.
+
+    Raises:
+        ValueError: the shapes do not agree, the frames are not sorted, or a side or the frame rate
+            is not a positive number.
+    """
+
+    frames: NDArray[np.int64]
+    xy: NDArray[np.float32]
+    scores: NDArray[np.float32]
+    sides: NDArray[np.float32]
+    fps: float | None = None
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "frames", np.asarray(self.frames, np.int64))
+        for name in ("xy", "scores", "sides"):
+            object.__setattr__(self, name, np.asarray(getattr(self, name), np.float32))
+        shapes, size = (self.frames.shape, self.xy.shape, self.sides.shape), self.scores.shape
+        if len(size) != 2 or shapes != (size[:1], (*size, 2), size[:1]):
+            raise ValueError(
+                "frames, xy, scores and sides must have the shapes (M,), (M, K, 2), (M, K) and "
+                f"(M,), not {shapes[0]}, {shapes[1]}, {size} and {shapes[2]}."
+            )
+        if (np.diff(self.frames) < 0).any():
+            raise ValueError("frames must be in ascending order. Sort the instances by frame.")
+        if not (self.sides > 0).all() or not (self.fps is None or 0 < self.fps < math.inf):
+            raise ValueError("sides and fps must be positive numbers.")
+
+    def __len__(self) -> int:
+        return len(self.frames)
+
+    def __getitem__(self, rows: slice | NDArray[Any] | list[int]) -> Instances:
+        """Return the instances that a slice, a mask or ascending indices select."""
+        fields = self.frames, self.xy, self.scores, self.sides
+        frames, xy, scores, sides = (field[rows] for field in fields)
+        return Instances(frames, xy, scores, sides, self.fps)
+
+
+@dataclass(frozen=True, slots=True)
+class PossibleIdSwitch:
+    """A moment at which a tracker may have confused individuals.
+
+    Attributes:
+        frame: the index of the frame from which on the identities may be wrong.
+        individuals: those concerned, counted from 0: two that may be swapped, or one that may be
+            another animal from here on.
+        reason: a few words for the user.
+    """
+
+    frame: int
+    individuals: tuple[int, ...]
+    reason: str
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Identities:
+    """Which individual each of the M instances of a recording is.
+
+    Attributes:
+        individuals: (M,) int, counted from 0; -1 discards an instance. No individual occurs twice
+            in a frame.
+        possible_switches: the moments that a user should proofread, in the order of their frames.
+    """
+
+    individuals: NDArray[np.int64]
+    possible_switches: Sequence[PossibleIdSwitch] = ()

@@ -153,6 +153,7 @@ PRIORS = Role("priors")
 CRITICS = Role("critics")
 PREDICTORS = Role("predictors")
 DETECTORS = Role("detectors")
+TRACKERS = Role("trackers")
 PIPELINES = Role("pipelines")
 DATASETS = Role("datasets")
 READERS = Role("readers")
@@ -165,7 +166,7 @@ ROLES: dict[str, Role] = {
     role.name: role
     for role in (
         *(ENCODERS, BOTTLENECKS, RASTERIZERS, DECODERS, COMPOSITORS, MOTIONS, LOSSES, PRIORS),
-        *(CRITICS, PREDICTORS, DETECTORS, PIPELINES),
+        *(CRITICS, PREDICTORS, DETECTORS, TRACKERS, PIPELINES),
         *(DATASETS, READERS, TRANSFORMS, WARPS, METRICS, HOOKS),
     )
 }

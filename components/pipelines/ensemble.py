@@ -16,7 +16,14 @@ from components.ops.gaussians import spatial_softmax
 from components.ops.stats.calibration import UNCALIBRATED, calibrated_logits, mass_around
 from components.pipelines.detector import Detector
 from registry.contract import Batch, Landmarks, Outputs, as_encoding, need
-from registry.protocols import Bottleneck, Encoder, HeatmapPrior, InstanceDetector
+from registry.protocols import (
+    Bottleneck,
+    Encoder,
+    HeatmapPrior,
+    InstanceDetector,
+    OnlineTracker,
+    Tracker,
+)
 from registry.roles import PIPELINES
 
 Members = list[tuple[float, Tensor]]  # weights that sum to 1, and logits (B, K, h, w)
@@ -44,6 +51,8 @@ class Ensemble(Detector):
         min_mean_score: ``predict`` says that a recording with a lower mean score needs labels.
         instance_detector: such as ``detectors/centernet``. The commands and ``zoo.predict`` cut the
             images for this pipeline out of whole frames with it; its own methods take such crops.
+        tracker: gives the detector's instances their identities in a video of several animals. None
+            means ``trackers/pose_motion`` with its defaults.
 
     Attributes:
         sure_mass: if each heatmap of an image has this much probability around its peak, the
@@ -69,6 +78,7 @@ class Ensemble(Detector):
         calibration: tuple[float, float, float] = UNCALIBRATED,
         min_mean_score: float = 0.0,
         instance_detector: InstanceDetector | None = None,
+        tracker: Tracker | OnlineTracker | None = None,
     ) -> None:
         super().__init__(encoder=encoder, bottleneck=bottleneck, tta_rotations=tta_rotations)
         if not 0 <= feature_weight <= 1:
@@ -77,6 +87,7 @@ class Ensemble(Detector):
         self.feature_weight = 0.0 if feature_encoder is None else feature_weight
         self.tta_flip_pairs, self.calibration = tta_flip_pairs, calibration
         self.min_mean_score, self.instance_detector = min_mean_score, instance_detector
+        self.tracker = tracker
         self.fills = self.infers = self.infers | {"landmarks.score"}
 
     def forward(self, batch: Batch) -> Outputs:

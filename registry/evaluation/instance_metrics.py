@@ -11,7 +11,8 @@ from typing import Any
 
 import numpy as np
 from numpy.typing import NDArray
-from scipy.optimize import linear_sum_assignment
+
+from registry.assignment import match
 
 Array = NDArray[Any]
 
@@ -84,10 +85,9 @@ def _match_costs(frame: Frame, others: Array) -> Array:
 
 
 def _assign(costs: Array) -> list[tuple[int, int]]:
-    allowed = np.isfinite(costs)
     # dearer than all allowed pairs together, so that no match is given up for a shorter one
-    rows, columns = linear_sum_assignment(np.where(allowed, costs, costs[allowed].sum() + 1))
-    return [(g, p) for g, p in zip(rows.tolist(), columns.tolist()) if allowed[g, p]]
+    rows, columns = match(costs, costs[np.isfinite(costs)].sum() + 1)
+    return list(zip(rows.tolist(), columns.tolist()))
 
 
 def identity_continuity(recordings: Iterable[Sequence[Frame]]) -> float:

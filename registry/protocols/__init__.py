@@ -20,7 +20,7 @@ from registry.protocols.data import (
     Transform,
     Warp,
 )
-from registry.protocols.instances import InstanceDetector
+from registry.protocols.instances import InstanceDetector, OnlineTracker, Tracker
 from registry.protocols.lookup import PROTOCOLS, get_role, required_methods, role_defaults
 from registry.protocols.metrics import Competitors, Metric
 from registry.protocols.networks import (
@@ -65,12 +65,14 @@ __all__ = [
     "MotionDecoder",
     "MotionNetwork",
     "Network",
+    "OnlineTracker",
     "Pipeline",
     "Predictor",
     "Prior",
     "Rasterizer",
     "Reader",
     "Spline",
+    "Tracker",
     "Transform",
     "Warp",
     "get_role",

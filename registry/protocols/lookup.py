@@ -12,7 +12,7 @@ from registry.protocols.data import (
     Transform,
     Warp,
 )
-from registry.protocols.instances import InstanceDetector
+from registry.protocols.instances import InstanceDetector, OnlineTracker, Tracker
 from registry.protocols.metrics import Metric
 from registry.protocols.networks import (
     AppearanceEncoder,
@@ -45,6 +45,7 @@ PROTOCOLS: dict[str, tuple[type, ...]] = {
     "critics": (Critic,),
     "predictors": (Predictor, FramePredictor),
     "detectors": (InstanceDetector,),
+    "trackers": (Tracker, OnlineTracker),
     "pipelines": (Pipeline,),
     "datasets": (Dataset, ImageDataset, ClipDataset),
     "readers": (Reader,),

@@ -31,6 +31,7 @@ from registry.testing.assertions import (
     require,
 )
 from registry.testing.data_checks import check_dataset, check_reader, check_transform, check_warp
+from registry.testing.instance_checks import check_detector, check_tracker
 from registry.testing.metric_checks import check_metric
 from registry.testing.network_checks import NETWORK_OUTPUTS, check_network
 
@@ -64,7 +65,9 @@ def check(name: str, /, **arguments: Any) -> Report:
     trained parameter; return equal outputs after saving and loading; work in float64 and under
     bfloat16 autocast. The target of a dataset must depend on the index alone, unless it sets
     ``random_target = True``; each item of a transform must depend on its own seed. A metric must
-    return a row of ``metrics.json``.
+    return a row of ``metrics.json``. A detector must return sorted detections of each frame, and is
+    checked as a network if it has trainable parameters. A tracker must keep two simulated animals
+    apart that are far from each other.
 
     Args:
         name: ``encoders/stem``, ``encoders/acme/convnext``.
@@ -85,7 +88,11 @@ def check(name: str, /, **arguments: Any) -> Report:
     passed_steps.set(passed := ["form"])
     node = {"type": name, **arguments}
     with torch.random.fork_rng(devices=[]):
-        if role in NETWORK_OUTPUTS:
+        if role == "detectors":
+            check_detector(node)
+        elif role == "trackers":
+            check_tracker(node)
+        elif role in NETWORK_OUTPUTS:
             check_network(node, role)
         elif role in _CHECKS_BY_ROLE:
             torch.manual_seed(0)

@@ -269,6 +269,9 @@ class Example:
     def losses(self) -> tuple[Any, ...]:
         return self.outputs(), self.batch()
 
+    def detectors(self) -> tuple[Any, ...]:
+        return (self.batch(),)
+
     def pipelines(self) -> tuple[Any, ...]:
         return (self.batch(),)
 

@@ -102,6 +102,7 @@ NETWORK_OUTPUTS: dict[str, _OutputSpec] = {
     "priors": _OutputSpec("CriticScores, or (B, K, h, w) logits", _is_prior_output),
     "losses": _OutputSpec("a scalar", lambda o, e, p: isinstance(o, Tensor) and o.ndim == 0),
     "predictors": _OutputSpec("(B, T + 1, ...) states or frames, two more steps", _is_forecast),
+    "detectors": _OutputSpec("Outputs", _is_instance_with_fills(Outputs)),
     "pipelines": _OutputSpec("Outputs", _is_instance_with_fills(Outputs)),
 }
 

@@ -6,10 +6,10 @@ from collections.abc import Iterable, Sequence
 from itertools import pairwise
 
 import numpy as np
-from scipy.optimize import linear_sum_assignment
 
 from components.data.motion.point_tracking import track_or_hold, track_points
 from components.data.store.reader import FrameStore
+from registry.assignment import match
 from zoo.fewshot.labels import Array, FrameId, labelled_instances
 
 MAX_SHIFT = 0.5  # of an instance's extent; if its points are farther away, it is another one
@@ -63,13 +63,12 @@ def restore_point(instances: Array, backup: Array) -> Array:
             costs[row] = np.where(
                 is_alone | (distances <= MAX_SHIFT * extent), distances, _NO_MATCH
             )
-    rows, columns = linear_sum_assignment(costs)
-    is_match = costs[rows, columns] < _NO_MATCH
+    rows, columns = match(costs, _NO_MATCH)
     is_gone = np.asarray(np.isnan(backup[:, 1:]).all(axis=(1, 2)))
-    is_gone[rows[is_match]] = False
+    is_gone[rows] = False
     restored = np.full((len(instances) + is_gone.sum(), instances.shape[1] + 1, 2), np.nan)
     restored[: len(instances), :-1] = instances
-    restored[columns[is_match], -1] = backup[rows[is_match], 0]
+    restored[columns, -1] = backup[rows, 0]
     restored[len(instances) :, -1] = backup[is_gone, 0]
     return restored
 

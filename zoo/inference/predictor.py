@@ -26,6 +26,7 @@ from registry.contract import Landmarks, Outputs
 from registry.data.loader import evenly_spaced
 from registry.data.out_of_distribution import NUM_CHECKED_IMAGES, warn_out_of_distribution
 from registry.errors import ConfigError
+from registry.instances import PossibleIdSwitch
 from registry.runtime import shell
 from registry.runtime.progress import write_line
 from zoo.inference.backend import MIN_PASSES, accelerate, thread_map
@@ -39,7 +40,7 @@ from zoo.inference.frame_sources import (
 )
 from zoo.inference.resume_file import collect_resumably
 from zoo.inference.temporal_decoding import NUM_PEAKS, PeakChooser, find_peaks
-from zoo.inference.tracks import DoubtfulMoment, Tracks
+from zoo.inference.tracks import Tracks
 from zoo.models.model import Model
 
 Array = NDArray[Any]
@@ -66,7 +67,7 @@ class Points(NamedTuple):
     values: Array
     crop_scores: Array
     tracked: bool = True
-    doubtful: Sequence[DoubtfulMoment] = ()
+    doubtful: Sequence[PossibleIdSwitch] = ()
 
 
 class Predictor:

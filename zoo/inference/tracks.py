@@ -11,6 +11,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.formats.annotations import VISIBLE, Annotations, make_annotations
+from registry.instances import PossibleIdSwitch
 
 Array = NDArray[Any]
 
@@ -37,22 +38,6 @@ class FrameNames(Sequence[str]):
         if isinstance(index, slice):
             return [self[t] for t in range(self.length)[index]]
         return f"{self.prefix}/{range(self.length)[index]:06d}"
-
-
-@dataclass(frozen=True, slots=True)
-class DoubtfulMoment:
-    """A moment at which a tracker may have confused individuals.
-
-    Attributes:
-        frame: index of the frame from which on the identities may be wrong.
-        individuals: those concerned, counted from 0: two that may be swapped, or one that may be
-            another animal from here on.
-        reason: a few words for the user.
-    """
-
-    frame: int
-    individuals: tuple[int, ...]
-    reason: str
 
 
 @dataclass(frozen=True, eq=False, repr=False)
@@ -88,7 +73,7 @@ class Tracks:
     fps: float | None = None
     times: Array | None = None
     tracked: bool = True
-    doubtful: Sequence[DoubtfulMoment] = ()
+    doubtful: Sequence[PossibleIdSwitch] = ()
 
     def __post_init__(self) -> None:
         if self.times is None and self.fps is not None:

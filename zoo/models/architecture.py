@@ -30,7 +30,7 @@ from zoo.models.publishing import metadata
 DISTRIBUTION_PATTERN = r"[A-Za-z0-9][A-Za-z0-9._-]{0,60}"
 MODEL_ROLES = (  # the only roles whose components a package may name
     *("encoders", "bottlenecks", "rasterizers", "decoders", "compositors", "motions"),
-    *("predictors", "priors", "detectors", "pipelines"),
+    *("predictors", "priors", "detectors", "trackers", "pipelines"),
 )
 
 

@@ -7,7 +7,7 @@ of its bounding box.
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -20,6 +20,7 @@ from components.data.motion.blobs import (
     box_distance,
     group_blobs,
 )
+from registry.assignment import match
 
 Array = NDArray[Any]
 
@@ -153,7 +154,7 @@ def link_tracks(
             distances = np.array(
                 [[np.hypot(k.last.x - b.x, k.last.y - b.y) for b in subjects] for k in active]
             )
-            for row, column in _match_nearest(distances):
+            for row, column in zip(*match(distances)):
                 if distances[row, column] < max(length, 10) or not multiple:
                     matches[row] = column
         owners = {column: row for row, column in matches.items()}
@@ -184,12 +185,3 @@ def link_tracks(
         while track.blobs[-1] is None:
             track.blobs.pop()
     return sorted(finished + active, key=lambda track: track.start)
-
-
-def _match_nearest(distances: Array) -> Iterable[tuple[int, int]]:
-    """Return the pairs (row, column) with the least total distance."""
-    if distances.shape == (1, 1):
-        return [(0, 0)]
-    from scipy.optimize import linear_sum_assignment  # a slow import, which one subject can spare
-
-    return zip(*linear_sum_assignment(np.minimum(distances, 1e3)))

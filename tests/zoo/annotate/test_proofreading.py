@@ -12,12 +12,13 @@ import pytest
 
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
+from registry.instances import PossibleIdSwitch
 from tests.support.browser import opened
 from zoo.annotate.proofreading import ProofreadingSession
 from zoo.cli import main, web_server
 from zoo.inference import track_formats
 from zoo.inference.output_folder import OutputFolder
-from zoo.inference.tracks import DoubtfulMoment, FrameNames, Tracks
+from zoo.inference.tracks import FrameNames, Tracks
 
 T, SWITCH = 130, 70
 TABLE = Path("out/clip_landmarks.csv")
@@ -51,7 +52,10 @@ def truth(video, tmp_path, monkeypatch):
         np.tile((160, 48), (T, 1)),
         20.0,
         np.cumsum(rng.uniform(0.04, 0.06, T)),
-        doubtful=(DoubtfulMoment(SWITCH, (0, 2), "<i>close"), DoubtfulMoment(90, (0, 1), "lost")),
+        doubtful=(
+            PossibleIdSwitch(SWITCH, (0, 2), "<i>close"),
+            PossibleIdSwitch(90, (0, 1), "lost"),
+        ),
     )
 
 

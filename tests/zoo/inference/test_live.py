@@ -9,7 +9,6 @@ import zoo
 from registry.contract import Landmarks, Outputs
 from registry.errors import ConfigError
 from tests.support.tiny.colour_animals import draw, make_model, truth
-from zoo.inference.live.identities import MEMORY_FRAMES, Identities
 
 pytestmark = pytest.mark.filterwarnings("ignore:.*unlike those that the model was trained on")
 
@@ -95,30 +94,3 @@ def test_points_of_low_score_are_left_out_if_there_are_scores(live):
     model.predict = lambda images: Outputs(landmarks=Landmarks(xy=torch.zeros(len(images), 2, 2)))
     with pytest.raises(ConfigError, match="no confidence scores"):
         zoo.LivePredictor(model, min_score=0.5)
-
-
-def rows_at(identities, *places):
-    poses = np.array([[(x, 0), (x, 10)] for x in places], float).reshape(-1, 2, 2)
-    return identities.assign(poses, np.full(len(places), 10.0)).tolist()
-
-
-def test_velocity_tells_two_apart_that_cross():
-    identities = Identities(2)
-    for t in range(10):
-        assert rows_at(identities, 6 * t, 63 - 6 * t) == [0, 1]
-
-
-def test_a_known_number_of_rows_takes_a_lost_animal_wherever_it_reappears():
-    identities = Identities(2)
-    assert rows_at(identities, 0) == [0]
-    assert rows_at(identities, 500) == [1]
-    assert rows_at(identities, 502, 900) == [1, 0]
-
-
-def test_a_newcomer_takes_a_row_only_after_it_has_long_been_empty():
-    identities = Identities(None)
-    rows_at(identities, 0)
-    assert rows_at(identities, 500) == [1]
-    for _ in range(MEMORY_FRAMES):
-        rows_at(identities, 500)
-    assert rows_at(identities, 900, 500, 200) == [0, 1, 2]

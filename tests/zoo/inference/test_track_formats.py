@@ -11,10 +11,11 @@ import pytest
 
 from components.data.formats.coco import write_coco
 from components.data.media.video_writer import write_video
+from registry.instances import PossibleIdSwitch
 from tests.support.tiny.tracks import make_tracks
 from zoo.inference.output_folder import OutputFolder
 from zoo.inference.track_formats import FORMATS, write_tracks
-from zoo.inference.tracks import DoubtfulMoment, FrameNames, Tracks
+from zoo.inference.tracks import FrameNames, Tracks
 
 
 def write_file(folder, name, tracks):
@@ -309,7 +310,7 @@ def test_pandas_keeps_a_first_frame_without_animals(individuals, tmp_path):
 
 
 def test_doubtful_moments_are_listed_until_a_result_has_no_identities(tmp_path):
-    tracks = replace(make_tracks(2), doubtful=(DoubtfulMoment(7, (0, 1), "close, or lost"),))
+    tracks = replace(make_tracks(2), doubtful=(PossibleIdSwitch(7, (0, 1), "close, or lost"),))
     for later in (tracks.individual(0), replace(make_tracks(2), tracked=False)):
         assert len(OutputFolder(tmp_path, []).write("clip", tracks, [])) == 1
         assert (tmp_path / "clip_doubtful.csv").read_text().splitlines() == [

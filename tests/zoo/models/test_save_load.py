@@ -42,6 +42,7 @@ def config(name):
         cfg = load_config("named_frames", {"image_size": 64, "num_landmarks": 3})
         model = {"type": "pipelines/ensemble", **ENSEMBLE}
         model["instance_detector"] = {"type": "detectors/centernet", **CENTERNET}
+        model["tracker"] = {"type": "trackers/pose_motion", "memory_s": 3.0}
         return {**cfg, "model": json.loads(json.dumps(model))}
     if name in ("discovery_frames", "distilled_frames"):
         cfg = load_config(name, {"image_size": 64})

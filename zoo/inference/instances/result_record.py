@@ -15,8 +15,9 @@ from zipfile import BadZipFile
 
 import numpy as np
 
+from registry.instances import PossibleIdSwitch
 from registry.io.atomic import atomic_write
-from zoo.inference.tracks import DoubtfulMoment, FrameNames, Tracks
+from zoo.inference.tracks import FrameNames, Tracks
 
 RECORD_SUFFIX = "_tracks.npz"
 ARRAYS = ("xy", "scores", "sizes", "times")
@@ -79,7 +80,9 @@ class ResultRecord:
                 frames=FrameNames(frames, num_frames) if isinstance(frames, str) else frames,
                 source=about["source"],
                 fps=about["fps"],
-                doubtful=tuple(DoubtfulMoment(t, tuple(i), why) for t, i, why in about["doubtful"]),
+                doubtful=tuple(
+                    PossibleIdSwitch(t, tuple(i), why) for t, i, why in about["doubtful"]
+                ),
                 **arrays,
             )
             return cls(

@@ -16,17 +16,20 @@ from torch import Tensor
 
 from components.data.media.grayscale import expand_gray
 from components.data.media.resize import fit_image
+from registry.build import build
 from registry.contract import Landmarks
 from registry.data.loader import evenly_spaced
 from registry.errors import ConfigError
+from registry.instances import Instances as Posed
+from registry.instances import PossibleIdSwitch
 from registry.runtime.progress import write_line
+from registry.tracking import track_recording
 from zoo.inference.backend import thread_map
 from zoo.inference.frame_sources import Frame, FrameSource, PreparedSource, VideoSource
 from zoo.inference.instances.keyframes import detect_in_keyframes, find_missed_frames
 from zoo.inference.predictor import OnPeaks, Points, Predictor, frames_to_check
 from zoo.inference.resume_file import collect_resumably
 from zoo.inference.temporal_decoding import PeakChooser
-from zoo.inference.tracks import DoubtfulMoment
 from zoo.models.model import Model
 
 Array = NDArray[Any]
@@ -40,7 +43,6 @@ FRAMES_PER_TASK, MAX_TASK_PIXELS = 16, 2**23  # whole frames that one thread tak
 ZOOMS = (0.35, 0.5, 0.7, 1.4, 2.0, 2.8, 4.0)
 NUM_ZOOM_FRAMES = 6
 MIN_ZOOM_GAIN = 1.3  # of the score, for another size than that of the training to be believed
-BODY_LENGTH = 0.7  # in sides of a crop
 
 # A frame is stored as one row per instance, or one of NaN. These columns precede the peaks.
 ENDS_FRAME, SCORE, SIDE, PEAKS = 0, 1, 2, 3
@@ -82,6 +84,7 @@ class TopDownPredictor(Predictor):
         super().__init__(model, name, **options)
         if num_individuals is not None and num_individuals < 1:
             raise ConfigError(f"--individuals must be 1 or more, not {num_individuals}.")
+        self.tracker = getattr(model, "tracker", None) or build({"type": "trackers/pose_motion"})
         self.is_count_given = num_individuals is not None
         self.num_individuals = num_individuals or (1 if model.instance_detector.single else None)
 
@@ -208,19 +211,12 @@ class TopDownPredictor(Predictor):
             write_line(f"{source.path}: no animal was found. If it shows one, it needs labels.")
         is_video = self._is_video(source)
         columns = np.arange(len(frames)) - np.searchsorted(frames, frames)  # by confidence
-        doubtful: Sequence[DoubtfulMoment] = ()
+        doubtful: Sequence[PossibleIdSwitch] = ()
         if is_video and len(rows) and not self.is_single:
-            from zoo.inference.instances.tracking import track  # SciPy is slow to import
-
-            tracking = track(
-                frames,
-                peaks[:, :, 0, :2],
-                peaks[:, :, 0, 2],
-                body_length=BODY_LENGTH * float(np.median(rows[:, SIDE])),
-                num_individuals=self.num_individuals,
-                fps=source.reader.native_fps if source.reader and not self.fps else self.fps,
-            )
-            columns, doubtful = tracking.individuals, tracking.doubtful
+            fps = source.reader.native_fps if source.reader and not self.fps else self.fps
+            poses = Posed(frames, peaks[:, :, 0, :2], peaks[:, :, 0, 2], rows[:, SIDE], fps)
+            identities = track_recording(self.tracker, poses, self.num_individuals)
+            columns, doubtful = identities.individuals, identities.possible_switches
         count = self.num_individuals or int(columns.max(initial=0)) + 1
         points = np.full((int(ends.sum()), count, shape[0], 3), np.nan, np.float32)
         for column in range(count):

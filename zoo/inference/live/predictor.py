@@ -9,8 +9,9 @@ import cv2
 import numpy as np
 from numpy.typing import NDArray
 
-from zoo.inference.instances.top_down import BODY_LENGTH, TopDownPredictor
-from zoo.inference.live.identities import Identities
+from registry.instances import Instances
+from registry.tracking import start_online
+from zoo.inference.instances.top_down import TopDownPredictor
 from zoo.inference.predict import make_predictor
 from zoo.models.model import Model
 
@@ -92,7 +93,9 @@ class LivePredictor:
 
     def reset(self) -> None:
         """Forget which animal has which row, as before a new trial."""
-        self._identities = Identities(getattr(self._predictor, "num_individuals", 1))
+        if isinstance(predictor := self._predictor, TopDownPredictor):
+            self._track = start_online(predictor.tracker, predictor.num_individuals)
+            self._count = predictor.num_individuals or 1
 
     def __call__(self, frame: NDArray[np.uint8]) -> Poses:
         """Find the landmarks of the next frame.
@@ -111,9 +114,11 @@ class LivePredictor:
         image, predictor = _check_frame(frame), self._predictor
         if isinstance(predictor, TopDownPredictor):
             [found] = predictor.find([image], self.zoom)
-            rows = self._identities.assign(found.peaks[:, :, 0, :2], BODY_LENGTH * found.sides)
-            points = np.full((len(self._identities), len(self.names), 3), np.nan, np.float32)
-            points[rows] = found.peaks[:, :, 0]
+            best, frames = found.peaks[:, :, 0], np.zeros(len(found.sides), np.int64)
+            rows = self._track(Instances(frames, best[..., :2], best[..., 2], found.sides))
+            self._count = max(self._count, rows.max(initial=0) + 1)
+            points = np.full((self._count, len(self.names), 3), np.nan, np.float32)
+            points[rows[rows >= 0]] = best[rows >= 0]
         else:
             points = predictor.find_peaks([image])[:, :, 0]
         points[points[..., 2] < predictor.min_score, :2] = np.nan

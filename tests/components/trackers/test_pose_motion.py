@@ -3,10 +3,17 @@
 import numpy as np
 import pytest
 
-from zoo.inference.instances.tracking import GAP, REUSED, SIMILAR, track
+from components.trackers._id_switches import GAP, REUSED, SIMILAR
+from components.trackers.pose_motion import PoseMotion
+from registry.instances import Instances
 
 LENGTH = 40.0
 BODY = np.array([0.5, 0.2, -0.5, 0.2j, -0.2j]) * LENGTH
+
+
+def track(frames, xy, scores, *, body_length, num_individuals=None, fps=None, **options):
+    instances = Instances(frames, xy, scores, np.full(len(frames), body_length), fps)
+    return PoseMotion(body_length=1, **options).track(instances, num_individuals)
 
 
 def animal(frames, start, velocity=0, heading=0.0, score=0.9):
@@ -32,7 +39,7 @@ def run(*animals, edit=None, **options):
     kept = result.individuals >= 0
     assert len(set(zip(given[0][kept], result.individuals[kept]))) == kept.sum()
     columns = [set(result.individuals[truth[order] == i].tolist()) for i in range(len(animals))]
-    return columns, result.doubtful
+    return columns, result.possible_switches
 
 
 def without(start, stop, total=100):
@@ -86,6 +93,10 @@ def test_false_detections_open_no_column():
     assert run(animal(range(100), 0), *false) == ([{0}, {-1}, {-1}], ())
 
 
+def test_brief_visits_count_with_fewer_required_detections():
+    assert run(animal(range(100), 0), animal([10, 11], 500), min_detections=2)[0] == [{0}, {1}]
+
+
 def test_a_false_detection_nearby_does_not_lead_a_track_astray():
     columns, _ = run(animal(without(50, 51), 0), animal([50, 80], 36))
     assert columns[0] == {0}
@@ -131,7 +142,7 @@ def test_one_frame_no_scores_and_no_points(number):
     for count in (0, 2):
         nothing = np.zeros(count, int), np.full((count, 3, 2), np.nan), np.ones((count, 3))
         result = track(*nothing, body_length=1, num_individuals=number)
-        assert (result.individuals.tolist(), result.doubtful) == ([-1] * count, ())
+        assert (result.individuals.tolist(), result.possible_switches) == ([-1] * count, ())
 
 
 def test_a_long_video_with_only_false_detections():
@@ -142,12 +153,41 @@ def test_a_long_video_with_only_false_detections():
     ("change", "message"),
     [
         ({"frames": np.array([1, 0])}, "ascending"),
-        ({"scores": np.ones((2, 4))}, r"\(2, 3, 2\) and \(2, 4\)"),
-        ({"body_length": np.nan}, "body_length must be"),
-        ({"num_individuals": 0}, "num_individuals must be"),
+        ({"scores": np.ones((2, 4))}, r"\(2, 3, 2\), \(2, 4\)"),
+        ({"body_length": np.nan}, "sides and fps must be"),
+        ({"memory_s": 0}, "memory_s must be"),
     ],
 )
 def test_bad_input(change, message):
     good = dict(frames=np.arange(2), xy=np.ones((2, 3, 2)), scores=np.ones((2, 3)), body_length=1)
     with pytest.raises(ValueError, match=message):
         track(**good | change)
+
+
+def rows_at(update, *places):
+    poses = np.array([[(x, 0), (x, 10)] for x in places], float).reshape(-1, 2, 2)
+    return update(
+        Instances([0] * len(places), poses, poses[..., 0] * 0 + 1, [10] * len(places))
+    ).tolist()
+
+
+def test_velocity_tells_two_apart_that_cross():
+    update = PoseMotion(body_length=1).start(2)
+    for t in range(10):
+        assert rows_at(update, 6 * t, 63 - 6 * t) == [0, 1]
+
+
+def test_a_known_number_of_rows_takes_a_lost_animal_wherever_it_reappears():
+    update = PoseMotion(body_length=1).start(2)
+    assert rows_at(update, 0) == [0]
+    assert rows_at(update, 500) == [1]
+    assert rows_at(update, 502, 900) == [1, 0]
+
+
+def test_a_newcomer_takes_a_row_only_after_it_has_long_been_empty():
+    update = PoseMotion(body_length=1, online_memory_frames=20).start(None)
+    rows_at(update, 0)
+    assert rows_at(update, 500) == [1]
+    for _ in range(20):
+        rows_at(update, 500)
+    assert rows_at(update, 900, 500, 200) == [0, 1, 2]

@@ -6,42 +6,38 @@ from typing import Any
 
 import numpy as np
 from numpy.typing import NDArray
-from scipy.optimize import linear_sum_assignment
+
+from registry.assignment import match
 
 Array = NDArray[Any]
 
-MEMORY_FRAMES = 50  # for which a row waits for its animal, if the number of animals is unknown
 MAX_COASTING_FRAMES = 4  # for which a lost animal is expected to keep its velocity
 VELOCITY_GAIN = 0.5  # the share of the newest step
 GAP_COST = 0.1  # per such frame; a link that costs 1 or more is not made
 
 
-class Identities:
+class OnlineLinker:
     """Assigns the poses of each frame to rows, by where each row's animal is expected.
 
     Args:
         num_individuals: the number of rows; a lost animal is then picked up wherever it reappears.
-            If None, a newcomer takes a row that has been empty for `MEMORY_FRAMES`, or a new one.
+            If None, a newcomer takes a row that has been empty for long, or a new one.
+        memory: the number of frames for which a row then waits for its animal.
     """
 
-    def __init__(self, num_individuals: int | None) -> None:
-        self.num_individuals = num_individuals
+    def __init__(self, num_individuals: int | None, memory: int) -> None:
+        self.num_individuals, self.memory = num_individuals, memory
         self._poses: list[Array] = []  # (K, 2), as last seen
         self._velocities: list[Array] = []  # (2,) in pixels per frame
         self._gaps = np.zeros(0, int)  # frames since then
-
-    def __len__(self) -> int:
-        return self.num_individuals or max(len(self._poses), 1)
 
     def assign(self, poses: Array, body_lengths: Array) -> Array:
         """Return the rows (M,) of the next frame's poses (M, K, 2); lengths (M,) are in pixels."""
         self._gaps += 1
         rows = np.full(len(poses), -1)
         if len(poses) and self._poses:
-            costs = self._costs(poses, body_lengths)
-            found, known = linear_sum_assignment(costs.clip(max=1))
-            fits = costs[found, known] < 1
-            rows[found[fits]] = known[fits]
+            found, known = match(self._costs(poses, body_lengths), 1)
+            rows[found] = known
         for pose, row in zip(poses[rows >= 0], rows[rows >= 0]):
             step = np.median(pose - self._poses[row], axis=0) / self._gaps[row]
             self._velocities[row] += VELOCITY_GAIN * (step - self._velocities[row])
@@ -63,7 +59,7 @@ class Identities:
     def _admit(self, pose: Array) -> int:
         """Give a pose that continues none the nearest free row, or a new one."""
         if self.num_individuals is None:
-            free = np.flatnonzero(self._gaps > MEMORY_FRAMES)
+            free = np.flatnonzero(self._gaps > self.memory)
         else:  # rows that were never used come first
             free = np.flatnonzero((self._gaps > 0) & (len(self._poses) == self.num_individuals))
         if len(free):

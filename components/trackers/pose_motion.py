@@ -1,0 +1,90 @@
+"""The default tracker, which links instances by their poses and their motion."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable
+
+import numpy as np
+from numpy.typing import NDArray
+
+from components.data.media.video import DEFAULT_FPS
+from components.trackers import _tracklets
+from components.trackers._id_switches import find_id_switches
+from components.trackers._online import OnlineLinker
+from registry.instances import Identities, Instances
+from registry.roles import TRACKERS
+
+MIN_MEMORY_FRAMES = 10
+
+
+@TRACKERS.register_module("trackers/pose_motion")
+class PoseMotion:
+    """Links each pose to the one that an animal's last pose and velocity predict.
+
+    In a whole recording, instances are linked into tracklets, which are packed into as few
+    individuals as possible. The time is proportional to the length, and nothing is interpolated.
+
+    With a known number of animals, a lost one is picked up wherever it reappears, and the surplus
+    with the lowest scores is discarded. Otherwise what is seen in only a few frames is discarded,
+    and a newcomer takes the number of an animal that has left.
+
+    Args:
+        body_length: the length of an animal, in sides of its crop.
+        memory_s: the seconds for which a tracklet waits for its animal; at least 10 frames.
+        dash_speed: the body lengths per second that even a resting animal may take up.
+        min_detections: a shorter tracklet is tentative, as it may consist of false detections.
+        online_memory_frames: frame by frame, with an unknown number of animals, the frames for
+            which a lost animal's number is not given to a newcomer.
+
+    Raises:
+        ValueError: an argument is not a positive number.
+
+    Shapes:
+        Instances of M poses -> individuals (M,)
+    Source: none
+    """
+
+    def __init__(
+        self,
+        *,
+        body_length: float = 0.7,
+        memory_s: float = 2.0,
+        dash_speed: float = 3.0,
+        min_detections: int = 5,
+        online_memory_frames: int = 50,
+    ) -> None:
+        self.body_length, self.memory_s, self.dash_speed = body_length, memory_s, dash_speed
+        self.min_detections, self.online_memory_frames = min_detections, online_memory_frames
+        for name, value in vars(self).items():
+            if not 0 < value < math.inf:
+                raise ValueError(f"{name} must be a positive number, not {value}.")
+
+    def track(self, instances: Instances, num_individuals: int | None) -> Identities:
+        """Return the identities, numbered in the order of first appearance."""
+        individuals = np.full(len(instances), -1)
+        rows = np.flatnonzero(np.isfinite(instances.xy).all(axis=-1).any(axis=-1))
+        if not len(rows):
+            return Identities(individuals)
+        body_length = self.body_length * float(np.median(instances.sides))
+        poses = _tracklets.normalize(instances[rows], body_length)
+        fps, min_length = instances.fps or DEFAULT_FPS, self.min_detections
+        memory = max(round(self.memory_s * fps), MIN_MEMORY_FRAMES)
+        step = _tracklets.usual_step(poses)
+        max_step = max(1.0, 4 * step, self.dash_speed / fps)
+        tracklets = _tracklets.link_frames(poses, max_step, memory, min_length)
+        if num_individuals is None:
+            duration = int(instances.frames[-1] - instances.frames[0]) + 1
+            tracklets = [t for t in tracklets if len(t) >= min(min_length, duration // 5)]
+        else:
+            tracklets = _tracklets.discard_surplus(poses, tracklets, num_individuals, min_length)
+        packed = _tracklets.pack(poses, tracklets, min_length)
+        for individual, parts in enumerate(packed):
+            individuals[rows[np.concatenate(parts)]] = individual
+        switches = find_id_switches(poses, packed, step, memory, num_individuals is not None)
+        return Identities(individuals, switches)
+
+    def start(self, num_individuals: int | None) -> Callable[[Instances], NDArray[np.int64]]:
+        """Return the function that gives the individuals (M,) of each next frame's instances."""
+        linker = OnlineLinker(num_individuals, self.online_memory_frames)
+        return lambda frame: linker.assign(frame.xy, self.body_length * frame.sides)
