@@ -37,7 +37,7 @@ jobs:
       - name: Run the commands of the README
         run: python .github/readme_commands.py
       - name: Test locks and atomic writes
-        run: python -m pytest tests/robustness/test_portability.py tests/registry/io/test_locks.py tests/registry/io/test_atomic.py tests/zoo/package/test_writer.py
+        run: python -m pytest -m "" tests/robustness/test_portability.py tests/registry/io/test_locks.py tests/registry/io/test_atomic.py tests/zoo/package/test_writer.py
 
   tests:
     name: Tests, lint and types

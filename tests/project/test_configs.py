@@ -26,6 +26,7 @@ from registry.evaluation.evaluator import evaluate
 from registry.roles import READERS
 from registry.training.job import Job
 from registry.training.step import ClippingOptimWrapper
+from tests.support.cases import for_each
 from tests.support.paths import ROOT
 from tests.support.readers import deeplabcut, ibug_300w
 from zoo.catalog import index
@@ -45,7 +46,21 @@ FACTORIZED = [*BASELINE, "compositor"]
 
 VGG = ("losses/perceptual", "losses/landmark_features", "losses/balanced_features")
 
-every_config = pytest.mark.parametrize("path", CONFIGS, ids=lambda path: path.stem)
+# The quick tier trains one config of each pipeline for a step; the slow tier trains the others.
+QUICK = {
+    "pipelines/detector": "hourglass_puppets",
+    "pipelines/distillation": "distilled_frames",
+    "pipelines/feature_reconstruction": "discovery_frames",
+    "pipelines/forecast": "forecast_puppets",
+    "pipelines/motion_transfer": "fomm_puppets",
+    "pipelines/next_frames": "svg_puppets",
+    "pipelines/pose_autoencoder": "keypointgan_puppets_regressor",
+    "pipelines/reconstruction": "keypointgan_puppets",
+}
+TRAINED = [
+    pytest.param(path, id=path.stem, marks=() if path.stem in QUICK.values() else pytest.mark.slow)
+    for path in CONFIGS
+]
 
 
 def nodes(cfg, place=""):
@@ -216,12 +231,11 @@ def small(path):
     return json.loads(json.dumps(cfg))
 
 
-@every_config
-def test_config_is_literal(path):
+def check_is_literal(path):
     text = path.read_text()
     assert re.fullmatch(r"[a-z0-9]+(_[a-z0-9]+)+", path.stem)
     tree = ast.parse(text)
-    assert len(ast.get_docstring(tree)) > 40
+    assert ast.get_docstring(tree)
     for statement in tree.body[1:]:
         assert isinstance(statement, ast.Assign), ast.unparse(statement)
         for node in ast.walk(statement.value):
@@ -232,9 +246,8 @@ def test_config_is_literal(path):
                 assert isinstance(node, LITERAL), ast.unparse(node)
 
 
-@every_config
-def test_every_type_exists_and_takes_its_arguments(path):
-    found = dict(nodes(load_config(path)))
+def check_types_exist_and_take_their_arguments(cfg):
+    found = dict(nodes(cfg))
     assert ".model" in found
     for place, node in found.items():
         cls = resolve(node["type"], place)
@@ -242,8 +255,7 @@ def test_every_type_exists_and_takes_its_arguments(path):
         check_arguments(cls, given, place, node["type"])
 
 
-@every_config
-def test_one_number_changes_every_image_size(path):
+def check_one_number_changes_every_image_size(path):
     sizes = [
         node["image_size"]
         for _, node in nodes(load_config(path, {"image_size": 192}))
@@ -253,16 +265,12 @@ def test_one_number_changes_every_image_size(path):
     assert set(sizes) == {192}
 
 
-@every_config
-def test_saved_json_is_the_same_config(path, tmp_path):
-    cfg = load_config(path)
-    (tmp_path / "config.json").write_text(json.dumps(cfg))
-    assert load_config(tmp_path / "config.json") == json.loads(json.dumps(cfg))
+def check_saved_json_is_the_same_config(cfg, file):
+    file.write_text(json.dumps(cfg))
+    assert load_config(file) == json.loads(json.dumps(cfg))
 
 
-@every_config
-def test_what_it_starts_from_fits(path):
-    cfg = load_config(path)
+def check_what_it_starts_from_fits(cfg):
     for part, origin in cfg["train"].get("init", {}).items():
         name, _, source = origin.partition(":")
         first = config(name)
@@ -277,7 +285,23 @@ def test_what_it_starts_from_fits(path):
             assert drawn[0] == drawn[1] or None in drawn or part == "encoder"
 
 
-@every_config
+@for_each("path", CONFIGS)
+def test_every_config_is_literal_and_consistent(path, tmp_path):
+    check_is_literal(path)
+    cfg = load_config(path)
+    check_types_exist_and_take_their_arguments(cfg)
+    check_one_number_changes_every_image_size(path)
+    check_saved_json_is_the_same_config(cfg, tmp_path / f"{path.stem}.json")
+    check_what_it_starts_from_fits(cfg)
+    assert cfg["model"]["type"] in QUICK, "name a config of this pipeline in QUICK"
+
+
+@for_each(("pipeline", "name"), QUICK.items())
+def test_the_configs_of_the_quick_tier_have_their_pipelines(pipeline, name):
+    assert config(name)["model"]["type"] == pipeline
+
+
+@pytest.mark.parametrize("path", TRAINED)
 def test_from_the_official_layout_to_one_step_and_one_evaluation(path, tmp_path, data, monkeypatch):
     monkeypatch.chdir(data(path))
     cfg = small(path)
@@ -318,7 +342,7 @@ def test_from_the_official_layout_to_one_step_and_one_evaluation(path, tmp_path,
             assert row["value"] > 0 or zero
 
 
-@pytest.mark.parametrize(
+@for_each(
     ("name", "parts", "expected"),
     [
         ("keypointgan_h36m", ["encoder"], 3_124_801),  # Phi

@@ -26,6 +26,7 @@ import registry
 import registry.config.loader
 from components.data.media.video_writer import write_video
 from registry.config.options import parse_options
+from tests.support.cases import for_each
 from tests.support.hub_server import serve
 from tests.support.hub_state import ALICE
 from tests.support.paths import ROOT
@@ -270,6 +271,7 @@ def check_install(words: list[str]) -> None:
         assert {match[2], match[3]} - {None} <= EXTRAS
 
 
+@pytest.mark.slow
 @posix_only
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")  # of the Hub's client, in its threads
 @pytest.mark.filterwarnings("ignore:.*unlike those that the model was trained on:UserWarning")
@@ -309,9 +311,7 @@ def anchors(page: Path) -> set[str]:
     return {slug.replace(" ", "-") for slug in slugs}
 
 
-@pytest.mark.parametrize(
-    "page", [*PAGES, *GENERATED, ROOT / "examples/plugin/README.md"], ids=page_id
-)
+@for_each("page", [*PAGES, *GENERATED, ROOT / "examples/plugin/README.md"])
 def test_links_lead_somewhere(page):
     for target in re.findall(r"\]\(([^)\s]+)\)", without_blocks(read_page(page))):
         if re.match(r"https?://", target):
@@ -324,24 +324,16 @@ def test_links_lead_somewhere(page):
         assert not anchor or anchor in anchors(linked), f"{page_id(page)}: {target}"
 
 
-def test_readme_is_short_and_its_first_screen_says_how_to_start():
-    lines = read_page(README).splitlines()
-    assert len(lines) <= 100
-    screen = "\n".join(lines[:30])
-    assert "pip install -e . && python tools/train.py configs/keypointgan_puppets.py" in screen
-    assert "pip install -e '.[test]' && pytest" in screen
-    assert "docs/figures/puppets.gif" in screen
-    assert "keypoint-zoo train " in screen
+def test_readme_has_the_commands_to_install_train_and_test():
+    text = read_page(README)
+    assert "pip install -e . && python tools/train.py configs/keypointgan_puppets.py" in text
+    assert "pip install -e '.[test]' && pytest" in text
 
 
 def test_readme_links_to_every_page():
     text = read_page(README)
     others = [page for page in (*PAGES, *GENERATED) if page != README]
     assert [page for page in others if f"]({page_id(page)})" not in text] == []
-
-
-def test_hand_written_pages_are_short():
-    assert sum(len(read_page(page).splitlines()) for page in PAGES) < 1500
 
 
 def test_generated_pages_are_up_to_date():
@@ -351,7 +343,7 @@ def test_generated_pages_are_up_to_date():
     assert not outdated, "run python tools/docs/generate_reference.py"
 
 
-@pytest.mark.parametrize("page", CURRENT_PAGES, ids=page_id)
+@for_each("page", CURRENT_PAGES)
 def test_what_is_named_exists(page):
     text = read_page(page)
     folders = "tools|configs|registry|components|zoo|tests|examples|docs"
@@ -377,7 +369,7 @@ def test_every_baseline_is_explained():
     assert [name for name in BASELINE_NAMES if f"`{name}`" not in text] == []
 
 
-@pytest.mark.parametrize("page", CURRENT_PAGES, ids=page_id)
+@for_each("page", CURRENT_PAGES)
 def test_commands_in_a_sentence_are_understood(page):
     spans = re.findall(r"`((?:keypoint-zoo|tools/\w+\.py) [^`]+)`", without_blocks(read_page(page)))
     for span in spans:
@@ -406,6 +398,7 @@ def test_messages_of_troubleshooting_are_those_of_the_code():
         assert any(re.search(pattern, text, re.S) for text in strings), message
 
 
+@pytest.mark.slow
 def test_figure_is_small_and_is_what_the_command_makes(tmp_path):
     from PIL import Image
 

@@ -1,0 +1,47 @@
+"""One test that checks many cheap cases, such as every config or every registered name."""
+
+import inspect
+import traceback
+from functools import wraps
+
+import pytest
+
+
+def for_each(names, cases):
+    """Decorate a test like ``pytest.mark.parametrize``, but run all cases in one loop.
+
+    The cases share the test's fixtures. Every case runs, and a failure names all that failed.
+
+    Args:
+        names: the test's parameter, or a tuple of several.
+        cases: the values of that parameter, or tuples of values.
+    """
+    if isinstance(names, str):
+        names, cases = (names,), [(case,) for case in cases]
+    cases = [dict(zip(names, case, strict=True)) for case in cases]
+    assert cases, f"there is no case for {names}"
+
+    def decorate(check):
+        @wraps(check)
+        def test(**fixtures):
+            __tracebackhide__ = True
+            errors, reports = [], []
+            for case in cases:
+                try:
+                    check(**case, **fixtures)
+                except pytest.skip.Exception:
+                    continue  # A case that is skipped must not hide the others.
+                except (Exception, SystemExit, pytest.fail.Exception) as error:
+                    label = ", ".join(f"{name}={value}" for name, value in case.items())
+                    reason = "".join(traceback.format_exception_only(error)).strip()
+                    errors.append(error)
+                    reports.append(f"[{label}] {reason}")
+            if errors:
+                summary = f"{len(errors)} of {len(cases)} cases failed:"
+                raise AssertionError("\n".join([summary, *reports])) from errors[0]
+
+        parameters = inspect.signature(check).parameters.values()
+        test.__signature__ = inspect.Signature([p for p in parameters if p.name not in names])
+        return test
+
+    return decorate
