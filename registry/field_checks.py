@@ -87,7 +87,7 @@ def _check_reads(
         for field in component.reads:
             owner, _, subfield = field.partition(".")
             if owner == "batch":
-                if batch is None or subfield in batch:
+                if batch is None or subfield.removeprefix("extra.") in batch:
                     continue
                 label, source = (
                     f"Batch.{subfield}",

@@ -12,6 +12,7 @@ from numpy.typing import NDArray
 from torch import Tensor
 
 from components._compat.centernet import ReleasedCenterNet
+from components.data.media.resize import resize_by_halving
 from registry.contract import Batch, Outputs, as_encoding, need
 from registry.instances import Detections
 from registry.protocols import Encoder
@@ -42,6 +43,8 @@ class CenterNet(ReleasedCenterNet):
         Batch with driving (B, 3, H, W) -> Outputs with center_logits and log_sides (B, h, w)
     Source: none; after Zhou et al. 2019, "Objects as Points"
     """
+
+    fills = ("extra.center_logits", "extra.log_sides")
 
     def __init__(
         self,
@@ -77,7 +80,7 @@ class CenterNet(ReleasedCenterNet):
         size = np.array(frame.shape[1::-1])
         scale = min(self.input_side / (zoom * self.crop_sides[1]), MAX_INPUT_SIDE / size.max())
         width, height = input_size = np.maximum(np.rint(scale * size).astype(int), 1)
-        image = resize(frame, width, height)
+        image = resize_by_halving(frame, width, height)
         right, bottom = -input_size % SIZE_MULTIPLE
         image = cv2.copyMakeBorder(image, 0, bottom, 0, right, cv2.BORDER_REPLICATE)
         parameter = next(self.parameters())
@@ -93,15 +96,6 @@ class CenterNet(ReleasedCenterNet):
         sides = sides.clip(zoom * self.crop_sides[0], zoom * self.crop_sides[2])
         xy = (centers + 0.5) * stride * size / input_size - 0.5
         return Detections(xy, sides, heatmap[cells])
-
-
-def resize(frame: NDArray[np.uint8], width: int, height: int) -> Array:
-    """Resize a frame (H, W, 3) as the detector does: averaged if it shrinks."""
-    while frame.shape[1] >= 2 * width and frame.shape[0] >= 2 * height:  # halving is far faster
-        frame = cv2.resize(  # type: ignore[assignment]
-            frame, (frame.shape[1] // 2, frame.shape[0] // 2), interpolation=cv2.INTER_LINEAR
-        )
-    return cv2.resize(frame, (width, height), interpolation=cv2.INTER_LINEAR)
 
 
 def _find_peaks(heatmap: Array, min_score: float, radius: int) -> tuple[tuple[Array, Array], Array]:

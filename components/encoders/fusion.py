@@ -53,10 +53,19 @@ class Fusion(nn.Module):
         maps: Tensor = need(as_encoding(self.backbone(image)), "maps")
         return maps
 
+    def read_out(self, pixels: Tensor, features: Tensor) -> tuple[Tensor, Tensor]:
+        """Return the means over the heads of their logits, and of the linear part of these.
+
+        Shapes:
+            the halved image (B, 3, H/2, W/2), features (B, C, h, w) -> two of (B, K, H/4, W/4)
+        """
+        if len(self.heads) == 1:
+            return self.heads[0](pixels, features)
+        logits, linear = zip(*(head(pixels, features) for head in self.heads))
+        return torch.stack(logits).mean(dim=0), torch.stack(linear).mean(dim=0)
+
     def forward(self, image: Tensor) -> Encoding:
-        features, pixels = self.features(image), F.avg_pool2d(image, 2)
-        logits = [head(pixels, features)[0] for head in self.heads]
-        return Encoding(maps=torch.stack(logits).mean(dim=0))
+        return Encoding(maps=self.read_out(F.avg_pool2d(image, 2), self.features(image))[0])
 
 
 class FusionHead(nn.Module):

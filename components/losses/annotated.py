@@ -24,6 +24,8 @@ class Annotated(nn.Module):
     Args:
         weight: loss weight.
         deviation: standard deviation of the target; the image is 2 wide.
+        earlier_weight: factor on the losses of the earlier stages.
+        earlier_deviation: their ``deviation``; None for the same.
 
     Shapes:
         outputs.landmarks.prob (B, K, h, w), batch.keypoints (B, K, 2), batch.visible (B, K)
@@ -33,9 +35,17 @@ class Annotated(nn.Module):
 
     reads = ("landmarks.prob", "batch.keypoints", "batch.visible")
 
-    def __init__(self, *, weight: float = 1.0, deviation: float = 0.05) -> None:
+    def __init__(
+        self,
+        *,
+        weight: float = 1.0,
+        deviation: float = 0.05,
+        earlier_weight: float = 1.0,
+        earlier_deviation: float | None = None,
+    ) -> None:
         super().__init__()
         self.weight, self.deviation = weight, deviation
+        self.earlier_weight, self.earlier_deviation = earlier_weight, earlier_deviation
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         stages = (need(outputs, "landmarks"), *(outputs.earlier_landmarks or ()))
@@ -48,8 +58,10 @@ class Annotated(nn.Module):
                 f"keypoints. Set num_landmarks={xy.shape[1]}."
             )
         total = maps[0].new_zeros(())
-        for prob in maps:
-            cross_entropy = heatmap_cross_entropy(prob, xy, self.deviation)
+        earlier = self.earlier_weight, self.earlier_deviation or self.deviation
+        for stage, prob in enumerate(maps):
+            weight, deviation = earlier if stage else (1.0, self.deviation)
+            cross_entropy = weight * heatmap_cross_entropy(prob, xy, deviation)
             total = total + (cross_entropy * visible).sum() / visible.sum().clamp_min(1)
         return self.weight * total
 

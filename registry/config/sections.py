@@ -99,6 +99,8 @@ class Train:
             heartbeat or makes no progress. Validation on rank 0 may take longer.
         log_every, panels_every, checkpoint_every, evaluate_every: iterations; 0 for never.
         hooks: additional hooks.
+        measure_images: after training, measure the training images, so that ``predict`` can warn
+            about images that are unlike them.
     """
 
     iterations: int
@@ -127,6 +129,7 @@ class Train:
     checkpoint_every: int = 1000
     evaluate_every: int = 0
     hooks: Sequence[Part] = ()
+    measure_images: bool = True
 
     def __post_init__(self) -> None:
         """Raise ConfigError if micro-batches would differ in size, or options conflict."""
@@ -192,9 +195,26 @@ def validate(cfg: Mapping[str, Any], path: str) -> None:
     for key, value in cfg.items():
         if isinstance(value, Mapping) and key not in SECTION_NAMES:
             raise ConfigError(f"{path}: unknown section '{key}'.{did_you_mean(key, SECTION_NAMES)}")
-    check_arguments(Sections, {key: cfg[key] for key in SECTION_NAMES if key in cfg}, "")
+    sections = {key: cfg[key] for key in SECTION_NAMES if key in cfg}
+    if is_recipe(cfg):
+        sections["train"] = {"iterations": 1, "batch_size": 1, "lr": 0.0, **cfg["train"]}
+    check_arguments(Sections, sections, "")
+
+
+def is_recipe(cfg: Mapping[str, Any]) -> bool:
+    """Return whether a config only joins parts that others train: ``train`` has only ``init``."""
+    return isinstance(cfg.get("train"), Mapping) and cfg["train"].keys() == {"init"}
 
 
 def parse_section(cfg: Mapping[str, Any], name: str) -> Any:
-    """Return the section ``data``, ``train`` or ``evaluate`` as its dataclass; builds nothing."""
+    """Return the section ``data``, ``train`` or ``evaluate`` as its dataclass; builds nothing.
+
+    Raises:
+        ConfigError: ``train`` is asked of a recipe.
+    """
+    if name == "train" and is_recipe(cfg):
+        raise ConfigError(
+            "train: this config is a recipe, which only names the configs that train its parts. "
+            "Run it with keypoint-zoo fit DATA --config FILE."
+        )
     return SECTIONS[name](**cfg.get(name, {}))

@@ -23,9 +23,11 @@ class InstanceDetector(Network, Protocol):
 
     Attributes:
         single: whether a frame is expected to show only one animal, unless the user gives a number.
+        fills: fields of Outputs that ``forward`` fills, such as ``extra.center_logits``.
     """
 
     single: bool = False
+    fills: tuple[str, ...] = ()
 
     @abstractmethod
     def find_instances(

@@ -73,8 +73,8 @@ class Loss(Network, Protocol):
 
     Attributes:
         reads: the fields that it needs: of Outputs, dotted if nested (``landmarks.prob``), and of
-            the batch (``batch.flow``). A config that does not fill them is rejected before
-            training.
+            the batch (``batch.flow``, ``batch.extra.boxes``). A
+            config that does not fill them is rejected before training.
         undivided: the last batch's loss before normalisation, a scalar without gradient. Set by
             losses that are divided by their running mean, whose value does not show progress.
     """

@@ -177,7 +177,8 @@ def _check_reads(name: str, loss: Any, outputs: Outputs, batch: Batch) -> None:
     output_fields: dict[str, Any] = {"batch": {}}
     for owner, _, subfield in paths:
         if owner == "batch":
-            output_fields["batch"][subfield] = getattr(batch, subfield)
+            key = subfield.partition(".")[0]
+            output_fields["batch"][key] = getattr(batch, key)
         elif subfield and owner in ("landmarks", "layers", "motion"):
             container = output_fields.get(owner) or getattr(outputs, owner)
             read = {path[2] for path in paths if path[0] == owner}
@@ -192,7 +193,7 @@ def _check_reads(name: str, loss: Any, outputs: Outputs, batch: Batch) -> None:
         owner, _, subfield = field.partition(".")
         fewer_outputs, fewer_batch = dict(output_fields), dict(batch_fields)
         if owner == "batch":
-            del fewer_batch[subfield]
+            del fewer_batch[subfield.partition(".")[0]]
         else:
             del fewer_outputs[owner]
         try:
@@ -252,7 +253,9 @@ def _filled_fields(outputs: Outputs) -> set[str]:
 
 
 def _check_pipeline(name: str, pipeline: Any, batch: Batch) -> None:
-    filled, declared = _filled_fields(pipeline(batch)), set(pipeline.fills)
+    outputs, declared = pipeline(batch), set(pipeline.fills)
+    # entries of extra need not be declared
+    filled = _filled_fields(outputs) | ({f"extra.{key}" for key in outputs.extra} & declared)
     require(
         filled == declared,
         f"{name}: 'fills' must name what forward fills; "

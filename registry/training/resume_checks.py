@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Mapping
-from contextlib import suppress
 from dataclasses import MISSING, fields
 from pathlib import Path
 from typing import Any
@@ -12,7 +11,6 @@ from typing import Any
 import torch
 
 from registry._compat.configs import (
-    former_losses,
     matches_groups,
     translate_config,
     with_stored_losses,
@@ -21,7 +19,6 @@ from registry.config import init_from
 from registry.config.sections import Train, parse_section
 from registry.errors import ConfigError
 from registry.io import checkpoint
-from registry.training.former_recipe import has_added_loss, with_stored_recipe
 from registry.training.lr_schedule import lr_factor
 
 # Keys of the train section that must not change when a run is resumed.
@@ -35,6 +32,7 @@ RUNTIME_SETTINGS = (
     "micro_batches",
     "timeout",
     "hooks",
+    "measure_images",
     "log_every",
     "panels_every",
     "checkpoint_every",
@@ -104,22 +102,6 @@ def untrained_init_configs(
             checkpoint.load(last).get("iteration") != init_cfg["train"]["iterations"]
         ):
             yield name, folder, dict(with_stored_losses(init_cfg, saved_cfg))
-
-
-def config_to_resume(cfg: Mapping[str, Any], file: Path) -> Mapping[str, Any]:
-    """Return the config with which a checkpoint continues.
-
-    It is ``cfg`` itself, unless the run began with a random VGG where ``cfg`` has a timm model,
-    or with the former settings of ``keypointgan_puppets``.
-    """
-    # other checkpoints, which may be large, are not read twice
-    if former_losses(cfg) or has_added_loss(cfg):
-        state = checkpoint.load(file)
-        # check_resumable reports a config that cannot be read
-        with suppress(TypeError, ValueError, LookupError, AttributeError, RecursionError):
-            restore = with_stored_losses if former_losses(cfg) else with_stored_recipe
-            return restore(cfg, json.loads(state["config"]))
-    return cfg
 
 
 def check_resumable(

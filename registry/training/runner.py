@@ -25,7 +25,7 @@ from mmengine.model import MMDistributedDataParallel
 from mmengine.runner import Runner
 from torch.optim.swa_utils import AveragedModel, get_ema_multi_avg_fn
 
-from registry._compat.configs import former_losses
+from registry._compat.former_recipe import config_to_resume
 from registry.build import build
 from registry.config import init_from
 from registry.config.loader import load_config
@@ -43,7 +43,7 @@ from registry.training.job import Job, log_rank_zero
 from registry.training.loop import Interrupted, TrainLoop
 from registry.training.precompute import fill_feature_cache, prepare_training_data
 from registry.training.preflight import check_inputs
-from registry.training.resume_checks import config_to_resume, untrained_init_configs
+from registry.training.resume_checks import untrained_init_configs
 from registry.training.step import build_optim_wrapper, build_optimizer
 from registry.training.work_dir import (
     default_work_dir,
@@ -193,13 +193,8 @@ def _train(
     log_every, folder = parse_section(cfg, "train").log_every, str(work_dir)
     progress = build({"type": "hooks/progress", "every": log_every, "folder": folder}, "train")
     messages = []
-    if resume_file is not None and (former := config_to_resume(cfg, resume_file)) is not cfg:
-        log_rank_zero(
-            "losses: this run began with a random VGG, and keeps it"
-            if former_losses(cfg)
-            else "this run began with an earlier version of its config, and keeps those settings"
-        )
-        cfg = former
+    if resume_file is not None:
+        cfg = config_to_resume(cfg, resume_file, log_rank_zero)
     check_inputs(cfg, work_dir, resuming=resume_file is not None, init_root=init_root)
     if resume_file is None:
         for name, init_dir, init_cfg in untrained_init_configs(cfg, work_dir, init_root):
@@ -260,7 +255,7 @@ def _train(
         runner.train()
     job.datasets.replace("train", train_dataset)  # its images are checked for leaks, and drawn
     job.evaluated().eval()  # images are drawn in evaluation mode, also without scores
-    if rank == 0:
+    if rank == 0 and settings.measure_images:
         with use_feature_cache(job.feature_cache):
             detector = out_of_distribution.fit_ood_detector(job.evaluated(), cfg)
         out_of_distribution.save_ood_detector(detector, work_dir)

@@ -6,8 +6,8 @@ import json
 import pytest
 
 from registry import load_config
+from registry._compat.former_recipe import with_stored_recipe
 from registry.io import checkpoint
-from registry.training.former_recipe import with_stored_recipe
 from registry.training.resume_checks import config_difference
 from registry.training.runner import train
 from tests.support.paths import ROOT

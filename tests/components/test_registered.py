@@ -1,6 +1,7 @@
 """Every file below components/<role>/ registers its own name and passes registry.check."""
 
 import importlib
+import json
 from dataclasses import replace
 from pathlib import Path
 
@@ -53,6 +54,9 @@ def write_files():
         cv2.imwrite(f"frames/walk/{n}.png", np.full((20, 24, 3), 40 * n, np.uint8))
     rows = "".join(f"walk/{n}.png,3,4,{10 + n},11\n" for n in range(3))
     Path("points.csv").write_text(f"file,head_x,head_y,tail_x,tail_y\n{rows}")
+    box = {"image_id": 0, "bbox": [3, 4, 8, 7], "keypoints": [3, 4, 2, 10, 11, 2]}
+    coco = {"images": [{"id": 0, "file_name": "frames/walk/1.png"}], "annotations": [box]}
+    Path("boxes.json").write_text(json.dumps(coco))
     for subject in ("S1", "S5", "S6", "S7", "S8", "S9"):
         for kind in ("WithBackground", "BackgroudMask", "Landmarks"):
             Path(f"human_images/{subject}/{kind}/Walking").mkdir(parents=True)

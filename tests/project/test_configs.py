@@ -30,6 +30,7 @@ from tests.support.cases import for_each
 from tests.support.paths import ROOT
 from tests.support.readers import deeplabcut, ibug_300w
 from zoo.catalog import index
+from zoo.fewshot.recipe import RECIPE
 
 CONFIGS = sorted((ROOT / "configs").glob("*.py"))
 WIDTHS = ("width", "critic_width", "image_critic_width", "motion_width", "regressor_width")
@@ -52,6 +53,8 @@ QUICK = {
     "pipelines/distillation": "distilled_frames",
     "pipelines/feature_reconstruction": "discovery_frames",
     "pipelines/forecast": "forecast_puppets",
+    "pipelines/frozen_features": "named_features",
+    "pipelines/instance_detection": "instance_detector",
     "pipelines/motion_transfer": "fomm_puppets",
     "pipelines/next_frames": "svg_puppets",
     "pipelines/pose_autoencoder": "keypointgan_puppets_regressor",
@@ -60,6 +63,7 @@ QUICK = {
 TRAINED = [
     pytest.param(path, id=path.stem, marks=() if path.stem in QUICK.values() else pytest.mark.slow)
     for path in CONFIGS
+    if path.stem != RECIPE
 ]
 
 
@@ -105,6 +109,12 @@ def own_data(name, root, release):
         ]
         for split in ("fit", "test"):
             (root / f"{split}.csv").write_text("\n".join([f"file,{names}", *rows]))
+    elif name == "instances":
+        root.mkdir()
+        cv2.imwrite(str(root / "a.png"), deeplabcut.scene(0))
+        boxes = [{"image_id": 1, "bbox": [10, 10, 30, 20]}]
+        coco = {"images": [{"id": 1, "file_name": "a.png"}], "annotations": boxes}
+        (root / "instances.json").write_text(json.dumps(coco))
     elif name in ("treadmill", "worm", "bees"):  # as tools/zoo/recordings.py writes them
         names = ",".join(f"p{j}_x,p{j}_y" for j in range(7))
         rows = [
@@ -290,10 +300,11 @@ def test_every_config_is_literal_and_consistent(path, tmp_path):
     check_is_literal(path)
     cfg = load_config(path)
     check_types_exist_and_take_their_arguments(cfg)
-    check_one_number_changes_every_image_size(path)
     check_saved_json_is_the_same_config(cfg, tmp_path / f"{path.stem}.json")
     check_what_it_starts_from_fits(cfg)
-    assert cfg["model"]["type"] in QUICK, "name a config of this pipeline in QUICK"
+    if path.stem != RECIPE:  # it has no data, and only `fit` runs it
+        check_one_number_changes_every_image_size(path)
+        assert cfg["model"]["type"] in QUICK, "name a config of this pipeline in QUICK"
 
 
 @for_each(("pipeline", "name"), QUICK.items())

@@ -111,8 +111,10 @@ def shorten(node):
         node["batch_size"] = min(node["batch_size"], 2)
     if node.get("type") == "datasets/puppets":
         node |= {"clips": 2, "frames_per_clip": 6, "pair_range": None}
-    if node.get("type") == "pipelines/detector" and "tta_rotations" in node:  # trained by fit
-        node["encoder"] |= {"width": 4, "levels": 2}
+    if node.get("type") == "encoders/light_unet" and node.get("levels") == 4:  # trained by fit
+        node |= {"width": 4, "levels": 2}
+    if node.get("type") == "encoders/fusion" and "name" not in node["backbone"]:
+        node["backbone"] = json.loads(json.dumps(BACKBONE))
     if node.get("type") == "losses/perceptual" and "name" in node:
         node["weights"] = "random"  # no download
     if "metrics" in node and "type" not in node:
@@ -169,7 +171,6 @@ def workspace(tmp_path, monkeypatch):
 
     monkeypatch.setattr("zoo.experiments.sweep.MAX_CALIBRATION_S", 0.0)
     monkeypatch.setattr("zoo.cli.web_server.run_server", visit)
-    monkeypatch.setattr("zoo.fewshot.head_training.BACKBONE", BACKBONE)
     monkeypatch.setenv("NO_PROXY", "*")
     resolved = registry.config.loader._resolve_config
     monkeypatch.setattr(

@@ -36,12 +36,13 @@ from components.readers.video import Video
 from registry.config.loader import load_config
 from registry.raw import RawClip
 from registry.training.runner import train_and_evaluate
+from zoo._compat.released_self_training import train_jobs
 from zoo.benchmark.step_server import StepServer
 from zoo.fewshot.batch_predict import predict_keypoints
-from zoo.fewshot.config_options import BASE_CONFIG, default_options
+from zoo.fewshot.config_options import default_options
 from zoo.fewshot.fit import fit
 from zoo.fewshot.labels import format_label_table, locate_frames, write_label_table
-from zoo.fewshot.self_training import train_jobs
+from zoo.fewshot.recipe import PIXEL_CONFIG
 from zoo.models.load import load
 
 HALVES = ("known", "scored")
@@ -154,7 +155,7 @@ def measure_draw(folder: Path, count: int, seed: int, unet: bool, fit_only: bool
     ]
     options = default_options(known, labels, overrides)
     options |= {"data.test.root": str(folder / "scored"), "data.test.annotations": None}
-    cfg = load_config(BASE_CONFIG, options)
+    cfg = load_config(PIXEL_CONFIG, options)
     result_file = out / "result.json"
     result = json.loads(result_file.read_text("utf-8")) if result_file.is_file() else {}
     if not fit_only and "named" not in result:
@@ -222,7 +223,7 @@ def ridge_on_blobs(folder: Path, chosen: Any, percentile: float) -> float:
 
 def plain_unet(options: dict[str, Any], seconds: float, out: Path) -> float:
     """Return the error of a 64-pixel U-Net that Adam trains on rotated images for ``seconds``."""
-    cfg = load_config(BASE_CONFIG, {**options, "image_size": 64})
+    cfg = load_config(PIXEL_CONFIG, {**options, "image_size": 64})
     cfg["model"] |= {"tta_rotations": 1, "bottleneck": {"type": "bottlenecks/peak"}}
     cfg["data"]["transforms"] = cfg["data"]["transforms"][2:]  # neither mirrored nor warped
     cfg["train"] |= {"muon": None, "lr": 3e-3, "batch_size": 16}

@@ -237,11 +237,11 @@ RENAMED = {
         "open_run": "zoo.models.runs:open_run",
     },
     "zoo.naming": {
-        "CONFIG": "zoo.fewshot.config_options:BASE_CONFIG",
+        "CONFIG": "zoo.fewshot.recipe:PIXEL_CONFIG",
         "Named": "FitResult",
         "name": "fit",
         "options_for": "zoo.fewshot.config_options:default_options",
-        "learn": "zoo.fewshot.self_training:train_jobs",
+        "learn": "zoo._compat.released_self_training:train_jobs",
     },
     "zoo.package": {
         "REQUIRED": "REQUIRED_FILES",

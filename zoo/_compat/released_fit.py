@@ -16,20 +16,35 @@ from components.data.store.reader import FrameStore
 from registry.config.loader import load_config
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets, evenly_spaced
+from registry.errors import ConfigError
 from registry.runtime.progress import write_line
 from zoo._compat.fit_outputs import adopt_first_stage
+from zoo._compat.released_self_training import FIRST_STAGE_DIR, TrainingJob, train_jobs
 from zoo.experiments.process_pool import run_in_processes
 from zoo.fewshot.batch_predict import predict_keypoints
-from zoo.fewshot.config_options import BASE_CONFIG
-from zoo.fewshot.cross_validation import NUM_FOLDS, HeldOutPredictions, mask_unlearnable
+from zoo.fewshot.config_options import default_options
+from zoo.fewshot.cross_validation import (
+    NUM_FOLDS,
+    HeldOutPredictions,
+    assign_folds,
+    mask_unlearnable,
+)
+from zoo.fewshot.detection.stage import other_labels_error
 from zoo.fewshot.labels import (
+    LABELS_FILE,
     Array,
     format_label_table,
     labelled_points,
     locate_frames,
+    matches_label_table,
+    open_labelled,
     write_label_table,
 )
-from zoo.fewshot.self_training import FIRST_STAGE_DIR, TRIALS_DIR, TrainingJob, train_jobs
+from zoo.fewshot.linear_probe import LinearProbe
+from zoo.fewshot.recipe import PIXEL_CONFIG
+from zoo.fewshot.report import FitResult, summarize
+from zoo.fewshot.self_training import TRIALS_DIR
+from zoo.fewshot.settings import SETTINGS_FILE
 from zoo.models.load import best_device, load
 
 NUM_AGREEMENT_FRAMES = 100  # on which trials are compared with the final model
@@ -38,11 +53,43 @@ NUM_AGREEMENT_FRAMES = 100  # on which trials are compared with the final model
 MAX_DISAGREEMENT_RATIO = 3.0
 
 
+def has_begun(out: Path) -> bool:
+    """Return whether a folder holds a ``fit`` of that release, which recorded no settings."""
+    return (out / TRIALS_DIR / LABELS_FILE).is_file() and not (out / SETTINGS_FILE).is_file()
+
+
 def resume(
+    data: str | Path,
+    out: Path,
+    labels: str | Path | None,
+    model: str | Path | None,
+    options: Mapping[str, Any],
+    *,
+    has_newer_arguments: bool,
+) -> FitResult:
+    """Finish the ``fit`` in a folder; the other arguments and the errors are those of ``fit``."""
+    if has_newer_arguments:
+        raise ConfigError(
+            f"'{out}' began with an earlier recipe, without --init and --config. Repeat that "
+            "command, or give another --out."
+        )
+    labels, store = open_labelled(data, labels)
+    options, points = default_options(data, labels, options), labelled_points(store)
+    table = format_label_table(store, store.keypoint_names, points)
+    if not matches_label_table(out / TRIALS_DIR / LABELS_FILE, table):
+        raise other_labels_error(out)
+    dataset = load_config(PIXEL_CONFIG, options)["data"]["train"]
+    probe = None if model is None else LinearProbe(model, dataset)
+    trials, held_out = _train(store, options, out)
+    folds = assign_folds(len(points))
+    return summarize(store, {"heatmaps": held_out}, trials, folds, False, probe, out)
+
+
+def _train(
     store: FrameStore, options: Mapping[str, Any], out: Path
 ) -> tuple[list[Path], HeldOutPredictions]:
     """Finish all trainings; return the trials that have learned, and their predictions."""
-    cfg = load_config(BASE_CONFIG, {**options, "data.fit": None, "data.test": None})
+    cfg = load_config(PIXEL_CONFIG, {**options, "data.fit": None, "data.test": None})
     trials_dir = out / TRIALS_DIR
     test_labels = trials_dir / "tested.csv"
     jobs: list[TrainingJob] = []
@@ -68,7 +115,7 @@ def trial_config(options: Mapping[str, Any], fold: int, test_labels: Path) -> di
         "data.test.fold": [fold, NUM_FOLDS],
         "data.test.annotations": str(test_labels.absolute()),
     }
-    return load_config(BASE_CONFIG, {**options, **fold_options})
+    return load_config(PIXEL_CONFIG, {**options, **fold_options})
 
 
 def drop_failed_trials(final_run: Path, trials: Sequence[Path], store: FrameStore) -> list[Path]:

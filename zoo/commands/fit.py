@@ -11,6 +11,8 @@ once; without it, from scratch), on the labels and then on the unlabelled
 frames. Cross-validation chooses how to combine them, calibrates the scores and
 estimates the error. Images are augmented with any rotation unless the labels
 show an upright subject; --cfg-options rotation=180, or 15, overrides this.
+The recipe named_ensemble lists the parts. Replace one in a copy of that file
+(--config), or with an option such as model.prior=none.
 Repeat the command to resume after an interruption, also after moving DATA and
 --out.
 """
@@ -49,6 +51,11 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         default="work_dirs/named",
         help="output folder (default: %(default)s)",
     )
+    parser.add_argument(
+        "--config",
+        metavar="FILE",
+        help="the recipe, which names every part and its training (default: named_ensemble)",
+    )
     parser.add_argument("--cfg-options", **CFG_OPTIONS)
     parser.add_argument("--device", **DEVICE_OPTION)
 
@@ -61,6 +68,7 @@ def run(
     cfg_options: Sequence[str],
     device: str | None = None,
     init: str | None = None,
+    config: str | None = None,
 ) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
@@ -71,7 +79,14 @@ def run(
 
     try:
         result = fit(
-            data, out, labels=labels, model=model, init=init, options=cfg_options, device=device
+            data,
+            out,
+            labels=labels,
+            model=model,
+            init=init,
+            options=cfg_options,
+            device=device,
+            config=config,
         )
     except Interrupted as stop:
         message = "Stopped. The same command continues."

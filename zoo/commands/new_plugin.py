@@ -2,7 +2,7 @@
 
 `keypoint-zoo new-plugin acme` writes the folder keypoint-zoo-acme: a
 distribution with the component encoders/acme/convnext, a config that trains it,
-a zoo entry, and tests.
+a zoo entry, a backbone, a detector and a tracker for fit, and tests.
 """
 
 from __future__ import annotations
@@ -23,9 +23,14 @@ TEMPLATE_FILES = (
     "pyproject.toml",
     "keypoint_zoo_example/__init__.py",
     "keypoint_zoo_example/convnext.py",
+    "keypoint_zoo_example/filter_bank.py",
+    "keypoint_zoo_example/blobs.py",
+    "keypoint_zoo_example/lanes.py",
     "keypoint_zoo_example/index.json",
     "keypoint_zoo_example/configs/example_convnext_regressor.py",
+    "keypoint_zoo_example/configs/example_recipe.py",
     "tests/test_component.py",
+    "tests/test_recipe.py",
 )
 WEIGHT_KEYS = ("package", "license")  # keys that only an entry with weights has
 

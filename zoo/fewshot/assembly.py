@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import copy
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 import torch
+from torch import nn
 
 from components.ops.flips import flip_order
 from components.ops.stats.calibration import UNCALIBRATED
@@ -23,20 +26,20 @@ from registry.io.atomic import atomic_write
 from registry.runtime.device import select_device
 from zoo.fewshot.batch_norm import correct_batch_norm
 from zoo.fewshot.config_options import mirrored_pairs
-from zoo.fewshot.head_training import HEAD_FILE, encoder_config
+from zoo.fewshot.head_training import HEAD_FILE, build_feature_encoder
 from zoo.fewshot.plan import Plan, Run
+from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, TRAINED_PARTS
 
-NUM_ROTATIONS, NUM_EXEMPLARS, NUM_UPRIGHT_EXEMPLARS = 12, 6, 20
 NUM_BATCH_NORM_FRAMES = 24
 
 
 @dataclass(frozen=True)
-class Design:
-    """How the networks are combined; the fields are as in ``pipelines/ensemble``.
+class EnsembleConfig:
+    """What cross-validation decides about the model; the fields are as in ``pipelines/ensemble``.
 
     Attributes:
         feature_weight: at 0 the model has no backbone, and is small and fast.
-        prior: whether it has a pose prior.
+        prior: whether it has the recipe's pose prior.
         final: False for a model that only makes pseudo-labels. It saves the time of mirrored
             images, and keeps its points on peaks, where the median may lie between two.
     """
@@ -48,78 +51,106 @@ class Design:
     min_mean_score: float = 0.0
 
 
-def model_config(plan: Plan, design: Design, num_heads: int) -> dict[str, Any]:
-    """Return the ``model`` section; without heads, it lacks the network on features."""
-    cfg = plan.final.cfg
-    model = {**cfg["model"], "type": "pipelines/ensemble"}
-    model |= {"calibration": list(design.calibration), "min_mean_score": design.min_mean_score}
-    if design.feature_weight and design.final:
-        model["bottleneck"] = {"type": "bottlenecks/median"}
-    if design.feature_weight and num_heads:
-        model["feature_encoder"] = encoder_config(plan, num_heads)
-        model["feature_weight"] = design.feature_weight
-        model["tta_flip_pairs"] = mirrored_pairs(cfg) if design.final else None
-    if design.prior:
-        upright = cfg["rotation"] < 180
-        model["prior"] = {
-            "type": "priors/exemplar_poses",
-            "num_landmarks": len(plan.store.keypoint_names),
-            "num_exemplars": NUM_UPRIGHT_EXEMPLARS if upright else NUM_EXEMPLARS,
-            "num_rotations": 1 if upright else NUM_ROTATIONS,
-        }
-    return model
+class Assembler:
+    """Builds the models of a plan from its recipe and its trained runs; they share one backbone."""
 
+    def __init__(self, plan: Plan) -> None:
+        self.plan = plan
 
-def assemble(plan: Plan, run: Run, design: Design, stage: Path, heads: Sequence[Path]) -> Ensemble:
-    """Return the model of a run, in evaluation mode.
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Assembler, (self.plan,)  # another process loads the backbone itself
 
-    Args:
-        plan, run, design: its prior learns from the run's labels.
-        stage: the folder of the network on the pixels.
-        heads: the folders of the heads on features.
-    """
-    model: Any = build(model_config(plan, design, len(heads)), "model", "pipelines")
-    state = checkpoint.load(stage / "last.pth")
-    checkpoint.load_submodule(model.encoder, state, "encoder", str(stage))
-    if model.feature_encoder is not None:
-        for head, folder in zip(model.feature_encoder.heads, heads):
+    def assemble(
+        self, run: Run, choice: EnsembleConfig, stage: Path, heads: Sequence[Path]
+    ) -> Ensemble:
+        """Return the model of a run in evaluation mode, without detector and tracker.
+
+        Args:
+            run: the prior learns from its labels.
+            choice: how the networks are combined.
+            stage: the folder of the network on the pixels.
+            heads: the folders of the heads on features; without any, the model can only decode.
+        """
+        section = self._model_section(choice, len(heads))
+        model: Any = build({**section, FEATURES: None}, "model", "pipelines")
+        state = checkpoint.load(stage / "last.pth")
+        checkpoint.load_submodule(model.encoder, state, self.plan.recipe.source(PIXELS), str(stage))
+        if FEATURES in section:
+            model.feature_encoder = self._load_heads(heads)
+            model.feature_weight = choice.feature_weight
+        poses = np.stack(list(run.labels.values()))
+        if (pairs := mirrored_pairs(run.cfg["data"].get("transforms"))) is not None:
+            poses = np.concatenate((poses, poses[:, flip_order(poses.shape[1], pairs)] * (-1, 1)))
+        for part in (model.bottleneck, model.prior):
+            if part is not None and part.learn is not None:
+                part.learn(torch.from_numpy(poses).float())
+        ensemble: Ensemble = model.eval().to(select_device(), memory_format=torch.channels_last)
+        return ensemble
+
+    def save(self, choice: EnsembleConfig, folder: Path) -> None:
+        """Save the final run's second stage, with the heads of all runs, as a finished run."""
+        plan = self.plan
+        stage, heads = plan.final.second_stage, [run.second_stage for run in plan.runs]
+        model = self.assemble(plan.final, choice, stage, heads).cpu()
+        if not choice.feature_weight:  # beside a backbone, it sees resampled images as in training
+            correct_batch_norm(model, *_labelled_batch(plan))
+        cfg = load_config(stage / "config.json")
+        cfg["model"] = self._model_section(choice, len(heads))
+        weights = {f"pipeline.{key}": value for key, value in model.state_dict().items()}
+        if plan.detector is not None:
+            cfg["model"][DETECTOR] = plan.detector.config
+            weights |= {f"pipeline.{DETECTOR}.{k}": v for k, v in plan.detector.weights.items()}
+            if node := plan.recipe.model.get("tracker"):
+                cfg["model"]["tracker"] = node
+                if isinstance(tracker := build(node, "model.tracker", "trackers"), nn.Module):
+                    weights |= tracker.state_dict(prefix="pipeline.tracker.")
+        unreliable = {"score"}  # the network's own, not the calibrated one
+        if choice.feature_weight:
+            cfg["image_size"] = cfg["data"]["train"]["image_size"] = 2 * plan.store.image_size
+            unreliable |= {"detail", "landmark_spread"}
+        text = json.dumps(cfg, indent=2)
+        folder.mkdir(parents=True, exist_ok=True)
+        state = {"iteration": cfg["train"]["iterations"], "config": text, "model": weights}
+        checkpoint.save(state, folder / "last.pth")
+        if usual := out_of_distribution.load_ood_detector(stage / "usual.json"):
+            quantiles = {k: v for k, v in usual.quantiles.items() if k not in unreliable}
+            out_of_distribution.save_ood_detector(replace(usual, quantiles=quantiles), folder)
+        with atomic_write(folder / "config.json") as temporary:
+            temporary.write_text(text + "\n", encoding="utf-8")
+
+    def _model_section(self, choice: EnsembleConfig, num_heads: int) -> dict[str, Any]:
+        """Return the config of the model without detector and tracker."""
+        recipe, head_cfg = self.plan.recipe, self.plan.head_cfg
+        pixels = self.plan.final.cfg["model"]
+        model = {"type": recipe.model["type"], PIXELS: recipe.model[PIXELS]}
+        model |= {key: pixels[key] for key in ("bottleneck", "tta_rotations") if key in pixels}
+        model |= {"calibration": list(choice.calibration), "min_mean_score": choice.min_mean_score}
+        if choice.feature_weight and choice.final:
+            model["bottleneck"] = recipe.model["bottleneck"]
+        if choice.feature_weight and num_heads and head_cfg is not None:
+            model[FEATURES] = {**recipe.model[FEATURES], "num_heads": num_heads}
+            model["feature_weight"] = choice.feature_weight
+            pairs = mirrored_pairs(head_cfg["model"].get("augmentation"))
+            model["tta_flip_pairs"] = pairs if choice.final else None
+        if choice.prior:
+            model["prior"] = recipe.model["prior"]
+        handled = (*TRAINED_PARTS, "feature_weight", "prior", "tracker")
+        chosen = [key for key in recipe.model if key in recipe.chosen and key not in handled]
+        return model | {key: recipe.model[key] for key in chosen}
+
+    @cached_property
+    def _untrained_encoder(self) -> Any:
+        assert self.plan.head_cfg is not None
+        return build_feature_encoder(self.plan.head_cfg)
+
+    def _load_heads(self, folders: Sequence[Path]) -> nn.Module:
+        untrained = self._untrained_encoder
+        encoder = copy.deepcopy(untrained, {id(untrained.backbone): untrained.backbone})
+        encoder.heads = nn.ModuleList(encoder.new_head() for _ in folders)
+        for head, folder in zip(encoder.heads, folders):
             head.load_state_dict(checkpoint.load(folder / HEAD_FILE)["model"])
-    poses = np.stack(list(run.labels.values()))
-    if (pairs := mirrored_pairs(run.cfg)) is not None:
-        poses = np.concatenate((poses, poses[:, flip_order(poses.shape[1], pairs)] * (-1, 1)))
-    for part in (model.bottleneck, model.prior):
-        if part is not None and part.learn is not None:
-            part.learn(torch.from_numpy(poses).float())
-    ensemble: Ensemble = model.eval().to(select_device(), memory_format=torch.channels_last)
-    return ensemble
-
-
-def save_model(plan: Plan, design: Design, folder: Path) -> None:
-    """Save the final run's second stage, with the heads of all runs, as a finished run."""
-    stage, heads = plan.final.second_stage, [run.second_stage for run in plan.runs]
-    model = assemble(plan, plan.final, design, stage, heads).cpu()
-    if not design.feature_weight:  # beside a backbone, it sees resampled images as in training
-        correct_batch_norm(model, *_labelled_batch(plan))
-    cfg = load_config(stage / "config.json")
-    cfg["model"] = model_config(plan, design, len(heads))
-    if plan.detection is not None:
-        cfg["model"]["instance_detector"] = plan.detection.config
-    unreliable = {"score"}  # the network's own, not the calibrated one
-    if design.feature_weight:
-        cfg["image_size"] = cfg["data"]["train"]["image_size"] = 2 * plan.store.image_size
-        unreliable |= {"detail", "landmark_spread"}
-    text = json.dumps(cfg, indent=2)
-    weights = {f"pipeline.{key}": value for key, value in model.state_dict().items()}
-    if plan.detection is not None:
-        weights |= {f"pipeline.instance_detector.{k}": v for k, v in plan.detection.weights.items()}
-    folder.mkdir(parents=True, exist_ok=True)
-    state = {"iteration": cfg["train"]["iterations"], "config": text, "model": weights}
-    checkpoint.save(state, folder / "last.pth")
-    if detector := out_of_distribution.load_ood_detector(stage / "usual.json"):
-        quantiles = {k: v for k, v in detector.quantiles.items() if k not in unreliable}
-        out_of_distribution.save_ood_detector(replace(detector, quantiles=quantiles), folder)
-    with atomic_write(folder / "config.json") as temporary:
-        temporary.write_text(text + "\n", encoding="utf-8")
+        loaded: nn.Module = encoder
+        return loaded
 
 
 def _labelled_batch(plan: Plan) -> tuple[torch.Tensor, torch.Tensor]:

@@ -16,7 +16,6 @@ from registry.runtime.progress import write_line
 from zoo.fewshot.labels import Array, labelled_points
 from zoo.moved_projects import SPLITS
 
-BASE_CONFIG = "named_frames"
 MAX_UPRIGHT_SPREAD_DEG = 25  # poses that differ less in direction count as upright
 MIN_FRAMES_FOR_UPRIGHT = 8  # fewer labelled frames may agree in direction by chance
 UPRIGHT_ROTATION_DEG = 15  # rotation augmentation for upright poses
@@ -72,12 +71,12 @@ def mirroring_options(options: Mapping[str, Any], poses: Array) -> dict[str, Any
     if pairs is None:
         return {}
     # to the transform, no pairs mean no mirroring, and None that all keypoints keep their names
-    return {"flip_pairs": pairs} if pairs else {"data.transforms.0.flip_pairs": None}
+    return {"flip_pairs": pairs or None}
 
 
-def mirrored_pairs(cfg: Mapping[str, Any]) -> list[list[int]] | None:
-    """Return the keypoints that change places in a config's mirrored images; None without any."""
-    for transform in cfg["data"]["transforms"]:
+def mirrored_pairs(transforms: Sequence[Mapping[str, Any]] | None) -> list[list[int]] | None:
+    """Return the keypoints that change places if these transforms mirror; None if they never do."""
+    for transform in transforms or ():
         if transform["type"] == "transforms/flip_pair":
             pairs = transform.get("flip_pairs")
             return [] if pairs is None else [list(pair) for pair in pairs] or None

@@ -1,6 +1,6 @@
 """Estimate the keypoint error by cross-validation over the labelled frames.
 
-A trial is a model trained without one fold. Legend: F frames, J keypoints.
+A fold run is a model trained without one fold. Legend: F frames, J keypoints.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ def folds_by_recording(recordings: Sequence[str]) -> Array | None:
     """Return folds (F,) of similar size that split no recording; one name per labelled frame.
 
     Returns:
-        None if one recording has so many of the labels that a trial could not learn without it.
+        None if one recording has so many of the labels that a fold run could not learn without it.
     """
     counts = Counter(recordings).most_common()
     sizes, fold_of = [0] * NUM_FOLDS, {}
@@ -63,7 +63,7 @@ def folds_by_recording(recordings: Sequence[str]) -> Array | None:
 
 
 def mask_unlearnable(points: Array, folds: Array | None = None) -> Array:
-    """Return labels (F, J, 2) with NaN for keypoints that their trial could hardly have learned.
+    """Return labels (F, J, 2) with NaN for keypoints that their fold run could hardly have learned.
 
     That is the case if the held-out fold has more than half of a keypoint's labels; the final
     model learns from all of them. A frame without other keypoints keeps its labels.
@@ -77,10 +77,10 @@ def mask_unlearnable(points: Array, folds: Array | None = None) -> Array:
 
 
 def mean_baseline_errors(metrics_files: Sequence[Path]) -> dict[str, float | None]:
-    """Return each baseline's error, averaged over the test frames of several trials.
+    """Return each baseline's error, averaged over the test frames of several fold runs.
 
-    A trial is left out for a baseline that cannot predict a keypoint there, because no training
-    frame shows it; the result is None if that leaves no trial.
+    A fold run is left out for a baseline that cannot predict a keypoint there, because no training
+    frame shows it; the result is None if that leaves no fold run.
     """
     rows = [json.loads(file.read_text(encoding="utf-8"))[0] for file in metrics_files]
     errors: dict[str, float | None] = {}
@@ -111,7 +111,7 @@ def error_row(
         "crop": "none",
         "selection": "last",
     }
-    # a keypoint that no trial was tested on gets the mean error
+    # a keypoint that no fold run was tested on gets the mean error
     fallback = np.where(np.isfinite(errors).any(axis=0), np.nan, row["value"])
     per_keypoint = np.nanmean(np.vstack((errors, fallback)), axis=0)
     row["extra"] |= dict(zip(names, per_keypoint.tolist()))

@@ -4,32 +4,34 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from pathlib import Path
 from typing import NamedTuple
 
 import numpy as np
 import torch
 from torch import Tensor
 
+from components.data.media.files import is_video
 from components.ops.stats.calibration import TOLERANCE, calibrated_logits, fit_calibration
 from components.pipelines.ensemble import Members
 from registry.data.feature_cache import use_feature_cache
 from registry.runtime.device import select_device
-from zoo.fewshot.assembly import Design, assemble
+from zoo.fewshot.assembly import Assembler, EnsembleConfig
 from zoo.fewshot.batch_predict import BATCH_SIZE
 from zoo.fewshot.cross_validation import HeldOutPredictions
 from zoo.fewshot.head_training import feature_cache
 from zoo.fewshot.labels import Array, FrameId
 from zoo.fewshot.plan import Plan
+from zoo.fewshot.recipe import FEATURES
 
-FEATURE_WEIGHTS = (0.3, 0.5, 0.75, 1.0)
 PRIOR_BONUS = 0.95  # on its error: it guards against gross errors, which few frames may not show
 MIN_RELATIVE_SCORE = 0.8  # of the held-out frames' mean; a recording below it needs labels
 
 
 class Candidate(NamedTuple):
-    """A design, its predictions for the held-out frames, and their uncalibrated scores (F, J)."""
+    """A model's config, its held-out predictions, and their uncalibrated scores (F, J)."""
 
-    design: Design
+    choice: EnsembleConfig
     held_out: HeldOutPredictions
     mass: Array
 
@@ -47,48 +49,68 @@ def iter_batches(plan: Plan, frames: Sequence[FrameId]) -> Iterator[Tensor]:
         yield torch.from_numpy(pixels).to(select_device()).movedim(-1, 1) / 255
 
 
+def choose_models(assembler: Assembler) -> dict[str, Candidate]:
+    """Return the result as "heatmaps"; if that has the backbone, also the "small" model."""
+    plan, recipe = assembler.plan, assembler.plan.recipe
+    small, large = best_candidates(assembler, second_stage=True)
+    files = {plan.store.file(clip) for clip, _ in plan.final.labels}
+    is_filmed = any(is_video(Path(file)) for file in files)
+    tolerance = recipe.cfg["video_tolerance"] if is_filmed else 1.0
+    is_chosen = recipe.chosen & {FEATURES, "feature_weight", "tta_flip_pairs"}
+    if large is None or (small.error <= tolerance * large.error and not is_chosen):
+        return {"heatmaps": small}
+    return {"heatmaps": large, "small": small}
+
+
 @torch.no_grad()
-def best_candidates(plan: Plan, *, second_stage: bool) -> tuple[Candidate, Candidate | None]:
-    """Return the best design without the backbone, and the best with it if the plan has one."""
-    weights = (0.0, *FEATURE_WEIGHTS) if plan.backbone else (0.0,)
-    designs = [Design(w, prior, second_stage) for w in weights for prior in (True, False)]
-    landmarks: dict[Design, list[Tensor]] = {design: [] for design in designs}
-    for trial in plan.trials:
-        stage = trial.second_stage if second_stage else trial.first_stage
-        both = Design(0.5 if plan.backbone else 0.0, final=second_stage)
-        model = assemble(plan, trial, both, stage, [stage])
-        # designs that differ only in a positive weight decode alike
-        kinds = {(d.feature_weight > 0, d.prior): d for d in designs}
-        built = {kind: assemble(plan, trial, design, stage, []) for kind, design in kinds.items()}
-        decoders = {design: built[design.feature_weight > 0, design.prior] for design in designs}
-        for images in iter_batches(plan, list(trial.held_out)):
+def best_candidates(
+    assembler: Assembler, *, second_stage: bool
+) -> tuple[Candidate, Candidate | None]:
+    """Return the best model without the backbone, and the best with it if the plan has one."""
+    plan, recipe = assembler.plan, assembler.plan.recipe
+    given = recipe.model.get("feature_weight")
+    weights = recipe.cfg["feature_weights"] if given is None else [given]
+    weights = dict.fromkeys((0.0, *weights) if plan.head_cfg else (0.0,))
+    has_prior = bool(recipe.model.get("prior"))
+    priors = (True, False) if has_prior and "prior" not in recipe.chosen else (has_prior,)
+    choices = [EnsembleConfig(w, prior, second_stage) for w in weights for prior in priors]
+    landmarks: dict[EnsembleConfig, list[Tensor]] = {choice: [] for choice in choices}
+    for run in plan.fold_runs:
+        stage = run.second_stage if second_stage else run.first_stage
+        both = EnsembleConfig(0.5 if len(weights) > 1 else 0.0, False, second_stage)
+        model = assembler.assemble(run, both, stage, [stage])
+        # models that differ only in a positive weight decode alike
+        kinds = {(each.feature_weight > 0, each.prior): each for each in choices}
+        built = {kind: assembler.assemble(run, each, stage, []) for kind, each in kinds.items()}
+        decoders = {choice: built[choice.feature_weight > 0, choice.prior] for choice in choices}
+        for images in iter_batches(plan, list(run.held_out)):
             with use_feature_cache(feature_cache(plan)):
                 members = model.members(images)
-            for design, decoder in decoders.items():
-                found = decoder.decode(_reweight(members, design.feature_weight))
+            for choice, decoder in decoders.items():
+                found = decoder.decode(_reweight(members, choice.feature_weight))
                 assert found.score is not None
-                landmarks[design].append(torch.cat((found.xy, found.score[..., None]), dim=-1))
+                landmarks[choice].append(torch.cat((found.xy, found.score[..., None]), dim=-1))
     candidates = [
-        _candidate(plan, design, torch.cat(rows).double().cpu().numpy())
-        for design, rows in landmarks.items()
+        _candidate(plan, choice, torch.cat(rows).double().cpu().numpy())
+        for choice, rows in landmarks.items()
     ]
-    candidates.sort(key=lambda each: each.error * (PRIOR_BONUS if each.design.prior else 1))
-    small = next(each for each in candidates if not each.design.feature_weight)
-    return small, next((each for each in candidates if each.design.feature_weight), None)
+    candidates.sort(key=lambda each: each.error * (PRIOR_BONUS if each.choice.prior else 1))
+    small = next(each for each in candidates if not each.choice.feature_weight)
+    return small, next((each for each in candidates if each.choice.feature_weight), None)
 
 
-def calibrate(plan: Plan, candidate: Candidate) -> Design:
-    """Return the design with the calibration that its held-out predictions give."""
-    frames = [frame for trial in plan.trials for frame in trial.held_out]
+def calibrate(plan: Plan, candidate: Candidate) -> EnsembleConfig:
+    """Return the model's config with the calibration that its held-out predictions give."""
+    frames = [frame for run in plan.fold_runs for frame in run.held_out]
     labels = np.stack([plan.final.labels[frame] for frame in frames])
     is_shown = (np.abs(labels) <= 1).all(axis=-1)
-    errors = candidate.held_out.errors()  # NaN also where a trial is not tested
+    errors = candidate.held_out.errors()  # NaN also where a fold run is not tested
     is_right = np.where(is_shown & np.isnan(errors), np.nan, errors < 50 * TOLERANCE)
     mass = torch.from_numpy(candidate.mass).float()
     coefficients = fit_calibration(mass, torch.from_numpy(is_right))
     mean_score = float(calibrated_logits(mass, coefficients).sigmoid().mean())
     return replace(
-        candidate.design,
+        candidate.choice,
         calibration=tuple(round(value, 3) for value in coefficients.tolist()),
         min_mean_score=round(MIN_RELATIVE_SCORE * mean_score, 3),
     )
@@ -99,9 +121,9 @@ def _reweight(members: Members, feature_weight: float) -> Members:
     return [(1 - feature_weight, pixels), *((feature_weight / len(views), v) for _, v in views)]
 
 
-def _candidate(plan: Plan, design: Design, landmarks: Array) -> Candidate:
+def _candidate(plan: Plan, choice: EnsembleConfig, landmarks: Array) -> Candidate:
     store = plan.store
-    points = {frame: xy for trial in plan.trials for frame, xy in trial.held_out.items()}
+    points = {frame: xy for run in plan.fold_runs for frame, xy in run.held_out.items()}
     labels = np.stack(list(points.values()))
     held_out = HeldOutPredictions(
         predicted=landmarks[..., :2],
@@ -109,4 +131,4 @@ def _candidate(plan: Plan, design: Design, landmarks: Array) -> Candidate:
         sizes=np.stack([store.size(*frame) for frame in points]),
         frame_names=np.array([f"{store.name(c)}/{store.frame_name(c, t)}" for c, t in points]),
     )
-    return Candidate(design, held_out, landmarks[..., 2])
+    return Candidate(choice, held_out, landmarks[..., 2])

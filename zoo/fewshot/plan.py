@@ -1,8 +1,8 @@
-"""What a ``fit`` trains: one run on all labels, and one trial without each fold of them."""
+"""What a ``fit`` trains: one run on all labels, and one without each fold of them."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -15,8 +15,7 @@ from registry.config.loader import load_config
 from registry.data.loader import evenly_spaced
 from registry.runtime.progress import track_progress, write_line
 from zoo.fewshot import cross_validation as cv
-from zoo.fewshot.config_options import BASE_CONFIG
-from zoo.fewshot.detection.stage import Detection
+from zoo.fewshot.detection.stage import TrainedDetector
 from zoo.fewshot.labels import (
     Array,
     FrameId,
@@ -25,11 +24,11 @@ from zoo.fewshot.labels import (
     locate_frames,
     write_label_table,
 )
-from zoo.fewshot.self_training import NUM_PSEUDO_LABEL_FRAMES, TRIALS_DIR
+from zoo.fewshot.recipe import FEATURES, PIXELS, Recipe
+from zoo.fewshot.self_training import TRIALS_DIR
 from zoo.fewshot.unchecked import read_unchecked
 
-NUM_UNLABELLED_WITH_FEATURES = 200  # fewer than without: the backbone takes 0.2 s for each
-MAX_HELD_OUT = 50  # crops that a trial is tested on, for the same reason
+MAX_HELD_OUT = 50  # crops that a fold run is tested on; the backbone takes 0.2 s for each
 INIT_DIR = "init"  # beside the runs: the weights that they start from
 
 Points = dict[FrameId, Array]  # (J, 2) in [-1, 1], NaN where a keypoint is missing
@@ -61,43 +60,51 @@ class Plan:
 
     Attributes:
         store: the dataset, at the image size of the network on the pixels.
-        trials, final: the runs.
-        folds: (F,) the trial that each labelled frame is held out from.
+        fold_runs, final: the runs.
+        folds: (F,) the fold run that each labelled frame is held out from.
         by_recording: whether whole recordings are held out, rather than stretches of frames.
-        backbone: config of the pretrained encoder; None to do without.
+        recipe: the parts of the model.
+        head_cfg: resolved config of the head on pretrained features; None to do without.
         images: (S, S, 3) uint8 of every labelled and unlabelled frame, as the model takes them.
-        detection: the detector that the model gets, if any.
+        detector: the detector that the model gets, if any.
     """
 
     store: FrameStore
-    trials: list[Run]
+    fold_runs: list[Run]
     final: Run
     folds: Array
     by_recording: bool
-    backbone: dict[str, Any] | None
+    recipe: Recipe
+    head_cfg: dict[str, Any] | None
     images: dict[FrameId, Array]
-    detection: Detection | None = None
+    detector: TrainedDetector | None = None
 
     @property
     def runs(self) -> list[Run]:
-        """The trials, then the final run."""
-        return [*self.trials, self.final]
+        """The fold runs, then the final run."""
+        return [*self.fold_runs, self.final]
 
 
 def make_plan(
     labelled: FrameStore,
-    options: Mapping[str, Any],
+    recipe: Recipe,
     out: Path,
-    backbone: dict[str, Any] | None,
-    detection: Detection | None = None,
+    has_backbone: bool,
+    detector: TrainedDetector | None = None,
 ) -> Plan:
-    """Divide the labels into folds, and write each trial's labels into ``out``.
+    """Divide the labels into folds, and write the labels of each fold run into ``out``.
 
-    A trial takes no pseudo-labels from the recordings or stretches that it is tested on.
+    A fold run takes no pseudo-labels from the recordings or stretches that it is tested on.
     """
-    options = {"losses.hidden.probabilities": _checked_share(labelled), **options}
-    neighbours = detection is not None and not detection.config["single"]
-    cfg = _config({**options, "data.fit": None, "data.test": None}, neighbours)
+    base, head_cfg = recipe.configs[PIXELS], recipe.configs[FEATURES] if has_backbone else None
+    shares = _checked_share(labelled)
+    if (hidden := base["losses"].get("hidden")) and "probabilities" not in hidden:
+        base = load_config(base, {"losses.hidden.probabilities": shares})
+    if detector is not None and not detector.single:
+        added = recipe.cfg["neighbour_transforms"]
+        base = _insert_transforms(base, "data", "transforms", added)
+        head_cfg = head_cfg and _insert_transforms(head_cfg, "model", "augmentation", added)
+    cfg = load_config(base, {"data.fit": None, "data.test": None})
     dataset, settings = cfg["data"]["train"], cfg["train"]
     store = FrameStore(labelled.root, dataset["image_size"], annotations=dataset["annotations"])
     points = labelled_points(store)
@@ -107,9 +114,9 @@ def make_plan(
     folds = cv.assign_folds(len(points)) if folds is None else folds
     testable = dict(zip(points, cv.mask_unlearnable(np.stack(list(points.values())), folds)))
 
-    count = NUM_UNLABELLED_WITH_FEATURES if backbone else NUM_PSEUDO_LABEL_FRAMES
+    count = round(recipe.cfg["num_unlabelled"]) * (1 if has_backbone else 2)
     count = min(count, settings["iterations"] * settings["batch_size"])
-    sampled = np.array(evenly_spaced(int(store.lengths.sum()), count))
+    sampled = np.array(evenly_spaced(int(store.lengths.sum()), count), int)
     frames = locate_frames(store, sampled)
     if by_recording:
         fold_of = {recordings[clip]: fold for (clip, _), fold in zip(points, folds)}
@@ -131,14 +138,14 @@ def make_plan(
         files["fit"] = files["train"]
         paths = {f"data.{split}.annotations": str(file) for split, file in files.items()}
         unlabelled = [f for f, k in zip(frames, frame_folds) if k != fold and f not in points]
-        trial_cfg = _config({**options, **paths}, neighbours)
+        run_cfg = load_config(base, paths)
         runs.append(
-            Run(trial_cfg, folder / f"first_{name}", folder / name, labels, held_out, unlabelled)
+            Run(run_cfg, folder / f"first_{name}", folder / name, labels, held_out, unlabelled)
         )
     unlabelled = [frame for frame in frames if frame not in points]
     final = Run(cfg, folder / "first_all", folder / "all", points, {}, unlabelled)
-    images = _read_images(store, sorted({*points, *frames}), detailed=backbone is not None)
-    return Plan(store, runs, final, folds, by_recording, backbone, images, detection)
+    images = _read_images(store, sorted({*points, *frames}), detailed=has_backbone)
+    return Plan(store, runs, final, folds, by_recording, recipe, head_cfg, images, detector)
 
 
 def _checked_share(store: FrameStore) -> list[float]:
@@ -156,15 +163,12 @@ def _checked_share(store: FrameStore) -> list[float]:
     return shares
 
 
-def _config(options: Mapping[str, Any], neighbours: bool) -> dict[str, Any]:
-    """Return the base config, which published models need as it is, with what ``fit`` adds."""
-    hidden = {key: value for key, value in options.items() if key.startswith("losses.hidden")}
-    cfg = load_config(BASE_CONFIG, {k: v for k, v in options.items() if k not in hidden})
-    cfg["losses"]["hidden"] = {"type": "losses/hidden"}
-    if neighbours:
-        paste = {"type": "transforms/paste_neighbour", "rotation": cfg["rotation"]}
-        cfg["data"]["transforms"].insert(-1, paste)
-    return load_config(cfg, hidden)
+def _insert_transforms(
+    cfg: dict[str, Any], section: str, key: str, added: Sequence[Any]
+) -> dict[str, Any]:
+    """Insert transforms before the last one of a list, which changes the colours of the result."""
+    transforms = cfg[section].get(key) or []
+    return load_config(cfg, {f"{section}.{key}": [*transforms[:-1], *added, *transforms[-1:]]})
 
 
 def _read_images(store: FrameStore, frames: list[FrameId], detailed: bool) -> dict[FrameId, Array]:

@@ -14,10 +14,12 @@ from registry.config.loader import load_config
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.runtime.progress import write_line
-from zoo.fewshot.head_training import HEAD_FILE, encoder_config
+from zoo.fewshot.head_training import HEAD_FILE, build_feature_encoder
 from zoo.fewshot.plan import INIT_DIR, Plan, Run
 from zoo.fewshot.self_training import TRIALS_DIR
 from zoo.models.model import Model
+
+HEAD_OUTPUTS = ("out", "linear")  # the layers of a head that have a channel for each keypoint
 
 
 def check_compatible(model: Model, ref: str | Path, cfg: dict[str, Any]) -> None:
@@ -38,7 +40,7 @@ def check_compatible(model: Model, ref: str | Path, cfg: dict[str, Any]) -> None
 def start_from(plan: Plan, model: Model, ref: str | Path) -> Plan:
     """Write a model's weights for the runs to start from; return the plan that does.
 
-    Outputs are kept for keypoints of the same name. Trials start from scratch if the model is a
+    Outputs are kept for keypoints of the same name. Fold runs start from scratch if the model is a
     run on the same dataset, since it knows the labels that they are tested on.
     """
     old_names, names = model.keypoints["names"], plan.store.keypoint_names
@@ -48,10 +50,14 @@ def start_from(plan: Plan, model: Model, ref: str | Path) -> Plan:
     if not (folder / "last.pth").is_file():
         folder.mkdir(parents=True, exist_ok=True)
         torch.manual_seed(0)
-        if plan.backbone and (features := getattr(model, "feature_encoder", None)) is not None:
-            head = build(encoder_config(plan), "fit", "encoders").heads[0]
-            _copy_weights(features.heads[-1], head, ("out", "linear"), rows)
-            checkpoint.save({"model": head.state_dict()}, folder / HEAD_FILE)
+        features = getattr(model, "feature_encoder", None)
+        if plan.head_cfg and features is not None:
+            head, old_head = build_feature_encoder(plan.head_cfg).heads[0], features.heads[-1]
+            if _shapes(old_head, HEAD_OUTPUTS) == _shapes(head, HEAD_OUTPUTS):
+                _copy_weights(old_head, head, HEAD_OUTPUTS, rows)
+                checkpoint.save({"model": head.state_dict()}, folder / HEAD_FILE)
+            else:
+                write_line(f"the head of {ref} has another size, so a new one is trained")
         encoder = build(plan.final.cfg["model"]["encoder"], "model.encoder", "encoders")
         output_layer = next(reversed(encoder.state_dict())).rpartition(".")[0]
         _copy_weights(model.encoder, encoder, (output_layer,), rows)
@@ -61,8 +67,8 @@ def start_from(plan: Plan, model: Model, ref: str | Path) -> Plan:
     def warm(run: Run) -> Run:
         return replace(run, cfg=load_config(run.cfg, {"train.init": {"encoder": INIT_DIR}}))
 
-    trials = plan.trials if _may_know_labels(plan, ref) else list(map(warm, plan.trials))
-    return replace(plan, trials=trials, final=warm(plan.final))
+    fold_runs = plan.fold_runs if _may_know_labels(plan, ref) else list(map(warm, plan.fold_runs))
+    return replace(plan, fold_runs=fold_runs, final=warm(plan.final))
 
 
 def _may_know_labels(plan: Plan, ref: str | Path) -> bool:
@@ -76,8 +82,12 @@ def _may_know_labels(plan: Plan, ref: str | Path) -> bool:
     return False
 
 
-def _shapes(module: nn.Module) -> dict[str, torch.Size]:
-    return {key: value.shape for key, value in module.state_dict().items()}
+def _shapes(module: nn.Module, output_layers: tuple[str, ...] = ()) -> dict[str, torch.Size]:
+    """Return the shapes of all weights; those of the output layers lack the keypoints' axis."""
+    return {
+        key: value.shape[key.rpartition(".")[0] in output_layers :]
+        for key, value in module.state_dict().items()
+    }
 
 
 def _copy_weights(

@@ -10,7 +10,7 @@ from typing import Any
 from zoo.errors import FormatTooNewError, IntegrityError, PublishRefusedError
 from zoo.package.strict_json import NULL, NUMBER, TEXT, validate_schema
 
-LIBRARY_VERSION = "0.3.0"  # the version in pyproject.toml
+LIBRARY_VERSION = "0.4.0"  # the version in pyproject.toml
 FORMAT = "keypoint-zoo"
 FORMAT_VERSION = 1
 # of a config.json with ``backbones``; other packages stay readable for libraries without them
@@ -24,7 +24,7 @@ MAX_BACKBONES = 8
 MAX_BACKBONE_BYTES = 1 << 35
 MAX_IMAGE_STATISTIC = 1000  # for statistics of the training images, which are typically below 2
 
-TASKS = ("keypoint-detection", "motion-transfer", "forecasting", "pose-regression")
+TASKS = ("keypoint-detection", "motion-transfer", "forecasting", "pose-regression", "object-detection")
 
 # what this library implements; other values need another version
 PREPROCESS = {

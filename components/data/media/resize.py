@@ -140,3 +140,11 @@ def source_window(size: tuple[int, int], fit: str, crop: Crop | None) -> Crop:
         raise ValueError(f"fit={fit!r} must be one of {', '.join(FIT_MODES)}.")
     side = max(w, h) if fit == "pad" else min(w, h)
     return left + (w - side) // 2, top + (h - side) // 2, side, side
+
+
+def resize_by_halving(image: NDArray[Any], width: int, height: int) -> NDArray[Any]:
+    """Resize an image (H, W, 3); a large reduction averages its pixels, far faster than by area."""
+    while image.shape[1] >= 2 * width and image.shape[0] >= 2 * height:
+        half = image.shape[1] // 2, image.shape[0] // 2
+        image = cv2.resize(image, half, interpolation=cv2.INTER_LINEAR)
+    return cv2.resize(image, (width, height), interpolation=cv2.INTER_LINEAR)

@@ -1,1 +1,1 @@
-"""A plugin of keypoint-zoo: one encoder and a config that trains it."""
+"""A plugin of keypoint-zoo: an encoder with its config, and parts for ``fit`` with a recipe."""

@@ -90,6 +90,11 @@ EXAMPLES = {
         frame_dataset=dict(type="datasets/puppets", image_size=32, clips=2, frames_per_clip=5)
     ),
     "datasets/frames": dict(root="frames", image_size=16, annotations="points.csv"),
+    "datasets/instance_patches": dict(annotations="boxes.json", image_size=16, instance_side=8),
+    "datasets/self_training": dict(
+        labelled=dict(type="datasets/standin", image_size=16, num_keypoints=4),
+        pseudo_labelled=dict(type="datasets/standin", image_size=16, num_keypoints=4),
+    ),
     "datasets/poses": dict(source="points.csv", fit="box", edges=((0, 1),)),
     "datasets/puppets": dict(image_size=32, clips=3, frames_per_clip=4),
     "datasets/simple_h36m": dict(root="human_images", image_size=32),
@@ -153,6 +158,7 @@ EXAMPLES = {
     "losses/alignment": {},
     "losses/annotated": {},
     "losses/hidden": {},
+    "losses/center_focal": {},
     "losses/concentration": {},
     "losses/background_cycle": {},
     "losses/critic": {},
@@ -222,6 +228,10 @@ EXAMPLES = {
     ),
     "detectors/centernet": CENTERNET,
     "pipelines/ensemble": ENSEMBLE,
+    "pipelines/frozen_features": dict(
+        encoder=dict(type="encoders/fusion", **FUSION), bottleneck=dict(type="bottlenecks/peak")
+    ),
+    "pipelines/instance_detection": dict(detector=dict(type="detectors/centernet", **CENTERNET)),
     "pipelines/feature_reconstruction": dict(
         encoder=dict(type="encoders/feature_head", **HEAD),
         bottleneck=dict(type="bottlenecks/gaussian"),
@@ -310,6 +320,7 @@ EXAMPLES = {
     "transforms/edge_weight": {},
     "transforms/flip_pair": dict(time=False),  # the example batch has flow
     "transforms/mask_patches": {},
+    "transforms/lighting": dict(saturation=(0, 1.3), color=0.1, shadow=0.1, blur=0.5, noise=0.02),
     "transforms/paste_neighbour": {},
     "transforms/second_view": dict(driving_warp=TPS),
     "transforms/tps_and_temporal": dict(source_warp=TPS),

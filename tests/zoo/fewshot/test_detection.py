@@ -20,6 +20,7 @@ from zoo.cli import main
 from zoo.fewshot.detection.frames import crops_around
 from zoo.fewshot.detection.stage import learn_detector
 from zoo.fewshot.labels import labelled_points, open_labelled
+from zoo.fewshot.recipe import load_recipe
 
 pytestmark = pytest.mark.usefixtures("short_summaries")
 
@@ -63,20 +64,28 @@ def pair(tmp_path_factory):
     return prepare(tmp_path_factory.mktemp("pair"), 2, "autocrop=false")
 
 
-def test_the_detector_finds_animals_in_frames_without_labels(pair, tmp_path, monkeypatch):
-    monkeypatch.setattr("zoo.fewshot.detection.training.PATCH_SIZE", 64)
-    monkeypatch.setattr("zoo.fewshot.detection.training.INPUT_SIDES", (20, 20))
-    encoder = {"type": "encoders/light_unet", "num_landmarks": 2, "width": 8, "levels": 2}
-    monkeypatch.setattr("zoo.fewshot.detection.training.ENCODER", encoder)
-    detection = learn_detector(pair, {**TINY, "train.iterations": 200}, tmp_path, None)
+def recipe(**options):
+    return load_recipe(None, {**TINY, **options})
+
+
+@pytest.mark.slow
+def test_the_detector_finds_animals_in_frames_without_labels(pair, tmp_path):
+    options = {
+        "input_side": 20,
+        "model.instance_detector.encoder.width": 8,
+        "model.instance_detector.encoder.levels": 2,
+        "origins.instance_detector.image_size": 64,
+        "origins.instance_detector.train.iterations": 150,
+    }
+    detection = learn_detector(pair, recipe(**options), tmp_path, None)
     detector = build(detection.config, "detector", "detectors").eval()
     detector.load_state_dict(detection.weights)
     assert not detector.single
     for t in (3, 10, 24):
-        found = detector.detect(frame(t, 2), 0.3)
+        found = detector.find_instances([frame(t, 2)], 0.3)[0].centers
         expected = np.array(sorted(centres(t, 2))) + np.array([5, 0])
-        np.testing.assert_allclose(found[found[:, 0].argsort(), :2], expected, atol=5)
-    assert not len(detector.detect(floor(), 0.3))
+        np.testing.assert_allclose(found[found[:, 0].argsort()], expected, atol=5)
+    assert not len(detector.find_instances([floor()], 0.3)[0])
 
     crops = FrameStore(detection.crops)
     labels = [
@@ -88,10 +97,10 @@ def test_the_detector_finds_animals_in_frames_without_labels(pair, tmp_path, mon
     assert len(crops.lengths) > 2 * 25  # the other frames' animals, for self-training
 
 
-def test_the_detector_travels_with_the_model(pair, tmp_path, monkeypatch, capsys):
-    monkeypatch.setattr("zoo.fewshot.fit._choose_backbone", lambda *_: None)
+@pytest.mark.slow
+def test_the_detector_travels_with_the_model(pair, tmp_path, capsys):
     out, clip = tmp_path / "run", pair.root.with_name("clip.mp4")
-    result = zoo.fit(pair.root, out, options=TINY)
+    result = zoo.fit(pair.root, out, options={**TINY, "model.feature_encoder": None})
     assert (result.has_detector, result.num_labelled_frames) == (True, len(LABELLED))
     transforms = json.loads((out / "config.json").read_text())["data"]["transforms"]
     assert "transforms/paste_neighbour" in [each["type"] for each in transforms]
@@ -110,18 +119,18 @@ def test_the_detector_travels_with_the_model(pair, tmp_path, monkeypatch, capsys
     other = tmp_path / "other.csv"
     other.write_text(clip.with_name("labels.csv").read_text().replace("clip/000007", "clip/000008"))
     with pytest.raises(ConfigError, match="has learned from other labels"):
-        learn_detector(open_labelled(pair.root, other)[1], TINY, out / "trials", None)
+        learn_detector(open_labelled(pair.root, other)[1], recipe(), out / "trials", None)
 
 
 @pytest.mark.parametrize("autocrop", [True, False])
 def test_crops_that_follow_one_animal_are_kept(autocrop, tmp_path, capsys):
     store = prepare(tmp_path, 1, f"autocrop={autocrop}")
-    detection = learn_detector(store, TINY, tmp_path / "first", None)
+    detection = learn_detector(store, recipe(), tmp_path / "first", None)
     assert detection.config["single"]
     assert (detection.crops is None) == autocrop
     assert detection.config["crop_sides"][1] == (store.window(0, 0)[2] if autocrop else 42)
     (tmp_path / "clip.mp4").unlink()
-    assert learn_detector(store, TINY, tmp_path / "second", None) is None
+    assert learn_detector(store, recipe(), tmp_path / "second", None) is None
     assert "the model gets no detector" in capsys.readouterr().err
 
 
@@ -129,7 +138,7 @@ def test_several_animals_need_their_recording(tmp_path):
     store = prepare(tmp_path, 2, "autocrop=false")
     write_video(tmp_path / "clip.mp4", [255 - frame(t, 2) // 4 for t in range(30)], 25)
     with pytest.raises(ConfigError, match="has changed since the set was prepared"):
-        learn_detector(store, TINY, tmp_path / "trials", None)
+        learn_detector(store, recipe(), tmp_path / "trials", None)
     assert not (tmp_path / "trials").exists()
 
 
@@ -139,7 +148,15 @@ def test_a_subject_that_fills_its_frames_needs_no_detector(pair, tmp_path):
     assert main([*args, "--workers", "0", "--set", "autocrop=false"]) == 0
     rows = [f"clip/{t:06d},{20 + t},90,{200 + t},80" for t in LABELLED]
     file.write_text("\n".join(["file,nose_x,nose_y,tail_x,tail_y", *rows]))
-    assert learn_detector(open_labelled(tmp_path / "set", file)[1], TINY, tmp_path, None) is None
+    store = open_labelled(tmp_path / "set", file)[1]
+    assert learn_detector(store, recipe(), tmp_path, None) is None
+    # unless the user has set something that only a detector would use
+    assert learn_detector(store, recipe(input_side=24), tmp_path, None).config["input_side"] == 24
+
+
+def test_several_animals_cannot_do_without_a_detector(pair, tmp_path):
+    with pytest.raises(ConfigError, match=r"several animals, so model\.instance_detector cannot"):
+        learn_detector(pair, recipe(**{"model.instance_detector": None}), tmp_path, None)
 
 
 def test_a_crop_does_not_depend_on_the_direction_of_its_animal():

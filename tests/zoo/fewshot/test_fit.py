@@ -1,42 +1,35 @@
-"""Named keypoints: placed on a page, learned from few frames, with a cross-validated error."""
+"""Named keypoints, learned from few frames, with a cross-validated error."""
 
-import csv
 import json
 import shutil
-import subprocess
-import threading
-from http.client import HTTPConnection
 
 import cv2
 import numpy as np
 import pytest
-import timm
 import torch
-from imageio_ffmpeg import get_ffmpeg_exe
-from safetensors.torch import save_file
 
 import zoo
 from components.data.formats.detect_format import read_annotations
-from components.data.media.resize import fit_image
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
 from components.data.motion.point_tracking import track_forward_backward
 from components.data.store.reader import FrameStore
 from components.losses.annotated import Annotated
 from registry.build import build, build_model
+from registry.config.files import find_config
 from registry.config.loader import load_config
 from registry.contract import Batch, Landmarks, Outputs
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.io.downloads import MissingWeightsError
-from tests.support.browser import opened
+from tests.support.cases import for_each
 from tests.support.tiny.discovery import BACKBONE
-from tests.support.tiny.recordings import animal, floor, walk
-from tests.support.zoo_packages import loadable_package
+from tests.support.tiny.recordings import floor
+from tests.support.tiny.walking_animal import NAMES, annotated, page_points, prepare_walk, truth
+from zoo._compat import released_self_training
 from zoo._compat.released_fit import find_failed_trials
-from zoo.annotate import PAGE, AnnotationSession
+from zoo.annotate import AnnotationSession
 from zoo.cli import main
-from zoo.cli.web_server import create_server
 from zoo.experiments.label_free_scores import score_without_labels
 from zoo.fewshot import self_training
 from zoo.fewshot.batch_predict import predict_keypoints
@@ -48,39 +41,18 @@ from zoo.fewshot.self_training import track_labels
 
 pytestmark = pytest.mark.usefixtures("short_summaries")
 
-NAMES = ("body", "tail")
-TINY = {"image_size": 32, "width": 4, "model.encoder.levels": 2, "train.iterations": 2}
-TINY_ARGS = ["--cfg-options", *(f"{key}={value}" for key, value in TINY.items())]
-
-
-@pytest.fixture(scope="module", autouse=True)
-def tiny_backbone(tmp_path_factory):
-    file = tmp_path_factory.mktemp("backbone") / "model.safetensors"
-    torch.manual_seed(0)
-    save_file(timm.create_model(BACKBONE["name"]).state_dict(), file)
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("zoo.fewshot.head_training.BACKBONE", {**BACKBONE, "weights": str(file)})
-        patch.setattr("zoo.fewshot.fit.VIDEO_TOLERANCE", 0.0)  # the model keeps its backbone
-        # each one costs a model per trial and stage; the manual's example tries them all
-        patch.setattr("zoo.fewshot.model_selection.FEATURE_WEIGHTS", (0.5,))
-        yield
-
-
-def truth(t):
-    """Pixels of the middle of the body and the end of the tail."""
-    x, y = walk(t)
-    return [[round(x), round(y)], [round(x) + 48, round(y)]]
+SMALL = {"image_size": 32, "width": 4, "model.encoder.levels": 2, "train.iterations": 2}
+# Each further weight costs a model per fold and stage; the manual's example tries them all.
+TINY = {**SMALL, "model.feature_encoder.backbone": BACKBONE, "feature_weights": [0.5]}
+SMALL_ARGS, TINY_ARGS = (
+    ["--cfg-options", *(f"{key}={value}" for key, value in options.items())]
+    for options in (SMALL, TINY)
+)
 
 
 @pytest.fixture(scope="module")
 def prepared(tmp_path_factory):
-    """A set of 60 frames, cropped to the animal, without points."""
-    folder = tmp_path_factory.mktemp("naming")
-    scene = floor()
-    write_video(folder / "clip.mp4", [animal(scene, *walk(t)) for t in range(60)], 25)
-    args = ["prepare", "video", str(folder / "clip.mp4"), "--out", str(folder / "set")]
-    assert main([*args, "--workers", "0"]) == 0
-    return folder / "set"
+    return prepare_walk(tmp_path_factory.mktemp("walk"))
 
 
 @pytest.fixture
@@ -88,200 +60,15 @@ def data(prepared, tmp_path):
     return shutil.copytree(prepared, tmp_path / "set")
 
 
-def page_points(session, clip, t):
-    """The true points of a frame as the page sends them: shares of the crop's sides."""
-    left, top, width, height = session.data.window(clip, t)
-    return [[(x + 0.5 - left) / width, (y + 0.5 - top) / height] for x, y in truth(t)]
-
-
-def annotated(data, frames=8):
-    session = AnnotationSession(data, NAMES, frames)
-    for clip, t in session.proposed:
-        session.set_points(clip, t, page_points(session, clip, t))
-    return session
-
-
-def test_points_are_written_in_pixels_of_the_recording_and_found_again(data):
-    session = annotated(data)
-    assert len(session.proposed) == 8
-    lines = session.file.read_text().splitlines()
-    assert lines[1] == "bodyparts,body,body,tail,tail"
-    read = read_annotations(session.file)
-    for file, xy in zip(read.files, read.xy):
-        np.testing.assert_allclose(xy, truth(int(file[-6:])), atol=0.01)
-    again = AnnotationSession(data)
-    assert again.names == NAMES
-    assert sorted(again.points) == session.proposed
-    clip, t = session.proposed[0]
-    session.set_points(clip, t, [None, None])  # all taken away
-    assert len(read_annotations(session.file).files) == 7
-
-
-@pytest.mark.parametrize("rate", ["N/25", "if(lt(N,150),N/30,N/20-2.5)"])  # a phone varies it
-def test_frames_are_shown_with_the_detail_of_their_recording(rate, tmp_path):
-    clip, even, scene = tmp_path / "clip.mp4", tmp_path / "even.mp4", floor()
-    write_video(even, [animal(scene, *walk(t)) for t in range(300)], 25)
-    args = [get_ffmpeg_exe(), "-i", even, "-vf", f"setpts='({rate})/TB'", "-fps_mode", "vfr"]
-    subprocess.run([*args, "-enc_time_base", "1/9000", clip], check=True, capture_output=True)
-    args = ["prepare", "video", str(clip), "--out", str(tmp_path / "set"), "--size", "64"]
-    assert main([*args, "--set", "autocrop=false"]) == 0
-    data, frames = FrameStore(tmp_path / "set", 64), list(VideoReader(clip))
-    for t in (0, 161, 299):
-        np.testing.assert_array_equal(data.detailed(0, t), fit_image(frames[t], 240)[0])
-    write_video(clip, [animal(scene, *walk(t + 7)) for t in range(300)], 25)  # cut anew
-    np.testing.assert_array_equal(data.detailed(0, 161), data.image(0, 161))
-    clip.unlink()
-    np.testing.assert_array_equal(data.detailed(0, 161), data.image(0, 161))
-
-
-def test_the_last_point_can_be_taken_away(data):
-    session = AnnotationSession(data, NAMES)
-    session.set_points(0, 3, [[0.5, 0.5], None])
-    assert session.set_points(0, 3, [None, None]) == 0
-    assert AnnotationSession(data, NAMES).points == {}
-
-
-def test_labels_are_imported_by_name_and_points_that_were_placed_stay(data, tmp_path):
-    session, file = AnnotationSession(data, NAMES), tmp_path / "labels.csv"
-    session.set_points(0, 3, page_points(session, 0, 3))
-    file.write_text(
-        "file,tail_x,tail_y,body_x,body_y\nclip/000003,1,2,3,4\nclip/000007,90,80,70,60\n"
-    )
-    assert sorted(AnnotationSession(data, labels=str(file)).points) == [(0, 3), (0, 7)]
-    read = read_annotations(session.file)
-    np.testing.assert_allclose(read.xy, [truth(3), [[70, 60], [90, 80]]], atol=0.01)
-    file.write_text("file,ear_x,ear_y\nclip/000009,1,2\n")
-    with pytest.raises(ValueError, match="has the points ear, not body, tail"):
-        AnnotationSession(data, labels=str(file))
-    assert read_annotations(session.file).files == read.files
-
-
-def test_points_that_are_added_to_a_labelled_set_are_learned(prepared, tmp_path):
-    file, data = tmp_path / "labels.csv", tmp_path / "set"
-    rows = [f"clip/{t:06d},{','.join(map(str, np.ravel(truth(t))))}" for t in range(0, 50, 10)]
-    file.write_text("\n".join(["file,body_x,body_y,tail_x,tail_y", *rows]))
-    args = ["prepare", "video", str(prepared.with_name("clip.mp4")), "--out", str(data)]
-    assert main([*args, "--workers", "0", "--set", f"annotations={file}"]) == 0
-    assert len(open_labelled(data, None)[1].labelled) == 5
-    session = AnnotationSession(data)
-    session.set_points(0, 55, page_points(session, 0, 55))
-    assert open_labelled(data, None)[1].labelled.tolist() == [0, 10, 20, 30, 40, 55]
-
-
-def test_points_of_a_near_frame_are_followed(data):
-    session = AnnotationSession(data, NAMES)
-    session.set_points(0, 20, page_points(session, 0, 20))
-    result = session.get_points(0, 26)
-    assert result["guess"]
-    np.testing.assert_allclose(result["points"][0], page_points(session, 0, 26)[0], atol=0.05)
-    assert not session.get_points(0, 20)["guess"]
-
-
-def test_the_page_answers_only_itself(data):
-    session = AnnotationSession(data, NAMES)
-    with create_server(PAGE, session.handle_request) as server:
-        threading.Thread(target=server.serve_forever, daemon=True).start()
-
-        def ask(method, path, body=None, **headers):
-            connection = HTTPConnection("127.0.0.1", server.server_port, timeout=30)
-            connection.request(method, path, body, headers)
-            answer = connection.getresponse()
-            return answer.status, answer.read()
-
-        assert b"Place keypoints" in ask("GET", "/")[1]
-        assert json.loads(ask("GET", "/state")[1])["names"] == list(NAMES)
-        encoded = np.frombuffer(ask("GET", "/image/0/3")[1], np.uint8)
-        assert cv2.imdecode(encoded, 1).shape == (512, 512, 3)
-        assert ask("GET", "/state", Host="evil.example")[0] == 403
-        headers_json = {"Content-Type": "application/json"}
-        assert ask("POST", "/points/0/3", "[[0.5, 0.5], null]")[0] == 404  # a form of another site
-        assert ask("POST", "/points/0/3", "[[0.5, 0.5], null]", **headers_json)[0] == 200
-        for path, body in (
-            ("/points/0/99", "[[0, 0], null]"),
-            ("/points/0/3", "[[0, 0]]"),
-            ("/points/0/3", "nonsense"),
-        ):
-            status, error_text = ask("POST", path, body, **headers_json)
-            assert status == 400
-            assert json.loads(error_text)["error"]
-        server.shutdown()
-    assert list(session.points) == [(0, 3)]
-
-
-def test_the_page_in_a_browser(data):
-    """Clicks, then keys alone; at the width of a phone nothing is cut off."""
-    session = AnnotationSession(data, NAMES)
-    with opened(create_server(PAGE, session.handle_request)) as page:
-        page.wait_for_selector("#names button")
-        page.wait_for_function("image.src.includes('/detail/')")
-        box = page.locator("canvas").bounding_box()
-        place = box["x"] + box["width"] / 4, box["y"] + box["height"] / 2
-        page.mouse.move(*place)
-        page.mouse.wheel(0, -500)  # what is under the pointer stays there
-        page.wait_for_function("zoom > 2")
-        with page.expect_response("**/points/*/*"):
-            page.mouse.click(*place)
-        [(clip, t)] = session.points
-        np.testing.assert_allclose(session.points[clip, t][0], [-0.5, 0], atol=0.02)
-        with page.expect_response("**/points/*/*"):
-            for start in (50, 100):  # the image is dragged, then the point, which came along
-                page.mouse.move(place[0] + start, place[1])
-                page.mouse.down()
-                page.mouse.move(place[0] + start + 100, place[1], steps=4)
-                page.mouse.up()
-        farther = 2 * 100 / box["width"] / page.evaluate("zoom")
-        np.testing.assert_allclose(session.points[clip, t][0], [farther - 0.5, 0], atol=0.02)
-        assert np.isnan(session.points[clip, t][1]).all()
-        with page.expect_response("**/image/*/*"):
-            page.keyboard.press("n")
-        page.wait_for_function(f"t !== {t}")
-        page.keyboard.press("ArrowRight")
-        with page.expect_response("**/points/*/*"):
-            page.keyboard.press("Enter")
-        assert len(session.points) == 2
-
-
-def test_a_slow_save_undoes_no_later_click(data):
-    session, held = AnnotationSession(data, NAMES), []
-    with opened(create_server(PAGE, session.handle_request)) as page:
-        page.wait_for_selector("#names button")
-        first = session.proposed[0]
-        page.route("**/points/*/*", lambda route: held.append(route), times=1)
-        for key in ("Enter", "ArrowRight", "Enter", "n"):
-            page.keyboard.press(key)
-        page.evaluate("request('/state')")  # what was sent before has arrived
-        held[0].continue_()
-        page.wait_for_function(f"t !== {first[1]}")
-        assert np.isfinite(session.points[first]).all()
-        assert page.evaluate("[...labelled]") == [f"0/{first[1]}"]
-
-
-def test_landmarks_that_a_model_has_discovered_are_there_to_click_on(data, tmp_path):
-    package = loadable_package(tmp_path / "tiny")
-    model, session = zoo.load(package), AnnotationSession(data, NAMES, 5, str(package))
-    assert len(session.proposed) == 5
-    clip, t = session.proposed[0]
-    with opened(create_server(PAGE, session.handle_request)) as page:
-        page.wait_for_selector("#landmark-help:not([hidden])")
-        xy = model.predict(model.preprocess(session.data.image(clip, t)).images).landmarks.xy[0]
-        for _ in range(2):  # to the second landmark
-            page.keyboard.press("l")
-        with page.expect_response("**/points/*/*"):
-            page.keyboard.press("Enter")
-        assert list(session.points) == [(clip, t)]
-        np.testing.assert_allclose(session.points[clip, t][0], xy[1], atol=1e-5)
-
-
+@pytest.mark.slow
 def test_a_named_model_comes_with_its_error(data, tmp_path, capsys, monkeypatch):
     # two processes, as without a GPU on two cores
     monkeypatch.setattr("zoo.experiments.process_pool.torch.get_num_threads", lambda: 2)
-    # so that the trials' own networks are what is tested
-    monkeypatch.setattr("zoo.fewshot.head_training.BACKBONE", None)
-    monkeypatch.setattr("zoo.fewshot.model_selection.PRIOR_BONUS", np.inf)
     annotated(data)
     out = tmp_path / "named"
     monkeypatch.chdir(data.parent)
-    args = ["fit", data.name, "--out", str(out), *TINY_ARGS, "rotation=180"]
+    args = ["fit", data.name, "--out", str(out), *SMALL_ARGS, "rotation=180"]
+    args += ["model.feature_encoder=none", "model.prior=none"]  # as the fold runs' own networks are
     assert main([*args, "--json"]) == 0
     monkeypatch.chdir("/")  # a model keeps its names wherever it is used
     result = json.loads(capsys.readouterr().out)
@@ -335,6 +122,7 @@ def test_a_named_model_comes_with_its_error(data, tmp_path, capsys, monkeypatch)
     assert zoo.load(out / "package").keypoints["names"] == list(NAMES)
 
 
+@pytest.mark.slow
 def test_ridge_is_chosen_for_points_that_lie_between_discovered_landmarks(data, tmp_path, capsys):
     model, session, out = (
         zoo.load("factorized-puppets"),
@@ -348,7 +136,7 @@ def test_ridge_is_chosen_for_points_that_lie_between_discovered_landmarks(data, 
     true = torch.stack((xy[:, 3], (xy[:, 0] + xy[:, 5]) / 2), dim=1)
     for t in range(0, 60, 2):
         session.set_points(0, t, ((true[t] + 1) / 2).tolist())
-    args = ["fit", str(data), "--out", str(out), *TINY_ARGS]
+    args = ["fit", str(data), "--out", str(out), *SMALL_ARGS, "model.feature_encoder=none"]
     assert main([*args, "--model", "forecast-puppets"]) == 2
     assert "has no landmarks of its own" in capsys.readouterr().err
     assert not out.exists()
@@ -524,40 +312,6 @@ def test_the_loss_is_the_cross_entropy_of_whole_maps(deviation):
     torch.testing.assert_close(*gradients, atol=1e-6, rtol=0)
 
 
-def test_wide_frames_keep_their_aspect_ratio_and_clicks_hit_their_pixels(tmp_path):
-    frame = np.full((96, 288, 3), 90, np.uint8)
-    cv2.circle(frame, (216, 24), 12, (255, 0, 0), -1)
-    write_video(tmp_path / "clip.mp4", [frame] * 4, 25)
-    args = ["prepare", "video", str(tmp_path / "clip.mp4"), "--out", str(tmp_path / "set")]
-    assert main([*args, "--workers", "0", "--set", "autocrop=false"]) == 0
-    session = AnnotationSession(tmp_path / "set", ["disc"])
-    with opened(create_server(PAGE, session.handle_request)) as page:
-        page.wait_for_selector("#names button")
-        canvas = page.locator("canvas")
-        box = canvas.bounding_box()
-        screenshot = cv2.imdecode(np.frombuffer(canvas.screenshot(), np.uint8), 1)
-        rows, columns = np.nonzero((screenshot[..., 2] > 170) & (screenshot[..., 1] < 60))
-        assert np.ptp(columns) == pytest.approx(np.ptp(rows), rel=0.1)  # the disc is round
-        assert box["width"] / box["height"] == pytest.approx(3, rel=0.01)
-        with page.expect_response("**/points/*/*"):
-            page.mouse.click(box["x"] + columns.mean() + 0.5, box["y"] + rows.mean() + 0.5)
-    np.testing.assert_allclose(read_annotations(session.file).xy, [[[216, 24]]], atol=1)
-
-
-def test_names_do_not_become_spreadsheet_formulas(prepared, tmp_path):
-    clip, data = shutil.copy(prepared.with_name("clip.mp4"), tmp_path / "=1+1.mp4"), tmp_path / "d"
-    args = ["prepare", "video", str(clip), "--out", str(data), "--size", "32"]
-    assert main([*args, "--workers", "0", "--set", "autocrop=false"]) == 0
-    session = AnnotationSession(data, ["@nose", "-tail"])
-    session.set_points(0, 3, [[0.25, 0.5], [0.75, 0.5]])
-    rows = list(csv.reader(session.file.read_text().splitlines()))
-    assert rows[1][1::2] == ["'@nose", "'-tail"]
-    assert rows[3][0] == "'=1+1/000003"
-    reopened = AnnotationSession(data)
-    assert reopened.names == ("@nose", "-tail")
-    np.testing.assert_allclose(reopened.points[0, 3], [[-0.5, 0], [0.5, 0]], atol=1e-3)
-
-
 @pytest.fixture(scope="module")
 def fitted(prepared, tmp_path_factory):
     """The result of `zoo.fit` in a project folder that holds set/ and named/."""
@@ -582,6 +336,7 @@ def test_the_result_of_fit_has_arrays_and_leads_to_the_model(fitted):
     assert json.loads(json.dumps(fitted.error)) == fitted.keypoint_errors_px.tolist()
 
 
+@pytest.mark.slow
 def test_a_moved_project_is_used_and_resumed(fitted, tmp_path, monkeypatch, capsys):
     old, new = tmp_path / "old", tmp_path / "new"
     shutil.copytree(fitted.folder.with_name("set"), old / "set")
@@ -615,13 +370,14 @@ def test_a_moved_project_is_used_and_resumed(fitted, tmp_path, monkeypatch, caps
     assert_same_weights(run / "package", fitted.folder)
 
 
+@pytest.mark.slow
 def test_a_project_with_the_first_stage_beside_the_run_continues(fitted, tmp_path, monkeypatch):
     """Release 0.2.0 wrote first_NAME/ beside NAME/; here, on another machine."""
     project = tmp_path / "project"
     run, data = project / "named", shutil.copytree(fitted.folder.with_name("set"), project / "set")
     (run / "trials" / "first_all").mkdir(parents=True)
     shutil.copy(data / "points.csv", run / "trials")  # all that it has written at its start
-    before = zoo.fit(data, run, options=TINY)
+    before = zoo.fit(data, run, options=SMALL)
     weights = zoo.load(run).state_dict()
     assert zoo.load(run).entry.architecture == "pipelines/detector"
     (run / "trials" / "first_all").rename(project / "first_named")
@@ -633,12 +389,13 @@ def test_a_project_with_the_first_stage_beside_the_run_continues(fitted, tmp_pat
     checkpoint.save({**state, "config": json.dumps(cfg)}, run / "last.pth")
     assert main(["evaluate", str(run), "--without-labels"]) == 0
     monkeypatch.setattr(self_training, "train", lambda *_, **__: pytest.fail("trained again"))
-    result = zoo.fit(project / "set", run, options=TINY)
+    result = zoo.fit(project / "set", run, options=SMALL)
     assert result.expected_error == before.expected_error
     torch.testing.assert_close(zoo.load(run).state_dict(), weights, atol=0, rtol=0)
     assert (run / "trials" / "first_all" / "learned.csv").is_file()
 
 
+@pytest.mark.slow
 def test_other_images_with_the_same_labels_do_not_pass_for_a_move(fitted, prepared, tmp_path):
     args = ["prepare", "video", str(prepared.with_name("clip.mp4")), "--out", str(tmp_path / "set")]
     assert main([*args, "--workers", "0", "--size", "48"]) == 0
@@ -654,7 +411,7 @@ def test_a_finished_first_stage_is_not_passed_off_as_a_longer_one(fitted, tmp_pa
     trained = cfg["train"]["iterations"]
     monkeypatch.setattr(self_training, "train_and_evaluate", lambda *_, **__: None)
     with pytest.warns(UserWarning, match=f"stays at its {trained} iterations.*another --out"):
-        self_training.self_train(load_config(cfg, {"train.iterations": trained + 50}), run)
+        released_self_training.self_train(load_config(cfg, {"train.iterations": trained + 50}), run)
 
 
 def test_the_model_with_a_backbone_has_a_small_one_beside_it(fitted, tmp_path):
@@ -668,6 +425,7 @@ def test_the_model_with_a_backbone_has_a_small_one_beside_it(fitted, tmp_path):
     assert scores.max() < 0.5  # after two steps, it does not claim to be right
 
 
+@pytest.mark.slow
 def test_the_model_can_be_exported(fitted, tmp_path, monkeypatch):
     onnxruntime = pytest.importorskip("onnxruntime")
     model = zoo.load(fitted.folder)
@@ -680,6 +438,7 @@ def test_the_model_can_be_exported(fitted, tmp_path, monkeypatch):
     np.testing.assert_allclose(xy, model.predict(images).landmarks.xy, atol=1e-3)
 
 
+@pytest.mark.slow
 def test_a_changed_project_continues_from_its_model(fitted, data, tmp_path, capsys):
     """The body is removed, a point is added, and the tail thus comes first."""
     session = AnnotationSession(data, ("tail", "back"))
@@ -704,6 +463,7 @@ def test_a_changed_project_continues_from_its_model(fitted, data, tmp_path, caps
     assert "began with --init" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_whole_recordings_are_held_out_and_no_network_is_needed(
     prepared, tmp_path, monkeypatch, capsys
 ):
@@ -722,7 +482,10 @@ def test_whole_recordings_are_held_out_and_no_network_is_needed(
         session.set_points(clip, t, page_points(session, clip, t))
     monkeypatch.setattr("zoo.fewshot.stages.MIN_MASS", 0.0)
     monkeypatch.setattr("zoo.fewshot.detection.crops.MIN_DETECTION_SCORE", 0.0)
-    assert main(["fit", str(data), "--out", str(out), *TINY_ARGS]) == 0
+    # a backbone that the user has asked for is never left out
+    assert main(["fit", str(data), "--out", str(out), *TINY_ARGS]) == 2
+    assert "the Hub cannot be reached" in capsys.readouterr().err
+    assert main(["fit", str(data), "--out", str(out), *SMALL_ARGS]) == 0
     said = capsys.readouterr()
     assert "the Hub cannot be reached" in said.err
     assert "training from scratch" in said.err
@@ -735,3 +498,69 @@ def test_whole_recordings_are_held_out_and_no_network_is_needed(
     ):
         learned = read_annotations(out / "trials" / run / "learned.csv")
         assert {name.split("/")[0] for name in learned.files} == recordings
+
+
+def test_predict_runs_the_model_on_the_recording(fitted, prepared, tmp_path, capsys):
+    clip = prepared.with_name("clip.mp4")
+    assert main(["predict", str(fitted.folder), str(clip), "--out", str(tmp_path), "--json"]) == 0
+    [written] = json.loads(capsys.readouterr().out)
+    assert (written["frames"], written["landmarks"]) == (60, 2)
+    assert len(VideoReader(tmp_path / "clip_landmarks.mp4")) == 60
+
+
+def test_every_part_is_trained_by_its_config_and_no_backbone_is_kept_twice(fitted):
+    trials = fitted.folder / "trials"
+    for run, pipeline in (
+        ("detector", "pipelines/instance_detection"),
+        ("first_all", "pipelines/detector"),
+        ("first_all/head", "pipelines/frozen_features"),
+        ("without_1/head", "pipelines/frozen_features"),
+    ):
+        assert load_config(trials / run / "config.json")["model"]["type"] == pipeline
+        assert (trials / run / "scalars.jsonl").is_file()
+    assert not list(trials.glob("*/head*/last.pth"))
+
+
+def test_the_head_gets_the_labels_in_the_pixels_of_its_images(fitted):
+    cfg = load_config(fitted.folder / "trials/first_all/head/config.json")
+    dataset = build(cfg["data"]["train"], "data", "datasets")
+    store = open_labelled(fitted.folder.with_name("set"), None)[1]
+    assert len(dataset) == 8
+    for index in range(8):
+        item = dataset.sample(index, np.random.default_rng(0))
+        t = int(item["name"].rpartition("_")[2].removesuffix(".png"))
+        left, top, side, _ = store.window(0, t)
+        expected = 2 * (np.array(truth(t)) + 0.5 - (left, top)) / side - 1
+        np.testing.assert_allclose(item["keypoints"], expected, atol=1e-3)
+
+
+@for_each(
+    ("option", "named"),
+    [
+        ({"train.lr": 0.1}, "train.lr"),
+        ({"origins.named_features.train.lr": 0.1}, "train.lr in the config of model.feature_enc"),
+        ({"model.feature_encoder": None}, "model.feature_encoder.backbone"),
+        ({"model.instance_detector.encoder.width": 4}, "model.instance_detector"),
+        ({"num_unlabelled": 3}, "num_unlabelled"),
+    ],
+)
+def test_an_option_for_a_part_that_is_already_trained_is_refused(option, named, fitted):
+    options = {**(SMALL if "model.feature_encoder" in option else TINY), **option}
+    with pytest.raises(ConfigError, match=f"was trained with a different {named}"):
+        zoo.fit(fitted.folder.with_name("set"), fitted.folder, options=options)
+
+
+@pytest.mark.slow
+def test_parts_that_need_no_training_can_be_replaced_in_a_finished_fit(fitted, tmp_path):
+    project = shutil.copytree(fitted.folder.parent, tmp_path / "project")
+    text = (
+        find_config("named_ensemble").read_text().replace("bottlenecks/median", "bottlenecks/peak")
+    )
+    (tmp_path / "mine.py").write_text(text)
+    options = {**TINY, "model.prior.num_exemplars": 3, "model.feature_weight": 0.25}
+    zoo.fit(project / "set", project / "named", options=options, config=tmp_path / "mine.py")
+    large, small = zoo.load(project / "named"), zoo.load(project / "named/small")
+    assert large.feature_weight == 0.25
+    for model in (large, small):
+        assert type(model.bottleneck).__name__ == "Peak"
+        assert len(model.prior.exemplars) == 3

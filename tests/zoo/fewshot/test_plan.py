@@ -1,4 +1,4 @@
-"""How `fit` divides many labels among its trials."""
+"""How `fit` divides many labels among its fold runs."""
 
 import cv2
 import numpy as np
@@ -7,6 +7,7 @@ from zoo.cli import main
 from zoo.fewshot.config_options import default_options
 from zoo.fewshot.labels import open_labelled
 from zoo.fewshot.plan import make_plan
+from zoo.fewshot.recipe import load_recipe
 
 
 def test_a_large_fold_is_scored_on_a_sample_and_left_out_whole(tmp_path):
@@ -22,8 +23,8 @@ def test_a_large_fold_is_scored_on_a_sample_and_left_out_whole(tmp_path):
     arguments = [str(tmp_path / "clip"), "--out", str(data), "--size", "16", "--workers", "0"]
     assert main(["prepare", "video", *arguments, "--set", *settings]) == 0
     labels, store = open_labelled(data, None)
-    plan = make_plan(store, default_options(data, labels, {}), tmp_path / "out", None)
+    plan = make_plan(store, load_recipe(None, default_options(data, labels)), tmp_path, False)
     assert len(plan.final.labels) == 180
-    assert [(len(trial.labels), len(trial.held_out)) for trial in plan.trials] == [(120, 50)] * 3
-    for trial in plan.trials:
-        assert not trial.labels.keys() & trial.held_out.keys()
+    assert [(len(run.labels), len(run.held_out)) for run in plan.fold_runs] == [(120, 50)] * 3
+    for run in plan.fold_runs:
+        assert not run.labels.keys() & run.held_out.keys()

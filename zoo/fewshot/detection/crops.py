@@ -9,7 +9,7 @@ import numpy as np
 
 from components.data.store.reader import FrameStore
 from components.data.store.writer import prepare
-from components.detectors.centernet import CenterNet
+from registry.protocols import InstanceDetector
 from registry.raw import About, RawClip
 from registry.runtime.progress import track_progress
 from zoo.fewshot.detection.frames import (
@@ -36,7 +36,11 @@ class InstanceCrops:
     lossless = own_recordings = False
 
     def __init__(
-        self, store: FrameStore, frames: Frames, crops: dict[FrameKey, Array], detector: CenterNet
+        self,
+        store: FrameStore,
+        frames: Frames,
+        crops: dict[FrameKey, Array],
+        detector: InstanceDetector,
     ) -> None:
         self.store, self.frames, self.crops, self.detector = store, frames, crops, detector
         self.keypoint_names, self.edges = store.keypoint_names, store.edges
@@ -67,7 +71,8 @@ class InstanceCrops:
                 )
 
     def _detect(self, image: Array) -> Array:
-        found = self.detector.detect(image, MIN_DETECTION_SCORE)[:, :3]
+        [detections] = self.detector.find_instances([image], MIN_DETECTION_SCORE, 1.0)
+        found: Array = np.column_stack((detections.centers, detections.sides))
         if self.detector.single:
             return found[:1]
         return found[np.random.default_rng(0).permutation(len(found))[:MAX_CROPS_PER_FRAME]]

@@ -4,31 +4,22 @@ from __future__ import annotations
 
 import hashlib
 import json
-import math
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import cv2
 import numpy as np
-import torch
+from torch import nn
 
 from components.data.media.images import image_size
 from components.data.media.resize import source_window
 from components.data.store.reader import FrameStore
-from components.detectors.centernet import CenterNet, resize
 from registry.build import build
-from registry.config.loader import load_config
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.runtime.device import select_device
-from registry.runtime.progress import track_progress, write_line
-from zoo.fewshot.config_options import (
-    BASE_CONFIG,
-    MIN_FRAMES_FOR_UPRIGHT,
-    UPRIGHT_ROTATION_DEG,
-    is_upright,
-)
+from registry.runtime.progress import write_line
+from zoo.fewshot.config_options import MIN_FRAMES_FOR_UPRIGHT, UPRIGHT_ROTATION_DEG, is_upright
 from zoo.fewshot.detection.crops import InstanceCrops
 from zoo.fewshot.detection.frames import (
     FrameKey,
@@ -36,99 +27,113 @@ from zoo.fewshot.detection.frames import (
     WholeFrame,
     collect_frames,
     crops_around,
-    iter_whole_frames,
     window_crops,
 )
-from zoo.fewshot.detection.training import OVERSAMPLING, Example, detector_config, train_detector
-from zoo.fewshot.labels import Array
+from zoo.fewshot.detection.training import RUN_DIR, Targets, train_detector
+from zoo.fewshot.labels import LABELS_FILE, Array
+from zoo.fewshot.part_training import Weights, discard_checkpoint
+from zoo.fewshot.recipe import DETECTOR, PIXELS, Recipe
 
 DETECTOR_FILE, CROPS_DIR = "detector.pth", "crops"  # in the folder of the trials
 NUM_UNLABELLED_FRAMES = 200
-MAX_EXAMPLES = 400  # whole frames that are kept in memory
-ITERATION_RATIO = 0.75  # to the iterations of the network on the pixels
 MAX_CROP_SHARE = 0.9  # of a stored frame's longer side, for a new crop to be of use
 MIN_MOTION = 0.2  # standard deviation of an animal's place in its frames, in sides of its crop
 MAX_ASPECT = 1.25  # of frames that may be squeezed into a square
-MASK_RADIUS = 0.08  # of an instance around its keypoints, in sides of its crop
 
 
-class Detection(NamedTuple):
-    """A trained detector.
+class TrainedDetector(NamedTuple):
+    """The detector of a ``fit``.
 
     Attributes:
-        config, weights: of ``pipelines/centernet``.
+        config, weights: of a component of the role ``detectors``.
         crops: the set that the keypoint networks must learn from; None if the given one serves.
+        single: whether every labelled frame shows one animal.
     """
 
     config: dict[str, Any]
-    weights: dict[str, torch.Tensor]
+    weights: Weights
     crops: Path | None
+    single: bool
 
 
 def learn_detector(
     store: FrameStore,
-    options: Mapping[str, Any],
+    recipe: Recipe,
     folder: Path,
-    initial: CenterNet | None,
+    initial: nn.Module | None,
     keep_frames: bool = False,
-) -> Detection | None:
-    """Train a detector in ``folder``, or take the one that is there.
+) -> TrainedDetector | None:
+    """Train the recipe's detector in ``folder``, or take the one that is there.
 
     If the set's crops follow a single animal, the detector learns these. If a frame has several
     animals, or one that is small and moves about, new crops are cut around the keypoints.
 
     Args:
         store: the labelled set.
-        options: the user's overrides of the keypoint network's config.
+        recipe: names the detector and its config.
         folder: for `DETECTOR_FILE` and `CROPS_DIR`.
         initial: a detector to start from.
         keep_frames: cut no new crops of a single animal, since another model knows the stored ones.
 
     Returns:
-        None if the subject fills its frames, or if these are gone and the stored crops can serve.
+        None if the subject fills its frames, or if these are gone and the stored crops can serve;
+        never if the user has changed the detector or the tracker.
 
     Raises:
         ConfigError: the folder's detector has learned from other labels, or whole frames are needed
             and cannot be read.
     """
-    frames, file = collect_frames(store, NUM_UNLABELLED_FRAMES), folder / DETECTOR_FILE
+    file, is_required = folder / DETECTOR_FILE, DETECTOR in recipe.required
+    if (folder / LABELS_FILE).is_file() and not file.is_file():  # it began without a detector
+        if is_required:
+            raise ConfigError(f"'{folder.parent}' began without a detector. Give another --out.")
+        return None
+    frames = collect_frames(store, NUM_UNLABELLED_FRAMES)
     crops = _labelled_crops(frames)
     is_cropped = any(_is_cropped(store, frames[key]) for key in crops)
     single = all(_count_instances(frames[key], is_cropped) == 1 for key in crops)
+    if not recipe.model.get(DETECTOR):
+        if not (single or is_cropped):
+            raise ConfigError(f"a frame has several animals, so model.{DETECTOR} cannot be None.")
+        return None
     needs_crops = not single or (not keep_frames and _gains_from_crops(frames, crops, is_cropped))
+    needs_crops |= is_required and not is_cropped
     if not (needs_crops or is_cropped):
         return None
+    derived: dict[str, Any] = {"single": single}
     poses = np.stack([xy for frame in frames.values() for xy in frame.poses])
     if len(poses) >= MIN_FRAMES_FOR_UPRIGHT and is_upright(poses):
-        options = {"rotation": UPRIGHT_ROTATION_DEG, **options}
-    cfg, digest = load_config(BASE_CONFIG, options), _digest(store, frames)
+        derived["rotation"] = UPRIGHT_ROTATION_DEG
+    digest = _digest(store, frames)
     try:
         if not file.is_file():
             targets = _targets(frames, crops if needs_crops else None, is_cropped)
-            config, detector = _train(store, frames, targets, single, cfg, initial)
+            recipe = recipe.derive(derived)
+            config, weights = train_detector(recipe, store, frames, targets, folder, initial)
             about = {"detector": config, "new_crops": needs_crops, "labels": digest}
             folder.mkdir(parents=True, exist_ok=True)
-            checkpoint.save({"config": json.dumps(about), "model": detector.state_dict()}, file)
+            checkpoint.save({"config": json.dumps(about), "model": weights}, file)
+            discard_checkpoint(folder / RUN_DIR)
         state = checkpoint.load(file)
         about = json.loads(state["config"])
         if about["labels"] != digest:
             raise other_labels_error(folder.parent)
         if about["new_crops"] and not _is_complete(folder / CROPS_DIR):
-            detector = build(about["detector"], "detector", "detectors")
+            detector = build(about["detector"], f"model.{DETECTOR}", "detectors")
             detector.load_state_dict(state["model"])
             reader = InstanceCrops(store, frames, crops, detector.eval().to(select_device()))
-            reader.write(folder / CROPS_DIR, 2 * cfg["image_size"])
+            size = recipe.configs[PIXELS]["data"]["train"]["image_size"]
+            reader.write(folder / CROPS_DIR, 2 * size)
     except OSError as error:
-        if file.is_file() or not (single or is_cropped):
+        if file.is_file() or is_required or not (single or is_cropped):
             raise ConfigError(
-                f"fit needs whole frames to tell the animals apart, but {str(error).rstrip('.')}. "
+                f"fit needs whole frames to train the detector, but {str(error).rstrip('.')}. "
                 "Put the recording back, or prepare it again."
             ) from error
         write_line(f"the model gets no detector: {error}")
         return None
-    return Detection(
-        about["detector"], state["model"], folder / CROPS_DIR if about["new_crops"] else None
-    )
+    new_crops = folder / CROPS_DIR if about["new_crops"] else None
+    return TrainedDetector(about["detector"], state["model"], new_crops, single)
 
 
 def other_labels_error(out: Path) -> ConfigError:
@@ -180,9 +185,7 @@ def _gains_from_crops(frames: Frames, crops: Mapping[FrameKey, Array], is_croppe
     return bool(share < MAX_CROP_SHARE and (is_small or is_squeezed or motion > MIN_MOTION))
 
 
-def _targets(
-    frames: Frames, crops: Mapping[FrameKey, Array] | None, is_cropped: bool
-) -> dict[FrameKey, tuple[Array, Array]]:
+def _targets(frames: Frames, crops: Mapping[FrameKey, Array] | None, is_cropped: bool) -> Targets:
     """Return the crops to learn, and those to ignore; without ``crops``, the set's own."""
     none = np.empty((0, 3))
     if crops is not None:
@@ -201,48 +204,6 @@ def _targets(
         [each[0, 2] for key, (each, _) in targets.items() if key.recording in recordings], (0, 100)
     )
     return {key: pair for key, pair in targets.items() if low / 1.3 <= pair[0][0, 2] <= 1.3 * high}
-
-
-def _train(
-    store: FrameStore,
-    frames: Frames,
-    targets: Mapping[FrameKey, tuple[Array, Array]],
-    single: bool,
-    cfg: Mapping[str, Any],
-    initial: CenterNet | None,
-) -> tuple[dict[str, Any], CenterNet]:
-    keys = list(targets)[:: math.ceil(len(targets) / MAX_EXAMPLES)]
-    sides = np.concatenate([targets[key][0][:, 2] for key in keys])
-    config: dict[str, Any] = {}
-    examples = []
-    images = iter_whole_frames(store, {key: frames[key] for key in keys})
-    for key, image in track_progress(images, len(keys), "reading whole frames"):
-        config = config or detector_config(sides, image[..., 0].size, single)
-        scale = OVERSAMPLING * config["input_side"] / config["crop_sides"][1]
-        examples.append(_example(image, *targets[key], frames[key].poses, scale))
-    seed = cfg["train"].get("seed", 0)
-    torch.manual_seed(seed)
-    detector: CenterNet = build(config, "detector", "detectors")
-    if initial is not None:
-        detector.load_state_dict(initial.state_dict())
-    iterations = math.ceil(ITERATION_RATIO * cfg["train"]["iterations"])
-    train_detector(detector, examples, iterations, cfg["rotation"], seed)
-    return config, detector.cpu()
-
-
-def _example(
-    image: Array, crops: Array, ignored: Array, poses: list[Array], scale: float
-) -> Example:
-    width, height = (max(round(scale * side), 1) for side in image.shape[1::-1])
-    factors = np.array([width / image.shape[1], height / image.shape[0], scale])
-    half = np.array([0.5, 0.5, 0])
-    crops, ignored = ((each + half) * factors - half for each in (crops, ignored))
-    mask = np.zeros((height, width), np.uint8)
-    for number, (xy, side) in enumerate(zip(poses[:255], crops[:, 2]), start=1):
-        hull = cv2.convexHull(np.rint(scale * xy[np.isfinite(xy[:, 0])]).astype(np.int32))
-        cv2.fillConvexPoly(mask, hull, (number,))
-        cv2.polylines(mask, [hull], True, (number,), max(round(2 * MASK_RADIUS * side), 1))
-    return Example(resize(image, width, height), crops, ignored, mask)
 
 
 def _digest(store: FrameStore, frames: Frames) -> str:

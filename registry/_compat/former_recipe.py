@@ -1,23 +1,46 @@
-"""Resume runs of ``keypointgan_puppets`` that began before it had ``losses/frame_difference``.
+"""Resume runs that began with an earlier version of a shipped config.
 
-Its critic, optimizer and schedule were different then, too.
+Some had a random VGG in their loss. ``keypointgan_puppets`` lacked ``losses/frame_difference``, and
+had another critic, optimizer and schedule.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import json
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from pathlib import Path
 from typing import Any
 
-from registry._compat.configs import translate_config
+from registry._compat.configs import former_losses, translate_config, with_stored_losses
 from registry.config.files import SHIPPED_CONFIG_DIR
 from registry.config.loader import load_config
+from registry.io import checkpoint
 
 ADDED_LOSS = "frame_difference"
 
 
-def has_added_loss(cfg: Mapping[str, Any]) -> bool:
-    """Return whether a config has the loss that those runs lack."""
-    return ADDED_LOSS in (cfg.get("losses") or {})
+def config_to_resume(
+    cfg: Mapping[str, Any], file: Path, say: Callable[[str], None]
+) -> Mapping[str, Any]:
+    """Return the config with which a checkpoint continues, and say so if that is not ``cfg``."""
+    if former_losses(cfg):
+        restore, message = (
+            with_stored_losses,
+            "losses: this run began with a random VGG, and keeps it",
+        )
+    elif ADDED_LOSS in (cfg.get("losses") or {}):
+        restore = with_stored_recipe
+        message = "this run began with an earlier version of its config, and keeps those settings"
+    else:  # other checkpoints, which may be large, are not read twice
+        return cfg
+    state, former = checkpoint.load(file), cfg
+    # check_resumable reports a config that cannot be read
+    with suppress(TypeError, ValueError, LookupError, AttributeError, RecursionError):
+        former = restore(cfg, json.loads(state["config"]))
+    if former is not cfg:
+        say(message)
+    return former
 
 
 def with_stored_recipe(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> Mapping[str, Any]:

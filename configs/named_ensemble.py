@@ -1,0 +1,69 @@
+"""The recipe of keypoint-zoo fit: the parts of its model, and the configs that train them.
+
+No paper. A network on the pixels and a head on pretrained features find the keypoints in crops, a
+pose prior decides between their peaks, and a detector and a tracker find the crops in whole frames.
+A recipe has no data and no training of its own, so it is run by keypoint-zoo fit --config, not by
+keypoint-zoo train. About eight minutes on 2 CPU cores.
+
+Cross-validation may leave out feature_encoder and prior, and the frames decide whether a detector
+is needed. A part that you have changed is always kept, and one that is None is left out.
+"""
+
+# keypoint-zoo fit derives these from the labels, unless you change them.
+num_landmarks = 4
+keypoint_names = ()
+rotation = 180
+flip_pairs = ()
+crop_sides = (48.0, 48.0, 48.0)
+input_side = 48.0
+single = False
+
+image_size = 128  # of the network on the pixels; the backbone gets images of twice this side
+width = 16
+
+# Self-training: both networks go on learning from the confident points in unlabelled frames.
+num_unlabelled = 200  # frames; twice as many without a backbone, which is what takes the time
+self_training_ratio = 0.4  # of its iterations to those on the labels, for the network on the pixels
+feature_self_training_ratio = 0.75  # the same for the head
+self_training_deviation = 0.03  # of the target heatmaps: wide ones find a point, narrow ones refine
+
+# Model selection.
+feature_weights = (0.3, 0.5, 0.75, 1.0)  # the shares of the head in the mean that are tried
+video_tolerance = 1.1  # for videos, the speed of the small model is worth this factor of error
+
+# Added to the augmentation of both networks if a frame shows several animals.
+neighbour_transforms = [dict(type="transforms/paste_neighbour", rotation=rotation)]
+
+model = dict(
+    type="pipelines/ensemble",
+    encoder=dict(type="encoders/light_unet", num_landmarks=num_landmarks, width=width, levels=4),
+    feature_encoder=dict(
+        type="encoders/fusion",
+        backbone=dict(type="encoders/pretrained", layers=(5, 8, 11)),
+        num_landmarks=num_landmarks,
+    ),
+    prior=dict(
+        type="priors/exemplar_poses",
+        num_landmarks=num_landmarks,
+        num_exemplars=20 - 14 * (rotation // 180),  # 6 if the animal may face any direction
+        num_rotations=1 + 11 * (rotation // 180),
+    ),
+    # for the mean of both networks; alone, the one on the pixels keeps its own bottleneck
+    bottleneck=dict(type="bottlenecks/median"),
+    instance_detector=dict(
+        type="detectors/centernet",
+        encoder=dict(type="encoders/light_unet", num_landmarks=2, width=12, levels=4),
+        input_side=input_side,
+        crop_sides=crop_sides,
+        single=single,
+    ),
+    tracker=dict(type="trackers/pose_motion"),
+)
+losses = dict(hidden=dict(type="losses/hidden"))  # added to those of the network on the pixels
+train = dict(
+    init=dict(
+        encoder="named_frames",
+        feature_encoder="named_features:encoder",
+        instance_detector="instance_detector:detector",
+    )
+)

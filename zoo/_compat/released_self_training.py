@@ -1,0 +1,83 @@
+"""The self-training of release 0.2.0: one network, which makes its own pseudo-labels."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+
+from components.data.store.reader import FrameStore
+from registry.build import build
+from registry.data.loader import evenly_spaced
+from registry.runtime.device import select_device
+from registry.runtime.progress import write_line
+from zoo.fewshot.batch_predict import predict_keypoints
+from zoo.fewshot.labels import format_label_table, labelled_points, locate_frames, write_label_table
+from zoo.fewshot.self_training import (
+    PSEUDO_LABELS_FILE,
+    TRIALS_DIR,
+    track_labels,
+    train_first_stage,
+    train_second_stage,
+)
+from zoo.models.load import load
+
+FIRST_STAGE_DIR = Path(TRIALS_DIR, "first_all")
+MIN_PSEUDO_LABEL_CONFIDENCE = 0.9
+NUM_PSEUDO_LABEL_FRAMES = 400
+SECOND_STAGE_ITERATION_RATIO = 0.4
+SECOND_STAGE_SIGMA = 0.03
+
+# A resolved config, its run's folder, and optionally a folder beside that for the first stage.
+TrainingJob = tuple[dict[str, Any], Path] | tuple[dict[str, Any], Path, Path]
+
+
+def train_jobs(todo: Sequence[TrainingJob]) -> None:
+    """Run or resume `self_train` for each job in turn."""
+    for number, job in enumerate(todo, 1):
+        write_line(f"training {number} of {len(todo)}: {job[1]}")
+        self_train(*job)
+
+
+def self_train(cfg: dict[str, Any], run_dir: Path, first_stage: Path | None = None) -> None:
+    """Train on the labels, then fine-tune on labels and pseudo-labels; resume if interrupted.
+
+    Args:
+        cfg: resolved config of the first stage.
+        run_dir: folder of the second stage, which is the result.
+        first_stage: a folder beside ``run_dir``; None to keep the first stage inside ``run_dir``.
+    """
+    first_stage = first_stage or run_dir / FIRST_STAGE_DIR
+    if not (first_stage / PSEUDO_LABELS_FILE).is_file():
+        train_first_stage(cfg, first_stage)
+        _write_pseudo_labels(cfg["data"]["train"], first_stage, first_stage / PSEUDO_LABELS_FILE)
+    options = {"losses.annotated.deviation": SECOND_STAGE_SIGMA}
+    train_second_stage(cfg, run_dir, first_stage, SECOND_STAGE_ITERATION_RATIO, options)
+
+
+def _write_pseudo_labels(dataset_cfg: Mapping[str, Any], run_dir: Path, out: Path) -> None:
+    """Write the training labels, their tracks, and the model's confident predictions elsewhere."""
+    dataset: Any = build(dict(dataset_cfg), "data.train", "datasets")
+    rng = np.random.default_rng(0)
+    train_frames = {dataset.sample(i, rng)["name"] for i in range(len(dataset))}
+    store = FrameStore(
+        dataset_cfg["root"], dataset_cfg["image_size"], annotations=dataset_cfg["annotations"]
+    )
+    points = {
+        (clip, t): xy.astype(np.float64)
+        for (clip, t), xy in labelled_points(store).items()
+        if f"{store.name(clip)}/{store.frame_name(clip, t)}" in train_frames
+    }
+    tracks = track_labels(store, points)
+    sampled = evenly_spaced(int(store.lengths.sum()), NUM_PSEUDO_LABEL_FRAMES)
+    frames = sorted({*locate_frames(store, sampled), *tracks})
+    model = load(run_dir, device=str(select_device()))
+    predictions, scores = predict_keypoints(model, [store.image(*frame) for frame in frames])
+    for frame, predicted, score in zip(frames, predictions, scores):
+        confident = score[:, None] >= MIN_PSEUDO_LABEL_CONFIDENCE
+        xy = np.where(confident, predicted, tracks.get(frame, np.nan))
+        if frame not in points and np.isfinite(xy).any():
+            points[frame] = xy
+    write_label_table(out, format_label_table(store, store.keypoint_names, points))

@@ -1,0 +1,131 @@
+"""The result of a ``fit``: its expected errors, beside those of the baselines."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Literal
+
+import numpy as np
+from numpy.typing import NDArray
+
+from components.data.store.reader import FrameStore
+from registry.evaluation.evaluator import write_metrics
+from zoo._compat.fit_outputs import ReleasedFitFields
+from zoo.fewshot import cross_validation as cv
+from zoo.fewshot.labels import Array, labelled_points
+from zoo.fewshot.linear_probe import LinearProbe
+from zoo.models.load import load
+from zoo.models.model import Model
+
+NUM_EXTRA_FRAMES = 10  # for the forecast of the error with more labels
+METHOD_DESCRIPTIONS = {
+    "heatmaps": "a network of heatmaps",
+    "small": "a small network of heatmaps, without the backbone",
+    "ridge": "ridge regression on discovered landmarks",
+}
+
+
+@dataclass(frozen=True, eq=False)
+class FitResult(ReleasedFitFields):
+    """A model for J named keypoints, and its expected error.
+
+    An error is the mean distance from where a person would place a keypoint. Except for
+    ``keypoint_errors_px``, errors are in percent of the side of the crop.
+
+    Attributes:
+        folder: the run of the best method, for ``zoo.load``, ``zoo.predict`` and ``publish``.
+        method_errors: expected error of ``heatmaps``; if that has a backbone, of the ``small``
+            model without it, in ``folder/small``; and of ``ridge`` if a model was given.
+        keypoint_names: (J,) strings.
+        num_labelled_frames: the frames that the model learned from.
+        keypoint_errors_px: (J,) expected error of each keypoint, in pixels of the recording.
+        expected_error: expected error over all keypoints.
+        cross_validation_error: measured with fewer labels; also in metrics.json.
+        confidence_interval: 95 % interval of ``expected_error``; wide if there are few labels.
+        error_with_more_labels: expected error with ten more labelled frames.
+        best_baseline: name and cross-validation error of the best method without a network; None
+            if a keypoint is labelled too rarely for any of them to predict it.
+        held_out: "recordings" if the errors are those of new recordings; "frames" if they are those
+            of other frames of the labelled recordings.
+        has_detector: whether the model finds its instances in whole frames. The errors are those of
+            the keypoints in correct crops.
+    """
+
+    folder: Path
+    method_errors: Mapping[str, float]
+    keypoint_names: NDArray[np.str_]
+    num_labelled_frames: int
+    keypoint_errors_px: NDArray[np.float64]
+    expected_error: float
+    cross_validation_error: float
+    confidence_interval: Sequence[float]
+    error_with_more_labels: float
+    best_baseline: tuple[str, float] | None
+    held_out: Literal["recordings", "frames"] = "frames"
+    has_detector: bool = False
+
+    def load(self, device: str = "cpu") -> Model:
+        """Return the trained model in evaluation mode; see ``zoo.load``."""
+        return load(self.folder, device=device)
+
+
+def method_folder(out: Path, method: str) -> Path:
+    """Return the folder of a method's model within the folder of a ``fit``."""
+    return out if method == "heatmaps" else out / method
+
+
+def summarize(
+    store: FrameStore,
+    predictions: dict[str, cv.HeldOutPredictions],
+    fold_runs: Sequence[Path],
+    folds: Array,
+    by_recording: bool,
+    probe: LinearProbe | None,
+    out: Path,
+) -> FitResult:
+    """Write each method's cross-validation error to its metrics.json; describe the best one."""
+    names, held_out = store.keypoint_names, predictions["heatmaps"]
+    num_frames = len({(store.file(c), store.frame_name(c, t)) for c, t in labelled_points(store)})
+    baselines = cv.mean_baseline_errors([run / "metrics.json" for run in fold_runs])
+    rows = {method: cv.error_row(each, names, baselines) for method, each in predictions.items()}
+    if probe is not None:
+        probe.save(method_folder(out, "ridge"))
+        by_name = dict(zip(probe.frame_names, probe.cross_predict(folds)))
+        # the image centre stands in for a keypoint that no other fold shows
+        predicted = np.nan_to_num(np.stack([by_name[name] for name in held_out.frame_names]))
+        rows["ridge"] = cv.error_row(
+            held_out._replace(predicted=predicted), names, {**baselines, "untrained": None}
+        )
+    for method, row in rows.items():
+        row["definition"] = (
+            f"Predicted by {METHOD_DESCRIPTIONS[method]}, from {num_frames} labelled frames. Mean "
+            "distance from the labels in cross-validation over "
+            f"{'whole recordings' if by_recording else 'stretches of frames'}."
+        )
+        write_metrics([row], method_folder(out, method) / "metrics.json")
+
+    best_method = min((m for m in rows if m != "small"), key=lambda m: rows[m]["value"])
+    best, ratio = rows[best_method], (1 - 1 / len(set(folds))) ** cv.LEARNING_CURVE_EXPONENT
+    # shrink towards the mean: the keypoints' ranking is more reliable than their differences
+    keypoint_errors = ratio * np.sqrt([best["value"] * best["extra"][name] for name in names])
+    gain_from_more = (num_frames / (num_frames + NUM_EXTRA_FRAMES)) ** cv.LEARNING_CURVE_EXPONENT
+    usable_baselines = [
+        (name, error)
+        for name, error in baselines.items()
+        if error is not None and name != "untrained"
+    ]
+    return FitResult(
+        folder=method_folder(out, best_method),
+        method_errors={method: ratio * row["value"] for method, row in rows.items()},
+        keypoint_names=np.array(names),
+        num_labelled_frames=num_frames,
+        keypoint_errors_px=keypoint_errors / 100 * held_out.sizes.mean(),
+        expected_error=ratio * best["value"],
+        cross_validation_error=best["value"],
+        confidence_interval=[ratio * bound for bound in best["interval"]],
+        error_with_more_labels=ratio * best["value"] * gain_from_more,
+        best_baseline=min(usable_baselines, key=lambda item: item[1], default=None),
+        held_out="recordings" if by_recording else "frames",
+    )
