@@ -24,7 +24,13 @@ MAX_BACKBONES = 8
 MAX_BACKBONE_BYTES = 1 << 35
 MAX_IMAGE_STATISTIC = 1000  # for statistics of the training images, which are typically below 2
 
-TASKS = ("keypoint-detection", "motion-transfer", "forecasting", "pose-regression", "object-detection")
+TASKS = (
+    "keypoint-detection",
+    "motion-transfer",
+    "forecasting",
+    "pose-regression",
+    "object-detection",
+)
 
 # what this library implements; other values need another version
 PREPROCESS = {

@@ -15,6 +15,7 @@ from zoo.models.publishing.model_card.backbones import (
 PIPELINE_TAGS = {
     "keypoint-detection": "keypoint-detection",
     "pose-regression": "keypoint-detection",
+    "object-detection": "object-detection",
     "motion-transfer": "image-to-video",
     "forecasting": "video-to-video",
 }

@@ -39,6 +39,11 @@ frames = [np.zeros((120, 160, 3), np.uint8)] * {frames}  # yours: consecutive, R
 seen = model.preprocess(frames).images[None]
 model.forecast(seen, 10)  # (1, 10, 3, S, S) in [0, 1]
 """,
+    "object-detection": """\
+frame = np.zeros((120, 160, 3), np.uint8)  # yours: RGB, any size
+[found] = model.detector.find_instances([frame], 0.25, 1.0)  # least score, and zoom
+found.centers, found.sides, found.scores  # of a square crop around each animal, in pixels
+""",
     "pose-regression": """\
 drawn = model.rasterizer(Landmarks(xy=torch.zeros(1, {count}, 2)))  # yours: (x, y) in [-1, 1]
 model.bottleneck(drawn).xy  # read back from the drawing: (1, {count}, 2)
