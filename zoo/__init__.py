@@ -49,7 +49,7 @@ if TYPE_CHECKING:
     from zoo.experiments.distill import distill as distill
     from zoo.fewshot.fit import fit as fit
     from zoo.hub.upload import push as push
-    from zoo.inference.live.predictor import LivePredictor as LivePredictor
+    from zoo.inference.live import LivePredictor as LivePredictor
     from zoo.inference.predict import predict as predict
     from zoo.models.architecture import architectures as architectures
     from zoo.models.doctor import doctor as doctor
@@ -65,7 +65,7 @@ if TYPE_CHECKING:
 
 # public name -> the module that defines it, imported on first use
 _LAZY_IMPORTS = {
-    "LivePredictor": "zoo.inference.live.predictor",
+    "LivePredictor": "zoo.inference.live",
     "Model": "zoo.models.model",
     "architectures": "zoo.models.architecture",
     "build": "zoo.models.load",

@@ -55,15 +55,13 @@ class Ensemble(Detector):
             means ``trackers/pose_motion`` with its defaults.
 
     Attributes:
-        sure_mass: if each heatmap of an image has this much probability around its peak, the
-            image gets neither rotations nor the prior. None, or a model without rotations or with
-            a ``feature_encoder``, spares nothing. ``zoo.predict`` sets it for videos, on a copy.
+        tta_skip_confidence: the default of that argument of :meth:`predict`.
 
     Source: none
     """
 
     decode_over_time = True
-    sure_mass: float | None = None
+    tta_skip_confidence: float | None = None
 
     def __init__(
         self,
@@ -96,18 +94,25 @@ class Ensemble(Detector):
         return Outputs(landmarks=self.decode(self.members(images)))
 
     @torch.no_grad()
-    def predict(self, images: Tensor) -> Outputs:
+    def predict(self, images: Tensor, *, tta_skip_confidence: float | None = None) -> Outputs:
         """Detect the landmarks of images.
+
+        Args:
+            images: the crops.
+            tta_skip_confidence: if each heatmap of an image has this much probability around its
+                peak, the image gets neither rotations nor the prior. ``zoo.predict`` passes it for
+                videos. It has no effect without rotations, or with a ``feature_encoder``.
 
         Shapes:
             (B, 3, H, W) in [0, 1] -> Outputs with landmarks
         """
-        if self.sure_mass is None or self.tta_rotations == 1 or self.feature_encoder is not None:
+        enough = self.tta_skip_confidence if tta_skip_confidence is None else tta_skip_confidence
+        if enough is None or self.tta_rotations == 1 or self.feature_encoder is not None:
             return Outputs(landmarks=self.decode(self.members(images)))
         maps = self._encode_maps(images).contiguous()
         found = self.bottleneck(maps)
         mass, score = self._score([(1.0, maps)], found.xy)
-        found, unsure = replace(found, score=score), mass.amin(dim=1) < self.sure_mass
+        found, unsure = replace(found, score=score), mass.amin(dim=1) < enough
         if unsure.any():
             better = self.decode([(1.0, self._add_rotations(images[unsure], maps[unsure]))])
             found = _replace_rows(found, unsure, better)

@@ -124,6 +124,7 @@ KEYWORDS: dict[str, dict[str, str]] = {
 # Attributes and methods of registered or decorated classes, keyed like KEYWORDS.
 ATTRIBUTES: dict[str, dict[str, str]] = {
     "components.Detector": {"turns": "tta_rotations"},
+    "components.Ensemble": {"sure_mass": "tta_skip_confidence"},
     "components.Forecast": {"given": "context", "seen": "train_context"},
     "components.Frames": {"room": "crop_scale"},
     "components.NextFrames": {"given": "context"},

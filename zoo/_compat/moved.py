@@ -252,7 +252,7 @@ RENAMED = {
     "zoo.parser": {"Printed": "ParserExit", "suggestion": "suggest"},
     "zoo.prediction": {
         "Predicted": "PredictionResult",
-        "in_threads": "zoo.inference.predictor:thread_map",
+        "in_threads": "zoo.inference.chain.backend:thread_map",
         "predict": "zoo._compat.predict_to_files:predict",
     },
     "zoo.preprocess": {
@@ -306,7 +306,7 @@ RENAMED = {
     "zoo.timing": {"compare": "time_variants"},
     "zoo.tracks": {
         "Tracks": "zoo.inference.tracks:Tracks",
-        "joined": "zoo.inference.tracks:assign_individuals",
+        "joined": "zoo.inference.recordings:assign_individuals",
     },
     "zoo.verifying": {"Report": "VerifyResult"},
 }

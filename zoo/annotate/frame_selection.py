@@ -9,9 +9,9 @@ import numpy as np
 
 from components.data.store.reader import FrameStore
 from registry.data.loader import evenly_spaced
-from registry.runtime.progress import progress_bar, write_line
-from zoo.annotate.whole_frames import detect_instances, uses_detector
-from zoo.fewshot.batch_predict import BATCH_SIZE, predict_keypoints
+from registry.runtime.progress import track_progress, write_line
+from zoo.annotate.whole_frames import iter_estimates
+from zoo.fewshot.batch_predict import predict_keypoints
 from zoo.fewshot.labels import Array, FrameId
 from zoo.models.model import Model
 
@@ -156,19 +156,10 @@ def _score_groups(
 ) -> list[Array]:
     """Return, for each group of frames, the mean score of each frame; 0 if nothing is detected."""
     frames = [frame for group in groups for frame in group]
-    scores = np.empty(len(frames))
-    with progress_bar(len(frames), description) as progress:
-        if uses_detector(model, data):
-            for index, frame in enumerate(frames):
-                found = detect_instances(model, data, frame)[1]
-                scores[index] = found.mean() if len(found) else 0
-                progress.update(1)
-        else:
-            for start in range(0, len(frames), BATCH_SIZE):
-                images = [data.image(*frame) for frame in frames[start : start + BATCH_SIZE]]
-                found = predict_keypoints(model, images)[1]
-                scores[start : start + BATCH_SIZE] = found.mean(axis=1)
-                progress.update(len(images))
+    estimates = track_progress(iter_estimates(model, data, frames), len(frames), description)
+    # A model without scores is equally sure of all frames.
+    found = (np.nan_to_num(each.keypoint_scores, nan=1) for each in estimates)
+    scores = np.array([each.mean() if len(each) else 0 for each in found])
     return np.split(scores, np.cumsum([len(group) for group in groups[:-1]], dtype=int))
 
 

@@ -16,8 +16,8 @@ import numpy as np
 from components.data.media.images import Frame, read_frame
 from components.data.media.video import DEFAULT_FPS, MIN_SEEK_FRAMES, VideoReader
 from registry.runtime.progress import track_progress
-from zoo.inference.instances.result_files import ResultFiles
 from zoo.inference.overlays import TRAIL_FRAMES
+from zoo.inference.result_files import ResultFiles
 from zoo.inference.tracks import Tracks
 
 PAGE = Path(__file__).with_suffix(".html")

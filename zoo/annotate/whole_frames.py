@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
+
 import cv2
 import numpy as np
 
 from components.data.media.resize import fit_affine, fit_image, to_normalized
 from components.data.store.reader import FrameStore
 from zoo.fewshot.labels import Array, FrameId
-from zoo.inference.instances.top_down import find_instances
+from zoo.inference.chain.estimates import Estimates, Frame
+from zoo.inference.predictor import Predictor
 from zoo.models.model import Model
 
 
@@ -28,9 +31,21 @@ def uses_detector(model: Model | None, data: FrameStore) -> bool:
 
 def detect_instances(model: Model, data: FrameStore, frame: FrameId) -> tuple[Array, Array]:
     """Return the keypoints (N, J, 2) in [-1, 1] and their scores (N, J) of a frame's instances."""
-    size = data.window(*frame)[2:]
-    image = read_window(data, frame)
-    if image is None:
-        image = np.asarray(cv2.resize(data.image(*frame), size), np.uint8)
-    xy, scores = find_instances(model, image)
-    return to_normalized(xy, fit_affine(size)), scores
+    [found] = iter_estimates(model, data, [frame])
+    return to_normalized(found.xy, fit_affine(data.window(*frame)[2:])), found.keypoint_scores
+
+
+def iter_estimates(
+    model: Model, data: FrameStore, frames: Iterable[FrameId]
+) -> Iterator[Estimates]:
+    """Yield a model's instances of each frame; a detector sees it at the recording's resolution."""
+    detect = uses_detector(model, data)
+
+    def read(frame: FrameId) -> Frame:
+        if not detect:
+            return Frame(data.image(*frame))
+        if (image := read_window(data, frame)) is None:
+            image = np.asarray(cv2.resize(data.image(*frame), data.window(*frame)[2:]), np.uint8)
+        return Frame(image)
+
+    return Predictor(model).make_chain(detect=detect).iter_estimates(map(read, frames))

@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-import torch
-from numpy.typing import NDArray
+import numpy as np
+
+from zoo.inference.chain.detection import WholeFrames
+from zoo.inference.chain.estimates import Array, Estimates, Frame
+from zoo.inference.chain.loop import Chain
+from zoo.inference.chain.pose import PoseEstimator
 
 BATCH_SIZE = 8
-
-Array = NDArray[Any]
 
 
 def predict_keypoints(model: Any, images: Sequence[Array]) -> tuple[Array, Array]:
@@ -20,11 +22,10 @@ def predict_keypoints(model: Any, images: Sequence[Array]) -> tuple[Array, Array
         model: from ``zoo.load``. One that gives no scores has confidence 1.
         images: F uint8 RGB images of any size.
     """
-    xy, scores = [], []
-    for start in range(0, len(images), BATCH_SIZE):
-        batch = model.preprocess(images[start : start + BATCH_SIZE]).images
-        landmarks = model.predict(batch).landmarks
-        xy.append(landmarks.xy)
-        score = landmarks.score
-        scores.append(torch.ones(landmarks.xy.shape[:2]) if score is None else score)
-    return torch.cat(xy).cpu().double().numpy(), torch.cat(scores).cpu().double().numpy()
+    chain = Chain(WholeFrames(model.preprocess, BATCH_SIZE), PoseEstimator(model, BATCH_SIZE))
+    # With the identity in place of the way back to pixels, the points stay in [-1, 1].
+    frames = (Frame(model.preprocess.fitted(image)[0], np.eye(2, 3)) for image in images)
+    found = Estimates.concatenate(chain.iter_estimates(frames))
+    return found.xy.astype(np.float64), np.nan_to_num(found.keypoint_scores, nan=1).astype(
+        np.float64
+    )

@@ -21,7 +21,7 @@ from components.steps.relative_motion import pose_distance
 from registry.errors import ConfigError
 from registry.runtime.progress import track_progress
 from zoo.inference.display_aspect import display_size, resize, scale_to_height
-from zoo.inference.frame_sources import is_single_image
+from zoo.inference.recordings import is_single_image
 from zoo.models.load import best_device, load
 
 Frame = NDArray[np.uint8]  # (H, W, 3) RGB

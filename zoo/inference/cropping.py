@@ -8,11 +8,11 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from components.data.media.resize import DEFAULT_CROP_SCALE
-from components.data.sources.find_clips import Clip
+from components.data.sources.find_clips import Clip, find_clips
 from components.data.store.reader import STORE_FILE, FrameStore
 from registry.io.atomic import atomic_write
 from registry.runtime.progress import write_line
-from zoo.inference.frame_sources import is_single_image
+from zoo.inference.recordings import VideoRecording, is_single_image
 
 FINGERPRINT_FILE = "recordings.sha256"  # beside the crops: identifies the files they were made of
 
@@ -26,15 +26,10 @@ def crop_recording(path: Path, folder: Path, size: int, crop_scale: float | None
             unless a recording has changed since.
         size: side of the stored crops.
         crop_scale: side of a crop in lengths of its subject; None for the default.
-
-    Raises:
-        ValueError: the path is a single image.
     """
     from components.data.store.writer import prepare
     from registry.build import build
 
-    if is_single_image(path):
-        raise ValueError(f"--crop finds what moves, and '{path}' is one image. Leave it out.")
     options = {"raw": str(path.absolute()), "crop_scale": crop_scale or DEFAULT_CROP_SCALE}
     reader = build({"type": "readers/video", **options}, "readers/video", "readers")
     # --out may lie inside the input folder
@@ -47,6 +42,20 @@ def crop_recording(path: Path, folder: Path, size: int, crop_scale: float | None
     prepare(reader, folder, origin={"reader": "video", "options": options}, image_size=size)
     for note in reader.notes:
         write_line(note)
+
+
+def list_croppable(path: Path) -> list[Path]:
+    """Return the recordings that cropping an input will give results for, without reading them.
+
+    Raises:
+        ValueError: the path is a single image.
+        OSError: it is a file that cannot be opened as a video.
+    """
+    if is_single_image(path):
+        raise ValueError(f"--crop finds what moves, and '{path}' is one image. Leave it out.")
+    if not path.is_dir():
+        return [VideoRecording(path).path]
+    return [clip.paths[0] if clip.one_file else clip.paths[0].parent for clip in find_clips(path)]
 
 
 def _is_overlay(clip: Clip, input_path: Path, out: Path) -> bool:

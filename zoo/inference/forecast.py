@@ -15,7 +15,7 @@ from components.visualization.images import add_border
 from registry.errors import ConfigError
 from zoo.inference.animate import PLAYBACK_FPS, Frame, check_paths, iter_batches
 from zoo.inference.display_aspect import display_size
-from zoo.inference.frame_sources import is_single_image
+from zoo.inference.recordings import is_single_image
 from zoo.models.load import best_device, load
 
 DISPLAY_SIZE = 256  # pixels; smaller frames are enlarged by a whole factor, up to this size

@@ -8,7 +8,7 @@ from itertools import count
 from os.path import realpath  # unlike Path.resolve, it does not raise for a loop of links
 from pathlib import Path
 
-from zoo.inference.instances.result_record import RECORD_SUFFIX, ResultRecord
+from zoo.inference.result_record import RECORD_SUFFIX, ResultRecord
 from zoo.inference.track_formats import (
     DEEPLABCUT_SCORER,
     FORMATS,

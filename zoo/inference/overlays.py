@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
 import numpy as np
 from numpy.typing import NDArray
@@ -15,12 +14,10 @@ from components.data.media.video_writer import write_video
 from components.visualization.images import write_png
 from components.visualization.landmarks import draw_landmarks
 from registry.runtime.progress import track_progress
-from zoo.inference.frame_sources import FrameSource, ImageSource
 from zoo.inference.output_folder import OutputFolder
+from zoo.inference.recordings import Recording
 from zoo.inference.tracks import Tracks
 
-Array = NDArray[Any]
-Edges = Sequence[Sequence[int]]
 Image = NDArray[np.uint8]  # (H, W, 3) RGB
 
 CROP_SIZE_IN_POSES = 3  # markers are sized for an image this many times as wide as a pose
@@ -28,23 +25,26 @@ TRAIL_FRAMES = 12  # length of the line that shows where a landmark came from
 
 
 def write_overlays(
-    source: FrameSource, tracks: Tracks, folder: OutputFolder, name: str
+    recording: Recording, tracks: Tracks, folder: OutputFolder, name: str
 ) -> tuple[Path, ...]:
     """Write ``NAME_landmarks.mp4``, or a PNG per image; nothing if the recording is gone."""
-    if source.reader is not None:
+    if recording.reader is not None:
         path = folder.reserve(f"{name}_landmarks.mp4")
-        frames, fps = _iter_overlays(source.reader, tracks), playback_fps(source.reader, tracks.fps)
-        write_video(path, frames, fps, pixel_aspect_ratio=source.reader.pixel_aspect_ratio)
+        frames, fps = (
+            _iter_overlays(recording.reader, tracks),
+            playback_fps(recording.reader, tracks.fps),
+        )
+        write_video(path, frames, fps, pixel_aspect_ratio=recording.reader.pixel_aspect_ratio)
         return (path,)
     size, paths = marker_reference_size(tracks), []
-    for t, file in enumerate(track_progress(source.images, len(source.images), "drawing")):
+    for t, file in enumerate(track_progress(recording.images, len(recording.images), "drawing")):
         if not file.is_file():
             continue
-        if isinstance(source, ImageSource) and tracks.xy.shape[1] == 1:
-            image = draw_landmarks(source.read_image(t), tracks.xy[t, 0], tracks.edges)
+        if recording.is_images and tracks.xy.shape[1] == 1:
+            image = draw_landmarks(recording.read_image(t), tracks.xy[t, 0], tracks.edges)
         else:
-            image = draw_tracks(source.read_image(t), tracks, t, size, trail=0)
-        stem = name if file == source.path else f"{name}_landmarks/{file.stem}"
+            image = draw_tracks(recording.read_image(t), tracks, t, size, trail=0)
+        stem = name if file == recording.path else f"{name}_landmarks/{file.stem}"
         paths.append(folder.reserve(f"{stem}_landmarks.png"))
         write_png(paths[-1], image)
     return tuple(paths)
@@ -52,11 +52,7 @@ def write_overlays(
 
 def marker_reference_size(tracks: Tracks) -> int:
     """Return the side in pixels of an image that one individual would fill; 0 if none is seen."""
-    return reference_size(tracks.xy)
-
-
-def reference_size(xy: Array) -> int:
-    """As :func:`marker_reference_size`, for poses (T, N, K, 2)."""
+    xy = tracks.xy
     with warnings.catch_warnings():
         warnings.simplefilter("ignore", RuntimeWarning)  # frames that are all NaN
         extents = np.nanmax(xy, axis=2) - np.nanmin(xy, axis=2)
@@ -77,18 +73,12 @@ def draw_tracks(
         size: from :func:`marker_reference_size`.
         trail: number of earlier frames that a trail covers.
     """
-    return draw_poses(image, tracks.xy[max(t - trail, 0) : t + 1], tracks.names, tracks.edges, size)
-
-
-def draw_poses(
-    image: Image, history: Array, names: Sequence[str], edges: Edges, size: int
-) -> Image:
-    """Draw the last of the poses (T, N, K, 2), and the others as trails."""
+    history = tracks.xy[max(t - trail, 0) : t + 1]
     num_individuals = history.shape[1]
     for index in range(num_individuals):
-        labels = names if num_individuals == 1 else [f"#{index + 1}"]
+        labels = tracks.names if num_individuals == 1 else [f"#{index + 1}"]
         image = draw_landmarks(
-            image, history[-1, index], edges, names=labels, past=history[:, index], size=size
+            image, history[-1, index], tracks.edges, names=labels, past=history[:, index], size=size
         )
     return image
 

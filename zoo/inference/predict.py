@@ -4,34 +4,24 @@ from __future__ import annotations
 
 import copy
 import tempfile
-from collections.abc import Generator, Iterator, Sequence
-from contextlib import closing
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 import torch
 
 from components.data.store.reader import is_prepared
-from registry.errors import ConfigError
 from registry.runtime.device import fast_bfloat16, select_device
 from registry.runtime.distributed import init_independent_ranks
 from registry.runtime.progress import write_line
-from zoo.inference.cropping import crop_recording
-from zoo.inference.frame_sources import (
-    FrameSource,
-    ImageSource,
-    PreparedSource,
-    VideoSource,
-    check_input,
-    list_recordings,
-    open_sources,
-)
-from zoo.inference.instances.top_down import TopDownPredictor
-from zoo.inference.live.overlay import LiveOverlay
+from zoo.inference.cropping import crop_recording, list_croppable
 from zoo.inference.output_folder import OutputFolder
 from zoo.inference.overlays import write_overlays
 from zoo.inference.predictor import Predictor
+from zoo.inference.recordings import Recording, check_exists, open_recordings
 from zoo.inference.track_formats import FORMATS_WITH_TIMES, check_formats
 from zoo.inference.tracks import Tracks
 from zoo.models.load import best_device, load
@@ -107,13 +97,13 @@ def predict(
         ``tracks = zoo.predict("named-treadmill", "clip.mp4", crop=True)``; then
         ``tracks.xy[:, 0, tracks.names.index("nose")]`` is the path of the nose, (T, 2).
     """
-    path = Path(source)
-    check_input(path)
-    predictor = make_predictor(model, device, batch_size, fps, min_score, smooth, num_individuals)
-    with closing(_iter_sources(predictor, path, crop)) as sources:
-        recording = next(sources)
-        is_part = isinstance(recording, PreparedSource) and not recording.is_whole_set
-        if is_part or (is_prepared(path) and len(set(list_recordings(path, crop))) > 1):
+    check_exists(path := Path(source))
+    options: dict[str, Any] = {"fps": fps, "min_score": min_score, "smooth": smooth}
+    predictor = make_predictor(
+        model, device, batch_size=batch_size, num_individuals=num_individuals, **options
+    )
+    with _open_temporarily(predictor, path, crop) as (recording, *others):
+        if others:
             raise ValueError(
                 f"'{path}' holds several recordings. Give one of them, or use "
                 "zoo.inference.predict.predict_recordings, which yields the tracks of each."
@@ -137,11 +127,14 @@ def predict_recordings(
 
     Arguments and errors are those of :func:`predict`. ``Tracks.source`` names the recording.
     """
-    path = Path(source)
-    check_input(path)
-    predictor = make_predictor(model, device, batch_size, fps, min_score, smooth, num_individuals)
-    with closing(_iter_sources(predictor, path, crop)) as sources:
-        for recording in sources:
+    check_exists(path := Path(source))
+    options: dict[str, Any] = {"fps": fps, "min_score": min_score, "smooth": smooth}
+    predictor = make_predictor(
+        model, device, batch_size=batch_size, num_individuals=num_individuals, **options
+    )
+    with _open_temporarily(predictor, path, crop) as recordings:
+        while recordings:  # each is let go, with its timestamps, when it is done
+            recording = recordings.pop(0)
             yield predictor.run(recording, recording.path.stem).tracks
 
 
@@ -174,8 +167,7 @@ def predict_to_files(
         batch_size, smooth, min_score, fps, num_individuals: as for :func:`predict`.
         formats: keys of `zoo.inference.track_formats.FORMATS` to write beside the CSV.
         crop: as for :func:`predict`, but the crops are kept in ``out`` and reused.
-        video: also write overlays of videos and prepared sets. That of a video with a single
-            individual is drawn meanwhile, unless the points are smoothed or the call resumes.
+        video: also write overlays of videos and prepared sets.
         amp: autocast to bfloat16, unless the device would only emulate it.
         launcher: none, pytorch (torchrun), slurm or mpi; its processes share the inputs.
 
@@ -185,130 +177,105 @@ def predict_to_files(
     """
     paths = [Path(path) for path in inputs]
     for path in paths:
-        check_input(path)
+        check_exists(path)
     if Path(out).exists() and not Path(out).is_dir():
         raise NotADirectoryError(f"--out '{out}' is a file. Give a folder for the results.")
     check_formats(formats)
     rank, world_size = init_independent_ranks(launcher)
-    predictor = make_predictor(ref, None, batch_size, fps, min_score, smooth, num_individuals)
+    options: dict[str, Any] = {"fps": fps, "min_score": min_score, "smooth": smooth}
+    predictor = make_predictor(
+        ref, None, batch_size=batch_size, num_individuals=num_individuals, **options
+    )
     predictor.amp = amp and fast_bfloat16(best_device())
     if amp and not predictor.amp:
         write_line("--amp is ignored: this device would only emulate bfloat16, which is slower.")
     folder = OutputFolder(Path(out), paths)
-    if world_size > 1:  # a name depends on those before it, and all ranks must agree
-        for path in paths:
-            for recording in list_recordings(path, crop):
-                folder.result_name(recording)
-    for path in paths[rank::world_size]:
+    # All inputs are opened now, so that a bad one does not fail after hours of work on others.
+    opened: list[list[Recording] | None] = []  # None is yet to be cropped
+    for path in paths:
         if crop and not is_prepared(path):
-            crops = folder.root / f"{folder.result_name(path)}_cropped"
-            crop_recording(path, crops, predictor.preprocess.image_size, predictor.crop_scale)
-            path = crops
-        for source in _open_sources(predictor, path):
-            yield _write_results(predictor, path, source, folder, formats, video)
-
-
-def make_predictor(
-    model: Model | str | Path,
-    device: str | None,
-    batch_size: int,
-    fps: float | None,
-    min_score: float,
-    smooth: int,
-    num_individuals: int | None,
-) -> Predictor:
-    """Return the predictor that suits a model; arguments and errors are those of `predict`."""
-    if isinstance(model, Model):
-        loaded, name = model, "the model"
-        if device is not None:
-            target = torch.empty(0, device=select_device(device)).device  # with its index
-            if target != next(model.parameters()).device:
-                loaded = copy.deepcopy(model).to(target)
-    else:
-        loaded, name = load(model, device=str(select_device(device))), str(model)
-    options: dict[str, Any] = {"fps": fps, "min_score": min_score, "smooth": smooth}
-    if getattr(loaded, "instance_detector", None) is not None:
-        options["num_individuals"] = num_individuals
-        return TopDownPredictor(loaded, name, batch_size=batch_size, **options)
-    if num_individuals is not None:
-        raise ConfigError(
-            f"{name} has no detector, so it cannot count animals. Leave out --individuals."
-        )
-    return Predictor(loaded, name, batch_size=batch_size, **options)
-
-
-def _open_sources(predictor: Predictor, path: Path) -> Iterator[FrameSource]:
-    """Yield the recordings at a path; for a detector, not the thumbnails of whole frames."""
-    for source in open_sources(path, predictor.preprocess):
-        if predictor.has_detector and isinstance(source, PreparedSource) and source.is_uncropped:
-            if not source.path.exists():
-                raise FileNotFoundError(
-                    f"'{path}' holds only small copies of '{source.path}', which is gone. Give the "
-                    "recording itself."
-                )
-            yield from open_sources(source.path, predictor.preprocess)
+            opened.append(None)
+            named = [path, *list_croppable(path)]
         else:
-            yield source
+            opened.append(recordings := _open(predictor, path))
+            named = [recording.path for recording in recordings]
+        if world_size > 1:  # a name depends on those before it, and all ranks must agree
+            for each in named:
+                folder.result_name(each)
+    for path, pending in list(zip(paths, opened))[rank::world_size]:
+        if pending is None:
+            crops = folder.root / f"{folder.result_name(path)}_cropped"
+            path, pending = crops, _crop_and_open(predictor, path, crops)
+        while pending:  # each is let go, with its timestamps, when it is done
+            yield _write_results(predictor, path, pending.pop(0), folder, formats, video)
 
 
-def _iter_sources(
-    predictor: Predictor, path: Path, crop: bool
-) -> Generator[FrameSource, None, None]:
-    """Yield the recordings at a path; their crops exist until the generator is closed."""
+def make_predictor(model: Model | str | Path, device: str | None, **options: Any) -> Predictor:
+    """Load a model, or copy it to the device; arguments and errors are those of :func:`predict`."""
+    if not isinstance(model, Model):
+        return Predictor(load(model, device=str(select_device(device))), str(model), **options)
+    if device is not None:
+        target = torch.empty(0, device=select_device(device)).device  # with its index
+        if target != next(model.parameters()).device:
+            model = copy.deepcopy(model).to(target)
+    return Predictor(model, **options)
+
+
+def _open(predictor: Predictor, path: Path) -> list[Recording]:
+    return open_recordings(path, predictor.preprocess, full_size=predictor.top_down is not None)
+
+
+def _crop_and_open(predictor: Predictor, path: Path, crops: Path) -> list[Recording]:
+    crop_recording(path, crops, predictor.preprocess.image_size, predictor.crop_scale)
+    return _open(predictor, crops)
+
+
+@contextmanager
+def _open_temporarily(predictor: Predictor, path: Path, crop: bool) -> Iterator[list[Recording]]:
+    """Open the recordings at a path; their crops, if any, exist until the context ends."""
     if not crop or is_prepared(path):
-        yield from _open_sources(predictor, path)
+        yield _open(predictor, path)
         return
+    list_croppable(path)  # refuses what cannot be cropped
     with tempfile.TemporaryDirectory() as temporary:
-        crops = Path(temporary, "crops")
-        crop_recording(path, crops, predictor.preprocess.image_size, predictor.crop_scale)
-        yield from open_sources(crops, predictor.preprocess)
+        yield _crop_and_open(predictor, path, Path(temporary, "crops"))
 
 
 def _write_results(
     predictor: Predictor,
     input_path: Path,
-    source: FrameSource,
+    recording: Recording,
     folder: OutputFolder,
     formats: Sequence[str],
     video: bool,
 ) -> PredictionResult:
     """Run the model on one recording, then write its overlays and tables."""
-    name = folder.result_name(source.path)
-    is_images, is_clips = isinstance(source, ImageSource), isinstance(source, PreparedSource)
-    resume_files = {}
-    if is_images:
-        folder.protect(source.images)
-    else:
+    name, resume_files = folder.result_name(recording.path), {}
+    folder.protect(recording.images)
+    if not recording.is_images:
         folder.root.mkdir(parents=True, exist_ok=True)
-        for clip in source.clips:
-            stem = f"{name}_{clip}" if is_clips else name
+        for clip in recording.clips:
+            stem = f"{name}_{clip}" if recording.is_prepared else name
             resume_files[clip] = folder.reserve(f"{stem}_landmarks.unfinished")
-    overlays: tuple[Path, ...] = ()
-    # Tracking and smoothing need all frames, and a resumed run does not see the earlier ones.
-    is_final_soon = predictor.is_single and predictor.smooth < 2
-    resumes = any(file.exists() for file in resume_files.values())
-    if video and isinstance(source, VideoSource) and is_final_soon and not resumes:
-        path = folder.check_free(f"{name}_landmarks.mp4")
-        with closing(LiveOverlay(path, source, predictor)) as overlay:
-            prediction = predictor.run(source, name, resume_files, overlay.add_peaks)
-            if overlay.finish(prediction.tracks):
-                overlays = (folder.reserve(path.name),)
-    else:
-        prediction = predictor.run(source, name, resume_files)
+    if video and recording.reader is not None:
+        folder.check_free(f"{name}_landmarks.mp4")  # before the work, rather than after it
+    prediction = predictor.run(recording, name, resume_files)
     tracks = prediction.tracks
-    if tracks.times is None and (source.reader or FORMATS_WITH_TIMES.intersection(formats)):
+    if tracks.times is None and (recording.reader or FORMATS_WITH_TIMES.intersection(formats)):
         write_line(
-            f"{source.path} states no frame rate, so its results have no times. Add --fps with "
+            f"{recording.path} states no frame rate, so its results have no times. Add --fps with "
             "its frames per second."
         )
-    if not overlays and (video or is_images):
-        overlays = write_overlays(source, tracks, folder, name)
+    overlays = (
+        write_overlays(recording, tracks, folder, name) if video or recording.is_images else ()
+    )
     # Programs read the CSV by position, and that of a prepared set has no width and height.
-    table, *files = folder.write(name, tracks, formats, size_columns=not is_clips)
+    table, *files = folder.write(name, tracks, formats, size_columns=not recording.is_prepared)
     for file in resume_files.values():
         file.unlink()
     num_frames = len(tracks.xy)
-    num_unreadable = source.reader.missing if source.reader and not is_clips else 0
+    counts_absent = recording.is_prepared or predictor.top_down is not None
+    num_absent = int(np.isnan(tracks.xy[..., 0]).all(axis=(1, 2)).sum()) if counts_absent else 0
     return PredictionResult(
         input=input_path,
         table=table,
@@ -316,8 +283,8 @@ def _write_results(
         drawn=overlays,
         frames=num_frames,
         landmarks=len(tracks.names),
-        stated=num_frames + num_unreadable,
-        absent=prediction.num_absent if is_clips or predictor.has_detector else 0,
+        stated=num_frames + recording.num_unreadable(),
+        absent=num_absent,
         smoothed=prediction.smoothing_distance,
         checked=len(prediction.ood_remarks),
         unusual=sum(map(bool, prediction.ood_remarks)),

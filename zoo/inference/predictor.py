@@ -1,53 +1,35 @@
-"""The inference loop: frames of a source go through a model in batches and become tracks."""
+"""Set up the chain for a model and a recording, and run it from the frames to ``Tracks``."""
 
 from __future__ import annotations
 
-import contextlib
-import copy
 import hashlib
 import math
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
-from itertools import islice
 from pathlib import Path
-from types import SimpleNamespace
-from typing import Any, NamedTuple
 
 import numpy as np
-import torch
-from numpy.typing import NDArray
-from torch import Tensor
 
-from components.data.media.grayscale import expand_gray
-from components.data.media.resize import to_pixels
-from components.pipelines.detector import Detector
-from registry.contract import Landmarks, Outputs
-from registry.data.loader import evenly_spaced
-from registry.data.out_of_distribution import NUM_CHECKED_IMAGES, warn_out_of_distribution
+from registry.build import build
 from registry.errors import ConfigError
 from registry.instances import PossibleIdSwitch
-from registry.runtime import shell
 from registry.runtime.progress import write_line
-from zoo.inference.backend import MIN_PASSES, accelerate, thread_map
-from zoo.inference.frame_sources import (
-    Frame,
-    FrameSource,
-    ImageSource,
-    PreparedSource,
-    VideoSource,
-    is_single_image,
-)
-from zoo.inference.resume_file import collect_resumably
-from zoo.inference.temporal_decoding import NUM_PEAKS, PeakChooser, find_peaks
+from zoo.inference.chain.backend import MIN_PASSES, accelerate
+from zoo.inference.chain.detection import TopDown, WholeFrames
+from zoo.inference.chain.estimates import Array, Estimates, Frame
+from zoo.inference.chain.loop import Chain
+from zoo.inference.chain.pose import PoseEstimator, video_options
+from zoo.inference.chain.resume_file import ResumeFile
+from zoo.inference.chain.temporal_decoding import NUM_PEAKS, decode
+from zoo.inference.chain.tracking import Tracking
+from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES, choose_zoom
+from zoo.inference.diagnostics import Diagnostics
+from zoo.inference.recordings import Recording
 from zoo.inference.tracks import Tracks
 from zoo.models.model import Model
 
-Array = NDArray[Any]
-OnPeaks = Callable[[Array], None]
-
-SURE_MASS = 0.8  # see `Ensemble.sure_mass`; above it, more work refines a peak but picks no other
-TIMESTAMP_RESOLUTION_S = 1e-3  # of the coarsest common container, Matroska
+DEFAULT_TRACKER = "trackers/pose_motion"
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,47 +37,44 @@ class Prediction:
     """The tracks of one recording, and what was noticed while finding them."""
 
     tracks: Tracks
-    num_absent: int  # frames without any point
     smoothing_distance: float | None  # mean, in pixels; None if the tracks were not smoothed
     ood_remarks: list[str]  # per frame that was checked: why it is out of distribution, or ""
-    needs_labels: bool = False  # the mean score is below the model's `min_mean_score`
-
-
-class Points(NamedTuple):
-    """x, y and score (T, N, K, 3) of a recording; each crop's mean score; as in ``Tracks``."""
-
-    values: Array
-    crop_scores: Array
-    tracked: bool = True
-    doubtful: Sequence[PossibleIdSwitch] = ()
+    needs_labels: bool  # the mean score is below the model's `min_mean_score`
 
 
 class Predictor:
-    """Runs a model on sources of frames.
+    """A model with the user's options: detect -> crop -> pose -> track -> decode -> ``Tracks``.
+
+    These optional attributes of the model's pipeline choose the stages: ``instance_detector``
+    finds the animals in whole frames, ``tracker`` follows several of them, ``decode_over_time``
+    chooses the points of a video among the peaks of the heatmaps, and ``min_mean_score`` is the
+    score below which a recording needs labels.
 
     Args:
-        model: a loaded model; it runs on the device that it is on. If its pipeline sets
-            ``decode_over_time``, the points of a video are chosen among the peaks of its heatmaps.
-            If it sets ``min_mean_score``, a recording that scores less is said to need labels.
-            Long recordings run on a faster copy of it (:meth:`select_backend`).
-        name: of the model, for messages.
-        batch_size, fps, min_score, smooth: see :func:`zoo.inference.predict.predict`.
-        amp: autocast to bfloat16.
+        model: a loaded model; it runs on the device that it is on.
+        name: that of the model, for messages.
+        batch_size, fps, min_score, smooth, num_individuals: as for :func:`zoo.predict`.
+        amp: whether to autocast to bfloat16.
+
+    Attributes:
+        top_down: the stage that detects and crops; None if the model has no detector.
 
     Raises:
-        ConfigError: the model does not find landmarks in images.
+        ConfigError: the model does not find landmarks in images, or ``num_individuals`` is not
+            positive or is given for a model without a detector.
         ValueError: ``fps`` is not a positive number.
     """
 
     def __init__(
         self,
         model: Model,
-        name: str,
+        name: str = "the model",
         *,
         batch_size: int = 16,
         fps: float | None = None,
         min_score: float = 0.0,
         smooth: int = 0,
+        num_individuals: int | None = None,
         amp: bool = False,
     ) -> None:
         if fps is not None and not 0 < fps < math.inf:
@@ -106,22 +85,21 @@ class Predictor:
                 f"{name} does not find landmarks in images. Give a model of images with an "
                 "image_size."
             )
-        self.model = self._given_model = model
-        self.preprocess = preprocess
+        self.model, self.preprocess = model, preprocess
         self.batch_size, self.amp = max(batch_size, 1), amp
         self.fps, self.min_score, self.smooth = fps, min_score, smooth
-        self.num_peaks = NUM_PEAKS if getattr(model, "decode_over_time", False) else 1
-        self.min_mean_score: float = getattr(model, "min_mean_score", 0.0)
-
-    @property
-    def has_detector(self) -> bool:
-        """Whether the model can find its instances in whole frames."""
-        return getattr(self.model, "instance_detector", None) is not None
-
-    @property
-    def is_single(self) -> bool:
-        """Whether it finds at most one individual in a frame, and so needs no tracking."""
-        return True
+        self.top_down: TopDown | None = None
+        if (detector := getattr(model, "instance_detector", None)) is not None:
+            if num_individuals is not None and num_individuals < 1:
+                raise ConfigError(f"--individuals must be 1 or more, not {num_individuals}.")
+            min_mean_score = getattr(model, "min_mean_score", 0.0)
+            self.top_down = TopDown(
+                detector, preprocess.image_size, num_individuals, min_mean_score
+            )
+        elif num_individuals is not None:
+            raise ConfigError(
+                f"{name} has no detector, so it cannot count animals. Leave out --individuals."
+            )
 
     @property
     def crop_scale(self) -> float | None:
@@ -129,199 +107,144 @@ class Predictor:
         detector = self.model.ood_detector
         return None if detector is None else detector.room
 
-    def run(
+    def make_chain(
         self,
-        source: FrameSource,
-        name: str,
-        resume_files: Mapping[int, Path] | None = None,
-        on_peaks: OnPeaks | None = None,
+        num_frames: int | None = 0,
+        *,
+        is_video: bool = False,
+        look_ahead: bool = False,
+        detect: bool = True,
+        sample: Callable[[int], list[Frame]] | None = None,
+    ) -> Chain:
+        """Return the stages that find the poses in frames.
+
+        Args:
+            num_frames: the length of the whole recording, so that a resumed run computes the same
+                points. A long or unknown one (None) runs on a faster copy of the model.
+            is_video: whether the frames are consecutive.
+            look_ahead: whether later frames are available, for keyframes and decoding over time.
+            detect: whether to use the model's detector, if it has one; not for crops.
+            sample: given a number, returns up to so many frames, on which the size of the animals
+                is measured. Without it, they are taken to be as large as in training.
+        """
+        passes_per_frame = getattr(self.model, "tta_rotations", 1)
+        is_long = num_frames is None or num_frames * passes_per_frame >= MIN_PASSES
+        model = self._accelerated_model if is_long and not self.amp else self.model
+        decodes = look_ahead and getattr(model, "decode_over_time", False)
+        options = video_options(model) if is_video else {}
+        pose = PoseEstimator(model, self.batch_size, NUM_PEAKS if decodes else 1, self.amp, options)
+        if self.top_down is None or not detect:
+            return Chain(WholeFrames(self.preprocess, self.batch_size), pose)
+        detection = replace(self.top_down, detector=model.instance_detector)
+        zoom = choose_zoom(detection, pose, sample(NUM_ZOOM_FRAMES) if sample else [])
+        use_keyframes = is_video and decodes and detection.num_individuals == 1
+        return Chain(detection, pose, use_keyframes, zoom)
+
+    def make_tracking(self, chain: Chain, is_video: bool) -> Tracking:
+        """Return the stage that follows a chain; only a video of several animals has a tracker."""
+        num_individuals, tracker = chain.detection.num_individuals, None
+        needs_tracker = is_video and num_individuals != 1
+        if needs_tracker and (tracker := getattr(self.model, "tracker", None)) is None:
+            tracker = build({"type": DEFAULT_TRACKER}, "tracker", "trackers")
+        return Tracking(tracker, num_individuals)
+
+    def run(
+        self, recording: Recording, name: str, resume_files: Mapping[int, Path] | None = None
     ) -> Prediction:
         """Find the landmarks in all frames of a recording.
 
         Args:
-            source: the recording.
+            recording: from :func:`zoo.inference.recordings.open_recordings`.
             name: begins the names of its frames.
             resume_files: by clip, a file to which points are appended as they are found, and from
                 which an interrupted call resumes. The caller deletes them.
-            on_peaks: is given the peaks (B, K, P, 3) of each batch in turn, NaN without an animal.
-                Only for one clip that does not resume, and if :attr:`is_single`.
 
         Raises:
             ConfigError: ``min_score`` is set, but the model has no scores.
         """
-        self.select_backend(source.stated_length(), self._is_video(source))
-        remarks: list[str] = []
-        points, scores, tracked, doubtful = self._find_points(
-            source, resume_files, remarks, on_peaks
+        is_video = self.fps is not None or recording.is_from_video()
+        chain = self.make_chain(
+            recording.stated_length(),
+            is_video=is_video,
+            look_ahead=True,
+            detect=not recording.is_prepared,
+            sample=recording.sample,
         )
-        points[points[..., 2] < self.min_score, :2] = np.nan
-        tracks = replace(
-            self._make_tracks(source, name, points), tracked=tracked, doubtful=doubtful
-        )
-        num_absent = int(np.isnan(tracks.xy[..., 0]).all(axis=(1, 2)).sum())
-        distance = None
-        if self.smooth > 1 and isinstance(source, ImageSource) and self.fps is None:
-            write_line(f"{source.path}: images are smoothed only as a recording, with --fps.")
+        if (zoom := chain.zoom) != 1:
+            write_line(
+                f"{recording.path}: the animals seem {zoom:g} times as large as in training."
+            )
+        tracking, diagnostics = self.make_tracking(chain, is_video), Diagnostics(chain, recording)
+        points, scores, switches = [], [], list[PossibleIdSwitch]()
+        for clip in recording.clips:
+            iter_estimates = partial(self._iter_estimates, chain, recording, clip, diagnostics)
+            if resume_files:
+                file = self._resume_file(resume_files[clip], chain, recording, clip)
+                estimates = file.collect(iter_estimates)
+            else:
+                estimates = Estimates.concatenate(iter_estimates(0))
+            if not len(estimates.scores):
+                write_line(
+                    f"{recording.path}: no animal was found. If it shows one, it needs labels."
+                )
+            identities = tracking.track(estimates, self.fps or recording.stated_fps())
+            individuals = identities.individuals
+            points.append(decode(estimates, individuals, tracking.num_individuals, is_video))
+            scores.append(estimates.keypoint_scores.mean(axis=1)[individuals >= 0])
+            switches += identities.possible_switches
+        tracks = self._make_tracks(recording, name, recording.merge_clips(points))
+        is_tracked = is_video or not chain.detection.is_top_down
+        tracks, distance = replace(tracks, tracked=is_tracked, doubtful=tuple(switches)), None
+        if self.smooth > 1 and recording.is_images and self.fps is None:
+            write_line(f"{recording.path}: images are smoothed only as a recording, with --fps.")
         elif self.smooth > 1:
             tracks, distance = tracks.smoothed(self.smooth)
-        can_crop = self.crop_scale and not self.has_detector and not is_single_image(source.path)
+        can_crop = self.crop_scale and self.top_down is None and not recording.is_single_image
         hint = "Add --crop: it was trained on crops around the moving subject." if can_crop else ""
-        needs_labels = self._report_low_score(source, scores)
-        if hint or not needs_labels:
-            warn_out_of_distribution(remarks, str(source.path), hint)
-        return Prediction(tracks, num_absent, distance, remarks, needs_labels)
+        needs_labels = diagnostics.report(np.concatenate(scores), hint)
+        return Prediction(tracks, distance, diagnostics.ood_remarks, needs_labels)
 
-    def select_backend(self, num_frames: int | None, is_video: bool = False) -> None:
-        """Set ``self.model`` to the given model, or to its accelerated copy if that saves time.
-
-        Args:
-            num_frames: of the whole recording, so that a resumed run computes the same points;
-                None if it is unknown, or to accelerate in any case.
-            is_video: frames are many and alike, so only unclear ones get rotations and the prior.
-        """
-        passes_per_frame = getattr(self._given_model, "tta_rotations", 1)
-        is_long = num_frames is None or num_frames * passes_per_frame >= MIN_PASSES
-        self.model = self._accelerated_model if is_long and not self.amp else self._given_model
-        if is_video and getattr(self.model, "sure_mass", 0) is None:
-            self.model = copy.copy(self.model)
-            vars(self.model)["sure_mass"] = SURE_MASS
-
-    def _is_video(self, source: FrameSource) -> bool:
-        return self.fps is not None or source.is_from_video()
-
-    @cached_property
-    def _accelerated_model(self) -> Model:
-        return accelerate(self._given_model)
-
-    def find_peaks(self, images: Sequence[NDArray[np.uint8]]) -> Array:
-        """Return the peaks (B, K, P, 3) of images (H, W, 3) that each show one individual."""
-        return self._predict_batch([(image, None) for image in images])[2]
-
-    def check_min_score(self, peaks: Array) -> None:
-        """Raise ConfigError if ``min_score`` is set, but peaks (..., 3) have no scores."""
-        if self.min_score and np.isnan(peaks[..., 2]).all():
+    def check_min_score(self, scores: Array) -> None:
+        """Raise ConfigError if ``min_score`` is set, but the scores of some keypoints are NaN."""
+        if self.min_score and scores.size and np.isnan(scores).all():
             raise ConfigError("this model has no confidence scores. Leave out --min-score.")
 
-    def _find_points(
-        self,
-        source: FrameSource,
-        resume_files: Mapping[int, Path] | None,
-        remarks: list[str],
-        on_peaks: OnPeaks | None,
-    ) -> Points:
-        clip_points, scores = [], []
-        decode = self.num_peaks > 1 and self._is_video(source)
-        for clip in source.clips:
-            iter_peaks = partial(self._iter_peaks, source, clip, remarks, on_peaks)
-            if resume_files and clip in resume_files:
-                key = self._resume_key(source, clip)
-                shape = self.model.keypoints["count"], self.num_peaks, 3
-                peaks = collect_resumably(resume_files[clip], key, shape, iter_peaks)
-            else:
-                peaks = np.concatenate(list(iter_peaks(0)))
-            scores.append(peaks[:, :, 0, 2].mean(axis=1))
-            clip_points.append(PeakChooser().add(peaks, is_last=True) if decode else peaks[:, :, 0])
-        return Points(source.merge_clips(clip_points), np.concatenate(scores))
+    def _iter_estimates(
+        self, chain: Chain, recording: Recording, clip: int, diagnostics: Diagnostics, start: int
+    ) -> Iterator[Estimates]:
+        """Yield the estimates of a clip from frame ``start`` on, a few frames at a time."""
+        first = start
+        if chain.detection.is_top_down and recording.size is not None:
+            # A resumed run begins where a task does, so that it has the same keyframes.
+            first -= start % chain.detection.frames_per_task(recording.size)
+        for step in chain.stream(recording.iter_frames(clip, first)):
+            if new := step.estimates[max(start - first, 0) :]:
+                estimates = Estimates.concatenate(new)
+                self.check_min_score(estimates.keypoint_scores)
+                yield estimates
+            diagnostics.add(step, first)
+            first += len(step.estimates)
 
-    def _report_low_score(self, source: FrameSource, scores: Array) -> bool:
-        """Say whether, by the mean scores of its frames, a recording needs labels."""
-        scores = scores[np.isfinite(scores)]
-        if not len(scores) or not self.min_mean_score or scores.mean() >= self.min_mean_score:
-            return False
-        write_line(
-            f"{source.path} needs labels: its mean score is {scores.mean():.3f}, and this model "
-            f"expects at least {self.min_mean_score:.3f}. Add it to the model's dataset with "
-            f"`keypoint-zoo prepare video {shell.quote(str(source.path))} --out DATA`, label the "
-            "frames that `keypoint-zoo annotate DATA --model MODEL` proposes, then run "
-            "`keypoint-zoo fit DATA --init MODEL`."
-        )
-        return True
-
-    def _iter_peaks(
-        self,
-        source: FrameSource,
-        clip: int,
-        remarks: list[str],
-        on_peaks: OnPeaks | None,
-        start: int,
-    ) -> Iterator[Array]:
-        """Yield peaks (B, K, P, 3) from frame ``start`` on; add the OOD check to ``remarks``."""
-        to_check = frames_to_check(source)
-        frames = source.iter_frames(clip, start)
-        batches = iter(lambda: list(islice(frames, self.batch_size)), [])
-        for images, landmarks, peaks in thread_map(self._predict_batch, batches):
-            self.check_min_score(peaks)
-            yield peaks
-            if on_peaks is not None:
-                on_peaks(peaks)
-            rows = [row for row in range(len(images)) if start + row in to_check]
-            remarks += self._check(images, landmarks, rows)
-            start += len(images)
-
-    def _check(self, images: Tensor, landmarks: Landmarks, rows: list[int]) -> list[str]:
-        """Return the OOD remarks on these rows of a batch; none if the model has no statistics."""
-        if self.model.ood_detector is None or not rows:
-            return []
-        # These models can be slow, and render nothing that the check would need.
-        is_known = isinstance(self.model, Detector) or self.num_peaks > 1 or self.min_mean_score > 0
-        model = _replay(landmarks, rows) if is_known else self.model
-        return self.model.ood_detector.remarks(model, images[rows])
-
-    def _predict_batch(self, frames: list[Frame]) -> tuple[Tensor, Landmarks, Array]:
-        """Return the model's input and output, and the peaks (B, K, P, 3).
-
-        A peak is x, y in pixels and a score, NaN without scores. The first is the model's point.
-        """
-        resized = [
-            self.preprocess.fitted(image) if affine is None else (image, affine)
-            for image, affine in frames
-        ]
-        parameter = next(self.model.parameters())
-        pixels = torch.from_numpy(np.stack([expand_gray(image) for image, _ in resized]))
-        images = (
-            pixels.to(parameter.device).permute(0, 3, 1, 2).float().div_(255).to(parameter.dtype)
-        )
-        with contextlib.ExitStack() as stack:
-            if self.amp:  # autocast is thread-local, so each worker enters it
-                stack.enter_context(torch.autocast(images.device.type, torch.bfloat16))
-            landmarks = self.model.predict(images).landmarks
-        assert landmarks is not None
-        xy = _to_numpy(landmarks.xy)
-        peaks = np.full((*xy.shape[:2], self.num_peaks, 3), np.nan, np.float32)
-        peaks[:, :, 0, :2] = xy
-        if landmarks.score is not None:
-            peaks[:, :, 0, 2] = score = _to_numpy(landmarks.score)
-            if self.num_peaks > 1 and landmarks.prob is not None:
-                peaks = find_peaks(xy, score, _to_numpy(landmarks.prob))
-        for frame, (_, affine) in zip(peaks, resized):
-            frame[..., :2] = to_pixels(frame[..., :2].reshape(-1, 2), affine).reshape(
-                len(frame), -1, 2
-            )
-        return images, landmarks, peaks
-
-    def _make_tracks(self, source: FrameSource, name: str, points: Array) -> Tracks:
+    def _make_tracks(self, recording: Recording, name: str, points: Array) -> Tracks:
+        """Return the tracks of points (T, N, K, 3), whose low scores it blanks in place."""
+        points[points[..., 2] < self.min_score, :2] = np.nan
         num_frames = len(points)
-        times, fps = source.timestamps(), self.fps
-        if times is not None:
-            if fps is not None:
-                write_line(f"{source.path}: --fps is ignored, since it has its own timestamps.")
-            fps = _frame_rate(times, source.reader.native_fps if source.reader else None)
-        elif fps is not None and (indices := source.frame_indices(num_frames)) is not None:
-            times = indices / fps
-        elif fps is not None:
-            write_line(f"{source.path}: --fps is ignored, since the folder's frames are gone.")
-            fps = None
+        fps, times = recording.timing(num_frames, self.fps)
         return Tracks(
             names=self.model.keypoints["names"],
             edges=[(int(a), int(b)) for a, b in self.model.keypoints["edges"]],
-            frames=source.frame_names(name, num_frames),
+            frames=recording.frame_names(name, num_frames),
             xy=points[..., :2],
             scores=None if np.isnan(points[..., 2]).all() else points[..., 2],
-            source=source.media(),
-            sizes=source.frame_sizes(num_frames),
+            source=recording.media(),
+            sizes=recording.frame_sizes(num_frames),
             fps=fps,
             times=times,
         )
+
+    @cached_property
+    def _accelerated_model(self) -> Model:
+        return accelerate(self.model)
 
     @cached_property
     def _weights_digest(self) -> str:
@@ -330,45 +253,15 @@ class Predictor:
             digest.update(name.encode() + value.detach().cpu().contiguous().numpy().tobytes())
         return digest.hexdigest()
 
-    def _resume_key(self, source: FrameSource, clip: int) -> str:
-        """Return what a clip's points depend on. Stored files hold its digest: do not change it."""
-        file = source.database if isinstance(source, PreparedSource) else source.path
-        status = file.stat()
-        key = f"{self._weights_digest} {file.absolute()} {status.st_size} {status.st_mtime_ns}"
-        if self.num_peaks > 1:
-            key += f" {self.num_peaks} peaks"
-        return f"{key} {clip}" if isinstance(source, PreparedSource) else key
-
-
-def _to_numpy(tensor: Tensor) -> Array:
-    return tensor.detach().float().cpu().numpy()
-
-
-def _replay(landmarks: Landmarks, rows: list[int]) -> SimpleNamespace:
-    """Return a stand-in for a pipeline, which predicts these rows of a batch without computing."""
-    score = None if landmarks.score is None else landmarks.score[rows]
-    outputs = Outputs(landmarks=Landmarks(xy=landmarks.xy[rows], score=score))
-    return SimpleNamespace(infers=(), predict=lambda _: outputs)
-
-
-def frames_to_check(source: FrameSource) -> set[int]:
-    """Return the frames to compare with the training images; none of a prepared set."""
-    if isinstance(source, VideoSource):
-        return set(
-            evenly_spaced(
-                source.reader.stated_length or 10 * NUM_CHECKED_IMAGES, NUM_CHECKED_IMAGES
-            )
-        )
-    if isinstance(source, ImageSource):
-        return set(evenly_spaced(len(source.images), NUM_CHECKED_IMAGES))
-    return set()
-
-
-def _frame_rate(times: Array, declared_fps: float | None) -> float | None:
-    """Return the declared rate if the timestamps agree with it, else their mean rate."""
-    duration = float(times[-1] - times[0])
-    if declared_fps is not None:
-        tolerance = min(TIMESTAMP_RESOLUTION_S, 0.5 / declared_fps)
-        if abs(duration - (len(times) - 1) / declared_fps) <= tolerance:
-            return declared_fps
-    return float(f"{(len(times) - 1) / duration:.9g}") if duration > 0 else None
+    def _resume_file(self, path: Path, chain: Chain, recording: Recording, clip: int) -> ResumeFile:
+        # Files of earlier releases hold the digest of this key, so it must not change.
+        status = recording.data_file.stat()
+        key = f"{self._weights_digest} {recording.data_file.absolute()}"
+        key += f" {status.st_size} {status.st_mtime_ns}"
+        if chain.pose.num_peaks > 1:
+            key += f" {chain.pose.num_peaks} peaks"
+        if recording.is_prepared:
+            key += f" {clip}"
+        elif top_down := self.top_down:
+            key += f" {chain.zoom} {top_down.num_individuals} {top_down.given_count is not None}"
+        return ResumeFile(path, key, chain.pose.shape, chain.detection.is_top_down)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import warnings
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any, overload
 
@@ -166,25 +166,3 @@ class Tracks:
             None if self.scores is None else np.nan_to_num(self.scores).round(4).reshape(shape),
         )
         return annotations, list(range(1, num_individuals + 1)) * num_frames
-
-
-def assign_individuals(spans: Sequence[tuple[int, int]], places: Sequence[Array]) -> Iterator[int]:
-    """Yield the index of the individual that each clip continues.
-
-    Among the individuals that are absent when a clip starts, it is the one last seen nearest to
-    the clip's start. If none is absent, the clip is a new individual.
-
-    Args:
-        spans: (start, end) frame of each clip, sorted by start.
-        places: first and last position of each clip, (2, 2) in pixels.
-    """
-    last_seen: dict[int, tuple[int, Array]] = {}  # individual -> end frame and position
-    for (start, end), (first_xy, last_xy) in zip(spans, places):
-        distances = {
-            individual: float(np.hypot(*(xy - first_xy)))
-            for individual, (absent_since, xy) in last_seen.items()
-            if absent_since <= start
-        }
-        nearest = min(distances, key=distances.__getitem__, default=len(last_seen))
-        last_seen[nearest] = end, last_xy
-        yield nearest

@@ -85,7 +85,7 @@ class Model(nn.Module):
         model.ood_detector = ood_detector
         return model
 
-    def predict(self, images: Images | PreprocessedImages | Tensor) -> Outputs:
+    def predict(self, images: Images | PreprocessedImages | Tensor, **options: Any) -> Outputs:
         """Find the landmarks of images. Only models whose pipeline takes images have this method.
 
         Unless the input is a tensor, up to 16 of the images are compared with the training images,
@@ -95,6 +95,7 @@ class Model(nn.Module):
             images: one image or a list of images of any size (paths, PIL images, (H, W, 3) uint8
                 RGB), the result of ``preprocess``, or a float batch (B, 3, H, W) RGB in [0, 1],
                 which is stretched to the model's size. Without ``preprocess``, only such a batch.
+            options: further arguments of the pipeline's own ``predict``, if it has any.
 
         Returns:
             Outputs with ``landmarks``, whose ``xy`` (B, K, 2) is (x, y) in [-1, 1] of the network's
@@ -110,7 +111,7 @@ class Model(nn.Module):
             if self.ood_detector is not None and not isinstance(images, Tensor):
                 sample = batch[evenly_spaced(len(batch), NUM_CHECKED_IMAGES)]
                 warn_out_of_distribution(self.ood_detector.remarks(self, sample))
-        outputs: Outputs = super().predict(batch)  # type: ignore[misc]  # the pipeline's method
+        outputs: Outputs = super().predict(batch, **options)  # type: ignore[misc]  # the pipeline's
         return outputs
 
     def __reduce_ex__(self, protocol: SupportsIndex) -> tuple[Any, ...]:

@@ -12,10 +12,10 @@ from torch import nn
 import zoo
 from components.data.media.video_writer import write_video
 from components.layers.networks.light_unet import LightUNet
-from zoo.inference import backend
-from zoo.inference.backend import OnnxUNet, accelerate
-from zoo.inference.frame_sources import open_sources
+from zoo.inference.chain import backend
+from zoo.inference.chain.backend import OnnxUNet, accelerate
 from zoo.inference.predictor import Predictor
+from zoo.inference.recordings import open_sources
 
 onnxruntime = pytest.importorskip("onnxruntime")
 

@@ -15,9 +15,9 @@ from registry.contract import Landmarks, Outputs
 from registry.data.out_of_distribution import OodDetector
 from tests.support.zoo_packages import loadable_package
 from zoo.cli import main
-from zoo.inference import temporal_decoding
+from zoo.inference.chain import temporal_decoding
+from zoo.inference.chain.temporal_decoding import choose_peaks, find_peaks
 from zoo.inference.predict import predict, predict_to_files
-from zoo.inference.temporal_decoding import choose_peaks, find_peaks
 
 LENGTH, SWAPPED = 20, [7, 8, 15]
 LEFT, RIGHT = (-0.5, 0.1), (0.55, -0.3)

@@ -3,14 +3,14 @@
 import cv2
 import numpy as np
 import pytest
+from zoo.inference.instances.top_down import TopDownPredictor, find_instances
 
 import zoo
 from components.data.media.video_writer import write_video
 from registry.errors import ConfigError
 from tests.support.tiny.colour_animals import NUM_FRAMES, SIDE, draw, make_model, truth
-from zoo.inference.frame_sources import VideoSource
-from zoo.inference.instances.top_down import TopDownPredictor, find_instances
-from zoo.inference.resume_file import collect_resumably
+from zoo.inference.chain.resume_file import collect_resumably
+from zoo.inference.recordings import VideoRecording
 
 
 @pytest.fixture(scope="module")
@@ -77,7 +77,9 @@ def test_an_interrupted_run_resumes_to_the_same_points(clip, tmp_path, kept_byte
     predictor, file = TopDownPredictor(make_model(), "colours"), tmp_path / "unfinished"
 
     def run():
-        return predictor.run(VideoSource(clip, predictor.preprocess), "clip", {0: file}).tracks.xy
+        return predictor.run(
+            VideoRecording(clip, predictor.preprocess), "clip", {0: file}
+        ).tracks.xy
 
     expected, stored = run(), file.read_bytes()
     file.write_bytes(stored[:kept_bytes])

@@ -5,6 +5,7 @@ import threading
 import numpy as np
 import pytest
 import torch
+from zoo.inference.instances.top_down import TopDownPredictor
 
 import zoo
 from components.data.media.video import VideoReader
@@ -12,11 +13,10 @@ from components.data.media.video_writer import write_video
 from components.detectors.centernet import CenterNet
 from tests.support.tiny.colour_animals import draw, make_model
 from zoo.inference import predict as predict_module
-from zoo.inference.frame_sources import VideoSource
-from zoo.inference.instances.top_down import TopDownPredictor
 from zoo.inference.output_folder import OutputFolder
 from zoo.inference.overlays import write_overlays
 from zoo.inference.predictor import Predictor
+from zoo.inference.recordings import VideoRecording
 
 LENGTH, SIZE = 72, (128, 96)
 
@@ -70,7 +70,9 @@ def test_neither_resuming_nor_the_batch_size_changes_the_keyframes(clip, tmp_pat
 
     def run(batch_size):
         predictor = TopDownPredictor(make_model(single=True), "colours", batch_size=batch_size)
-        return predictor.run(VideoSource(clip, predictor.preprocess), "clip", {0: file}).tracks.xy
+        return predictor.run(
+            VideoRecording(clip, predictor.preprocess), "clip", {0: file}
+        ).tracks.xy
 
     expected, stored = run(16), file.read_bytes()
     file.write_bytes(stored[: 32 + (len(stored) - 32) // LENGTH * num_stored])
@@ -100,7 +102,7 @@ def test_the_overlay_drawn_meanwhile_is_that_of_a_later_pass(
     predict_to_files, clip, tmp_path, monkeypatch, kept_pixels, passes
 ):
     model = make_model(single=True)
-    source, tracks = VideoSource(clip, model.preprocess), zoo.predict(model, clip, min_score=0.5)
+    source, tracks = VideoRecording(clip, model.preprocess), zoo.predict(model, clip, min_score=0.5)
     [expected] = write_overlays(source, tracks, OutputFolder(tmp_path, ()), "later")
     monkeypatch.setattr("zoo.inference.live.overlay.MAX_KEPT_PIXELS", kept_pixels)
     monkeypatch.setattr(predict_module, "write_overlays", None)

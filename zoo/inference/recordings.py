@@ -1,12 +1,12 @@
-"""Recordings as the inference loop sees them: a video, image files, or clips of a prepared set."""
+"""Recordings as the chain sees them: a video, image files, or clips of a prepared set."""
 
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from itertools import islice
 from pathlib import Path
-from typing import Any
+from typing import ClassVar
 
 import numpy as np
 from numpy.typing import NDArray
@@ -16,19 +16,20 @@ from components.data.media.files import VIDEO_SUFFIXES, is_image, is_video, natu
 from components.data.media.images import image_size, read_frame, read_image
 from components.data.media.resize import fit_affine
 from components.data.media.video import VideoReader
-from components.data.sources.find_clips import describe_skipped, find_clips
+from components.data.sources.find_clips import describe_skipped
 from components.data.store.reader import AUTOCROP_READERS, STORE_FILE, FrameStore, is_prepared
+from registry.assignment import match
+from registry.data.loader import evenly_spaced
+from registry.data.out_of_distribution import NUM_CHECKED_IMAGES
 from registry.runtime.progress import track_progress, write_line
-from zoo.inference.tracks import FrameNames, assign_individuals
+from zoo.inference.chain.estimates import Array, Frame
+from zoo.inference.tracks import FrameNames
 from zoo.models.preprocess import Preprocess
 
-Array = NDArray[Any]
-# uint8, (H, W, 3) RGB or (H, W) gray. With an affine (2, 3) from pixels of the recording to
-# [-1, 1], the image already has the model's size; with None, it has yet to be preprocessed.
-Frame = tuple[NDArray[np.uint8], Array | None]
+TIMESTAMP_RESOLUTION_S = 1e-3  # of the coarsest common container, Matroska
 
 
-class FrameSource(ABC):
+class Recording(ABC):
     """One recording. Its frames come in clips, which `merge_clips` puts on one time axis.
 
     Attributes:
@@ -36,12 +37,28 @@ class FrameSource(ABC):
         clips: ids of its clips; only a prepared set has more than one.
         reader: the video, if the recording is one and still exists.
         images: the file of each frame, if the recording is made of image files.
+        size: the width and height of its frames, if that is known before they are read.
+        is_images: whether it was given as image files, which may be unrelated photographs.
+        is_prepared: whether its frames come from a prepared set, each cropped to one individual.
     """
 
     path: Path
     clips: Sequence[int] = (0,)
     reader: VideoReader | None = None
     images: Sequence[Path] = ()
+    size: tuple[int, int] | None = None
+    is_images: ClassVar[bool] = False
+    is_prepared: ClassVar[bool] = False
+
+    @property
+    def is_single_image(self) -> bool:
+        """Whether it is one image, unlike a folder, a video or a multi-page TIFF."""
+        return is_single_image(self.path)
+
+    @property
+    def data_file(self) -> Path:
+        """The file that the frames are read from."""
+        return self.path
 
     @abstractmethod
     def iter_frames(self, clip: int, start: int) -> Iterator[Frame]:
@@ -59,13 +76,51 @@ class FrameSource(ABC):
         """Return the number of frames in all clips without reading any; None if unknown."""
         return len(self.images) if self.reader is None else self.reader.stated_length or None
 
+    def stated_fps(self) -> float | None:
+        """Return the frame rate that its video declares; None if there is none."""
+        return None if self.reader is None else self.reader.native_fps
+
+    def num_unreadable(self) -> int:
+        """Return how many of the declared frames a pass could not decode."""
+        return 0
+
+    def sample(self, count: int) -> list[Frame]:
+        """Return up to ``count`` frames from all over the recording, at their own size."""
+        if self.reader is not None:
+            return [Frame(image) for image in self.reader.sample(count)]
+        return [Frame(self.read_image(t)) for t in evenly_spaced(len(self.images), count)]
+
+    def frames_to_check(self) -> set[int]:
+        """Return the indices of the frames to compare with the training images."""
+        length = self.stated_length() or 10 * NUM_CHECKED_IMAGES
+        return set(evenly_spaced(length, NUM_CHECKED_IMAGES))
+
     def is_from_video(self) -> bool:
         """Return whether the frames come from a video; images may be unrelated photographs."""
         return self.reader is not None
 
     def merge_clips(self, points: Sequence[Array]) -> Array:
-        """Merge the points of each clip, (length, K, 3), into (T, N, K, 3) of N individuals."""
-        return points[0][:, None]
+        """Merge the points of each clip, (length, n, K, 3), into (T, N, K, 3)."""
+        return points[0]
+
+    def timing(self, num_frames: int, fps: float | None) -> tuple[float | None, Array | None]:
+        """Return the frame rate and the times (T,) in seconds, once the clips are merged.
+
+        Args:
+            num_frames: T.
+            fps: the user's rate, for a recording without timestamps. A line on stderr says if it
+                is ignored.
+        """
+        if (times := self.timestamps()) is not None:
+            if fps is not None:
+                write_line(f"{self.path}: --fps is ignored, since it has its own timestamps.")
+            return _frame_rate(times, self.stated_fps()), times
+        if fps is None:
+            return None, None
+        if (indices := self.frame_indices(num_frames)) is None:
+            write_line(f"{self.path}: --fps is ignored, since the folder's frames are gone.")
+            return None, None
+        return fps, indices / fps
 
     def timestamps(self) -> Array | None:
         """Return the recording's own times (T,) in seconds; None if it has none."""
@@ -85,41 +140,41 @@ class FrameSource(ABC):
         return [str(image.absolute()) for image in self.images] or str(self.path.absolute())
 
 
-class VideoSource(FrameSource):
+class VideoRecording(Recording):
     """A video file or multi-page TIFF, decoded in one pass.
 
-    Attributes:
-        on_frame: is given each frame that a pass yields at its full size.
+    Args:
+        path: the file.
+        preprocess: if frames go whole to a model with it, the decoder may shrink large ones.
+
+    Raises:
+        OSError: the file is not a video.
     """
 
     reader: VideoReader
-    on_frame: Callable[[NDArray[np.uint8]], None] | None = None
+    size: tuple[int, int]
 
-    def __init__(self, path: Path, preprocess: Preprocess) -> None:
-        self.path, self.preprocess = path, preprocess
-        self.reader = VideoReader(path)
-        self.size = _video_size(self.reader)
+    def __init__(self, path: Path, preprocess: Preprocess | None = None) -> None:
+        self.path, self.reader = path, VideoReader(path)
+        self.size = width, height = _video_size(self.reader)
+        self._downscaled_size = None
+        if preprocess and preprocess.fit == "stretch" and preprocess.crop is None:
+            self._downscaled_size = preprocess.image_size if width * height >= MIN_PIXELS else None
 
     def iter_frames(self, clip: int, start: int) -> Iterator[Frame]:
         """Yield the frames; those before ``start`` are decoded too, for their timestamps."""
-        is_stretched = self.preprocess.fit == "stretch" and self.preprocess.crop is None
-        if not is_stretched or self.size[0] * self.size[1] < MIN_PIXELS:
-            return ((image, None) for image in self.iter_whole_frames(start))
-        images = iter_downscaled(self.reader, self.preprocess.image_size)
+        if self._downscaled_size is None:
+            self.reader.skip_color_if_gray()
+            images, affine = self.reader.iter_gray_or_rgb(), None
+        else:
+            images = iter_downscaled(self.reader, self._downscaled_size)
+            affine = fit_affine(self.size)
         images = track_progress(images, self.reader.stated_length, str(self.path))
-        affine = fit_affine(self.size)
-        return ((image, affine) for image in islice(images, start, None))
+        return (Frame(image, affine) for image in islice(images, start, None))
 
-    def iter_whole_frames(self, start: int) -> Iterator[NDArray[np.uint8]]:
-        """Yield the frames as `iter_frames` does, but at their full size; some as gray (H, W)."""
-        self.reader.skip_color_if_gray()
-        images = track_progress(
-            self.reader.iter_gray_or_rgb(), self.reader.stated_length, str(self.path)
-        )
-        for image in islice(images, start, None):
-            if self.on_frame is not None:
-                self.on_frame(image)
-            yield image
+    def num_unreadable(self) -> int:
+        """Return how many of the declared frames a pass could not decode."""
+        return self.reader.missing
 
     def frame_names(self, name: str, num_frames: int) -> Sequence[str]:
         """Return ``name/000000``, ..."""
@@ -134,12 +189,14 @@ class VideoSource(FrameSource):
         return self.reader.timestamps()
 
 
-class ImageSource(FrameSource):
+class ImageRecording(Recording):
     """One image, or the images of a folder in natural order.
 
     Raises:
         FileNotFoundError: the folder has no images.
     """
+
+    is_images = True
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -156,7 +213,7 @@ class ImageSource(FrameSource):
         for t in track_progress(indices, len(indices), str(self.path)):
             image = self.read_image(t)
             self._sizes[t] = image.shape[1], image.shape[0]
-            yield image, None
+            yield Frame(image)
 
     def frame_names(self, name: str, num_frames: int) -> Sequence[str]:
         """Return the file names."""
@@ -167,18 +224,17 @@ class ImageSource(FrameSource):
         return self._sizes
 
 
-class PreparedSource(FrameSource):
+class PreparedRecording(Recording):
     """The clips that a prepared set holds of one recording.
 
     Clips that overlap in time are different individuals; one that starts after another has ended
     may continue it. Frames that no clip covers stay on the time axis, without points.
     """
 
+    is_prepared = True
+
     def __init__(self, store: FrameStore, file: str, clips: Sequence[int]) -> None:
         self.store, self.path, self.clips = store, Path(file), clips
-        self.is_whole_set = len(clips) == len(store.lengths)
-        self.is_uncropped = store.about["reader"] in AUTOCROP_READERS and not store.crop_scale
-        self.database = store.root / STORE_FILE
         if self.path.is_file() and is_video(self.path):
             self.reader = VideoReader(self.path)
         self._times: Array | None = None
@@ -186,11 +242,21 @@ class PreparedSource(FrameSource):
         self._file_names: list[str] = []  # empty if frames are numbered, as those of a video
         self._rows: list[Array] = []  # of each clip, the positions of its frames on the time axis
 
+    @property
+    def data_file(self) -> Path:
+        """The database of the set."""
+        return self.store.root / STORE_FILE
+
+    def frames_to_check(self) -> set[int]:
+        """Return no frames, since a set is often the training data itself."""
+        return set()
+
     def iter_frames(self, clip: int, start: int) -> Iterator[Frame]:
         """Yield the stored crops, each with its place in the recording."""
         indices = range(start, int(self.store.lengths[clip]))
         for t in track_progress(indices, len(indices), self.store.name(clip)):
-            yield self.store.image(clip, t), fit_affine((0, 0), crop=self.store.window(clip, t))
+            affine = fit_affine((0, 0), crop=self.store.window(clip, t))
+            yield Frame(self.store.image(clip, t), affine)
 
     def stated_length(self) -> int:
         """Return the number of stored crops."""
@@ -211,10 +277,10 @@ class PreparedSource(FrameSource):
         order = sorted(range(len(spans)), key=spans.__getitem__)
         centres = [self._first_and_last_centre(self.clips[i]) for i in order]
         individuals = list(assign_individuals([spans[i] for i in order], centres))
-        shape = num_frames, max(individuals) + 1, *points[0].shape[1:]
+        shape = num_frames, max(individuals) + 1, *points[0].shape[2:]
         merged = np.full(shape, np.nan, np.float32)
         for i, individual in zip(order, individuals):
-            merged[self._rows[i], individual] = points[i]
+            merged[self._rows[i], individual] = points[i][:, 0]
         return merged
 
     def frame_names(self, name: str, num_frames: int) -> Sequence[str]:
@@ -285,43 +351,67 @@ def is_single_image(path: Path) -> bool:
     return not path.is_dir() and is_image(path)
 
 
-def check_input(path: Path) -> None:
-    """Fail now, not after hours of work on other inputs, if an input cannot be opened.
-
-    Raises:
-        OSError: it does not exist, or is a file that is neither an image nor a video.
-    """
+def check_exists(path: Path) -> None:
+    """Raise FileNotFoundError if there is no such input, before a model is loaded for it."""
     if not path.exists():
         raise FileNotFoundError(
             f"there is no input '{path}'. Give an image, a folder of images, or a video."
         )
-    if not path.is_dir() and not is_single_image(path):
-        next(iter(VideoReader(path)))
 
 
-def open_sources(path: Path, preprocess: Preprocess) -> Iterator[FrameSource]:
-    """Yield the recordings at a path; only a prepared set can hold several."""
-    if is_prepared(path):
-        # each frame is read once, so a cache would only take memory
-        store = FrameStore(path, preprocess.image_size, cache=False)
-        clips_by_file: dict[str, list[int]] = {}
-        for clip in range(len(store.lengths)):
-            clips_by_file.setdefault(store.file(clip), []).append(clip)
-        for file, clips in clips_by_file.items():
-            yield PreparedSource(store, file, clips)
-    elif path.is_dir() or is_single_image(path):
-        yield ImageSource(path)
-    else:
-        yield VideoSource(path, preprocess)
+def open_recordings(path: Path, preprocess: Preprocess, full_size: bool) -> list[Recording]:
+    """Open a video, an image, a folder of images or a prepared set; only a set can hold several.
+
+    Args:
+        path: the input.
+        preprocess: that of the model.
+        full_size: whether the frames are for a detector. Then none is shrunk, and a set of small
+            copies of whole frames stands for the recordings that it was made of.
+
+    Raises:
+        OSError: the input is none of these, or such a recording is gone.
+    """
+    if not is_prepared(path):
+        if path.is_dir() or is_image(path):
+            return [ImageRecording(path)]
+        return [VideoRecording(path, None if full_size else preprocess)]
+    # each frame is read once, so a cache would only take memory
+    store = FrameStore(path, preprocess.image_size, cache=False)
+    clips_by_file: dict[str, list[int]] = {}
+    for clip in range(len(store.lengths)):
+        clips_by_file.setdefault(store.file(clip), []).append(clip)
+    if not full_size or store.about["reader"] not in AUTOCROP_READERS or store.crop_scale:
+        return [PreparedRecording(store, file, clips) for file, clips in clips_by_file.items()]
+    originals = [Path(file) for file in clips_by_file]
+    for original in originals:
+        if not original.exists():
+            raise FileNotFoundError(
+                f"'{path}' holds only small copies of '{original}', which is gone. Give the "
+                "recording itself."
+            )
+    return [each for file in originals for each in open_recordings(file, preprocess, full_size)]
 
 
-def list_recordings(path: Path, crop: bool) -> list[Path]:
-    """Return, without reading frames, all paths that the results of an input are named after."""
-    if is_prepared(path):
-        store = FrameStore(path)
-        return [Path(store.file(clip)) for clip in range(len(store.lengths))]
-    clips = find_clips(path) if crop else []
-    return [path, *(clip.paths[0] if clip.one_file else clip.paths[0].parent for clip in clips)]
+def assign_individuals(spans: Sequence[tuple[int, int]], places: Sequence[Array]) -> Iterator[int]:
+    """Yield the index of the individual that each clip of a prepared set continues.
+
+    Among the individuals that are absent when a clip starts, it is the one last seen nearest to
+    the clip's start. If none is absent, the clip is a new individual.
+
+    Args:
+        spans: the (start, end) frame of each clip, sorted by start.
+        places: the first and last position of each clip, (2, 2) in pixels.
+    """
+    last_seen: dict[int, tuple[int, Array]] = {}  # the end frame and position of each individual
+    for (start, end), (first_xy, last_xy) in zip(spans, places):
+        distances = [
+            np.hypot(*(xy - first_xy)) if absent_since <= start else np.inf
+            for absent_since, xy in last_seen.values()
+        ]
+        _, nearest = match(np.array([distances]))
+        individual = int(nearest[0]) if len(nearest) else len(last_seen)
+        last_seen[individual] = end, last_xy
+        yield individual
 
 
 def _report_skipped_files(folder: Path, images: Sequence[Path]) -> None:
@@ -343,3 +433,13 @@ def _list_images(folder: Path) -> list[Path]:
 def _video_size(reader: VideoReader) -> tuple[int, int]:
     height, width = next(iter(reader)).shape[:2]
     return width, height
+
+
+def _frame_rate(times: Array, declared_fps: float | None) -> float | None:
+    """Return the declared rate if the timestamps agree with it, else their mean rate."""
+    duration = float(times[-1] - times[0])
+    if declared_fps is not None:
+        tolerance = min(TIMESTAMP_RESOLUTION_S, 0.5 / declared_fps)
+        if abs(duration - (len(times) - 1) / declared_fps) <= tolerance:
+            return declared_fps
+    return float(f"{(len(times) - 1) / duration:.9g}") if duration > 0 else None

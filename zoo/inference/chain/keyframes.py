@@ -1,14 +1,13 @@
-"""Spare the detector most frames of a single animal: detect it in some, and interpolate between."""
+"""Detect a single animal on keyframes, and interpolate its crops between them."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
 
 import numpy as np
-from numpy.typing import NDArray
 
-Array = NDArray[Any]
+from registry.instances import Detections
+from zoo.inference.chain.estimates import Array
 
 MIN_SCORE = 0.4  # of a detection to interpolate from
 MAX_SHIFT = 0.3  # between two keyframes, in sides of a crop
@@ -16,28 +15,27 @@ MIN_RELATIVE_SCORE = 0.9  # of the keypoints in an interpolated crop, to those i
 
 
 def detect_in_keyframes(
-    detect: Callable[[int], Array], num_frames: int
-) -> tuple[list[Array], Array]:
+    detect: Callable[[int], Detections], num_frames: int
+) -> tuple[list[Detections], Array]:
     """Detect in the first and the last frame, and bisect wherever a straight path is in doubt.
 
     Args:
-        detect: given a frame's index, returns its detections (N, 4) as ``CenterNet.detect`` does.
+        detect: given a frame's index, returns its detections.
         num_frames: T, at least 1.
 
     Returns:
         The detections of each frame, and (T,) whether it is a keyframe.
     """
     keyframes = {t: detect(t) for t in {0, num_frames - 1}}
-    between: dict[int, Array] = {}
+    between: dict[int, Detections] = {}
     spans = [(0, num_frames - 1)]
     while spans:
         first, last = spans.pop()
         if last - first < 2:
             continue
         if _is_steady(keyframes[first], keyframes[last]):
-            start = keyframes[first][:1]
-            step = (keyframes[last][:1] - start) / (last - first)
-            between |= {t: start + (t - first) * step for t in range(first + 1, last)}
+            path = _interpolate(keyframes[first], keyframes[last], last - first)
+            between |= {first + i: path[i - 1 : i] for i in range(1, last - first)}
         else:
             middle = (first + last) // 2
             keyframes[middle] = detect(middle)
@@ -58,8 +56,20 @@ def find_missed_frames(scores: Array, is_keyframe: Array) -> Array:
     return np.flatnonzero(~is_keyframe & (scores <= MIN_RELATIVE_SCORE * expected))
 
 
-def _is_steady(first: Array, last: Array) -> bool:
+def _is_steady(first: Detections, last: Detections) -> bool:
     """Return whether two frames each have one clear detection, at nearly the same place."""
-    if any(np.count_nonzero(found[:, 3] >= MIN_SCORE) != 1 for found in (first, last)):
+    if any(np.count_nonzero(found.scores >= MIN_SCORE) != 1 for found in (first, last)):
         return False
-    return bool(np.hypot(*(first[0, :2] - last[0, :2])) <= MAX_SHIFT * first[0, 2])
+    return bool(np.hypot(*(first.centers[0] - last.centers[0])) <= MAX_SHIFT * first.sides[0])
+
+
+def _interpolate(first: Detections, last: Detections, span: int) -> Detections:
+    """Return a row for each frame between the best detections of two that are ``span`` apart."""
+    steps = np.arange(1, span, dtype=np.float32)
+
+    def line(start: Array, end: Array) -> Array:
+        values: Array = start[0] + np.multiply.outer(steps, (end[0] - start[0]) / np.float32(span))
+        return values
+
+    centers, sides = line(first.centers, last.centers), line(first.sides, last.sides)
+    return Detections(centers, sides, line(first.scores, last.scores))

@@ -6,14 +6,12 @@ This undoes short swaps, as when a leg is taken for another leg. Points are chos
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
 import cv2
 import numpy as np
 from numpy.lib.stride_tricks import sliding_window_view
-from numpy.typing import NDArray
 
-Array = NDArray[Any]
+from zoo.inference.chain.estimates import Array, Estimates
 
 NUM_PEAKS = 3
 PEAK_RADIUS = 0.05  # of the map's side; what lies within it is one mode
@@ -33,7 +31,7 @@ def find_peaks(xy: Array, score: Array, prob: Array) -> Array:
 
     A mode's score is the keypoint's, times its mass relative to the mass around the keypoint. As
     only one of them can be right, it is at most 1 - score; so a keypoint with a score above 0.96
-    has no rival.
+    has no secondary peak.
 
     Args:
         xy: (B, K, 2) in [-1, 1].
@@ -46,11 +44,11 @@ def find_peaks(xy: Array, score: Array, prob: Array) -> Array:
     peaks = np.full((*score.shape, NUM_PEAKS, 3), np.nan, np.float32)
     peaks[:, :, 0, :2], peaks[:, :, 0, 2] = xy, score
     if (is_open := 1 - score > MIN_RELATIVE_SCORE * score).any():
-        peaks[is_open] = _add_rivals(peaks[is_open], prob[is_open])
+        peaks[is_open] = _add_secondary_peaks(peaks[is_open], prob[is_open])
     return peaks
 
 
-def _add_rivals(peaks: Array, prob: Array) -> Array:
+def _add_secondary_peaks(peaks: Array, prob: Array) -> Array:
     """Fill in and return peaks (M, NUM_PEAKS, 3), given the first ones and the maps (M, h, w)."""
     height, width = prob.shape[-2:]
     size = np.array([width, height])
@@ -87,35 +85,42 @@ def _add_rivals(peaks: Array, prob: Array) -> Array:
     return peaks
 
 
-class PeakChooser:
-    """Applies :func:`choose_peaks` to a sliding window, so that points are final soon.
+def decode(
+    estimates: Estimates, individuals: Array, num_individuals: int | None, is_video: bool
+) -> Array:
+    """Return x, y and score (T, N, K, 3) of each individual; NaN where it is absent.
 
-    The result does not depend on how the frames are divided among the calls.
+    Args:
+        estimates: the M instances of a clip.
+        individuals: (M,), the individual of each instance; -1 leaves it out.
+        num_individuals: N; None for as many as occur, and at least 1.
+        is_video: whether to choose among the peaks over time; if not, the first are taken.
     """
+    num_frames, shape, frames = len(estimates.counts), estimates.peaks.shape[1:], estimates.frames
+    count = num_individuals or int(individuals.max(initial=0)) + 1
+    points = np.empty((num_frames, count, shape[0], 3), np.float32)
+    for individual in range(count):
+        rows, track_peaks = individuals == individual, estimates.peaks
+        if len(rows) != num_frames or not rows.all():  # else a long recording is spared a copy
+            track_peaks = np.full((num_frames, *shape), np.nan, np.float32)
+            track_peaks[frames[rows]] = estimates.peaks[rows]
+        points[:, individual] = choose_in_windows(track_peaks) if is_video else track_peaks[:, :, 0]
+    return points
 
-    def __init__(self) -> None:
-        self._peaks: Array | None = None
-        self._num_behind = 0  # of those peaks, which are decided already
 
-    def add(self, peaks: Array, is_last: bool = False) -> Array:
-        """Take the next frames' peaks, NaN without an animal; return the points that become final.
+def choose_in_windows(peaks: Array) -> Array:
+    """Apply :func:`choose_peaks` in a sliding window, so that it adapts to the local motion.
 
-        Shapes:
-            (B, K, P, 3) -> (M, K, 3), which are all the remaining ones if ``is_last``
-        """
-        peaks = peaks if self._peaks is None else np.concatenate((self._peaks, peaks))
-        start, chosen = self._num_behind, [peaks[:0, :, 0]]
-        while start + (1 if is_last else STEP_FRAMES + AHEAD_FRAMES) <= len(peaks):
-            first, stop = max(start - BEHIND_FRAMES, 0), start + STEP_FRAMES
-            if np.isnan(peaks[start:stop, :, 1:, 2]).all():  # there is no choice
-                chosen.append(peaks[start:stop, :, 0])
-            else:
-                window = _choose_between_gaps(peaks[first : stop + AHEAD_FRAMES])
-                chosen.append(window[start - first : stop - first].copy())
-            start = stop
-        self._num_behind = min(start, BEHIND_FRAMES)
-        self._peaks = peaks[start - self._num_behind :]
-        return np.concatenate(chosen)
+    Shapes:
+        (T, K, P, 3), NaN without an animal -> (T, K, 3)
+    """
+    chosen: Array = peaks[:, :, 0].copy()
+    for start in range(0, len(peaks), STEP_FRAMES):
+        first, stop = max(start - BEHIND_FRAMES, 0), start + STEP_FRAMES
+        if not np.isnan(peaks[start:stop, :, 1:, 2]).all():  # else there is no choice
+            window = _choose_between_gaps(peaks[first : stop + AHEAD_FRAMES])
+            chosen[start:stop] = window[start - first : stop - first]
+    return chosen
 
 
 def _choose_between_gaps(peaks: Array) -> Array:

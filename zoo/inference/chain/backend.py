@@ -12,6 +12,7 @@ from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from importlib.util import find_spec
+from itertools import chain, islice
 from typing import Any, TypeVar
 
 import numpy as np
@@ -71,14 +72,19 @@ def thread_map(function: Callable[[Item], Result], items: Iterable[Item]) -> Ite
     """Yield ``function(item)`` in order, computed ahead by threads that divide torch's cores.
 
     Networks of this size run faster with one core per batch than with all cores on one batch.
+    A single item is computed in the calling thread, with all cores.
     """
+    items = iter(items)
+    if len(first_two := list(islice(items, 2))) < 2:
+        yield from map(function, first_two)
+        return
     num_cores = torch.get_num_threads()
     num_workers = min(num_cores, MAX_PARALLEL_BATCHES)
     cores_per_worker = max(num_cores // num_workers, 1)
     pending = deque[Future[Result]]()
     pool = ThreadPoolExecutor(num_workers, "predict", torch.set_num_threads, (cores_per_worker,))
     try:
-        for item in items:
+        for item in chain(first_two, items):
             pending.append(pool.submit(function, item))
             if len(pending) > num_workers:
                 yield pending.popleft().result()

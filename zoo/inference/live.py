@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -9,13 +10,10 @@ import cv2
 import numpy as np
 from numpy.typing import NDArray
 
-from registry.instances import Instances
-from registry.tracking import start_online
-from zoo.inference.instances.top_down import TopDownPredictor
+from zoo.inference.chain.detection import WholeFrames
+from zoo.inference.chain.estimates import Array, Frame
 from zoo.inference.predict import make_predictor
 from zoo.models.model import Model
-
-Array = NDArray[Any]
 
 WARM_UP_SIZE = (640, 480)
 NUM_WARM_UP_CALLS = 2  # ONNX Runtime plans its memory in the first, and allocates it in the second
@@ -56,7 +54,8 @@ class LivePredictor:
             ``example`` showed otherwise. It may be set.
 
     Raises:
-        ZooError, ConfigError: the model does not exist, or does not take images or these options.
+        ZooError, ConfigError: the model does not exist, does not take images or these options,
+            or has a tracker that only takes whole recordings.
         ValueError: ``example`` is no frame.
 
     Example:
@@ -73,29 +72,28 @@ class LivePredictor:
         device: str | None = None,
         num_individuals: int | None = None,
     ) -> None:
-        frame = None if example is None else _check_frame(example)
-        predictor = make_predictor(model, device, 16, None, min_score, 0, num_individuals)
-        predictor.num_peaks = 1  # the others serve only to decode over time
-        predictor.select_backend(None, is_video=True)
-        self._predictor = predictor
+        examples = [] if example is None else [Frame(_check_frame(example))]
+        predictor = make_predictor(
+            model, device, min_score=min_score, num_individuals=num_individuals
+        )
+        self._chain = predictor.make_chain(None, is_video=True, sample=lambda _: examples)
+        self._tracking = predictor.make_tracking(self._chain, is_video=True)
+        self._min_score, self.zoom = min_score, self._chain.zoom
         self.names: list[str] = list(predictor.model.keypoints["names"])
-        self.zoom = 1.0
-        if frame is None:
-            left, top, width, height = predictor.preprocess.crop or (0, 0, *WARM_UP_SIZE)
-            frame = np.zeros((top + height, left + width, 3), np.uint8)
-        elif isinstance(predictor, TopDownPredictor):
-            self.zoom = predictor.choose_zoom([frame])
+        left, top, width, height = predictor.preprocess.crop or (0, 0, *WARM_UP_SIZE)
+        frame = examples[0] if examples else Frame(np.zeros((top + height, left + width, 3), "u1"))
+        # The frame may show no animal, and the pose network must warm up nevertheless.
+        whole = replace(self._chain, detection=WholeFrames(predictor.preprocess, 1))
         self.reset()
         for _ in range(NUM_WARM_UP_CALLS):
-            self(frame)
-            predictor.check_min_score(predictor.find_peaks([frame]))  # even if none was detected
+            self(frame.image)
+            predictor.check_min_score(whole.step([frame]).estimates[0].keypoint_scores)
         self.reset()
 
     def reset(self) -> None:
         """Forget which animal has which row, as before a new trial."""
-        if isinstance(predictor := self._predictor, TopDownPredictor):
-            self._track = start_online(predictor.tracker, predictor.num_individuals)
-            self._count = predictor.num_individuals or 1
+        self._track = self._tracking.start()
+        self._num_rows = self._tracking.num_individuals or 1
 
     def __call__(self, frame: NDArray[np.uint8]) -> Poses:
         """Find the landmarks of the next frame.
@@ -111,17 +109,13 @@ class LivePredictor:
         Raises:
             ValueError: the frame is of another type or shape.
         """
-        image, predictor = _check_frame(frame), self._predictor
-        if isinstance(predictor, TopDownPredictor):
-            [found] = predictor.find([image], self.zoom)
-            best, frames = found.peaks[:, :, 0], np.zeros(len(found.sides), np.int64)
-            rows = self._track(Instances(frames, best[..., :2], best[..., 2], found.sides))
-            self._count = max(self._count, rows.max(initial=0) + 1)
-            points = np.full((self._count, len(self.names), 3), np.nan, np.float32)
-            points[rows[rows >= 0]] = best[rows >= 0]
-        else:
-            points = predictor.find_peaks([image])[:, :, 0]
-        points[points[..., 2] < predictor.min_score, :2] = np.nan
+        chain = replace(self._chain, zoom=self.zoom)
+        [found] = chain.step([Frame(_check_frame(frame))]).estimates
+        rows = self._track(found)
+        self._num_rows = max(self._num_rows, int(rows.max(initial=0)) + 1)
+        points = np.full((self._num_rows, len(self.names), 3), np.nan, np.float32)
+        points[rows[rows >= 0]] = found.peaks[rows >= 0, :, 0]
+        points[points[..., 2] < self._min_score, :2] = np.nan
         return Poses(points[..., :2], points[..., 2])
 
 

@@ -10,13 +10,12 @@ from pathlib import Path
 
 from registry.io.atomic import rename_with_retry
 from registry.runtime.progress import write_line
-from zoo.inference.frame_sources import VideoSource
-from zoo.inference.instances.result_record import RECORD_SUFFIX, ResultRecord
 from zoo.inference.output_folder import OutputFolder
 from zoo.inference.overlays import write_overlays
+from zoo.inference.recordings import VideoRecording
+from zoo.inference.result_record import RECORD_SUFFIX, ResultRecord
 from zoo.inference.track_formats import FORMATS, check_formats
 from zoo.inference.tracks import Tracks
-from zoo.models.preprocess import Preprocess
 from zoo.package.backbones import file_sha256
 
 TABLE_SUFFIX = "_landmarks.csv"
@@ -126,7 +125,7 @@ class ResultFiles:
         if not self._outdated_overlay.is_file() or not isinstance(self.tracks.source, str):
             return None
         write_line(f"Drawing {self._overlay} again. Ctrl-C leaves {self._outdated_overlay.name}.")
-        video = VideoSource(Path(self.tracks.source), Preprocess(1))  # no frame goes to a model
+        video = VideoRecording(Path(self.tracks.source))
         write_overlays(video, self.tracks, OutputFolder(self.root, [video.path]), self.name)
         self._outdated_overlay.unlink()
         return self._overlay

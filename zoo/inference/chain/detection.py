@@ -1,0 +1,163 @@
+"""Detect and crop: say where the instances of frames are, and cut each out for the model."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import ClassVar, Protocol
+
+import cv2
+import numpy as np
+
+from components.data.media.grayscale import expand_gray
+from components.data.media.resize import fit_image
+from registry.instances import Detections
+from registry.protocols import InstanceDetector
+from zoo.inference.chain.estimates import Array, Estimates, Frame
+from zoo.models.preprocess import Preprocess
+
+MIN_SCORE = 0.25  # of an instance
+MIN_SCORE_IF_EXPECTED = 0.15  # while fewer than the known number of animals have been found
+HIGH_SCORE = 0.6  # a detection with this score is taken to be an animal
+MIN_POSE_DISTANCE = 0.1  # two crops with nearer poses show one animal; in sides of a crop
+FRAMES_PER_TASK, MAX_TASK_PIXELS = 16, 2**23  # whole frames that one thread takes at a time
+
+
+class Detection(Protocol):
+    """The first stage of the chain: :class:`WholeFrames` or :class:`TopDown`.
+
+    Attributes:
+        is_top_down: whether it looks for instances, so that a frame may have none or several.
+    """
+
+    is_top_down: ClassVar[bool]
+
+    @property
+    def num_individuals(self) -> int | None:
+        """The most instances that a frame keeps; None if there is no limit."""
+
+    def frames_per_task(self, size: Sequence[int]) -> int:
+        """Return how many frames with these two sides in pixels a thread takes at a time."""
+
+    def detect(self, frames: Sequence[Frame], zoom: float) -> list[Detections]:
+        """Return the detections of each frame, with animals ``zoom`` times their usual size."""
+
+    def shortlist(self, detections: Detections) -> Detections:
+        """Return those detections of a frame whose poses are worth estimating."""
+
+    def crop(self, frame: Frame, detections: Detections) -> list[Frame]:
+        """Return the model's input for each detection of a frame."""
+
+    def select(self, candidates: Estimates) -> Estimates:
+        """Return those instances of one frame that are kept, now that their poses are known."""
+
+
+@dataclass(frozen=True)
+class WholeFrames:
+    """The trivial detector, for which each frame, or each stored crop, is one instance.
+
+    Attributes:
+        preprocess: resizes the frames that do not have the model's size yet.
+        batch_size: the number of frames that a thread takes at a time.
+    """
+
+    preprocess: Preprocess
+    batch_size: int
+
+    is_top_down: ClassVar[bool] = False
+    num_individuals = 1
+
+    def frames_per_task(self, size: Sequence[int]) -> int:
+        """Return the batch size."""
+        return self.batch_size
+
+    def detect(self, frames: Sequence[Frame], zoom: float) -> list[Detections]:
+        """Return one detection for each frame; its place is never read."""
+        return [Detections(np.zeros((1, 2)), np.ones(1), np.ones(1))] * len(frames)
+
+    def shortlist(self, detections: Detections) -> Detections:
+        """Return the detection."""
+        return detections
+
+    def crop(self, frame: Frame, detections: Detections) -> list[Frame]:
+        """Return the frame at the model's size."""
+        return [Frame(*self.preprocess.fitted(frame.image)) if frame.affine is None else frame]
+
+    def select(self, candidates: Estimates) -> Estimates:
+        """Return the instance."""
+        return candidates
+
+
+@dataclass(frozen=True)
+class TopDown:
+    """Finds the animals with a model's instance detector, and cuts a square around each.
+
+    Attributes:
+        detector: the model's.
+        image_size: the side of the model's input in pixels.
+        given_count: the most animals that a frame shows, according to the user. If None, it is one
+            if that was so in all training frames, and otherwise unlimited.
+        min_mean_score: the model's; a pose with a lower mean score lowers that of its instance.
+    """
+
+    detector: InstanceDetector
+    image_size: int
+    given_count: int | None = None
+    min_mean_score: float = 0.0
+
+    is_top_down: ClassVar[bool] = True
+
+    @property
+    def num_individuals(self) -> int | None:
+        """The most instances that a frame keeps; None if there is no limit."""
+        return self.given_count or (1 if self.detector.single else None)
+
+    def frames_per_task(self, size: Sequence[int]) -> int:
+        """Return a number that bounds the memory, and does not depend on the batch size."""
+        return min(FRAMES_PER_TASK, max(MAX_TASK_PIXELS // math.prod(size), 1))
+
+    def detect(self, frames: Sequence[Frame], zoom: float) -> list[Detections]:
+        """Return all detections of each frame, including faint ones."""
+        images = [expand_gray(frame.image) for frame in frames]
+        return self.detector.find_instances(images, MIN_SCORE_IF_EXPECTED, zoom)
+
+    def shortlist(self, detections: Detections) -> Detections:
+        """Return the clear detections, and faint ones as far as the given number needs them."""
+        count = int((detections.scores >= MIN_SCORE).sum())
+        if (limit := self.num_individuals) is not None:
+            # one more may stand in for a duplicate
+            count = max(min(count, limit + (limit > 1)), self.given_count or 0)
+        return detections[:count]
+
+    def crop(self, frame: Frame, detections: Detections) -> list[Frame]:
+        """Return the squares at the model's size; beyond the frame, its border is repeated."""
+        crops = []
+        for center, exact_side in zip(detections.centers.tolist(), detections.sides.tolist()):
+            side = max(round(exact_side), 2)
+            left, top = (round(coordinate + (1 - side) / 2) for coordinate in center)
+            window = left, top, side, side
+            fitted = fit_image(
+                frame.image, self.image_size, "stretch", window, cv2.BORDER_REPLICATE
+            )
+            crops.append(Frame(*fitted))
+        return crops
+
+    def select(self, candidates: Estimates) -> Estimates:
+        """Lower the scores of crops with unclear keypoints, and keep the best of each animal."""
+        scores, xy, kept = candidates.scores, candidates.xy, list[int]()
+        if self.min_mean_score:
+            clarity = candidates.keypoint_scores.mean(axis=1) / self.min_mean_score
+            scores = scores * np.sqrt(clarity.clip(max=1))
+        for index in np.argsort(-scores, kind="stable"):
+            is_new = not kept or not _is_near(xy[index], xy[kept], candidates.sides[index])
+            if is_new and (self.given_count or scores[index] >= MIN_SCORE):
+                kept.append(index)
+        kept = kept[: self.num_individuals]
+        return Estimates.of_frame(scores[kept], candidates.sides[kept], candidates.peaks[kept])
+
+
+def _is_near(pose: Array, others: Array, side: float) -> bool:
+    """Return whether a pose (K, 2) in a crop of this side is one of the others (N, K, 2)."""
+    distances = np.median(np.linalg.norm(others - pose, axis=-1), axis=-1)
+    return bool((distances < MIN_POSE_DISTANCE * side).any())

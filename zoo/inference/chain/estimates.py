@@ -1,0 +1,75 @@
+"""What the stages of prediction pass on: frames, and the instances that were found in them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+import numpy as np
+from numpy.typing import NDArray
+
+from registry.instances import Instances
+
+Array = NDArray[Any]
+
+
+class Frame(NamedTuple):
+    """A frame of a recording, or a crop of one.
+
+    Attributes:
+        image: uint8, (H, W, 3) RGB or (H, W) gray.
+        affine: (2, 3), from pixels of the recording to [-1, 1] of an image that already has the
+            model's size; None for a frame at its own size.
+    """
+
+    image: NDArray[np.uint8]
+    affine: Array | None = None
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Estimates:
+    """The M instances of T consecutive frames, sorted by frame and then by descending score.
+
+    Attributes:
+        counts: (T,) int, the number of instances in each frame.
+        scores: (M,), the score of each instance.
+        sides: (M,), the side of each crop in pixels.
+        peaks: (M, K, P, 3), P candidates for each keypoint: x and y in pixels, and a score, which
+            is NaN if the model has none. The first is the model's point; absent ones are NaN.
+    """
+
+    counts: Array
+    scores: Array
+    sides: Array
+    peaks: Array
+
+    @classmethod
+    def of_frame(cls, scores: Array, sides: Array, peaks: Array) -> Estimates:
+        """Return the estimates of a single frame."""
+        return cls(np.array([len(scores)]), scores, sides, peaks)
+
+    @classmethod
+    def concatenate(cls, parts: Iterable[Estimates]) -> Estimates:
+        """Join the estimates of consecutive runs of frames; there must be at least one."""
+        fields = zip(*((part.counts, part.scores, part.sides, part.peaks) for part in parts))
+        return cls(*map(np.concatenate, fields))
+
+    @property
+    def frames(self) -> Array:
+        """(M,) int, the index of each instance's frame."""
+        return np.repeat(np.arange(len(self.counts)), self.counts)
+
+    @property
+    def xy(self) -> Array:
+        """(M, K, 2), the model's points in pixels."""
+        return self.peaks[:, :, 0, :2]
+
+    @property
+    def keypoint_scores(self) -> Array:
+        """(M, K), the scores of the model's points."""
+        return self.peaks[:, :, 0, 2]
+
+    def to_instances(self, fps: float | None = None, first_frame: int = 0) -> Instances:
+        """Return what a tracker takes."""
+        return Instances(first_frame + self.frames, self.xy, self.keypoint_scores, self.sides, fps)

@@ -1,0 +1,95 @@
+"""The prediction loop: frames go through detect, crop and pose, a few at a time."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import islice
+from typing import NamedTuple
+
+import numpy as np
+
+from registry.instances import Detections
+from zoo.inference.chain.backend import thread_map
+from zoo.inference.chain.detection import Detection
+from zoo.inference.chain.estimates import Estimates, Frame
+from zoo.inference.chain.keyframes import detect_in_keyframes, find_missed_frames
+from zoo.inference.chain.pose import ForwardPass, PoseEstimator
+
+
+class Step(NamedTuple):
+    """What the chain made of a few consecutive frames.
+
+    Attributes:
+        estimates: the instances of each frame.
+        detections: all detections of each frame, also those that were not kept.
+        first_pass: the first batch of crops with its landmarks; None if nothing was detected.
+    """
+
+    estimates: list[Estimates]
+    detections: list[Detections]
+    first_pass: ForwardPass | None
+
+
+@dataclass(frozen=True)
+class Chain:
+    """Finds the poses of the instances in frames. Tracking and decoding take its estimates.
+
+    Attributes:
+        detection: finds and crops the instances.
+        pose: finds the keypoints of each crop.
+        use_keyframes: whether the frames are consecutive ones of a single animal, so that the
+            detector need only see some of them.
+        zoom: how many times as large the animals are as in the training frames.
+    """
+
+    detection: Detection
+    pose: PoseEstimator
+    use_keyframes: bool = False
+    zoom: float = 1.0
+
+    def stream(self, frames: Iterable[Frame]) -> Iterator[Step]:
+        """Yield the steps of any number of frames in order, computed ahead by several threads."""
+        frames = iter(frames)
+        tasks = (
+            [first, *islice(frames, self.detection.frames_per_task(first.image.shape[:2]) - 1)]
+            for first in frames
+        )
+        return thread_map(self.step, tasks)
+
+    def iter_estimates(self, frames: Iterable[Frame]) -> Iterator[Estimates]:
+        """Yield the instances of each frame."""
+        return (estimates for step in self.stream(frames) for estimates in step.estimates)
+
+    def step(self, frames: Sequence[Frame]) -> Step:
+        """Return the instances of a few frames, computed in this thread."""
+        if not self.use_keyframes or len({frame.image.shape for frame in frames}) > 1:
+            return self._estimate(frames, self.detection.detect(frames, self.zoom))
+        detections, is_keyframe = detect_in_keyframes(
+            lambda t: self.detection.detect([frames[t]], self.zoom)[0], len(frames)
+        )
+        step = self._estimate(frames, detections)
+        scores = np.array([each.keypoint_scores.mean(axis=1).sum() for each in step.estimates])
+        if len(missed := find_missed_frames(scores, is_keyframe)):
+            again = [frames[t] for t in missed]
+            redone = self._estimate(again, self.detection.detect(again, self.zoom))
+            for t, found in zip(missed, redone.estimates):
+                step.estimates[t] = found
+        return step
+
+    def _estimate(self, frames: Sequence[Frame], detections: list[Detections]) -> Step:
+        """Crop the detections of each frame, and find their poses in batches."""
+        listed = [self.detection.shortlist(found) for found in detections]
+        pairs = zip(frames, listed, strict=True)
+        crops = (crop for frame, found in pairs for crop in self.detection.crop(frame, found))
+        batches, first_pass = [np.empty((0, *self.pose.shape), np.float32)], None
+        while batch := list(islice(crops, self.pose.batch_size)):
+            peaks, forward_pass = self.pose.estimate(batch)
+            batches.append(peaks)
+            first_pass = first_pass or forward_pass
+        starts = np.cumsum([len(found) for found in listed])[:-1]
+        estimates = [
+            self.detection.select(Estimates.of_frame(found.scores, found.sides, frame_peaks))
+            for found, frame_peaks in zip(listed, np.split(np.concatenate(batches), starts))
+        ]
+        return Step(estimates, detections, first_pass)

@@ -1,0 +1,95 @@
+"""Pose: run the model on crops, and return the peaks of its keypoints in pixels."""
+
+from __future__ import annotations
+
+import contextlib
+import inspect
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+import numpy as np
+import torch
+from torch import Tensor
+
+from components.data.media.grayscale import expand_gray
+from components.data.media.resize import to_pixels
+from registry.contract import Landmarks
+from zoo.inference.chain.estimates import Array, Frame
+from zoo.inference.chain.temporal_decoding import find_peaks
+from zoo.models.model import Model
+
+# Above it, rotations and the prior refine a peak, but pick no other.
+VIDEO_TTA_SKIP_CONFIDENCE = 0.8
+
+
+class ForwardPass(NamedTuple):
+    """A batch of crops (B, 3, S, S) in [0, 1], and the model's landmarks of them."""
+
+    images: Tensor
+    landmarks: Landmarks
+
+
+@dataclass(frozen=True)
+class PoseEstimator:
+    """Runs a model on crops. Several threads may call it at the same time.
+
+    Attributes:
+        model: it runs on the device that it is on.
+        batch_size: the most crops in one forward pass.
+        num_peaks: P, the candidates for each keypoint: 1, or ``NUM_PEAKS`` to decode over time.
+        amp: whether to autocast to bfloat16.
+        options: keyword arguments of the model's ``predict``; see :func:`video_options`.
+    """
+
+    model: Model
+    batch_size: int = 16
+    num_peaks: int = 1
+    amp: bool = False
+    options: dict[str, Any] = field(default_factory=dict)
+
+    @property
+    def shape(self) -> tuple[int, int, int]:
+        """(K, P, 3), the shape of one instance's peaks."""
+        return self.model.keypoints["count"], self.num_peaks, 3
+
+    def estimate(self, crops: Sequence[Frame]) -> tuple[Array, ForwardPass]:
+        """Return the peaks (B, K, P, 3) of a batch of crops, as in ``Estimates``, and its pass."""
+        parameter = next(self.model.parameters())
+        pixels = torch.from_numpy(np.stack([expand_gray(crop.image) for crop in crops]))
+        images = (
+            pixels.to(parameter.device).permute(0, 3, 1, 2).float().div_(255).to(parameter.dtype)
+        )
+        with contextlib.ExitStack() as stack:
+            if self.amp:  # autocast is thread-local, so each worker enters it
+                stack.enter_context(torch.autocast(images.device.type, torch.bfloat16))
+            landmarks = self.model.predict(images, **self.options).landmarks
+        assert landmarks is not None
+        xy = _to_numpy(landmarks.xy)
+        peaks = np.full((*xy.shape[:2], self.num_peaks, 3), np.nan, np.float32)
+        peaks[:, :, 0, :2] = xy
+        if landmarks.score is not None:
+            peaks[:, :, 0, 2] = score = _to_numpy(landmarks.score)
+            if self.num_peaks > 1 and landmarks.prob is not None:
+                peaks = find_peaks(xy, score, _to_numpy(landmarks.prob))
+        for instance, crop in zip(peaks, crops):
+            assert crop.affine is not None
+            points = to_pixels(instance[..., :2].reshape(-1, 2), crop.affine)
+            instance[..., :2] = points.reshape(len(instance), -1, 2)
+        return peaks, ForwardPass(images, landmarks)
+
+
+def video_options(model: Model) -> dict[str, Any]:
+    """Return the options of ``model.predict`` for a video, whose frames are many and alike.
+
+    If the pipeline can, it then spends test-time augmentation only on the unclear frames.
+    """
+    name = "tta_skip_confidence"
+    predict = inspect.signature(model.pipeline_class.predict)  # type: ignore[attr-defined]
+    if name not in predict.parameters or getattr(model, name, None) is not None:
+        return {}
+    return {name: VIDEO_TTA_SKIP_CONFIDENCE}
+
+
+def _to_numpy(tensor: Tensor) -> Array:
+    return tensor.detach().float().cpu().numpy()

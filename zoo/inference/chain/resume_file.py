@@ -1,0 +1,106 @@
+"""``NAME_landmarks.unfinished``, the file from which an interrupted prediction resumes.
+
+It holds the SHA-256 of a key, then rows of little-endian float32. Without a detector, a row is the
+peaks of one frame. With one, a row is an instance: 1 if it is the last of its frame, its score, its
+side and its peaks; a frame without instances has a row of NaN. Earlier releases wrote the same.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import math
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from pathlib import Path
+
+import numpy as np
+
+from registry.io.atomic import translate_disk_errors
+from registry.io.locks import exclusive_lock
+from zoo.inference.chain.estimates import Array, Estimates
+
+ENDS_FRAME, SCORE, SIDE, PEAKS = 0, 1, 2, 3  # the columns of a row with a detector
+
+
+@dataclass(frozen=True)
+class ResumeFile:
+    """The stored estimates of one clip.
+
+    Attributes:
+        path: where an earlier call may have left rows.
+        key: what the rows depend on; a file with another key is started anew.
+        shape: (K, P, 3), that of one instance's peaks.
+        is_top_down: whether a detector finds the instances.
+    """
+
+    path: Path
+    key: str
+    shape: tuple[int, int, int]
+    is_top_down: bool
+
+    def collect(self, iter_estimates: Callable[[int], Iterable[Estimates]]) -> Estimates:
+        """Return the estimates of the whole clip, appending new ones to the file as they come.
+
+        Args:
+            iter_estimates: given the index of a frame, yields the estimates from there on.
+
+        Raises:
+            OSError: the file cannot be written, or another process is writing it.
+        """
+        file, header = self.path, hashlib.sha256(self.key.encode("utf-8", "replace")).digest()
+        lock = file.with_name(f".{file.name}.claim")
+        busy_message = f"'{file}' is being written by {{}}. Wait for it, or choose another --out."
+        with exclusive_lock(lock, busy_message), translate_disk_errors(file):
+            start, data = self._read_whole_frames(header)
+            with contextlib.ExitStack() as stack:
+                writer = None
+                for estimates in iter_estimates(start):
+                    if writer is None:  # opened late, so that an unreadable input leaves no file
+                        writer = stack.enter_context(file.open("r+b" if start else "wb"))
+                        writer.write(header)
+                        writer.seek(len(header) + len(data))
+                        writer.truncate()
+                    chunk = self._to_rows(estimates).astype("<f4").tobytes()
+                    data += chunk
+                    writer.write(chunk)
+                    writer.flush()
+        return self._from_rows(np.frombuffer(data, "<f4").reshape(-1, self._row_length))
+
+    @property
+    def _row_length(self) -> int:
+        return PEAKS * self.is_top_down + math.prod(self.shape)
+
+    def _read_whole_frames(self, header: bytes) -> tuple[int, bytearray]:
+        """Return the number of stored frames and their rows, without a partly written frame."""
+        stored = self.path.read_bytes() if self.path.is_file() else b""
+        if not stored.startswith(header):
+            return 0, bytearray()
+        length = self._row_length
+        num_frames = num_rows = (len(stored) - len(header)) // (4 * length)
+        if self.is_top_down:
+            values = np.frombuffer(stored, "<f4", num_rows * length, len(header))
+            ends = np.flatnonzero(values[ENDS_FRAME::length] == 1)
+            num_frames, num_rows = len(ends), int(ends.max(initial=-1)) + 1
+        return num_frames, bytearray(memoryview(stored)[len(header) :][: 4 * length * num_rows])
+
+    def _to_rows(self, estimates: Estimates) -> Array:
+        peaks = estimates.peaks.reshape(-1, math.prod(self.shape))
+        if not self.is_top_down:
+            return peaks
+        sizes = estimates.counts.clip(min=1)
+        rows = np.full((sizes.sum(), self._row_length), np.nan, np.float32)
+        rows[sizes.cumsum() - 1, ENDS_FRAME] = 1
+        is_instance = np.repeat(estimates.counts > 0, sizes)
+        rows[is_instance, SCORE:] = np.column_stack((estimates.scores, estimates.sides, peaks))
+        return rows
+
+    def _from_rows(self, rows: Array) -> Estimates:
+        if not self.is_top_down:
+            ones = np.ones(len(rows), np.float32)
+            return Estimates(ones.astype(int), ones, ones, rows.reshape(-1, *self.shape))
+        ends, is_instance = rows[:, ENDS_FRAME] == 1, np.isfinite(rows[:, SCORE])
+        counts = np.bincount((ends.cumsum() - ends)[is_instance], minlength=ends.sum())
+        rows = rows[is_instance]
+        peaks = rows[:, PEAKS:].reshape(-1, *self.shape)
+        return Estimates(counts, rows[:, SCORE], rows[:, SIDE], peaks)

@@ -1,0 +1,94 @@
+"""Notice during a prediction that a recording does not suit the model, and tell the user."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+import numpy as np
+
+from components.pipelines.detector import Detector
+from registry.contract import Landmarks, Outputs
+from registry.data.out_of_distribution import warn_out_of_distribution
+from registry.runtime import shell
+from registry.runtime.progress import write_line
+from zoo.inference.chain.detection import HIGH_SCORE
+from zoo.inference.chain.estimates import Array
+from zoo.inference.chain.loop import Chain, Step
+from zoo.inference.chain.pose import ForwardPass
+from zoo.inference.recordings import Recording
+
+MAX_SURPLUS_SHARE = 0.05  # of the frames, which may show more animals than expected without a note
+
+
+class Diagnostics:
+    """Watches the steps of a chain on one recording.
+
+    Attributes:
+        ood_remarks: for each frame that was checked, why it is out of distribution, or "".
+    """
+
+    def __init__(self, chain: Chain, recording: Recording) -> None:
+        self._chain, self._path = chain, recording.path
+        self._min_mean_score: float = getattr(chain.pose.model, "min_mean_score", 0.0)
+        self._to_check = recording.frames_to_check()
+        self._num_frames = self._num_surplus = 0
+        self.ood_remarks: list[str] = []
+
+    def add(self, step: Step, first_frame: int) -> None:
+        """Look at a step, whose first frame has this index in its clip."""
+        detection = self._chain.detection
+        self._num_frames += len(step.detections)
+        if detection.is_top_down and (limit := detection.num_individuals) is not None:
+            self._num_surplus += sum(
+                bool((found.scores[limit:] >= HIGH_SCORE).any()) for found in step.detections
+            )
+        rows = [i for i in range(len(step.detections)) if first_frame + i in self._to_check]
+        if rows and step.first_pass is not None:
+            # With a detector, the rows of a batch are not frames; one crop stands for the step.
+            self.ood_remarks += self._check(step.first_pass, [0] if detection.is_top_down else rows)
+
+    def report(self, scores: Array, hint: str) -> bool:
+        """Write what was noticed to stderr, and return whether the recording needs labels.
+
+        Args:
+            scores: (M,), the mean score of each instance's keypoints.
+            hint: advice for a recording that is out of distribution; "" if there is none.
+        """
+        if self._num_surplus > MAX_SURPLUS_SHARE * self._num_frames:
+            write_line(
+                f"{self._path}: {self._num_surplus} frames seem to show more than "
+                f"{self._chain.detection.num_individuals} animals. To keep the others, give their "
+                "number with --individuals."
+            )
+        scores, expected = scores[np.isfinite(scores)], self._min_mean_score
+        needs_labels = bool(len(scores) and expected and scores.mean() < expected)
+        if needs_labels:
+            write_line(
+                f"{self._path} needs labels: its mean score is {scores.mean():.3f}, and this model "
+                f"expects at least {expected:.3f}. Add it to the model's dataset with "
+                f"`keypoint-zoo prepare video {shell.quote(str(self._path))} --out DATA`, label "
+                "the frames that `keypoint-zoo annotate DATA --model MODEL` proposes, then run "
+                "`keypoint-zoo fit DATA --init MODEL`."
+            )
+        if hint or not needs_labels:
+            warn_out_of_distribution(self.ood_remarks, str(self._path), hint)
+        return needs_labels
+
+    def _check(self, batch: ForwardPass, rows: list[int]) -> list[str]:
+        """Return the remarks on these rows of a batch; none if the model has no statistics."""
+        pose = self._chain.pose
+        if pose.model.ood_detector is None:
+            return []
+        # These models can be slow, and render nothing that the check would need.
+        is_known = (
+            isinstance(pose.model, Detector) or pose.num_peaks > 1 or self._min_mean_score > 0
+        )
+        model = _replay(batch.landmarks, rows) if is_known else pose.model
+        return pose.model.ood_detector.remarks(model, batch.images[rows])
+
+
+def _replay(landmarks: Landmarks, rows: list[int]) -> SimpleNamespace:
+    """Return a stand-in for a pipeline, which predicts these rows of a batch without computing."""
+    score = None if landmarks.score is None else landmarks.score[rows]
+    outputs = Outputs(landmarks=Landmarks(xy=landmarks.xy[rows], score=score))
+    return SimpleNamespace(infers=(), predict=lambda _: outputs)

@@ -1,1 +1,0 @@
-"""Several instances per frame: finding them, tracking them, and correcting their identities."""
