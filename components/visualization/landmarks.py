@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import lru_cache
 from typing import TYPE_CHECKING
 
 import cv2
@@ -89,10 +90,35 @@ def _write_names(image: np.ndarray, names: Sequence[tuple[str, list[int]]], scal
         row = max([y, *(top + line_height for top in overlapping)])
         if row <= y + 2 * line_height:
             occupied.append((x, x + width, row))
-            # an outline of shifted copies: from OpenCV 5 on, thicker letters are also wider
-            for dx, dy in ((-1, -1), (-1, 1), (1, -1), (1, 1)):
-                draw_text(image, name, (x + dx, row + dy), scale, (0, 0, 0))
-            draw_text(image, name, (x, row), scale, (255, 255, 255))
+            _stamp_name(image, name, x, row, scale)
+
+
+def _stamp_name(image: np.ndarray, name: str, x: int, y: int, scale: float) -> None:
+    """Write an outlined name whose baseline starts at (x, y); it may lie partly outside."""
+    ink, transparency, margin = _render_name(name, scale)
+    left, top = x - margin, y - margin
+    rows = slice(max(-top, 0), max(image.shape[0] - top, 0))
+    columns = slice(max(-left, 0), max(image.shape[1] - left, 0))
+    if (ink := ink[rows, columns]).size:
+        patch = image[max(top, 0) :, max(left, 0) :][: ink.shape[0], : ink.shape[1]]
+        patch[:] = cv2.add(cv2.multiply(patch, transparency[rows, columns], scale=1 / 255), ink)
+
+
+@lru_cache(maxsize=1024)
+def _render_name(name: str, scale: float) -> tuple[np.ndarray, np.ndarray, int]:
+    """Return a name on black, its transparency, both (h, w, 3), and x = y of its baseline's start.
+
+    Rendering the letters anew in each frame would take most of the time of drawing a video.
+    """
+    margin = round(30 * scale) + 2
+    size = margin + margin // 2, text_width(name, scale) + margin + margin // 2, 3
+    on_black, on_white = np.zeros(size, np.uint8), np.full(size, 255, np.uint8)
+    for canvas in (on_black, on_white):
+        # an outline of shifted copies: from OpenCV 5 on, thicker letters are also wider
+        for dx, dy in ((-1, -1), (-1, 1), (1, -1), (1, 1)):
+            draw_text(canvas, name, (margin + dx, margin + dy), scale, (0, 0, 0))
+        draw_text(canvas, name, (margin, margin), scale, (255, 255, 255))
+    return on_black, cv2.subtract(on_white, on_black), margin
 
 
 def overlay(
