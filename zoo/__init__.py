@@ -51,6 +51,7 @@ if TYPE_CHECKING:
     from zoo.hub.upload import push as push
     from zoo.inference.live import LivePredictor as LivePredictor
     from zoo.inference.predict import predict as predict
+    from zoo.inference.tracks import Tracks as Tracks
     from zoo.models.architecture import architectures as architectures
     from zoo.models.doctor import doctor as doctor
     from zoo.models.export import export as export
@@ -67,6 +68,7 @@ if TYPE_CHECKING:
 _LAZY_IMPORTS = {
     "LivePredictor": "zoo.inference.live",
     "Model": "zoo.models.model",
+    "Tracks": "zoo.inference.tracks",
     "architectures": "zoo.models.architecture",
     "build": "zoo.models.load",
     "distill": "zoo.experiments.distill",

@@ -34,13 +34,14 @@ API_MODULES = (
     "zoo.errors",
     "registry.protocols",
     "registry.raw",
+    "registry.instances",
+    "registry.assignment",
     "components.ops.grid",
     "components.ops.warp",
     "components.ops.gaussians",
     "components.ops.soft_argmax",
 )
 API_OBJECTS = (
-    "zoo.inference.tracks.Tracks",
     "zoo.fewshot.fit.FitResult",
     "zoo.models.preprocess.Preprocess",
     "zoo.models.preprocess.PreprocessedImages",

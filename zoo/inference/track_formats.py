@@ -11,17 +11,17 @@ import json
 import math
 import shutil
 import tempfile
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime, timezone
 from importlib import util
 from pathlib import Path
-from typing import Any, TextIO
+from typing import Any
 from uuid import uuid4
 
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.formats.annotations import MISSING, VISIBLE
+from components.data.formats.coco import write_coco
 from components.data.formats.csv_tables import escape_cell, write_csv
 from components.data.formats.text import portable_name
 from registry.errors import ConfigError
@@ -33,6 +33,7 @@ Array = NDArray[Any]
 
 SCORER = "keypoint-zoo"
 DEEPLABCUT_SCORER = f"DLC_{SCORER}"  # SimBA finds the video's name by splitting at "DLC_"
+TIDY_COLUMNS = ["file", "time", "individual", "keypoint", "x", "y", "score"]
 MAX_JITTER_S = 1e-6  # timestamps this close to an even spacing are stored as a rate in NWB
 
 
@@ -48,7 +49,7 @@ def _write_tidy_csv(path: Path, tracks: Tracks) -> None:
     decimals = _time_decimals(tracks.times)
     with path.open("w", encoding="utf-8", errors="surrogateescape", newline="") as file:
         writer = csv.writer(file)
-        writer.writerow(["file", "time", "individual", "keypoint", "x", "y", "score"])
+        writer.writerow(TIDY_COLUMNS)
         for t, frame in enumerate(tracks.frames):
             time = "NaN" if tracks.times is None else f"{tracks.times[t]:.{decimals}f}"
             frame_cells = [escape_cell(portable_name(frame)), time]
@@ -67,68 +68,13 @@ def _time_decimals(times: Array | None) -> int:
 
 
 def _write_coco(path: Path, tracks: Tracks) -> None:
-    """Stream the layout of `components.data.formats.coco.write_coco`; one image per frame."""
-    sizes = np.broadcast_to(0, (len(tracks.xy), 2)) if tracks.sizes is None else tracks.sizes
-    images = (
-        {"id": t + 1, "file_name": portable_name(name), "width": int(w), "height": int(h)}
-        for t, (name, (w, h)) in enumerate(zip(tracks.frames, sizes))
-    )
-    category = {
-        "id": 1,
-        "name": "object",
-        "keypoints": list(tracks.names),
-        "skeleton": [[a + 1, b + 1] for a, b in tracks.edges],
-    }
-    with path.open("w", encoding="utf-8") as file:
-        file.write('{"images": ')
-        _write_json_list(file, images)
-        file.write(', "annotations": ')
-        _write_json_list(file, _iter_coco_annotations(tracks))
-        file.write(f', "categories": {json.dumps([category])}}}')
-
-
-def _write_json_list(file: TextIO, items: Iterable[Any]) -> None:
-    file.write("[")
-    for index, item in enumerate(items):
-        file.write((", " if index else "") + json.dumps(item))
-    file.write("]")
-
-
-def _iter_coco_annotations(tracks: Tracks) -> Iterator[dict[str, Any]]:
-    """Yield an annotation for each individual that has a point in a frame."""
-    present = np.asarray(np.isfinite(tracks.xy).all(axis=-1))
-    for number, (t, individual) in enumerate(np.argwhere(present.any(axis=-1)), 1):
-        xy, has_point = tracks.xy[t, individual], present[t, individual]
-        box = [*xy[has_point].min(axis=0).tolist(), *np.ptp(xy[has_point], axis=0).tolist()]
-        keypoints: list[float] = []
-        for (x, y), is_present in zip(xy, has_point):
-            keypoints += [_shortest(x), _shortest(y), VISIBLE] if is_present else [0, 0, MISSING]
-        annotation = {
-            "id": number,
-            "image_id": int(t) + 1,
-            "category_id": 1,
-            "iscrowd": 0,
-            "bbox": box,
-            "area": box[2] * box[3],
-            "keypoints": keypoints,
-            "num_keypoints": int(has_point.sum()),
-        }
-        if tracks.tracked and present.shape[1] > 1:
-            annotation["track_id"] = int(individual) + 1  # PoseTrack's extension
-        if tracks.scores is not None:
-            scores = np.nan_to_num(tracks.scores[t, individual]).round(4)
-            annotation["keypoint_scores"] = [_shortest(score) for score in scores]
-            annotation["score"] = _shortest(scores.mean())
-        yield annotation
-
-
-def _shortest(value: np.float32) -> float:
-    """Return the shortest decimal that reads back as the same float32."""
-    return float(str(value))
+    annotations, individuals = tracks.rows()
+    write_coco(path, annotations, individuals if tracks.tracked and tracks.xy.shape[1] > 1 else ())
 
 
 def _write_npz(path: Path, tracks: Tracks) -> None:
-    """Write the arrays; ``scores`` and ``times`` only if known, ``fps`` as NaN if not."""
+    """Write all fields: ``fps`` is NaN if unknown, other unknown ones are left out."""
+    switches = [[int(m.frame), list(map(int, m.individuals)), m.reason] for m in tracks.doubtful]
     arrays: dict[str, Any] = {
         "xy": tracks.xy,
         "names": np.array(tracks.names),
@@ -137,6 +83,10 @@ def _write_npz(path: Path, tracks: Tracks) -> None:
         "fps": tracks.fps or math.nan,
         "scores": tracks.scores,
         "times": tracks.times,
+        "sizes": tracks.sizes,
+        "source": np.array(tracks.source),
+        "tracked": tracks.tracked,
+        "doubtful": json.dumps(switches),
     }
     with path.open("wb") as file:
         np.savez_compressed(file, **{k: v for k, v in arrays.items() if v is not None})
@@ -373,7 +323,7 @@ def _write_nwb(path: Path, tracks: Tracks) -> None:
                 unit="pixels",
                 reference_frame="(0, 0) is the centre of the top left pixel, y points down",
                 confidence=points[:, index, k, 2],
-                confidence_definition="0 to 1, not calibrated",
+                confidence_definition="the model's score, from 0 to 1",
                 **timing,
             )
             for k, name in enumerate(names)
@@ -407,6 +357,7 @@ FORMATS: dict[str, tuple[str, Callable[[Path, Tracks], None]]] = {
     "nwb": (".nwb", _write_nwb),
 }
 FORMATS_WITH_TIMES = frozenset({"tidy", "npz", "nwb"})
+FORMATS_WITH_SOURCE = frozenset({"slp", "sleap-h5", "nwb"})
 REQUIRED_MODULES = {
     "dlc": ("pandas",),
     "dlc-h5": ("pandas", "tables"),
@@ -429,6 +380,19 @@ def check_formats(formats: Sequence[str]) -> None:
         if not all(map(util.find_spec, modules)):
             packages = " ".join(modules).replace("_", "-")
             raise ConfigError(f"format '{name}' needs a further package: pip install {packages}")
+
+
+def infer_format(path: Path) -> str:
+    """Return the format whose file names end as this one does; ``_tidy.csv`` wins over ``.csv``.
+
+    Raises:
+        ConfigError: the name does not tell the format.
+    """
+    endings = {ending: name for name, (ending, _) in FORMATS.items()}
+    if fitting := [ending for ending in endings if path.name.lower().endswith(ending)]:
+        return endings[max(fitting, key=len)]
+    known = ", ".join(f"{name} ({ending})" for ending, name in endings.items())
+    raise ConfigError(f"the name '{path.name}' does not tell the format. Give format: {known}.")
 
 
 def write_tracks(tracks: Tracks, name: str, target: Path) -> None:

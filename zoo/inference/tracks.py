@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import os
 import warnings
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from importlib.util import find_spec
+from pathlib import Path
 from typing import Any, overload
 
 import numpy as np
 from numpy.typing import NDArray
 
 from components.data.formats.annotations import VISIBLE, Annotations, make_annotations
+from registry.errors import ConfigError
 from registry.instances import PossibleIdSwitch
 
 Array = NDArray[Any]
@@ -53,7 +57,7 @@ class Tracks:
         xy: (T, N, K, 2) float32, in pixels of the recording, with pixel centres at integers and y
             pointing down. NaN where an individual is absent or a point was below ``min_score``.
         scores: (T, N, K) in [0, 1], or None if the model has no scores. See also `confidence`.
-        source: path of the video, or paths of the images.
+        source: path of the video, or paths of the images; "" if unknown.
         sizes: (T, 2) width and height of each frame, or None if unknown.
         fps: frames per second, the mean if the rate varies; None if unknown.
         times: (T,) float64, seconds since the first frame; None if unknown. Given only ``fps``,
@@ -89,6 +93,87 @@ class Tracks:
         if self.scores is None:
             return np.full(self.xy.shape[:3], np.nan, np.float32)
         return self.scores
+
+    def save(self, path: str | os.PathLike[str], format: str | None = None) -> None:
+        """Write the tracks to one file, atomically; an existing one is replaced.
+
+        Only ``npz`` keeps everything; :meth:`load` says what the others lose. An NWB file holds all
+        individuals, though some readers expect one: save ``tracks.individual(i)`` for those.
+
+        Args:
+            path: the file; its folder is created if necessary.
+            format: as for ``keypoint-zoo predict --format``. By default, the end of the name tells
+                it: ``csv`` (.csv), ``tidy`` (_tidy.csv), ``coco`` (.json), ``npz`` (.npz), ``dlc``
+                (_dlc.csv), ``dlc-h5`` (_dlc.h5), ``slp`` (.slp), ``sleap-h5`` (.analysis.h5) or
+                ``nwb`` (.nwb).
+
+        Raises:
+            ConfigError: the format is unknown or not told by the name, or its library is missing.
+            ValueError: the format refers to the recording, but ``source`` is unknown.
+            OSError: the file cannot be written.
+        """
+        from zoo.inference import track_formats  # which imports this module
+
+        name = track_formats.infer_format(Path(path)) if format is None else format
+        track_formats.check_formats([name])
+        if name in track_formats.FORMATS_WITH_SOURCE and not self.source:
+            raise ValueError(
+                f"the format '{name}' refers to the recording, which these tracks do not name. "
+                "Save dataclasses.replace(tracks, source='clip.mp4') instead."
+            )
+        track_formats.write_tracks(self, name, Path(path))
+
+    @staticmethod
+    def load(path: str | os.PathLike[str]) -> Tracks:
+        """Read a file of :meth:`save` or of ``keypoint-zoo predict``, in any of their formats.
+
+        ``npz`` and ``NAME_tracks.npz`` keep all fields. The other formats keep ``names``, ``xy``
+        and the scores of the points that are present, and lose ``doubtful``. Beyond that, ``csv``
+        keeps the frames' names and sizes; ``tidy`` their names and times, with points rounded to
+        0.001 pixels; ``coco`` their names and sizes, ``edges`` and ``tracked``, but no individual
+        that never appears; ``slp`` keeps ``edges``, ``source``, ``fps`` and ``tracked``;
+        ``sleap-h5`` ``edges`` and the first path of ``source``; ``nwb`` ``edges``, ``source`` and
+        the times; ``dlc`` and ``dlc-h5`` nothing more. ``csv``, ``tidy`` and ``coco`` round scores
+        to four decimals. All but ``npz``, ``csv`` and ``coco`` store missing scores as 1.
+
+        Predictions of DeepLabCut and of SLEAP for one video can be read too.
+
+        Args:
+            path: a .npz, .csv, .json, .h5, .slp or .nwb file; its content tells the format.
+
+        Raises:
+            FileNotFoundError: there is no such file.
+            ValueError: it is damaged or holds no tracks, or the library of its format is missing.
+        """
+        from zoo.inference.track_readers import read_tracks  # which imports this module
+
+        return read_tracks(Path(path))
+
+    def to_dataframe(self) -> Any:
+        """Return a pandas data frame with a row for each frame, individual and keypoint.
+
+        Its columns are ``frame`` and ``individual``, which count from 0 as the arrays do, ``time``
+        in seconds, ``keypoint``, ``x`` and ``y`` in pixels, and ``score``. What is absent or
+        unknown is NaN.
+
+        Raises:
+            ConfigError: pandas is not installed.
+        """
+        if find_spec("pandas") is None:
+            raise ConfigError("to_dataframe needs a further package: pip install pandas")
+        import pandas
+
+        frame, individual, keypoint = np.indices(self.xy.shape[:3]).reshape(3, -1)
+        columns = {
+            "frame": frame,
+            "time": np.full(len(frame), np.nan) if self.times is None else self.times[frame],
+            "individual": individual,
+            "keypoint": pandas.Categorical.from_codes(keypoint, list(self.names)),
+            "x": self.xy[..., 0].ravel(),
+            "y": self.xy[..., 1].ravel(),
+            "score": self.confidence.ravel(),
+        }
+        return pandas.DataFrame(columns)
 
     def individual(self, index: int) -> Tracks:
         """Return the tracks of one individual, counted from 0; their N is 1."""

@@ -6,7 +6,8 @@ import json
 import os
 import re
 from collections import defaultdict
-from typing import Any
+from collections.abc import Iterator, Sequence
+from typing import Any, TextIO
 
 import numpy as np
 
@@ -187,27 +188,59 @@ def _skeleton(
     return names, [(int(a) - base, int(b) - base) for a, b in limbs]
 
 
-def write_coco(path: PathLike, annotations: Annotations) -> None:
+def write_coco(path: PathLike, annotations: Annotations, track_ids: Sequence[int] = ()) -> None:
     """Write COCO keypoints atomically: one image per file name, one annotation per instance.
 
     A row without any point, an absent animal, gives an image but no annotation. Scores go to
-    ``keypoint_scores``, one per point, and their mean to ``score``, as in COCO results.
+    ``keypoint_scores``, one per point, and their mean to ``score``, as in COCO results. The file
+    is streamed, since a recording can have millions of frames.
+
+    Args:
+        path: the .json file.
+        annotations: what to write.
+        track_ids: if given, each row's ``track_id``, which is PoseTrack's extension.
     """
-    images: dict[str, Json] = {}
-    instances: list[Json] = []
-    for row, file in enumerate(annotations.files):
-        width, height = annotations.sizes[row].tolist()
-        image = {"id": len(images) + 1, "file_name": portable_name(file)}
-        image = images.setdefault(file, image | {"width": width, "height": height})
+    image_ids: dict[str, int] = {}
+
+    def iter_images() -> Iterator[Json]:
+        for file, size in zip(annotations.files, annotations.sizes):
+            if file not in image_ids:
+                image_ids[file], (width, height) = len(image_ids) + 1, size.tolist()
+                name = portable_name(file)
+                yield {"id": image_ids[file], "file_name": name, "width": width, "height": height}
+
+    category = {
+        "id": 1,
+        "name": "object",
+        "keypoints": list(annotations.names),
+        "skeleton": [[a + 1, b + 1] for a, b in annotations.edges],
+    }
+    with atomic_write(path) as temporary, temporary.open("w", encoding="utf-8") as output:
+        output.write('{"images": ')
+        _write_list(output, iter_images())
+        output.write(', "annotations": ')
+        _write_list(output, _iter_instances(annotations, image_ids, track_ids))
+        output.write(f', "categories": {json.dumps([category])}}}')
+
+
+def _write_list(output: TextIO, items: Iterator[Json]) -> None:
+    output.write("[")
+    for index, item in enumerate(items):
+        output.write((", " if index else "") + json.dumps(item))
+    output.write("]")
+
+
+def _iter_instances(
+    annotations: Annotations, image_ids: dict[str, int], track_ids: Sequence[int]
+) -> Iterator[Json]:
+    for number, row in enumerate(np.flatnonzero((annotations.visible > MISSING).any(axis=1)), 1):
         xy, flags = annotations.xy[row], annotations.visible[row]
         labelled = xy[flags > MISSING]
-        if not len(labelled):
-            continue
         box = [*labelled.min(0).tolist(), *np.ptp(labelled, axis=0).tolist()]
         points = zip(xy, flags.tolist())
-        instance = {
-            "id": len(instances) + 1,
-            "image_id": image["id"],
+        instance: Json = {
+            "id": number,
+            "image_id": image_ids[annotations.files[row]],
             "category_id": 1,
             "iscrowd": 0,
             "bbox": box,
@@ -215,20 +248,13 @@ def write_coco(path: PathLike, annotations: Annotations) -> None:
             "keypoints": [n for (x, y), v in points for n in (_shortest(x), _shortest(y), v)],
             "num_keypoints": len(labelled),
         }
+        if track_ids:
+            instance["track_id"] = track_ids[int(row)]
         if annotations.scores is not None:
             scores = np.nan_to_num(annotations.scores[row])  # JSON has no NaN
             instance["keypoint_scores"] = [_shortest(score) for score in scores]
             instance["score"] = _shortest(scores.mean())
-        instances.append(instance)
-    category = {
-        "id": 1,
-        "name": "object",
-        "keypoints": list(annotations.names),
-        "skeleton": [[a + 1, b + 1] for a, b in annotations.edges],
-    }
-    data = {"images": list(images.values()), "annotations": instances, "categories": [category]}
-    with atomic_write(path) as temporary:
-        temporary.write_text(json.dumps(data), encoding="utf-8")
+        yield instance
 
 
 def _shortest(value: np.float32) -> float:

@@ -144,11 +144,15 @@ def read_deeplabcut(path: PathLike) -> InstanceAnnotations:
             or exceeds a size limit, or pandas is not installed (.h5).
     """
     if Path(path).suffix.lower() in (".h5", ".hdf5"):
-        return deeplabcut_annotations(path, *_load_hdf5(path))
+        return deeplabcut_annotations(path, *load_hdf5_table(path))
     return convert_table(open_table(path))
 
 
-def _load_hdf5(path: PathLike) -> tuple[list[Column], list[str], Array]:
+def load_hdf5_table(path: PathLike) -> tuple[list[Column], list[str], Array]:
+    """Return the C columns, the N row names and the values (N, C) of DeepLabCut's .h5 file.
+
+    The errors are those of `read_deeplabcut`.
+    """
     pandas, _ = import_extra("DeepLabCut's .h5", "pandas", "tables")
     with open_hdf5(path, "DeepLabCut's .h5") as file:
         nodes = walk(file)

@@ -7,6 +7,7 @@ import os
 import tempfile
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path, PurePosixPath
 from typing import Any
 
@@ -60,6 +61,13 @@ def read_sleap(path: PathLike, predictions: bool | None = None) -> InstanceAnnot
         ValueError: it is not a SLEAP file, has no instance or exceeds a size limit, or sleap-io is
             not installed.
     """
+    with open_sleap(path) as (labels, is_analysis):
+        return _convert(labels, path, predictions, is_analysis)
+
+
+@contextmanager
+def open_sleap(path: PathLike) -> Iterator[tuple[Any, bool]]:
+    """Give sleap-io's labels, and whether they are of an analysis file; errors as `read_sleap`."""
     [sio] = import_extra(_PURPOSE, "sleap_io")
     with open_hdf5(path, _PURPOSE) as file:
         is_analysis = is_analysis_file(file)
@@ -73,7 +81,7 @@ def read_sleap(path: PathLike, predictions: bool | None = None) -> InstanceAnnot
                 f"{error}). Save it again with SLEAP, or update sleap-io."
             ) from error
     try:
-        return _convert(labels, path, predictions, is_analysis)
+        yield labels, is_analysis
     finally:
         for video in labels.videos:
             video.close()

@@ -9,7 +9,6 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
-from components.data.formats.coco import write_coco
 from components.data.media.video_writer import write_video
 from registry.instances import PossibleIdSwitch
 from tests.support.tiny.tracks import make_tracks
@@ -47,6 +46,7 @@ def test_deeplabcut(name, individuals, tmp_path):
 
 @pytest.mark.filterwarnings("default")
 @pytest.mark.parametrize("name", ["dlc", "dlc-h5", "slp", "sleap-h5", "nwb"])
+@pytest.mark.slow
 def test_movement_reads_them(name, tmp_path):
     from movement.io import load_poses
 
@@ -66,6 +66,7 @@ def test_movement_reads_them(name, tmp_path):
 
 
 @pytest.mark.filterwarnings("default")
+@pytest.mark.slow
 def test_sleap_io_reads_them(tmp_path):
     import sleap_io
 
@@ -79,6 +80,7 @@ def test_sleap_io_reads_them(tmp_path):
 
 
 @pytest.mark.filterwarnings("default")
+@pytest.mark.slow
 def test_pynwb_reads_it(tmp_path):
     import ndx_pose
     from pynwb import NWBHDF5IO
@@ -137,10 +139,9 @@ def test_coco_has_sizes_and_no_absent_animals(tmp_path, capsys):
     capsys.readouterr()
     assert {(image["width"], image["height"]) for image in coco.imgs.values()} == {(64, 48)}
     assert [len(coco.getAnnIds(i)) for i in range(1, 13)] == [2] * 4 + [1] * 2 + [2] * 6
-    write_coco(tmp_path / "reference.json", tracks.rows()[0])
     written = json.loads(file.read_text())
     assert [a.pop("track_id") for a in written["annotations"]] == [1, 2] * 4 + [2] * 2 + [1, 2] * 6
-    assert written == json.loads((tmp_path / "reference.json").read_text())
+    assert coco.anns[16]["keypoints"] == [0, 0, 0, 22.25, 14, 2]
 
 
 @pytest.mark.parametrize("name", ["csv", "tidy", "dlc"])
@@ -171,6 +172,7 @@ def test_deeplabcut_files_are_named_after_video_and_scorer(individuals, tracker,
 
 
 @pytest.mark.filterwarnings("default")
+@pytest.mark.slow
 def test_nwb_has_a_file_per_animal_with_its_timestamps_and_video(tmp_path):
     from movement.io import load_poses
     from pynwb import NWBHDF5IO
@@ -193,6 +195,7 @@ def test_nwb_has_a_file_per_animal_with_its_timestamps_and_video(tmp_path):
 
 
 @pytest.mark.filterwarnings("default")
+@pytest.mark.slow
 def test_unknown_times_are_not_invented(tmp_path):
     import pandas
     from movement.io import load_poses
@@ -221,6 +224,7 @@ def test_tidy_times_resolve_very_high_rates(tmp_path):
 
 
 @pytest.mark.filterwarnings("default")
+@pytest.mark.slow
 def test_sleap_files_find_their_video_from_another_folder(tmp_path, monkeypatch):
     import sleap_io
 
@@ -240,6 +244,7 @@ def test_sleap_files_find_their_video_from_another_folder(tmp_path, monkeypatch)
 
 @pytest.mark.filterwarnings("default")
 @pytest.mark.parametrize("name", FORMATS)
+@pytest.mark.slow
 def test_a_recording_without_any_point_can_be_written(name, tmp_path):
     tracks = make_tracks()
     tracks.xy[:] = np.nan
@@ -248,6 +253,7 @@ def test_a_recording_without_any_point_can_be_written(name, tmp_path):
 
 @pytest.mark.filterwarnings("default")
 @pytest.mark.parametrize("name", ["tidy", "coco", "slp", "sleap-h5"])
+@pytest.mark.slow
 def test_writers_hold_no_objects_per_point(name, tmp_path):
     def peak_bytes(num_frames):
         xy = np.ones((num_frames, 1, 8, 2), np.float32)
@@ -270,6 +276,7 @@ def test_deeplabcut_folder_keeps_no_result_with_other_individuals(tmp_path):
     assert [path.name for path in (tmp_path / "dlc").iterdir()] == ["clipDLC_keypoint-zoo.csv"]
 
 
+@pytest.mark.slow
 def test_nwb_takes_names_with_slashes_and_colons(tmp_path):
     from pynwb import NWBHDF5IO
 
@@ -281,6 +288,7 @@ def test_nwb_takes_names_with_slashes_and_colons(tmp_path):
             np.testing.assert_array_equal(series[name].data[:], xy[:, 0, k])
 
 
+@pytest.mark.slow
 def test_slp_describes_a_video_that_sleap_cannot_open(tmp_path, capsys):
     import sleap_io
 
@@ -324,6 +332,7 @@ def test_doubtful_moments_are_listed_until_a_result_has_no_identities(tmp_path):
 @pytest.mark.filterwarnings("default")
 @pytest.mark.parametrize("individuals", [1, 120])
 @pytest.mark.parametrize("name", ["dlc-h5", "slp", "sleap-h5"])
+@pytest.mark.slow
 def test_nobody_or_a_crowd_that_is_mostly_absent(name, individuals, tmp_path):
     from movement.io import load_poses
 
@@ -337,6 +346,7 @@ def test_nobody_or_a_crowd_that_is_mostly_absent(name, individuals, tmp_path):
 
 
 @pytest.mark.filterwarnings("default")
+@pytest.mark.slow
 def test_instances_of_unrelated_images_get_no_tracks(tmp_path):
     import cv2
     import sleap_io
