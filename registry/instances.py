@@ -92,9 +92,9 @@ class Instances:
 
     def __getitem__(self, rows: slice | NDArray[Any] | list[int]) -> Instances:
         """Return the instances that a slice, a mask or ascending indices select."""
-        fields = self.frames, self.xy, self.scores, self.sides
-        frames, xy, scores, sides = (field[rows] for field in fields)
-        return Instances(frames, xy, scores, sides, self.fps)
+        return Instances(
+            self.frames[rows], self.xy[rows], self.scores[rows], self.sides[rows], self.fps
+        )
 
 
 @dataclass(frozen=True, slots=True)

@@ -84,7 +84,7 @@ def predict(
             are better with it. By default one, if the model has only seen single animals.
 
     Returns:
-        :class:`~zoo.inference.tracks.Tracks` of T frames, N individuals (1 unless several were
+        :class:`zoo.Tracks` of T frames, N individuals (1 unless several were
         found) and K landmarks: ``names`` (K,), ``xy`` (T, N, K, 2) in pixels, ``confidence``
         (T, N, K), and ``times`` (T,) in seconds, which is None if neither the source nor ``fps``
         gives any.

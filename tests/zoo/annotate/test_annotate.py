@@ -6,7 +6,6 @@ import shutil
 import threading
 import time
 from contextlib import closing
-from types import SimpleNamespace
 
 import cv2
 import numpy as np
@@ -16,7 +15,9 @@ import torch
 from components.data.formats.detect_format import read_annotations
 from components.data.media.video_writer import write_video
 from components.data.store.reader import FrameStore
+from registry.contract import Landmarks, Outputs
 from tests.support.browser import opened
+from tests.support.tiny.colour_animals import make_model
 from tests.support.tiny.recordings import animal, floor, walk
 from zoo.annotate import PAGE, AnnotationSession
 from zoo.annotate.feature_matching import VIEWS, match_keypoints
@@ -143,6 +144,7 @@ def test_no_request_waits_for_the_backbone_and_suggestions_are_not_saved(data):
     assert list(columns(session.file)["nose"]) == ["clip/000000"]
 
 
+@pytest.mark.slow
 def test_without_the_backbone_one_line_says_why(data, tmp_path, monkeypatch, capsys):
     monkeypatch.setattr("huggingface_hub.constants.HF_HUB_OFFLINE", True)
     monkeypatch.setattr("huggingface_hub.constants.HF_HUB_CACHE", str(tmp_path / "empty"))
@@ -192,21 +194,18 @@ def test_a_new_recording_is_proposed_and_the_labels_stay(data, tmp_path):
     assert after == table
 
 
-class DimIsHard:
+def dim_is_hard(min_mean_score):
     """In place of a fitted model: its score is the brightness of the background."""
+    model = make_model(min_mean_score=min_mean_score)
+    model.instance_detector, model.seen, model.keypoints["semantics"] = None, [], "named"
 
-    def __init__(self, min_mean_score):
-        self.min_mean_score, self.keypoints, self.seen = min_mean_score, {"semantics": "named"}, 0
+    def predict(images):
+        model.seen += [None] * len(images)
+        score = images[:, :2, 0, 0]
+        return Outputs(landmarks=Landmarks(xy=torch.zeros(*score.shape, 2), score=score))
 
-    def preprocess(self, images):
-        return SimpleNamespace(images=torch.from_numpy(np.stack(images)))
-
-    def predict(self, images):
-        self.seen += len(images)
-        score = images[:, 0, 0] / 255
-        return SimpleNamespace(
-            landmarks=SimpleNamespace(xy=torch.zeros(*score.shape, 2), score=score)
-        )
+    model.predict = predict
+    return model
 
 
 def test_recordings_with_low_scores_come_first_and_few_frames_are_predicted(data, tmp_path, capsys):
@@ -221,10 +220,10 @@ def test_recordings_with_low_scores_come_first_and_few_frames_are_predicted(data
         (0.1, 4, 4 * ["new"]),
         (0.0, 4, 4 * ["new"]),
     ):
-        frames = select_frames(store, count, done, model := DimIsHard(least))
+        frames = select_frames(store, count, done, model := dim_is_hard(least))
         assert [names[clip] for clip, _ in frames] == expected
         assert not {*frames} & {*done}
-        assert 0 < model.seen <= 60
+        assert 0 < len(model.seen) <= 60
         assert capsys.readouterr().err.count("dim.mp4 needs labels") == ("dim" in expected)
 
 
@@ -322,6 +321,7 @@ def test_the_skeleton_of_a_label_file_is_kept(data, tmp_path):
         AnnotationSession(data)
 
 
+@pytest.mark.slow
 def test_suggestions_are_corrected_and_a_point_is_added_in_a_browser(data):
     session = labelled(data, [0], load_features=lambda: colour_features)
     session.proposed = [(0, 0), (0, 9), (0, 20)]

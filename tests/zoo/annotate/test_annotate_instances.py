@@ -8,11 +8,15 @@ from types import SimpleNamespace
 import cv2
 import numpy as np
 import pytest
+import torch
 
 from components.data.store.reader import FrameStore
+from registry.contract import Landmarks, Outputs
 from registry.errors import ConfigError
+from registry.instances import Detections
 from tests.support.browser import opened
 from tests.support.tiny import groups
+from tests.support.tiny.colour_animals import make_model
 from tests.support.tiny.groups import HEIGHT, LABELS, NAMES, WIDTH, poses
 from zoo.annotate import PAGE, AnnotationSession
 from zoo.annotate.instances import track_instances
@@ -158,21 +162,27 @@ def test_one_pose_is_not_spread_over_several_animals(data):
 
 
 def test_a_detector_sees_the_original_frames_and_its_doubts_are_proposed(data, monkeypatch):
-    def find_instances(_model, image):
-        [t] = [t for t in range(groups.NUM_FRAMES) if np.array_equal(image, groups.frame(t))]
-        count = 0 if t == 7 else 3
-        return poses(t)[:count], np.ones((count, 2))
+    def find_instances(frames, min_score, zoom):
+        originals = list(enumerate(map(groups.frame, range(groups.NUM_FRAMES))))
+        times = [next(t for t, each in originals if np.array_equal(f, each)) for f in frames]
+        found = [Detections(poses(t).mean(axis=1), [20] * 3, [0.9, 0.8, 0.7]) for t in times]
+        return [each[: 0 if t == 7 else 3] for t, each in zip(times, found)]
 
-    keypoints = {"semantics": "named", "names": NAMES, "edges": []}
-    model = SimpleNamespace(keypoints=keypoints, instance_detector=object(), min_mean_score=0.5)
+    def predict(images):  # both points in the centre of each crop
+        xy = torch.zeros(len(images), 2, 2)
+        return Outputs(landmarks=Landmarks(xy=xy, score=xy[..., 0] + 1))
+
+    model = make_model(min_mean_score=0.5)
+    model.keypoints |= {"semantics": "named", "names": NAMES}
+    model.instance_detector.find_instances, model.predict = find_instances, predict
     monkeypatch.setattr("zoo.annotate.session.load", lambda *_, **__: model)
-    monkeypatch.setattr("zoo.annotate.whole_frames.find_instances", find_instances)
     session = AnnotationSession(data, NAMES, 1, "model")
     assert session.proposed == [(0, 7)]
     assert session.get_points(0, 7)["instances"] == [[None, None]]
     answer = session.get_points(0, 4)
     assert answer["guess"]
-    np.testing.assert_allclose(answer["instances"], fractions(poses(4)), atol=1e-6)
+    centers = poses(4).mean(axis=1, keepdims=True).repeat(2, axis=1)
+    np.testing.assert_allclose(answer["instances"], fractions(centers), atol=0.01)
 
 
 def test_a_frame_whose_recording_is_gone_is_shown_as_stored(tmp_path):
@@ -183,6 +193,7 @@ def test_a_frame_whose_recording_is_gone_is_shown_as_stored(tmp_path):
     assert cv2.absdiff(image, FrameStore(data, len(image)).image(0, 3)).mean() < 2
 
 
+@pytest.mark.slow
 def test_animals_are_added_corrected_and_deleted_in_a_browser(data):
     session = AnnotationSession(data, NAMES)
     session.proposed, expected = [(0, 2)], poses(2)

@@ -99,6 +99,7 @@ def test_a_swap_gives_the_files_of_the_true_tracks_and_undo_the_former(truth):
 
 
 @pytest.mark.filterwarnings("default")
+@pytest.mark.slow
 def test_a_swap_reaches_sleap_and_nwb(truth):
     import sleap_io
     from pynwb import NWBHDF5IO
@@ -213,6 +214,7 @@ def test_errors_say_what_to_do(truth, capsys):
     assert "if it has tracked several individuals" in error(TABLE)
 
 
+@pytest.mark.slow
 def test_a_swap_is_corrected_in_the_browser(truth, video, monkeypatch, capsys):
     def proofread(server, browser):
         with opened(server) as page:

@@ -378,6 +378,7 @@ def test_a_model_of_the_other_family_moves_too(folder, command):
     assert colours("out.gif").shape == (7, SIDE, 50, 3)  # as face.png, which it stretches
 
 
+@pytest.mark.slow
 def test_a_package_moves_images_as_its_run_does(folder, command):
     """Also how images are fitted comes from the package: the config crops."""
     words = ("face.png", "talk.mp4", "--side-by-side", "--out")

@@ -15,7 +15,7 @@ from components.layers.networks.light_unet import LightUNet
 from zoo.inference.chain import backend
 from zoo.inference.chain.backend import OnnxUNet, accelerate
 from zoo.inference.predictor import Predictor
-from zoo.inference.recordings import open_sources
+from zoo.inference.recordings import VideoRecording
 
 onnxruntime = pytest.importorskip("onnxruntime")
 
@@ -127,9 +127,9 @@ def test_the_whole_length_decides_and_a_resumed_run_has_the_same_points(
 ):
     def run(resume_files=None, **options):
         predictor = Predictor(model, "model", batch_size=4, **options)
-        source = next(open_sources(clip, model.preprocess))
-        tracks = predictor.run(source, "clip", resume_files).tracks
-        return tracks, isinstance(predictor.model.encoder.net.forward, OnnxUNet)
+        tracks = predictor.run(VideoRecording(clip, model.preprocess), "clip", resume_files).tracks
+        net = predictor.make_chain(LENGTH).pose.model.encoder.net
+        return tracks, isinstance(net.forward, OnnxUNet)
 
     expected, is_accelerated = run()
     assert not is_accelerated
@@ -146,6 +146,4 @@ def test_the_whole_length_decides_and_a_resumed_run_has_the_same_points(
     assert is_accelerated
     np.testing.assert_array_equal(resumed.xy, whole.xy)
 
-    with_amp = Predictor(model, "model", amp=True)
-    with_amp.select_backend(LENGTH)
-    assert with_amp.model is model
+    assert Predictor(model, amp=True).make_chain(LENGTH).pose.model is model

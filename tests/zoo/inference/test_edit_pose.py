@@ -89,6 +89,7 @@ def test_what_cannot_be_done_is_reported(words, message, clip, tmp_path, monkeyp
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.slow
 def test_the_page_in_a_browser(clip):
     """A landmark is dragged, then moved by keys; the reconstructed image changes there."""
     editor = Editor(MODEL, [clip])
@@ -127,6 +128,7 @@ def test_the_page_in_a_browser(clip):
         assert (mask[..., 0] == mask[..., 1]).all()
 
 
+@pytest.mark.slow
 def test_frames_that_are_not_square_keep_their_aspect_ratio(clip, tmp_path):
     wide, tall = tmp_path / "wide", tmp_path / "tall.png"
     wide.mkdir()
@@ -150,6 +152,7 @@ def test_frames_that_are_not_square_keep_their_aspect_ratio(clip, tmp_path):
         assert Image.open(io.BytesIO(Path(gif).read_bytes())).size == size
 
 
+@pytest.mark.slow
 def test_the_page_shows_a_wide_image_undistorted(clip, tmp_path):
     cv2.imwrite(
         str(tmp_path / "wide.png"), cv2.resize(cv2.imread(str(clip / "00.png")), (256, 128))

@@ -25,6 +25,7 @@ def blob(t):
 
 
 @pytest.mark.parametrize("name", ["named-treadmill", "named-mouse"])
+@pytest.mark.slow
 def test_points_are_those_of_predict_without_decoding_over_time(name, tmp_path):
     model, frames = zoo.load(name, device="cpu"), [blob(t) for t in range(4)]
     model.min_mean_score = 0.0  # so that neither looks for another zoom
@@ -91,6 +92,8 @@ def test_points_of_low_score_are_left_out_if_there_are_scores(live):
     some = zoo.LivePredictor("named-treadmill", min_score=limit, device="cpu")(blob(0))
     np.testing.assert_array_equal(np.isnan(some.xy[..., 0]), every.confidence < limit)
     model = make_model()
-    model.predict = lambda images: Outputs(landmarks=Landmarks(xy=torch.zeros(len(images), 2, 2)))
+    model.predict = lambda images, **_: Outputs(
+        landmarks=Landmarks(xy=torch.zeros(len(images), 2, 2))
+    )
     with pytest.raises(ConfigError, match="no confidence scores"):
         zoo.LivePredictor(model, min_score=0.5)

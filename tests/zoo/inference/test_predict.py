@@ -24,10 +24,10 @@ from tests.support.tiny.tracks import make_tracks
 from tests.support.zoo_packages import loadable_package
 from zoo.cli import main
 from zoo.inference import predict as predict_module
+from zoo.inference.chain.pose import PoseEstimator
 from zoo.inference.overlays import draw_tracks, marker_reference_size
 from zoo.inference.predict import predict_to_files
-from zoo.inference.predictor import Predictor
-from zoo.inference.tracks import assign_individuals
+from zoo.inference.recordings import assign_individuals
 
 LENGTH, SIDE = 40, 32
 
@@ -91,7 +91,7 @@ def test_an_interruption_costs_one_batch(model, clip, tmp_path, monkeypatch, pre
     (whole,) = predict_to_files(model, [given], tmp_path / "whole", batch_size=8)
     assert len(VideoReader(whole.drawn[0])) == LENGTH
     counts = []
-    predict_batch = Predictor._predict_batch
+    predict_batch = PoseEstimator.estimate
 
     def counted(self, images):
         if sum(counts) == 24 and stops:
@@ -99,7 +99,7 @@ def test_an_interruption_costs_one_batch(model, clip, tmp_path, monkeypatch, pre
         counts.append(len(images))
         return predict_batch(self, images)
 
-    monkeypatch.setattr(Predictor, "_predict_batch", counted)
+    monkeypatch.setattr(PoseEstimator, "estimate", counted)
     stops = True
     with pytest.raises(KeyboardInterrupt):
         list(predict_to_files(model, [given], tmp_path / "cut", batch_size=8))
@@ -141,9 +141,9 @@ def test_points_are_drawn_on_their_own_frame(model, tmp_path, monkeypatch):
         seen[0] += len(images)
         xy = np.stack((4.0 * at + 15.5, np.full(len(at), 43.5), np.ones(len(at))), -1)
         peaks = np.repeat(xy[:, None, None], count, 1).astype("f4")
-        return torch.zeros(len(at), 3, SIDE, SIDE), None, peaks
+        return peaks, None
 
-    monkeypatch.setattr(Predictor, "_predict_batch", predict_batch)
+    monkeypatch.setattr(PoseEstimator, "estimate", predict_batch)
     [result] = predict_to_files(model, [tmp_path / "square.avi"], tmp_path / "out", batch_size=7)
     drawn = np.stack(list(VideoReader(result.drawn[0]))).astype(int)
     assert len(drawn) == 30
@@ -154,6 +154,7 @@ def test_points_are_drawn_on_their_own_frame(model, tmp_path, monkeypatch):
         assert abs(newest - square - 5) <= 1, t  # in the next frame it is 4 pixels further
 
 
+@pytest.mark.slow
 def test_each_recording_has_its_own_table(model, tmp_path):
     videos = {"a/cam.mp4": 8, "a/other.mp4": 9, "b/cam.mp4": 12}
     for name, frames in videos.items():
@@ -255,6 +256,7 @@ def test_json_of_the_command(model, clip, tmp_path, capsys):
     assert "smoothing moved them by" in captured.err
 
 
+@pytest.mark.slow
 def test_points_of_low_score_are_left_out(clip, tmp_path):
     def table(name, *options):
         out = tmp_path / name
@@ -279,6 +281,7 @@ def test_points_of_low_score_are_left_out(clip, tmp_path):
     np.testing.assert_array_equal(some[is_high], every[is_high])
 
 
+@pytest.mark.slow
 def test_bfloat16_is_used_where_it_is_fast_and_hardly_moves_points(tmp_path, monkeypatch, capsys):
     puppets, clip = Puppets(image_size=64, split="test", clips=1), tmp_path / "clip.avi"
     write_video(clip, [puppets.image(t) for t in range(4)], 20)

@@ -14,8 +14,8 @@ from PIL import Image
 import zoo
 from tests.support.zoo_packages import loadable_package
 from zoo.cli import main
+from zoo.inference.chain.pose import PoseEstimator
 from zoo.inference.predict import predict, predict_recordings, predict_to_files
-from zoo.inference.predictor import Predictor
 
 NUM_FRAMES = 24
 # a camera that drops frame 5, and halves its rate of 20 per second after frame 12
@@ -116,7 +116,7 @@ def test_a_cropped_folder_keeps_the_frames_without_an_animal(model, tmp_path):
 
 def test_times_after_resuming(package, tmp_path, monkeypatch):
     video = encode(tmp_path / "clip.mp4", 20, *VARIABLE_RATE)
-    predict_batch, calls = Predictor._predict_batch, []
+    predict_batch, calls = PoseEstimator.estimate, []
 
     def interrupt_once(self, frames):
         calls.append(len(frames))
@@ -124,7 +124,7 @@ def test_times_after_resuming(package, tmp_path, monkeypatch):
             raise KeyboardInterrupt
         return predict_batch(self, frames)
 
-    monkeypatch.setattr(Predictor, "_predict_batch", interrupt_once)
+    monkeypatch.setattr(PoseEstimator, "estimate", interrupt_once)
     options = {"formats": ["npz"], "video": False}
     with pytest.raises(KeyboardInterrupt):
         list(predict_to_files(package, [video], tmp_path / "out", **options))
@@ -136,6 +136,7 @@ def test_times_after_resuming(package, tmp_path, monkeypatch):
 
 @pytest.mark.filterwarnings("default")
 @pytest.mark.parametrize("name", ["clip.h264", "clip"])
+@pytest.mark.slow
 def test_a_source_without_times_asks_for_fps(package, name, tmp_path, capsys):
     import pandas
     import sleap_io
@@ -162,6 +163,7 @@ def test_the_released_function_writes_files(package, tmp_path):
     assert (result.table.name, result.frames) == ("a_landmarks.csv", NUM_FRAMES)
 
 
+@pytest.mark.slow
 def test_a_replaced_video_is_cropped_again(package, tmp_path, capsys):
     (folder := tmp_path / "videos").mkdir()
     video = encode(folder / "clip.mp4", 20)

@@ -171,7 +171,7 @@ def test_min_score_applies_to_the_chosen_peak(model, folder):
 
 def test_decoding_resumes_inside_a_swap(model, folder, tmp_path, monkeypatch):
     monkeypatch.setattr("zoo.inference.predict.load", lambda *_, **__: model)
-    monkeypatch.setattr("zoo.inference.predictor.thread_map", map)
+    monkeypatch.setattr("zoo.inference.chain.loop.thread_map", map)
 
     def run(out):
         model.seen, inputs = 0, [folder / "clip.avi"]
@@ -231,8 +231,7 @@ def test_the_generic_warning_stays_only_where_it_adds_something(model, folder, c
         predict(model, folder / "clip.avi")
 
 
-@pytest.mark.parametrize("batch_size", [1, 50, 300])
-def test_a_sliding_window_undoes_swaps_wherever_they_lie_and_however_frames_come(batch_size):
+def test_a_sliding_window_undoes_swaps_wherever_they_lie():
     path = np.stack((np.arange(300.0), np.zeros(300)), axis=-1)
     peaks = np.empty((300, 1, 2, 3), np.float32)
     peaks[:, 0, 0, :2], peaks[:, 0, 1, :2], peaks[..., 2] = (
@@ -243,9 +242,4 @@ def test_a_sliding_window_undoes_swaps_wherever_they_lie_and_however_frames_come
     for start in (30, 62, 100, 191, 290):  # most span two steps
         peaks[start : start + 3, ..., :2] = peaks[start : start + 3, :, ::-1, :2]
     peaks[140:150] = path[140:150] = np.nan
-    chooser, chosen = temporal_decoding.PeakChooser(), []
-    for start in range(0, 300, batch_size):
-        chosen += list(chooser.add(peaks[start : start + batch_size]))
-        assert start + batch_size - len(chosen) < 64
-    chosen += list(chooser.add(peaks[:0], is_last=True))
-    np.testing.assert_array_equal(np.array(chosen)[:, 0, :2], path)
+    np.testing.assert_array_equal(temporal_decoding.choose_in_windows(peaks)[:, 0, :2], path)

@@ -1,15 +1,20 @@
 """Detect, crop, find keypoints and track, with networks that read colours and so make no errors."""
 
+import hashlib
+
 import cv2
 import numpy as np
 import pytest
-from zoo.inference.instances.top_down import TopDownPredictor, find_instances
+import torch
 
 import zoo
 from components.data.media.video_writer import write_video
 from registry.errors import ConfigError
+from registry.instances import Detections, Identities
 from tests.support.tiny.colour_animals import NUM_FRAMES, SIDE, draw, make_model, truth
-from zoo.inference.chain.resume_file import collect_resumably
+from zoo.inference.chain.estimates import Estimates, Frame
+from zoo.inference.chain.resume_file import ResumeFile
+from zoo.inference.predictor import Predictor
 from zoo.inference.recordings import VideoRecording
 
 
@@ -36,6 +41,7 @@ def test_animals_keep_their_columns_and_absent_ones_are_empty(clip, count):
     np.testing.assert_allclose(tracks.xy[:, order], truth(), atol=2)
 
 
+@pytest.mark.slow
 def test_a_model_of_single_animals_says_that_it_sees_more(clip, capsys):
     assert zoo.predict(make_model(single=True), clip).xy.shape == (NUM_FRAMES, 1, 2, 2)
     assert "give their number with --individuals" in capsys.readouterr().err
@@ -55,6 +61,7 @@ def test_unrelated_images_have_as_many_columns_as_the_fullest(tmp_path, capsys):
     assert "no animal was found" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_larger_animals_than_in_training_are_found(tmp_path, capsys):
     pose = np.array([(74, 40), (46, 40)])
     cv2.imwrite(str(tmp_path / "near.png"), draw([pose], (120, 80), zoom=4)[..., ::-1])
@@ -68,18 +75,18 @@ def test_two_crops_of_one_animal_count_once():
     cv2.circle(image, (100, 87), 7, (0, 255, 0), -1)  # a second centre beside the same animal
     model = make_model()
     assert len(model.instance_detector.detect(image, 0.3)) == 2
-    xy, _ = find_instances(model, image)
-    np.testing.assert_allclose(xy, [[(114, 70), (86, 70)]], atol=1)
+    [found] = Predictor(model).make_chain().iter_estimates([Frame(image)])
+    np.testing.assert_allclose(found.xy, [[(114, 70), (86, 70)]], atol=1)
 
 
-@pytest.mark.parametrize("kept_bytes", [10, 32 + 100, 1500, -1])
+@pytest.mark.parametrize(
+    "kept_bytes", [1500, *(pytest.param(n, marks=pytest.mark.slow) for n in (10, 32 + 100, -1))]
+)
 def test_an_interrupted_run_resumes_to_the_same_points(clip, tmp_path, kept_bytes):
-    predictor, file = TopDownPredictor(make_model(), "colours"), tmp_path / "unfinished"
+    predictor, file = Predictor(make_model(), "colours"), tmp_path / "unfinished"
 
     def run():
-        return predictor.run(
-            VideoRecording(clip, predictor.preprocess), "clip", {0: file}
-        ).tracks.xy
+        return predictor.run(VideoRecording(clip), "clip", {0: file}).tracks.xy
 
     expected, stored = run(), file.read_bytes()
     file.write_bytes(stored[:kept_bytes])
@@ -87,19 +94,63 @@ def test_an_interrupted_run_resumes_to_the_same_points(clip, tmp_path, kept_byte
     assert len(file.read_bytes()) == len(stored)
 
 
-def test_resuming_starts_at_the_first_incomplete_frame(tmp_path):
-    file, rows, starts = tmp_path / "rows", np.array([[0, 5], [1, 6], [1, 7], [0, 8]]), []
+def test_resuming_starts_at_the_first_incomplete_frame_of_the_released_layout(tmp_path):
+    nan, starts = np.nan, []
+    rows = [[nan, 0.9, 40, 5, 5, 1], [1, 0.8, 40, 6, 6, 1], [1, *[nan] * 5], [nan, 0.7, 9, 8, 8, 1]]
+    header, file = hashlib.sha256(b"key").digest(), tmp_path / "rows"
+    file.write_bytes(header + np.array(rows, "<f4").tobytes())
 
-    def collect(new_rows):
-        def iter_rows(start):
-            starts.append(start)
-            return [new_rows]
+    def iter_estimates(start):
+        starts.append(start)
+        return [Estimates(np.array([0, 1]), np.ones(1), np.ones(1), np.full((1, 1, 1, 3), 9))]
 
-        return collect_resumably(file, "key", (2,), iter_rows, lambda each: each[:, 0] == 1)
+    found = ResumeFile(file, "key", (1, 1, 3), is_top_down=True).collect(iter_estimates)
+    assert (starts, found.counts.tolist()) == ([2], [2, 0, 0, 1])
+    assert found.xy[:, 0, 0].tolist() == [5, 6, 9]
+    stored = np.frombuffer(file.read_bytes()[len(header) :], "<f4").reshape(-1, 6)
+    np.testing.assert_allclose(stored, [*rows[:3], rows[2], [1, 1, 1, 9, 9, 9]])
 
-    collect(rows)
-    assert collect(np.array([[1, 9]]))[:, 1].tolist() == [5, 6, 7, 9]
-    assert starts == [0, 2]
+
+class LowerFirst:
+    """An online tracker that numbers the animals by their lanes."""
+
+    def start(self, num_individuals):
+        return lambda frame: (frame.xy[:, 0, 1] < 70).astype(int)
+
+
+class OnlyUpper:
+    """A tracker of whole recordings that discards the lower animal."""
+
+    def track(self, instances, num_individuals):
+        assert instances.fps == 25
+        return Identities(np.where(instances.xy[:, 0, 1] < 70, 0, -1))
+
+
+def test_a_tracker_with_one_method_is_used_or_refused(clip):
+    model = make_model()
+    model.tracker = LowerFirst()
+    np.testing.assert_allclose(zoo.predict(model, clip).xy, truth()[:, ::-1], atol=2)
+    np.testing.assert_allclose(
+        zoo.LivePredictor(model)(draw(truth()[0])).xy, truth()[0, ::-1], atol=1
+    )
+    model.tracker = OnlyUpper()
+    np.testing.assert_allclose(zoo.predict(model, clip).xy, truth()[:, :1], atol=2)
+    with pytest.raises(ConfigError, match="OnlyUpper needs a whole recording"):
+        zoo.LivePredictor(model)
+
+
+def test_a_detector_needs_only_the_members_of_its_protocol(clip):
+    class Green(torch.nn.Module):
+        single = False
+
+        def find_instances(self, frames, min_score, zoom):
+            masks = ((frame[..., 1] > 128).astype(np.uint8) for frame in frames)
+            centers = (cv2.connectedComponentsWithStats(mask)[3][1:] for mask in masks)
+            return [Detections(xy, [SIDE] * len(xy), [1] * len(xy)) for xy in centers]
+
+    model = make_model()
+    model.instance_detector = Green()
+    np.testing.assert_allclose(zoo.predict(model, clip).xy, truth(), atol=2)
 
 
 def test_a_number_of_animals_needs_a_detector_and_must_be_positive(clip):

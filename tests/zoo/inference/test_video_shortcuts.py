@@ -1,11 +1,8 @@
-"""What a video spares: detections between keyframes, rotations, and a pass for its overlay."""
-
-import threading
+"""What a video spares: detections between keyframes, and rotations."""
 
 import numpy as np
 import pytest
 import torch
-from zoo.inference.instances.top_down import TopDownPredictor
 
 import zoo
 from components.data.media.video import VideoReader
@@ -13,8 +10,7 @@ from components.data.media.video_writer import write_video
 from components.detectors.centernet import CenterNet
 from tests.support.tiny.colour_animals import draw, make_model
 from zoo.inference import predict as predict_module
-from zoo.inference.output_folder import OutputFolder
-from zoo.inference.overlays import write_overlays
+from zoo.inference.chain.estimates import Frame
 from zoo.inference.predictor import Predictor
 from zoo.inference.recordings import VideoRecording
 
@@ -58,21 +54,21 @@ def count_calls(monkeypatch, owner, name):
 
 
 def test_the_detector_skips_frames_but_misses_no_leap_and_no_absence(clip, monkeypatch):
-    calls = count_calls(monkeypatch, CenterNet, "detect")
+    calls = count_calls(monkeypatch, CenterNet, "find_instances")
     xy = zoo.predict(make_model(single=True), clip).xy[:, 0]
     np.testing.assert_allclose(xy, walk(), atol=2)
-    assert len(calls) < LENGTH / 2
+    assert 0 < sum(len(frames) for _, frames, *_ in calls) < LENGTH / 2
 
 
-@pytest.mark.parametrize("num_stored", [3, 37, LENGTH])
+@pytest.mark.parametrize(
+    "num_stored", [37, *(pytest.param(n, marks=pytest.mark.slow) for n in (3, LENGTH))]
+)
 def test_neither_resuming_nor_the_batch_size_changes_the_keyframes(clip, tmp_path, num_stored):
     file = tmp_path / "unfinished"
 
     def run(batch_size):
-        predictor = TopDownPredictor(make_model(single=True), "colours", batch_size=batch_size)
-        return predictor.run(
-            VideoRecording(clip, predictor.preprocess), "clip", {0: file}
-        ).tracks.xy
+        predictor = Predictor(make_model(single=True), "colours", batch_size=batch_size)
+        return predictor.run(VideoRecording(clip), "clip", {0: file}).tracks.xy
 
     expected, stored = run(16), file.read_bytes()
     file.write_bytes(stored[: 32 + (len(stored) - 32) // LENGTH * num_stored])
@@ -86,41 +82,23 @@ def test_only_unclear_frames_of_a_video_get_rotations_and_the_prior():
     images = [clear, clear // 12, clear[::-1].copy()]
 
     def find(is_video):
-        predictor = Predictor(model, "colours")
-        predictor.select_backend(1, is_video)
-        return predictor.find_peaks(images)[:, :, 0]
+        chain = Predictor(model).make_chain(is_video=is_video, detect=False)
+        return np.concatenate(
+            [each.peaks[:, :, 0] for each in chain.iter_estimates(map(Frame, images))]
+        )
 
     in_video, rotated = find(is_video=True), find(is_video=False)
+    model.sure_mass = 2.0  # the released name of the model's own threshold, which is never reached
+    np.testing.assert_allclose(find(is_video=True), rotated, atol=1e-4)
     model.tta_rotations, model.prior = 1, None
     unrotated = find(is_video=False)
     assert (np.abs(rotated - unrotated).max(axis=(1, 2)) > 1e-3).all()
     np.testing.assert_allclose(in_video, [unrotated[0], rotated[1], unrotated[2]], atol=1e-4)
 
 
-@pytest.mark.parametrize(("kept_pixels", "passes"), [(10**6, 1), (0, 2)])
-def test_the_overlay_drawn_meanwhile_is_that_of_a_later_pass(
-    predict_to_files, clip, tmp_path, monkeypatch, kept_pixels, passes
-):
-    model = make_model(single=True)
-    source, tracks = VideoRecording(clip, model.preprocess), zoo.predict(model, clip, min_score=0.5)
-    [expected] = write_overlays(source, tracks, OutputFolder(tmp_path, ()), "later")
-    monkeypatch.setattr("zoo.inference.live.overlay.MAX_KEPT_PIXELS", kept_pixels)
-    monkeypatch.setattr(predict_module, "write_overlays", None)
-    full_passes = count_calls(monkeypatch, VideoReader, "finish_pass")
-    [actual] = predict_to_files(min_score=0.5).drawn
-    assert len(full_passes) <= passes
-    assert actual.read_bytes() == expected.read_bytes()
-
-
-@pytest.mark.parametrize("cause", ["smoothing", "rate"])
-def test_an_overlay_that_would_differ_from_the_table_is_drawn_later(
-    predict_to_files, monkeypatch, cause
-):
-    later = count_calls(monkeypatch, predict_module, "write_overlays")
-    if cause == "rate":
-        monkeypatch.setattr(VideoReader, "native_fps", 50.0)
-    [overlay] = predict_to_files(smooth=3 * (cause == "smoothing")).drawn
-    assert len(later) == 1
+def test_the_overlay_has_the_rate_of_the_timestamps(predict_to_files, monkeypatch):
+    monkeypatch.setattr(VideoReader, "native_fps", 50.0)
+    [overlay] = predict_to_files().drawn
     assert (len(VideoReader(overlay)), VideoReader(overlay).fps) == (LENGTH, 25)
     assert len(list(overlay.parent.iterdir())) == 2
 
@@ -128,11 +106,11 @@ def test_an_overlay_that_would_differ_from_the_table_is_drawn_later(
 @pytest.mark.parametrize(
     ("target", "error"),
     [
-        ("zoo.inference.predictor.Predictor._make_tracks", KeyboardInterrupt),
-        ("zoo.inference.live.overlay.draw_poses", OSError),
+        ("zoo.inference.predictor.decode", KeyboardInterrupt),
+        ("zoo.inference.overlays.draw_tracks", OSError),
     ],
 )
-def test_a_failure_on_either_side_leaves_only_the_file_to_resume_from(
+def test_a_failure_leaves_only_the_file_to_resume_from(
     predict_to_files, tmp_path, monkeypatch, target, error
 ):
     def fail(*_):
@@ -143,5 +121,4 @@ def test_a_failure_on_either_side_leaves_only_the_file_to_resume_from(
         with pytest.raises(error):
             predict_to_files()
     assert [file.name for file in (tmp_path / "out").iterdir()] == ["clip_landmarks.unfinished"]
-    assert not [thread for thread in threading.enumerate() if thread.name.startswith("overlay")]
     assert len(VideoReader(predict_to_files().drawn[0])) == LENGTH

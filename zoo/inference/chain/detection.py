@@ -74,7 +74,8 @@ class WholeFrames:
 
     def detect(self, frames: Sequence[Frame], zoom: float) -> list[Detections]:
         """Return one detection for each frame; its place is never read."""
-        return [Detections(np.zeros((1, 2)), np.ones(1), np.ones(1))] * len(frames)
+        one = np.ones(1, np.float32)
+        return [Detections(np.zeros((1, 2), np.float32), one, one)] * len(frames)
 
     def shortlist(self, detections: Detections) -> Detections:
         """Return the detection."""
