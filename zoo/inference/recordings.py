@@ -23,7 +23,7 @@ from registry.data.loader import evenly_spaced
 from registry.data.out_of_distribution import NUM_CHECKED_IMAGES
 from registry.runtime.progress import track_progress, write_line
 from zoo.inference.chain.estimates import Array, Frame
-from zoo.inference.tracks import FrameNames
+from zoo.inference.frame_names import FrameNames
 from zoo.models.preprocess import Preprocess
 
 TIMESTAMP_RESOLUTION_S = 1e-3  # of the coarsest common container, Matroska

@@ -15,12 +15,12 @@ from zipfile import BadZipFile
 
 import numpy as np
 
-from registry.instances import PossibleIdSwitch
 from registry.io.atomic import atomic_write
-from zoo.inference.tracks import FrameNames, Tracks
+from zoo.inference.frame_names import FrameNames
+from zoo.inference.track_readers import RECORD_ARRAYS, record_fields
+from zoo.inference.tracks import Tracks
 
 RECORD_SUFFIX = "_tracks.npz"
-ARRAYS = ("xy", "scores", "sizes", "times")
 
 
 @dataclass(frozen=True)
@@ -57,7 +57,7 @@ class ResultRecord:
             "files": dict(self.files),
             "replaced": list(self.replaced),
         }
-        arrays: dict[str, Any] = {key: getattr(tracks, key) for key in ARRAYS}
+        arrays: dict[str, Any] = {key: getattr(tracks, key) for key in RECORD_ARRAYS}
         arrays["about"] = np.array(json.dumps(about).encode())
         with atomic_write(path) as temporary, temporary.open("wb") as file:
             np.savez_compressed(file, **{k: v for k, v in arrays.items() if v is not None})
@@ -72,19 +72,7 @@ class ResultRecord:
         try:
             with path.open("rb") as file, np.load(file) as stored:
                 about = json.loads(stored["about"].item())
-                arrays = {key: stored.get(key) for key in ARRAYS}
-            frames, (num_frames, _, _, _) = about["frames"], np.shape(arrays["xy"])
-            tracks = Tracks(
-                names=about["names"],
-                edges=[(a, b) for a, b in about["edges"]],
-                frames=FrameNames(frames, num_frames) if isinstance(frames, str) else frames,
-                source=about["source"],
-                fps=about["fps"],
-                doubtful=tuple(
-                    PossibleIdSwitch(t, tuple(i), why) for t, i, why in about["doubtful"]
-                ),
-                **arrays,
-            )
+                tracks = Tracks(**record_fields(stored, about))
             return cls(
                 tracks, about["formats"], about["size_columns"], about["files"], about["replaced"]
             )

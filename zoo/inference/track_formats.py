@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime, timezone
 from importlib import util
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from uuid import uuid4
 
 import numpy as np
@@ -27,7 +27,9 @@ from components.data.formats.text import portable_name
 from registry.errors import ConfigError
 from registry.io.atomic import atomic_write
 from registry.runtime.progress import write_line
-from zoo.inference.tracks import Tracks
+
+if TYPE_CHECKING:  # Tracks.save calls this module
+    from zoo.inference.tracks import Tracks
 
 Array = NDArray[Any]
 

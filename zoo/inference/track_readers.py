@@ -1,4 +1,4 @@
-"""Read ``Tracks`` back from the formats that ``track_formats`` writes.
+"""Read the fields of ``Tracks`` back from the formats that ``track_formats`` writes.
 
 The readers of labels keep only the points. These also keep scores, empty frames and times.
 """
@@ -10,7 +10,6 @@ import json
 import zlib
 from array import array
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from itertools import chain
 from pathlib import Path
 from typing import Any
@@ -26,17 +25,18 @@ from components.data.formats.sleap import is_analysis_file, open_sleap
 from components.data.formats.spreadsheet import unescape_cell
 from components.data.formats.text import native_name, read_text
 from registry.instances import PossibleIdSwitch
-from zoo.inference.result_record import ResultRecord
+from zoo.inference.frame_names import FrameNames
 from zoo.inference.track_formats import TIDY_COLUMNS
-from zoo.inference.tracks import FrameNames, Tracks
 
 Array = NDArray[Any]
+Fields = dict[str, Any]  # the arguments of Tracks
 
+RECORD_ARRAYS = ("xy", "scores", "sizes", "times")
 # What a parser raises for a file with another layout than it expects
 _MALFORMED = (LookupError, TypeError, ValueError, EOFError, BadZipFile, zlib.error, csv.Error)
 
 
-def read_tracks(path: Path) -> Tracks:
+def read_fields(path: Path) -> Fields:
     """Read a file by its suffix and content; see :meth:`zoo.Tracks.load`."""
     if not path.is_file():
         raise FileNotFoundError(f"there is no file '{path}'. Check the path.")
@@ -53,15 +53,15 @@ def read_tracks(path: Path) -> Tracks:
         ) from error
 
 
-def _make_tracks(names: Sequence[str], frames: Sequence[str], points: Array, **more: Any) -> Tracks:
-    """Return the tracks of x, y and score (T, N, K, 3), of which only the points need be known."""
+def _make_fields(names: Sequence[str], frames: Sequence[str], points: Array, **more: Any) -> Fields:
+    """Return the fields of x, y and score (T, N, K, 3), with defaults for what is not given."""
     if not points.size:
         raise ValueError("it has no frame, or no keypoint")
     points = points.astype(np.float32)
     points[np.isnan(points[..., 0])] = np.nan
     scores = None if np.isnan(points[..., 2]).all() else points[..., 2]
-    fields: dict[str, Any] = {"edges": [], "source": "", **more}
-    return Tracks(names=list(names), frames=frames, xy=points[..., :2], scores=scores, **fields)
+    known = {"names": list(names), "frames": frames, "xy": points[..., :2], "scores": scores}
+    return {**known, "edges": [], "source": "", **more}
 
 
 def _mean_rate(times: Array | None) -> float | None:
@@ -70,29 +70,43 @@ def _mean_rate(times: Array | None) -> float | None:
     return float((len(times) - 1) / (times[-1] - times[0]))
 
 
-def _read_npz(path: Path) -> Tracks:
+def _read_npz(path: Path) -> Fields:
     with path.open("rb") as file, np.load(file) as stored:
         if "about" in stored:
-            return ResultRecord.read(path).tracks
-        if stored["xy"].ndim != 4:
+            return record_fields(stored, json.loads(stored["about"].item()))
+        if (xy := stored["xy"]).ndim != 4:
             raise ValueError("xy does not have the shape (T, N, K, 2)")
-        fps, switches = float(stored["fps"]), json.loads(str(stored.get("doubtful", "[]")))
-        return Tracks(
-            names=stored["names"].tolist(),
-            edges=[(a, b) for a, b in stored["edges"].tolist()],
-            frames=stored["frames"].tolist(),
-            xy=stored["xy"],
-            scores=stored.get("scores"),
-            source=stored["source"].tolist() if "source" in stored else "",
-            sizes=stored.get("sizes"),
-            fps=None if np.isnan(fps) else fps,
-            times=stored.get("times"),
-            tracked=bool(stored.get("tracked", True)),
-            doubtful=tuple(PossibleIdSwitch(t, tuple(who), why) for t, who, why in switches),
-        )
+        return {
+            "xy": xy,
+            **{key: stored.get(key) for key in ("scores", "sizes", "times")},
+            "names": stored["names"].tolist(),
+            "edges": [(a, b) for a, b in stored["edges"].tolist()],
+            "frames": stored["frames"].tolist(),
+            "source": stored["source"].tolist() if "source" in stored else "",
+            "fps": None if np.isnan(stored["fps"]) else float(stored["fps"]),
+            "tracked": bool(stored.get("tracked", True)),
+            "doubtful": _switches(json.loads(str(stored.get("doubtful", "[]")))),
+        }
 
 
-def _read_csv(path: Path) -> Tracks:
+def record_fields(stored: Any, about: dict[str, Any]) -> Fields:
+    """Return the fields in an open ``NAME_tracks.npz``, given its parsed array ``about``."""
+    arrays = {key: stored.get(key) for key in RECORD_ARRAYS}
+    frames, (num_frames, _, _, _) = about["frames"], np.shape(arrays["xy"])
+    return {
+        **arrays,
+        **{key: about[key] for key in ("names", "source", "fps")},
+        "edges": [(a, b) for a, b in about["edges"]],
+        "frames": FrameNames(frames, num_frames) if isinstance(frames, str) else frames,
+        "doubtful": _switches(about["doubtful"]),
+    }
+
+
+def _switches(rows: list[Any]) -> tuple[PossibleIdSwitch, ...]:
+    return tuple(PossibleIdSwitch(frame, tuple(who), reason) for frame, who, reason in rows)
+
+
+def _read_csv(path: Path) -> Fields:
     with path.open(encoding="utf-8-sig", errors="surrogateescape", newline="") as file:
         rows = filter(None, csv.reader(file))
         header = next(rows, [""])
@@ -119,7 +133,7 @@ def _frame_names(cells: dict[str, int]) -> list[str]:
     return [native_name(unescape_cell(cell)) for cell in cells]
 
 
-def _read_wide(header: list[str], rows: Iterator[list[str]]) -> Tracks:
+def _read_wide(header: list[str], rows: Iterator[list[str]]) -> Fields:
     """Read a row for each frame and individual: file, [individual], [width, height], the points."""
     has_individuals = header[1:2] == ["individual"]
     has_sizes = header[1 + has_individuals :][:2] == ["width", "height"]
@@ -142,10 +156,10 @@ def _read_wide(header: list[str], rows: Iterator[list[str]]) -> Tracks:
     table = _scatter(keys, values, len(titles))
     points[..., : len(axes)] = table.reshape(*points.shape[:3], len(axes))
     frame_sizes = np.array(list(sizes.values())) if has_sizes else None
-    return _make_tracks(names, _frame_names(frames), points, sizes=frame_sizes)
+    return _make_fields(names, _frame_names(frames), points, sizes=frame_sizes)
 
 
-def _read_tidy(rows: Iterator[list[str]]) -> Tracks:
+def _read_tidy(rows: Iterator[list[str]]) -> Fields:
     axes: list[dict[str, int]] = [{}, {}, {}]  # the indices of frames, individuals and keypoints
     keys, values, times_by_frame = array("q"), array("f"), {}
     for file, time, individual, name, *cells in rows:
@@ -155,10 +169,10 @@ def _read_tidy(rows: Iterator[list[str]]) -> Tracks:
     seconds = np.array(list(times_by_frame.values()))
     times = None if np.isnan(seconds).all() else seconds
     names, points = [unescape_cell(name) for name in axes[2]], _scatter(keys, values, 3)
-    return _make_tracks(names, _frame_names(axes[0]), points, times=times, fps=_mean_rate(times))
+    return _make_fields(names, _frame_names(axes[0]), points, times=times, fps=_mean_rate(times))
 
 
-def _read_deeplabcut_csv(path: Path, scorers: list[str], rows: Iterator[list[str]]) -> Tracks:
+def _read_deeplabcut_csv(path: Path, scorers: list[str], rows: Iterator[list[str]]) -> Fields:
     levels = [scorers]
     for row in rows:
         levels.append([unescape_cell(cell) for cell in row])
@@ -169,7 +183,7 @@ def _read_deeplabcut_csv(path: Path, scorers: list[str], rows: Iterator[list[str
     return _from_deeplabcut(path, columns, np.reshape(values, (-1, len(columns))))
 
 
-def _from_deeplabcut(path: Path, columns: Sequence[Sequence[str]], values: Array) -> Tracks:
+def _from_deeplabcut(path: Path, columns: Sequence[Sequence[str]], values: Array) -> Fields:
     """Convert a table (T, C) whose C columns are scorer, [individual,] body part, coordinate."""
     individuals, names, places = dict[str, int](), dict[str, int](), {}
     for column, (_, *individual, name, coordinate) in enumerate(columns):
@@ -182,10 +196,10 @@ def _from_deeplabcut(path: Path, columns: Sequence[Sequence[str]], values: Array
     points = np.full((len(values), len(individuals), len(names), 3), np.nan, np.float32)
     for column, (individual_index, keypoint, axis) in places.items():
         points[:, individual_index, keypoint, axis] = values[:, column]
-    return _make_tracks(list(names), FrameNames(path.stem, len(points)), points)
+    return _make_fields(list(names), FrameNames(path.stem, len(points)), points)
 
 
-def _read_h5(path: Path) -> Tracks:
+def _read_h5(path: Path) -> Fields:
     with open_hdf5(path, "HDF5 files") as file:
         is_sleap = is_analysis_file(file)
     if is_sleap:
@@ -194,7 +208,7 @@ def _read_h5(path: Path) -> Tracks:
     return _from_deeplabcut(path, columns, values)
 
 
-def _read_sleap(path: Path) -> Tracks:
+def _read_sleap(path: Path) -> Fields:
     with open_hdf5(path, "files of SLEAP") as file:  # sleap-io drops the last frames if empty
         length = len(file["track_occupancy"]) if "track_occupancy" in file else 0
     with open_sleap(path) as (labels, _):
@@ -223,7 +237,7 @@ def _read_sleap(path: Path) -> Tracks:
     edges = [(int(a), int(b)) for a, b in skeleton.edge_inds]
     frames = _names_in(source, length)
     more = {"edges": edges, "source": source, "fps": fps, "tracked": tracked}
-    return _make_tracks(skeleton.node_names, frames, points, **more)
+    return _make_fields(skeleton.node_names, frames, points, **more)
 
 
 def _names_in(source: str | Sequence[str], length: int) -> Sequence[str]:
@@ -233,7 +247,7 @@ def _names_in(source: str | Sequence[str], length: int) -> Sequence[str]:
     return [Path(file).name for file in source[:length]]
 
 
-def _read_coco(path: Path) -> Tracks:
+def _read_coco(path: Path) -> Fields:
     data = json.loads(read_text(path))
     [category], images = data["categories"], data["images"]
     frame_by_id = {image["id"]: t for t, image in enumerate(images)}
@@ -251,7 +265,7 @@ def _read_coco(path: Path) -> Tracks:
     for (t, key), pose in poses.items():
         points[t, columns[key]] = pose
     sizes = np.array([(image.get("width", 0), image.get("height", 0)) for image in images])
-    return _make_tracks(
+    return _make_fields(
         category["keypoints"],
         [native_name(image["file_name"]) for image in images],
         points,
@@ -261,7 +275,7 @@ def _read_coco(path: Path) -> Tracks:
     )
 
 
-def _read_nwb(path: Path) -> Tracks:
+def _read_nwb(path: Path) -> Fields:
     pynwb, ndx_pose = import_extra("NWB files", "pynwb", "ndx_pose")
     with open_hdf5(path, "NWB files") as file, pynwb.NWBHDF5IO(file=file, mode="r") as reader:
         objects = reader.read().objects.values()
@@ -277,9 +291,9 @@ def _read_nwb(path: Path) -> Tracks:
         edges = [] if skeleton.edges is None else skeleton.edges[:].tolist()
     source = files if len(files) > 1 else "".join(files)
     points = points.transpose(2, 0, 1, 3)
-    tracks = _make_tracks(names, _names_in(source, len(points)), points, source=source)
     fps = float(first.rate) if times is None and first.rate > 0 else _mean_rate(times)
-    return replace(tracks, edges=[(a, b) for a, b in edges], fps=fps, times=times)
+    more = {"edges": [(a, b) for a, b in edges], "source": source, "fps": fps, "times": times}
+    return _make_fields(names, _names_in(source, len(points)), points, **more)
 
 
 _READERS = {

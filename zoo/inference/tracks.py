@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from importlib.util import find_spec
 from pathlib import Path
-from typing import Any, overload
+from typing import Any
 
 import numpy as np
 from numpy.typing import NDArray
@@ -16,32 +16,12 @@ from numpy.typing import NDArray
 from components.data.formats.annotations import VISIBLE, Annotations, make_annotations
 from registry.errors import ConfigError
 from registry.instances import PossibleIdSwitch
+from zoo.inference import track_formats
+from zoo.inference.track_readers import read_fields
 
 Array = NDArray[Any]
 
 MAX_MEDIAN_VALUES = 2**20  # values that the median filter sorts at a time, which bounds its memory
-
-
-@dataclass(frozen=True)
-class FrameNames(Sequence[str]):
-    """The names ``PREFIX/000000``, ``PREFIX/000001``, ... of a video's frames, made on demand."""
-
-    prefix: str
-    length: int
-
-    def __len__(self) -> int:
-        return self.length
-
-    @overload
-    def __getitem__(self, index: int) -> str: ...
-
-    @overload
-    def __getitem__(self, index: slice) -> list[str]: ...
-
-    def __getitem__(self, index: int | slice) -> str | list[str]:
-        if isinstance(index, slice):
-            return [self[t] for t in range(self.length)[index]]
-        return f"{self.prefix}/{range(self.length)[index]:06d}"
 
 
 @dataclass(frozen=True, eq=False, repr=False)
@@ -112,8 +92,6 @@ class Tracks:
             ValueError: the format refers to the recording, but ``source`` is unknown.
             OSError: the file cannot be written.
         """
-        from zoo.inference import track_formats  # which imports this module
-
         name = track_formats.infer_format(Path(path)) if format is None else format
         track_formats.check_formats([name])
         if name in track_formats.FORMATS_WITH_SOURCE and not self.source:
@@ -145,9 +123,7 @@ class Tracks:
             FileNotFoundError: there is no such file.
             ValueError: it is damaged or holds no tracks, or the library of its format is missing.
         """
-        from zoo.inference.track_readers import read_tracks  # which imports this module
-
-        return read_tracks(Path(path))
+        return Tracks(**read_fields(Path(path)))
 
     def to_dataframe(self) -> Any:
         """Return a pandas data frame with a row for each frame, individual and keypoint.

@@ -17,8 +17,9 @@ from tests.support.browser import opened
 from zoo.annotate.proofreading import ProofreadingSession
 from zoo.cli import main, web_server
 from zoo.inference import track_formats
+from zoo.inference.frame_names import FrameNames
 from zoo.inference.output_folder import OutputFolder
-from zoo.inference.tracks import FrameNames, Tracks
+from zoo.inference.tracks import Tracks
 
 T, SWITCH = 130, 70
 TABLE = Path("out/clip_landmarks.csv")

@@ -12,9 +12,10 @@ import pytest
 from components.data.media.video_writer import write_video
 from registry.instances import PossibleIdSwitch
 from tests.support.tiny.tracks import make_tracks
+from zoo.inference.frame_names import FrameNames
 from zoo.inference.output_folder import OutputFolder
 from zoo.inference.track_formats import FORMATS, write_tracks
-from zoo.inference.tracks import FrameNames, Tracks
+from zoo.inference.tracks import Tracks
 
 
 def write_file(folder, name, tracks):
