@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from components.data.formats.coco import read_coco
-from components.data.sources.instance_crops import find_image_folder, instance_clips
+from components.data.formats.detect_format import find_export, read_json_or_xml
+from components.data.sources.instance_crops import instance_clips, locate_images
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -17,12 +17,12 @@ class COCO:
     Without the images, the set holds only poses and can serve as the prior of another set.
 
     Args:
-        raw: a COCO file of keypoints.
+        raw: a COCO file of keypoints, CVAT's XML, Label Studio's JSON, or the folder of an export.
         images: folder with the images; if None, they are looked for near the file.
         scale: side of the squares, as a multiple of the longer side of the keypoints' box.
 
     Attributes:
-        notes: warnings about missing or resized images.
+        notes: warnings about missing images, and what was corrected in the labels.
 
     Raises:
         FileNotFoundError: the file does not exist.
@@ -33,13 +33,13 @@ class COCO:
         title="COCO keypoints",
         origin="cocodataset.org, or any program that writes this format",
         licence="that of the images",
-        layout="a COCO file of keypoints (.json), and its images",
+        layout="a COCO file of keypoints, or an export of CVAT or Label Studio, and its images",
     )
     flip_pairs = ()
 
     def __init__(self, *, raw: str, images: str | None = None, scale: float = 1.5) -> None:
-        self.labels, self.scale = read_coco(raw), scale
-        self.folder, self.notes = find_image_folder(self.labels, raw, images)
+        file, self.scale = find_export(raw), scale
+        self.labels, self.folder, self.notes = locate_images(read_json_or_xml(file), file, images)
         self.keypoint_names, self.edges = self.labels.names, self.labels.edges
 
     def clips(self) -> Iterator[RawClip]:

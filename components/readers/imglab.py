@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from components.data.formats.imglab import read_imglab
-from components.data.sources.instance_crops import find_image_folder, instance_clips
+from components.data.formats.detect_format import read_json_or_xml
+from components.data.sources.instance_crops import instance_clips, locate_images
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -22,7 +22,7 @@ class Imglab:
         scale: side of the squares, as a multiple of the longer side of the keypoints' box.
 
     Attributes:
-        notes: warnings about missing or resized images.
+        notes: warnings about missing images, and what was corrected in the labels.
 
     Raises:
         FileNotFoundError: the file does not exist.
@@ -38,8 +38,8 @@ class Imglab:
     flip_pairs = ()
 
     def __init__(self, *, raw: str, images: str | None = None, scale: float = 1.5) -> None:
-        self.labels, self.scale = read_imglab(raw), scale
-        self.folder, self.notes = find_image_folder(self.labels, raw, images)
+        self.labels, self.folder, self.notes = locate_images(read_json_or_xml(raw), raw, images)
+        self.scale = scale
         self.keypoint_names, self.edges = self.labels.names, self.labels.edges
 
     def clips(self) -> Iterator[RawClip]:

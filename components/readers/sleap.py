@@ -12,6 +12,7 @@ from typing import Any
 import numpy as np
 
 from components.data.formats.annotations import MISSING, Annotations
+from components.data.formats.corrections import correct_labels
 from components.data.formats.detect_format import read_annotations
 from components.data.formats.instances import (
     Instance,
@@ -71,9 +72,9 @@ class SLEAP:
         search = Path(videos) if videos else None
         if not isinstance(labels, InstanceAnnotations):
             labels = _from_table(labels, search or Path(raw).parent)
-        self.labels = labels
+        self.labels, corrections = correct_labels(labels, raw)
         self.keypoint_names, self.edges = labels.names, labels.edges
-        self.notes = list(labels.notes)
+        self.notes = [*labels.notes, *corrections]
         self._files = self._locate(Path(raw), search)
 
     def _locate(self, raw: Path, search: Path | None) -> dict[int, Path]:

@@ -13,6 +13,7 @@ from typing import Any
 import numpy as np
 
 from components.data.formats.annotations import MISSING, Annotations
+from components.data.formats.corrections import correct_labels
 from components.data.formats.detect_format import read_annotations
 from components.data.formats.instances import InstanceAnnotations
 from components.data.media.frame_iterators import iter_images, iter_video_frames
@@ -44,8 +45,9 @@ class Video:
         raw: a video, a TIFF stack, a folder of frames, a folder of these, or a list.
         autocrop: crop to a square that follows the moving subject.
         crop_scale: side of the square, relative to the subject's length.
-        annotations: keypoints of some frames: CSV, COCO, DeepLabCut, SLEAP or imglab. Of several
-            animals, each instance goes to the crop that shows it, or else to a clip of its own.
+        annotations: keypoints of some frames: CSV, COCO, DeepLabCut, SLEAP, CVAT, Label Studio or
+            imglab. Of several animals, each instance goes to the crop that shows it, or else to a
+            clip of its own.
         predictions: also use the predicted instances of a SLEAP project; if None, only when it has
             no labels.
         split: the split that these recordings belong to.
@@ -104,8 +106,29 @@ class Video:
         Raises:
             ValueError: they name no frame, or a match is ambiguous.
         """
-        self.labels, self.keypoint_names, self.edges = labels, labels.names, labels.edges
-        self.rows = _match_rows(self.recordings, labels, file, self._roots)
+        self.keypoint_names, self.edges = labels.names, labels.edges
+        matches = _match_rows(self.recordings, labels, file, self._roots)
+        frames = {
+            row: (clip, t)
+            for clip, by_frame in zip(self.recordings, matches)
+            for t, rows in by_frame.items()
+            for row in rows
+        }
+
+        def size_of(row: int) -> tuple[int, int] | None:
+            with contextlib.suppress(KeyError, OSError, StopIteration):  # reported elsewhere
+                return frames[row][0].size(frames[row][1])
+            return None
+
+        self.labels, corrections = correct_labels(
+            labels, file, size_of, lambda row: frames[row][0].path(frames[row][1])
+        )
+        self.notes += corrections
+        is_kept = self.labels.visible.any(axis=1) | ~labels.visible.any(axis=1)
+        self.rows = [
+            {t: [row for row in rows if is_kept[row]] for t, rows in by_frame.items()}
+            for by_frame in matches
+        ]
         label_stem = Path(file).resolve().with_suffix("")  # DeepLabCut writes a .csv and an .h5
         self._skipped_files = [
             path for path in self._skipped_files if path.resolve().with_suffix("") != label_stem
@@ -325,5 +348,6 @@ def _match_rows(
 
 
 def _parse_frame_numbers(labels: Annotations) -> list[int]:
-    """Return the frame numbers in names such as video/000012."""
-    return [int(match[0]) for file in labels.files if (match := re.search(r"\d+$", file))]
+    """Return the frame numbers in names such as video/000012, or frame_000012.png of CVAT."""
+    matches = (re.search(r"\d+$|(?<=frame_)\d+(?=\.\w+$)", file) for file in labels.files)
+    return [int(match[0]) for match in matches if match]

@@ -1,4 +1,4 @@
-"""YOLO pose datasets of Ultralytics and Roboflow: each instance is cropped."""
+"""YOLO pose datasets of Ultralytics, Roboflow, CVAT and Label Studio: each instance is cropped."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from components.data.formats.annotations import make_annotations
+from components.data.formats.corrections import correct_labels
 from components.data.formats.yolo import read_yolo_dataset
 from components.data.sources.instance_crops import instance_clips
 from registry.raw import About, RawClip
@@ -21,7 +22,7 @@ class YOLO:
         scale: side of the squares, as a multiple of the longer side of the keypoints' box.
 
     Attributes:
-        notes: how many images have no labels; these are left out.
+        notes: how many images have no labels; these are left out. What was corrected in the labels.
 
     Raises:
         FileNotFoundError: the YAML file or the training images do not exist.
@@ -30,7 +31,7 @@ class YOLO:
 
     about = About(
         title="YOLO pose",
-        origin="docs.ultralytics.com/datasets/pose, or an export of Roboflow",
+        origin="docs.ultralytics.com/datasets/pose, or an export of Roboflow, CVAT or Label Studio",
         licence="that of the images",
         layout="data.yaml with kpt_shape, and the folders images and labels",
     )
@@ -40,7 +41,7 @@ class YOLO:
         self.dataset, self.scale = read_yolo_dataset(raw), scale
         self.keypoint_names = self.dataset.annotations.names
         self.flip_pairs = self.dataset.flip_pairs
-        self.notes: list[str] = []
+        self.labels, self.notes = correct_labels(self.dataset.annotations, raw)
         if unlabelled := self.dataset.unlabelled:
             self.notes.append(
                 f"images without labels are left out: {len(unlabelled)}, such as '{unlabelled[0]}'."
@@ -48,7 +49,7 @@ class YOLO:
 
     def clips(self) -> Iterator[RawClip]:
         """Yield ``train/0``, ``val/0``, ``test/0`` ..., at most 500 instances each."""
-        labels = self.dataset.annotations
+        labels = self.labels
         for split in dict.fromkeys(self.dataset.splits):
             rows = [row for row, name in enumerate(self.dataset.splits) if name == split]
             subset = make_annotations(

@@ -1,12 +1,15 @@
 """Check a dataset made by `keypoint-zoo prepare` for errors.
 
 Counts clips, frames and labels, decodes every image and compares checksums.
+Checks the labels that `fit` would use: their scale and orientation, stand-ins
+for hidden points, points outside the crops, and duplicates.
 Lists what is missing from the official release, and the configs this affects.
 """
 
 from __future__ import annotations
 
 import argparse
+from pathlib import Path
 
 from zoo.cli.output import CommandResult, format_table
 from zoo.errors import FAILED, OK
@@ -20,9 +23,11 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 def run(folder: str) -> CommandResult:
     """Run the command."""
     from components.data.sources.native_datasets import check_native_dataset, is_native_dataset
-    from components.data.store.reader import is_prepared, prepare_hint
+    from components.data.store.label_checks import Finding, check_labels
+    from components.data.store.reader import FrameStore, is_prepared, prepare_hint
     from components.data.store.validate import validate_store
     from zoo.commands.prepare import find_configs_using
+    from zoo.fewshot.labels import LABELS_FILE
 
     if is_native_dataset(folder):
         parts = check_native_dataset(folder)
@@ -31,6 +36,16 @@ def run(folder: str) -> CommandResult:
         hint = prepare_hint(folder) or "Make one with `keypoint-zoo prepare`."
         raise FileNotFoundError(f"'{folder}' is not a prepared set. {hint}")
     report = validate_store(folder)
+    if not report.faults:
+        file = Path(folder, LABELS_FILE)
+        try:
+            store = FrameStore(folder, annotations=str(file) if file.is_file() else None)
+        except ValueError as error:
+            findings = [Finding(str(error), is_error=True)]
+        else:
+            findings = check_labels(store)
+        for finding in findings:
+            (report.faults if finding.is_error else report.remarks).append(finding.message)
     rows = [("SPLIT", "CLIPS", "FRAMES", "LABELLED")]
     rows += [
         (split or "all", str(counts.clips), str(counts.frames), str(counts.labelled))

@@ -30,6 +30,7 @@ from zoo.cli.output import (
     format_table,
     notice,
 )
+from zoo.errors import FAILED
 
 NATIVE_DATASETS = ("bbc_pose", "celeba", "deepfashion", "simple_h36m")  # read without conversion
 MAX_LISTED_SKIPS = 5
@@ -146,9 +147,12 @@ def _prepare_dataset(
     set: Sequence[str] = (),
     launcher: str = "none",
 ) -> CommandResult:
+    from components.data.store.label_checks import check_labels
+    from components.data.store.reader import FrameStore
     from components.data.store.writer import prepare
     from registry.build import build
     from registry.config.options import parse_options
+    from registry.runtime import shell
 
     inputs = [*paths, *raw]
     if not inputs:
@@ -194,7 +198,11 @@ def _prepare_dataset(
         ending = ":" if len(listed) == len(result.skipped) else ", such as"
         lines.append(f"{len(result.skipped)} left out{ending}")
         lines += [f"  {file}: {reason}" for file, reason in listed]
-    lines += reader.notes
+    findings = check_labels(FrameStore(folder))
+    lines += [*reader.notes, *map(str, findings)]
+    document["label_findings"] = findings
+    if any(finding.is_error for finding in findings):
+        return CommandResult(document, lines, FAILED)
     if reader.own_recordings and result.new:
         from components.data.store.contact_sheets import write_contact_sheets
 
@@ -202,10 +210,12 @@ def _prepare_dataset(
         more = f" and {len(sheets) - 1} more" if len(sheets) > 1 else ""
         lines.append(f"look at what is learned from: {sheets[0]}{more}")
         if reader.keypoint_names:
-            lines.append(f"next: keypoint-zoo fit {folder} --out work_dirs/{folder.name}")
+            words = [str(folder), "--out", f"work_dirs/{folder.name}"]
+            lines.append(f"next: keypoint-zoo fit {shell.join(words)}")
         else:
+            option = shell.quote(f"data.train.root={folder}")
             lines += [
-                f"next: keypoint-zoo train factorized_video --cfg-options data.train.root={folder}",
+                f"next: keypoint-zoo train factorized_video --cfg-options {option}",
                 "If the camera looks from above, so that the animal may face any direction, "
                 "add rotation=180",
             ]

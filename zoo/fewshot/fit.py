@@ -9,9 +9,11 @@ from typing import Any
 
 import numpy as np
 
+from components.data.store.label_checks import check_crops
 from components.data.store.reader import FrameStore
 from registry.config.options import parse_options
 from registry.runtime.device import use_device
+from registry.runtime.progress import write_line
 from zoo._compat import released_fit
 from zoo.fewshot import settings, warm_start
 from zoo.fewshot.assembly import Assembler
@@ -134,6 +136,8 @@ def _fit(
     detector = learn_detector(store, recipe, out / TRIALS_DIR, old_detector, model is not None)
     if detector is not None and detector.crops is not None:
         data, labels, store = detector.crops, None, FrameStore(detector.crops)
+        for finding in check_crops(store):
+            write_line(str(finding))
     points, saved_labels = labelled_points(store), out / TRIALS_DIR / LABELS_FILE
     table = format_label_table(store, store.keypoint_names, points)
     if saved_labels.is_file() and not matches_label_table(saved_labels, table):

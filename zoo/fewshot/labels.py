@@ -14,9 +14,12 @@ from numpy.typing import NDArray
 
 from components.data.formats.csv_tables import escape_cell, unescape_cell
 from components.data.media.resize import fit_affine, to_pixels
+from components.data.store.label_checks import check_labels
 from components.data.store.reader import FrameStore, is_prepared
 from registry.errors import ConfigError
 from registry.io.atomic import atomic_write
+from registry.runtime import shell
+from registry.runtime.progress import write_line
 
 LABELS_FILE = "points.csv"  # in the folder of a dataset
 REMOVED_FILE = "removed-point-{}.csv"  # beside it; numbered from 1
@@ -56,8 +59,11 @@ def open_labelled(
 ) -> tuple[str | Path | None, FrameStore]:
     """Return the label file (None if the dataset holds the labels) and the labelled dataset.
 
+    The labels are checked, and a line is written for each that is doubtful or was corrected.
+
     Raises:
-        ConfigError: ``data`` is not a prepared dataset, or the labels are too few to train on.
+        ConfigError: ``data`` is not a prepared dataset, or the labels do not fit its frames or are
+            too few to train on.
     """
     if not is_prepared(data):
         raise ConfigError(
@@ -68,9 +74,15 @@ def open_labelled(
     store = FrameStore(data, annotations=None if labels is None else str(labels))
     if labels is None and not len(store.labelled):
         raise ConfigError(
-            f"'{data}' has no labelled frames. Place points with keypoint-zoo annotate {data}, "
-            "or give a file of them with --labels."
+            f"'{data}' has no labelled frames. Place points with keypoint-zoo annotate "
+            f"{shell.quote(str(data))}, or give a file of them with --labels."
         )
+    findings = check_labels(store)
+    for finding in findings:
+        if not finding.is_error:
+            write_line(str(finding))
+    if errors := [finding.message for finding in findings if finding.is_error]:
+        raise ConfigError(f"'{labels or data}': {' '.join(errors)}")
     frames = [store.instances(*frame) for frame in locate_frames(store, store.labelled)]
     poses = np.concatenate(frames)
     count = sum(max(len(instances), 1) for instances in frames)

@@ -5,10 +5,12 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
+
+from components.data.formats.limits import check_shape
 
 Array = NDArray[Any]
 Locate = Callable[[int, int], str]  # describes the place of values[row, column] in the file
@@ -73,6 +75,54 @@ def make_annotations(
         sizes=np.zeros((len(files), 2), int) if sizes is None else np.asarray(sizes, int),
         scores=None if scores is None else np.asarray(scores, np.float32),
         individuals=tuple(map(str, individuals)),
+    )
+
+
+class NamedPoints(NamedTuple):
+    """An instance: its image, the stated width and height or 0, and x, y and flag by name."""
+
+    file: str
+    size: tuple[int, int]
+    points: dict[str, tuple[float, float, int]]
+
+
+def from_named_points(
+    path: str | os.PathLike[str],
+    instances: Sequence[NamedPoints],
+    order: Iterable[str] = (),
+    edges: Iterable[tuple[str, str]] = (),
+) -> Annotations:
+    """Build `Annotations` from instances that name their points; empty ones are left out.
+
+    Args:
+        path: the file, for messages.
+        instances: its content.
+        order: of the keypoints; those that it lacks follow as they occur.
+        edges: pairs of names; those with an unknown name are left out.
+
+    Raises:
+        ValueError: no instance has a point, a coordinate is not finite, or a limit is exceeded.
+    """
+    instances = [each for each in instances if any(flag for *_, flag in each.points.values())]
+    if not instances:
+        raise ValueError(f"'{path}' has no keypoints. Does it hold only boxes or predictions?")
+    used = dict.fromkeys(name for each in instances for name in each.points)
+    names = dict.fromkeys([*(name for name in order if name in used), *used])
+    check_shape(path, len(instances), len(names))
+    columns = {name: column for column, name in enumerate(names)}
+    values = np.zeros((len(instances), len(names), 3))
+    for row, each in enumerate(instances):
+        values[row, [columns[name] for name in each.points]] = list(each.points.values())
+        if not (np.abs(values[row]) <= np.finfo(np.float32).max).all():
+            raise ValueError(f"'{path}': a point of '{each.file}' is not finite. Remove it.")
+    return make_annotations(
+        names,
+        (each.file for each in instances),
+        values[..., :2],
+        values[..., 2],
+        [each.size for each in instances],
+        dict.fromkeys((columns[a], columns[b]) for a, b in edges if a in names and b in names),
+        individuals=range(len(instances)),
     )
 
 

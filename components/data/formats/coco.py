@@ -17,6 +17,8 @@ from components.data.formats.annotations import (
     VISIBLE,
     Annotations,
     Array,
+    NamedPoints,
+    from_named_points,
     make_annotations,
 )
 from components.data.formats.limits import (
@@ -38,6 +40,8 @@ def read_coco(path: PathLike) -> Annotations:
 
     The keypoints are those of all categories that have instances, matched by name; an instance
     misses those that its category lacks. A category without names takes its supercategory's.
+    If each object is one point and its category the point's name, as older versions of Label Studio
+    write them, the points of an image are one instance.
 
     Raises:
         FileNotFoundError: the file does not exist.
@@ -100,6 +104,8 @@ def _convert(path: PathLike, data: Json) -> Annotations:
         sizes.append([int(float(image.get(key) or 0)) for key in ("width", "height")])
     if not files:
         raise ValueError("no object in the file has keypoints. Is it a detection file?")
+    if joined := _join_single_points(data, categories, groups, files, sizes):
+        return from_named_points(path, joined, (str(c.get("name")) for c in categories.values()))
 
     columns: dict[str, int] = {}
     columns_by_category = {}
@@ -134,6 +140,34 @@ def _convert(path: PathLike, data: Json) -> Annotations:
         edges.values(),
         individuals=range(len(files)),
     )
+
+
+def _join_single_points(
+    data: Json,
+    categories: dict[str, Json],
+    groups: dict[str, list[tuple[int, Array]]],
+    files: list[str],
+    sizes: list[list[int]],
+) -> list[NamedPoints]:
+    """Return an instance per image if the objects are its points; else nothing."""
+    are_points = all(len(points) == 1 for group in groups.values() for _, points in group)
+    has_names = any(category.get("keypoints") for category in categories.values())
+    if has_names or not are_points or len(groups) < 2 or groups.keys() - categories:
+        return []
+    instances = {f: NamedPoints(f, (size[0], size[1]), {}) for f, size in zip(files, sizes)}
+    for key, group in groups.items():
+        name = str(categories[key].get("name", key))
+        for row, [(x, y, flag)] in group:
+            if name not in (points := instances[files[row]].points):
+                points[name] = x, y, OCCLUDED if flag == OCCLUDED else VISIBLE
+            elif "Label Studio" in str(data.get("info")):
+                raise ValueError(
+                    f"'{files[row]}' has the point {name!r} twice, and this export does not say "
+                    "whose each is. Export from Label Studio as JSON."
+                )
+            else:  # objects of several classes, with one point each
+                return []
+    return list(instances.values()) if len(instances) < len(files) else []
 
 
 def _instance_points(instance: Json, number: int) -> Array | None:

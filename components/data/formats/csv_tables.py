@@ -178,6 +178,8 @@ def _read_wide(table: Table) -> Annotations:
     header_row, titles = table.header[0]
     columns = point_columns(titles)
     x_names = {name for name, axis, _ in columns if axis == "x"}
+    if not x_names and {"annotation_id", "annotator"} <= set(titles):
+        raise ValueError(f"'{table.path}' is a table of Label Studio. Export as JSON instead.")
     if not x_names:
         raise ValueError(
             f"'{table.path}': no column NAME_x in {','.join(titles)[:60]!r}. {_LAYOUTS}"

@@ -8,21 +8,26 @@ from pathlib import Path
 from components.data.formats.annotations import Annotations
 from components.data.formats.coco import read_coco
 from components.data.formats.csv_tables import read_table
+from components.data.formats.cvat import is_cvat, read_cvat
 from components.data.formats.deeplabcut import read_deeplabcut
 from components.data.formats.hdf5 import open_hdf5
 from components.data.formats.imglab import read_imglab
+from components.data.formats.label_studio import is_label_studio, read_label_studio
 from components.data.formats.penn_300w import read_pts
 from components.data.formats.sleap import is_analysis_file, read_sleap
+from components.data.formats.text import read_text
 from components.data.formats.yolo import is_yolo, read_yolo
+
+EXPORT_FILES = ("annotations.xml", "result.json", "annotations/person_keypoints_*.json")
 
 
 def read_annotations(path: str | os.PathLike[str], predictions: bool | None = None) -> Annotations:
-    """Read COCO, YOLO, CSV, DeepLabCut (.csv, .h5), SLEAP (.slp, .h5), imglab (.xml) or .pts files.
+    """Read a file of COCO, YOLO, CSV, DeepLabCut, SLEAP, CVAT, Label Studio, imglab or .pts.
 
     Formats that share a suffix are distinguished by content.
 
     Args:
-        path: the file, or the folder of a YOLO dataset or of .pts files.
+        path: the file, or the folder of a YOLO dataset, of an export or of .pts files.
         predictions: also read the predicted instances of a SLEAP project. If None, they are read
             only from a file without labels.
 
@@ -30,20 +35,44 @@ def read_annotations(path: str | os.PathLike[str], predictions: bool | None = No
         FileNotFoundError: the file does not exist.
         ValueError: it is empty, damaged, of another format, or exceeds a size limit.
     """
-    suffix = Path(path).suffix.lower()
-    if suffix in (".yaml", ".yml") or is_yolo(path):
+    if Path(path).suffix.lower() in (".yaml", ".yml") or is_yolo(path):
         return read_yolo(path)
+    path = find_export(path)
+    suffix = Path(path).suffix.lower()
     if Path(path).is_dir() or suffix == ".pts":
         return read_pts(path)
-    if suffix == ".json":
-        return read_coco(path)
-    if suffix == ".xml":
-        return read_imglab(path)
+    if suffix in (".json", ".xml"):
+        return read_json_or_xml(path)
     if suffix == ".slp":
         return read_sleap(path, predictions)
     if suffix in (".h5", ".hdf5"):
         return read_h5(path, predictions)
     return read_table(path)
+
+
+def find_export(path: str | os.PathLike[str]) -> str:
+    """Return the label file in the folder of an export of CVAT or Label Studio; else `path`.
+
+    Raises:
+        ValueError: the folder has several.
+    """
+    files = sorted(file for pattern in EXPORT_FILES for file in Path(path).glob(pattern))
+    if len(files) > 1:
+        raise ValueError(
+            f"'{path}' has several label files: {', '.join(f.name for f in files)}. Pass one."
+        )
+    return os.fspath(files[0] if files else path)
+
+
+def read_json_or_xml(path: str | os.PathLike[str]) -> Annotations:
+    """Read a file of COCO, Label Studio, CVAT or imglab; errors as in `read_annotations`."""
+    text = read_text(path)
+    if Path(path).suffix.lower() == ".xml":
+        read = read_cvat if is_cvat(text) else read_imglab
+    else:
+        read = read_label_studio if is_label_studio(text) else read_coco
+    del text  # it may take a gigabyte
+    return read(path)
 
 
 def read_h5(path: str | os.PathLike[str], predictions: bool | None = None) -> Annotations:

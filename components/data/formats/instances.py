@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import operator
 import os
+import re
 import unicodedata
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, fields, replace
 from importlib import import_module
 from itertools import takewhile
 from pathlib import Path
 from typing import Any, NamedTuple
+from urllib.parse import unquote
 
 import numpy as np
 
@@ -148,6 +150,31 @@ def import_extra(purpose: str, *modules: str) -> list[Any]:
 def path_parts(path: str) -> tuple[str, ...]:
     """Split a path of any operating system."""
     return tuple(part for part in path.replace("\\", "/").split("/") if part not in ("", "."))
+
+
+def original_names(files: Sequence[str]) -> Iterator[list[str]]:
+    """Yield ever looser guesses at the files' names before a labelling server had them.
+
+    URLs lose their host and query, uploads their folder, and then the hash that Label Studio puts
+    before a name. The frames of a video, which CVAT calls ``frame_000012``, get their numbers.
+    Each list has an entry per file; other names stay as they are.
+    """
+
+    def without_server(name: str) -> str:
+        if match := re.search(r"/data/local-files/?\?d=([^&]*)|^\w+://[^/]*/([^?]*)", name):
+            name = unquote(match[1] or match[2] or "")
+        return re.sub(r"^(.*/)?upload/(\d+/)?(?=[^/]*$)", "", name)
+
+    names = [without_server(name) for name in files]
+    yield names
+    names = [new if new == old else new.rpartition("/")[2] for old, new in zip(files, names)]
+    yield names
+    hashed = {name: re.fullmatch(r"(?:.*/)?([0-9a-f]{8})(?:-|__)([^/]+)", name) for name in names}
+    # Eight digits may also be a date, but dates repeat.
+    if len({match[1] for match in hashed.values() if match}) == len(hashed):
+        plain = {name: match[2] for name, match in hashed.items() if match}
+        yield [plain[name] for name in names]
+    yield [re.sub(r"(^|/)frame_(\d{6,})(\.\w+)?$", r"\1\2", name) for name in names]
 
 
 def _fold(name: str) -> str:

@@ -81,6 +81,8 @@ def decode_text(data: bytes, path: str | os.PathLike[str]) -> str:
             raise ValueError(
                 f"'{path}' is not valid {encoding.upper()} at byte {error.start}. Save it as UTF-8."
             ) from error
+    elif Path(path).suffix.lower() == ".zip":
+        raise ValueError(f"'{path}' is an archive. Unzip it, and pass its folder.")
     elif b"\0" in data or data.startswith(b"PK\3\4"):
         raise ValueError(f"'{path}' is not a text file. Save a spreadsheet as 'CSV UTF-8'.")
     elif data.startswith(codecs.BOM_UTF8):

@@ -1,10 +1,11 @@
-"""Read YOLO pose datasets, as Ultralytics defines and Roboflow exports them.
+"""Read YOLO pose datasets, as Ultralytics defines and Roboflow, CVAT and Label Studio export them.
 
 Format: docs.ultralytics.com/datasets/pose.
 """
 
 from __future__ import annotations
 
+import json
 import os
 import warnings
 from collections.abc import Iterator
@@ -26,6 +27,7 @@ from components.data.formats.annotations import (
 from components.data.formats.limits import (
     MAX_YAML_BYTES,
     check_file_size,
+    check_json_depth,
     check_shape,
 )
 from components.data.formats.text import decode_text, native_name, read_text, read_yaml
@@ -35,6 +37,7 @@ PathLike = str | os.PathLike[str]
 
 _SPLITS = {"train": "train", "val": "val", "valid": "val", "validation": "val", "test": "test"}
 _YAML_SUFFIXES = (".yaml", ".yml")
+_NOTES_FILE = "notes.json"  # Label Studio writes it in place of a YAML file
 _MARGIN = 0.5  # how far outside its image a point may lie, in image sizes
 
 
@@ -58,7 +61,7 @@ class YoloDataset:
 
 
 def is_yolo(path: PathLike) -> bool:
-    """Return whether `path` is a YAML file with ``kpt_shape``, or a folder that has one."""
+    """Return whether `path` is a YAML file with ``kpt_shape``, or the folder of a dataset."""
     return bool(_pose_configs(Path(path)))
 
 
@@ -72,14 +75,15 @@ def read_yolo_dataset(path: PathLike) -> YoloDataset:
 
     Coordinates are multiplied by the image size, which gives the values of a COCO export of the
     same labels. With two values per point, (0, 0) and two negative values mean missing. Classes
-    are matched by ``kpt_names``. An image that several splits list belongs to the first.
+    are matched by ``kpt_names``. An image that several splits list belongs to the first. An export
+    of Label Studio has ``notes.json`` in place of the YAML file, and only the split "train".
 
     Raises:
         FileNotFoundError: there is no such YAML file, or the images of a split are not found.
         ValueError: the YAML file or a label is invalid, or a limit is exceeded.
     """
     config_path = _find_config(Path(path))
-    config = _load_yaml(config_path)
+    config = (_load_notes if config_path.name == _NOTES_FILE else _load_yaml)(config_path)
     count, dims = _keypoint_shape(config_path, config)
     names, columns_by_class = _keypoint_names(config_path, config, count)
     flip_pairs = _flip_pairs(config_path, config, count, columns_by_class)
@@ -136,7 +140,9 @@ def _pose_configs(path: Path) -> list[Path]:
             return b"kpt_shape" in stream.read(MAX_YAML_BYTES).replace(b"\0", b"")
 
     candidates = sorted(path.iterdir()) if path.is_dir() else [path]
-    return [file for file in candidates if not file.name.startswith("._") and is_pose_config(file)]
+    configs = [f for f in candidates if not f.name.startswith("._") and is_pose_config(f)]
+    notes = [f for f in candidates if f.name == _NOTES_FILE and f.with_name("labels").is_dir()]
+    return configs or notes
 
 
 def _find_config(path: Path) -> Path:
@@ -159,7 +165,42 @@ def _load_yaml(path: Path) -> dict[str, Any]:
     config = read_yaml(path)
     if not isinstance(config, dict):
         raise ValueError(f"'{path}' is not the YAML file of a YOLO dataset. Pass its data.yaml.")
-    return {key: value for key, value in config.items() if value not in ("", "null", "~", [])}
+    config = {key: value for key, value in config.items() if value not in ("", "null", "~", [])}
+    # CVAT names a split after its subset, which may be "Train", "default" or anything else.
+    for key in [key for key in config if key not in _SPLITS]:
+        if key.lower() in _SPLITS or config[key] == f"{key}.txt":
+            split = key.lower() if key.lower() in _SPLITS else "train"
+            entries = (config.get(split, []), config.pop(key))
+            config[split] = [
+                e for each in entries for e in (each if isinstance(each, list) else [each])
+            ]
+    return config
+
+
+def _load_notes(path: Path) -> dict[str, Any]:
+    """Return what the YAML file of an export of Label Studio would hold."""
+    text = read_text(path)
+    check_json_depth(path, text)
+    try:
+        names = next(
+            (c["keypoints"] for c in json.loads(text)["categories"] if "keypoints" in c), []
+        )
+    except (json.JSONDecodeError, LookupError, TypeError) as error:
+        raise ValueError(
+            f"'{path}' is not that of Label Studio ({error}). Export again."
+        ) from error
+    files = (file for file in sorted(path.parent.glob("labels/[!.]*.txt")) if file.stat().st_size)
+    lines = (decode_text(file.read_bytes(), file).strip().partition("\n")[0] for file in files)
+    count = len(names) or (len(next(filter(None, lines), "").split()) - 5) // 3
+    if count < 1:
+        raise ValueError(f"'{path.parent}' has no keypoints. Export from Label Studio as JSON.")
+    if not any(path.parent.glob("images/*")):
+        raise FileNotFoundError(
+            f"'{path.with_name('images')}' has no images. Export as 'YOLO with Images', or copy "
+            "them there under the names of their labels."
+        )
+    config = {"kpt_shape": [str(count), "3"], "train": "images"}
+    return config | ({"kpt_names": names} if names else {})
 
 
 def _integers(value: Any) -> list[int]:
@@ -264,10 +305,14 @@ def _split_images(path: Path, config: dict[str, Any], key: str) -> Iterator[Path
         check_shape(source, len(lines))
         for number, line in enumerate(lines, 1):
             if line.strip():
-                image = source.parent / native_name(line.strip().replace("\\", "/"))
-                if not image.is_file():
+                listed = Path(native_name(line.strip().replace("\\", "/")))
+                # The list may begin with folders of another machine, or with CVAT's "data".
+                tails = (Path(*listed.parts[k:]) for k in range(max(len(listed.parts) - 1, 1)))
+                image = next(filter(Path.is_file, (source.parent / t for t in tails)), None)
+                if image is None:
                     raise FileNotFoundError(
-                        f"'{source}', line {number}: no image '{image}'. Correct or remove it."
+                        f"'{source}', line {number}: no image '{source.parent / listed}'. Correct "
+                        "or remove it; in CVAT, export with 'Save images'."
                     )
                 yield Path(os.path.normpath(image))
 
@@ -285,7 +330,7 @@ def _label_path(image: Path) -> Path:
 
 
 def _warn_of_orphans(path: Path, expected: set[Path], config: dict[str, Any]) -> None:
-    if any(str(config.get(key, "")).endswith(".txt") for key in _SPLITS):
+    if any(str(config.get(key, "")).rstrip("']").endswith(".txt") for key in _SPLITS):
         return  # a list selects some of the images
     labels = {file for folder in {p.parent for p in expected} for file in folder.glob("[!.]*.txt")}
     if orphans := sorted(file for file in labels - expected if file.name != "classes.txt"):

@@ -23,6 +23,7 @@ from components.data.formats.instances import (
     Source,
     concatenate_individuals,
     match_paths,
+    original_names,
     path_parts,
 )
 from components.data.media.files import IMAGE_SUFFIXES, VIDEO_SUFFIXES, is_video
@@ -268,7 +269,7 @@ def match_frames(
     """Return the annotation rows of each annotated frame, by index into `paths`.
 
     Labels that record their videos are matched video by video. Otherwise the path of the frame must
-    end in the name of the row, or the reverse.
+    end in the name of the row, or the reverse; failing that, `original_names` are tried.
 
     Args:
         labels: the content of the file ``annotations``.
@@ -309,6 +310,10 @@ def match_frames(
         if not matches and tuple(prefixes) == labels.individuals:  # tracks of a SLEAP table
             frames = ["/" + file.rpartition("/")[2] for file in files]
             matches, by_track = _match_names(frames, paths, relative), True
+        for names in () if matches or instances else original_names(labels.files):
+            guessed = ["/" + _strip_suffixes(name) for name in names]
+            if guessed != files and (matches := _match_names(guessed, paths, relative)):
+                break
         if matches and isinstance(labels, InstanceAnnotations):
             frame, row = matches[0]
             stored = labels.sources[instances[row].source].path
@@ -351,11 +356,11 @@ def match_frames(
         return labels.files[row].rpartition("/")[2] if by_track else labels.files[row]
 
     keys = {(frame, origin(row)) for frame, row in matches}
-    for names, positions in ((relative, [f for f, _ in keys]), (files, [r for _, r in matches])):
+    for listed, positions in ((relative, [f for f, _ in keys]), (files, [r for _, r in matches])):
         index, count = Counter(positions).most_common(1)[0]
         if count > 1:
             raise ValueError(
-                f"{context}: '{names[index][1:]}' matches {count} times between "
+                f"{context}: '{listed[index][1:]}' matches {count} times between "
                 f"'{annotations}' and {location}. Keep one row per frame, with "
                 "its folder if names repeat."
             )

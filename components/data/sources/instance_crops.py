@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 from collections.abc import Iterator
-from functools import partial
+from dataclasses import replace
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
 
@@ -13,7 +15,10 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.formats.annotations import MISSING, Annotations
+from components.data.formats.corrections import correct_labels
+from components.data.formats.instances import match_paths, original_names
 from components.data.media.boxes import equalize_sizes, squares_around
+from components.data.media.files import is_image
 from components.data.media.frame_iterators import iter_images
 from components.data.media.images import image_size
 from registry.raw import RawClip
@@ -35,14 +40,22 @@ def instance_boxes(xy: NDArray[Any], scale: float) -> NDArray[Any]:
     return np.hstack((centres - side / 2, np.full(centres.shape, side)))
 
 
-def find_image_folder(labels: Annotations, file: str, images: str | None) -> tuple[Path, list[str]]:
-    """Return the folder with the images of an annotation file, and warnings about them.
+def locate_images(
+    labels: Annotations, file: str, images: str | None
+) -> tuple[Annotations, Path, list[str]]:
+    """Return the labels as they fit their images, the folder with these, and notes.
+
+    If the file's paths lead to no image, as those of a labelling server, the images are looked for
+    by name. The labels then get their paths, and are corrected by `correct_labels`.
 
     Args:
         labels: the content of `file`.
         file: the annotation file. Its images are looked for beside it, in a folder ``images``, and
             where COCO and CVAT put those of ``annotations/person_keypoints_<split>.json``.
         images: the folder, if the user has named it.
+
+    Raises:
+        ValueError: a name could be that of several images.
     """
     base, split = Path(file).parent, Path(file).stem.rpartition("_")[2]
     folders = [base, base / "images"]
@@ -50,23 +63,51 @@ def find_image_folder(labels: Annotations, file: str, images: str | None) -> tup
         parent = base.absolute().parent
         folders += [parent / split, parent / "images" / split, parent / "images", parent]
     folders = [Path(images)] if images else folders
-    sample = list(dict(zip(labels.files, labels.sizes.tolist())).items())[:SAMPLE_IMAGES]
+    names = list(dict.fromkeys(labels.files))
     for folder in folders:
-        if present := [(folder / n, size) for n, size in sample if (folder / n).is_file()]:
+        if any(os.path.isfile(folder / name) for name in names[:SAMPLE_IMAGES]):
             break
     else:
-        return folders[0], [
-            f"no image such as '{sample[0][0]}' is in '{folders[0]}', so only the poses are kept. "
-            "Say where the images are with --set images=FOLDER."
-        ]
-    for path, stated in present:
+        for folder in folders:
+            # The folder of the file may be any, such as that of the downloads, so not below it.
+            is_for_images = bool(images) or folder.name in ("images", split)
+            if found := _find_by_name(names, folder, "**/*" if is_for_images else "*"):
+                labels = replace(labels, files=tuple(found.get(f, f) for f in labels.files))
+                break
+        else:
+            labels, notes = correct_labels(labels, file)
+            missing = (
+                f"no image such as '{names[0]}' is in '{folders[0]}', so only the poses are kept. "
+                "Say where the images are with --set images=FOLDER."
+            )
+            return labels, folders[0], [missing, *notes]
+
+    @cache
+    def size(name: str) -> tuple[int, int] | None:
         with contextlib.suppress(OSError, ValueError):  # reported when the image is read
-            if all(stated) and (size := image_size(path)) != tuple(stated):
-                return folder, [
-                    f"'{path}' has {size} pixels, but '{file}' states {tuple(stated)}. If the "
-                    "images were resized, the keypoints do not fit: use the originals."
-                ]
-    return folder, []
+            return image_size(folder / name)
+        return None
+
+    files = labels.files
+    labels, notes = correct_labels(
+        labels, file, lambda k: size(files[k]), lambda k: folder / files[k]
+    )
+    return labels, folder, notes
+
+
+def _find_by_name(names: list[str], folder: Path, pattern: str) -> dict[str, str]:
+    """Return the path within `folder` of each name that an image there has."""
+    local = [f.relative_to(folder).as_posix() for f in sorted(folder.glob(pattern)) if is_image(f)]
+    # Label Studio also puts a hash before the names of the images that it exports.
+    plain = [re.sub(r"(^|/)[0-9a-f]{8}__", r"\1", name) for name in local]
+    for guessed in original_names(names) if local else ():
+        try:
+            pairs = match_paths(guessed, local) or match_paths(guessed, plain)
+        except ValueError as error:
+            raise ValueError(f"{error}. Name the right folder with --set images=FOLDER.") from error
+        if pairs:
+            return {names[stored]: local[index] for stored, index in pairs.items()}
+    return {}
 
 
 def _own_boxes(xy: NDArray[Any], scale: float) -> NDArray[Any]:
@@ -99,11 +140,12 @@ def instance_clips(labels: Annotations, folder: Path, scale: float) -> Iterator[
     """
     images = list(dict.fromkeys(labels.files))
     test_images = set(images[TEST_EVERY - 1 :: TEST_EVERY])
-    has_images = any((folder / name).is_file() for name in images[:SAMPLE_IMAGES])
+    has_images = any(os.path.isfile(folder / name) for name in images[:SAMPLE_IMAGES])
     for split in ("train", "test"):
         rows = [
             k for k, name in enumerate(labels.files) if (name in test_images) == (split == "test")
         ]
+        rows = [k for k in rows if labels.visible[k].any()]
         for block in range(0, len(rows), BLOCK):
             indices = rows[block : block + BLOCK]
             xy = np.where(labels.visible[indices, :, None] > MISSING, labels.xy[indices], np.nan)

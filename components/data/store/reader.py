@@ -34,6 +34,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.formats.annotations import MISSING, Annotations, make_annotations
+from components.data.formats.corrections import correct_labels
 from components.data.formats.detect_format import read_annotations
 from components.data.formats.penn_300w import flip_pairs_from_names
 from components.data.media.resize import (
@@ -54,6 +55,7 @@ Array = NDArray[Any]
 STORE_FILE = "frames.sqlite"
 FORMAT_VERSION = 1
 AUTOCROP_READERS = ("video", "deeplabcut")
+INSTANCE_READERS = ("coco", "imglab", "yolo")  # their frames are named <row>_<stem>
 MAX_DETAIL_SIZE = 2048  # pixels per side
 MAX_CACHE_BYTES = 256 * 2**20  # decoded images are cached only if all of them fit
 # Sets of earlier versions lack these tables, and get them when they are extended.
@@ -140,6 +142,7 @@ class FrameStore:
     Attributes:
         about: the set's metadata, by key.
         lengths: (C,) number of frames of each clip.
+        label_notes: what `correct_labels` changed in `annotations`; None without that file.
 
     Raises:
         OSError: the file cannot be opened.
@@ -196,6 +199,7 @@ class FrameStore:
         self.lengths: Array = self._clips["frames"].astype(np.int64)
         self._labels: tuple[Annotations, dict[int, list[int]]] | None = None
         self._image_files: dict[Path, dict[str, list[Path]]] = {}  # by folder and stem
+        self.label_notes: list[str] | None = None
         if annotations:
             self._annotate(annotations)
 
@@ -203,6 +207,7 @@ class FrameStore:
         """Read keypoints from a file, and map frame numbers to its rows."""
         labels, paths = read_annotations(file), []
         numbers: list[int] = []
+        views: list[tuple[int, int]] = []
         # A row that does not name a repeated frame's clip is meant for the frame's first copy.
         names_copies = any(INSTANCE_CLIPS in name for name in labels.files)
         copies = {} if names_copies else self.repeated_clips()
@@ -216,9 +221,23 @@ class FrameStore:
             )
             for number, frame in rows:
                 numbers.append(number)
+                views.append((index, number - first))
                 paths.append(self.root / name / frame)
         rows_by_index = match_instance_rows(
             labels, file, paths, [self.root], str(self.root), everything=True
+        )
+        view_of = {row: views[index] for index, each in rows_by_index.items() for row in each}
+
+        def size_of(row: int) -> tuple[int, int] | None:
+            if row not in view_of:
+                return None
+            size = self.recording_size(view_of[row][0])
+            if size is None and self.has_whole_frames and self.about["fit"] == "stretch":
+                return self.window(*view_of[row])[2:]
+            return size
+
+        labels, self.label_notes = correct_labels(
+            labels, file, size_of, lambda row: self.source_image(*view_of[row])
         )
         self._labels = labels, {numbers[index]: each for index, each in rows_by_index.items()}
         self.keypoint_names, self.edges = labels.names, labels.edges
@@ -239,6 +258,11 @@ class FrameStore:
         """Whether the set holds the user's own frames or images, and no crops around a subject."""
         is_own = self.about.get("reader") in (*AUTOCROP_READERS, "images")
         return is_own and self.crop_scale is None
+
+    @property
+    def has_images(self) -> bool:
+        """Whether the set holds images, and not only poses."""
+        return self.checksum(0, 0) is not None
 
     def repeated_clips(self) -> dict[int, int]:
         """Return, for each clip that repeats whole frames of another one, that other clip.
@@ -308,6 +332,16 @@ class FrameStore:
     def frame_name(self, clip: int, t: int) -> str:
         """Return the name of a frame within its clip."""
         return str(self._frame_row("name", clip, t)[0])
+
+    def original_name(self, clip: int, t: int) -> str:
+        """Return a name that all crops of a whole frame share within its recording."""
+        name = self.frame_name(clip, t)
+        return name.partition("_")[2] if self.about.get("reader") in INSTANCE_READERS else name
+
+    def checksum(self, clip: int, t: int) -> int | None:
+        """Return the CRC-32 of a stored image; None in a set of poses."""
+        checksum: int | None = self._frame_row("checksum", clip, t)[0]
+        return checksum
 
     def frame_names(self, clip: int) -> list[str]:
         """Return `frame_name` for all frames of a clip."""

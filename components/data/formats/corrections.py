@@ -1,0 +1,157 @@
+"""Correct labels where their file says how, and say what was changed.
+
+What a file leaves open is found by `components.data.store.label_checks`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections import defaultdict
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+from pathlib import Path
+from typing import TypeVar
+
+import numpy as np
+from PIL import ExifTags, Image
+
+from components.data.formats.annotations import MISSING, Annotations, Array
+from components.data.media.images import PILLOW_ERRORS
+
+Labels = TypeVar("Labels", bound=Annotations)
+Size = tuple[int, int]
+
+MAX_LISTED_FRAMES = 5
+MAX_FRACTION = 1.5  # of the frame's side; a point may lie somewhat outside
+MAX_ASPECT_CHANGE = 0.02  # resizing rounds the sides
+
+
+def correct_labels(
+    labels: Labels,
+    file: str,
+    size_of: Callable[[int], Size | None] = lambda row: None,
+    image_of: Callable[[int], Path | None] = lambda row: None,
+) -> tuple[Labels, list[str]]:
+    """Return labels in pixels of their frames as displayed, and a note for each kind of change.
+
+    Points at 0, 0 or at one negative number twice become missing, and so do all points of an exact
+    copy of an instance; the rows stay in place. If the file states the size of a frame, fractions
+    of it become pixels, labels of a resized copy are scaled, and an EXIF orientation that the
+    labelling tool ignored is applied.
+
+    Args:
+        labels: the content of `file`.
+        file: its name, for the notes.
+        size_of: returns width and height of a row's frame; None if they are unknown.
+        image_of: returns the image file of a row; None for a frame of a video.
+    """
+    xy, visible, sizes = labels.xy.copy(), labels.visible.copy(), labels.sizes.copy()
+    notes = []
+
+    def note(text: str, rows: Iterable[int]) -> None:
+        notes.append(f"'{file}': {text}: {list_frames(labels.files[row] for row in rows)}.")
+
+    if (hidden := _find_stand_ins(xy, visible > MISSING)).any():
+        places = " or ".join(f"{x:g}, {x:g}" for x in np.unique(xy[hidden][:, 0])[::-1][:3])
+        note(f"{hidden.sum()} points at {places} count as hidden", np.flatnonzero(hidden.any(1)))
+        visible[hidden] = MISSING
+    if copies := _find_copies(labels.files, xy, visible > MISSING):
+        note(f"{len(copies)} exact copies of an instance are left out", copies)
+        visible[copies] = MISSING
+    placed = visible > MISSING
+    stated_rows = np.flatnonzero(sizes.all(axis=1) & placed.any(axis=1))
+    all_stated = len(stated_rows) == placed.any(axis=1).sum()
+    # Fractions well below 0 may run from -1 to 1.
+    if all_stated and are_fractions(xy[placed]) and xy[placed].min() > -0.1:
+        xy *= sizes[:, None]
+        note("fractions of the stated width and height are converted to pixels", stated_rows)
+
+    groups: dict[tuple[Size, Size], list[int]] = defaultdict(list)
+    for row in stated_rows.tolist():
+        stated = int(sizes[row, 0]), int(sizes[row, 1])
+        if (actual := size_of(row)) not in (None, stated):
+            groups[stated, actual or stated].append(row)
+    changes: dict[str, tuple[str, list[int]]] = {}  # photographs may have a size each
+    for (stated, actual), rows in groups.items():
+        # Points beyond the stated size show that it is not what they refer to.
+        refer_to_stated = (xy[rows][placed[rows]] <= np.multiply(stated, 1.05)).all()
+        for row in rows:
+            orientation = exif_orientation(image_of(row))
+            if refer_to_stated and _is_resized(stated, actual):
+                xy[row], change = _resize(xy[row], stated, actual), "they are scaled to fit"
+                sizes[row] = actual
+            elif refer_to_stated and orientation >= 5 and _is_resized(stated[::-1], actual):
+                xy[row] = _resize(_orient(xy[row], stated, orientation), stated[::-1], actual)
+                change = "they are rotated by the EXIF orientation, which the tool ignored"
+                sizes[row] = actual
+            else:
+                change = (
+                    "they are unchanged, and do not fit if the frames were cropped, stretched or "
+                    "rotated after labelling; then use the originals"
+                )
+            text = f"it states {stated} pixels for labels of frames with {actual}; {change}"
+            changes.setdefault(change, (text, []))[1].append(row)
+    for text, rows in changes.values():
+        note(text, rows)
+    xy[~placed] = 0
+    return replace(labels, xy=xy, visible=visible, sizes=sizes), notes
+
+
+def list_frames(names: Iterable[str]) -> str:
+    """Return the first distinct names, quoted, and how many more there are."""
+    distinct = list(dict.fromkeys(names))
+    listed = ", ".join(f"'{name}'" for name in distinct[:MAX_LISTED_FRAMES])
+    more = len(distinct) - MAX_LISTED_FRAMES
+    return f"{listed} and {more} more" if more > 0 else listed
+
+
+def are_fractions(xy: Array) -> bool:
+    """Return whether points (N, 2) are fractions of a frame: as pixels, all would be in one."""
+    return bool(len(xy) > 1 and np.abs(xy).max() <= MAX_FRACTION and (xy != np.rint(xy)).any())
+
+
+def exif_orientation(image: Path | None) -> int:
+    """Return the EXIF orientation of an image, from 1 (upright, or none) to 8."""
+    if image is not None:
+        with contextlib.suppress(*PILLOW_ERRORS), Image.open(image) as opened:
+            orientation = opened.getexif().get(ExifTags.Base.Orientation)
+            return int(orientation) if orientation in range(1, 9) else 1
+    return 1
+
+
+def _find_stand_ins(xy: Array, placed: Array) -> Array:
+    """Return which points (N, J) stand for hidden ones."""
+    is_constant = placed & (xy[..., 0] == xy[..., 1]) & (xy[..., 0] == np.rint(xy[..., 0]))
+    at_origin = is_constant & (xy[..., 0] == 0)
+    is_fixed = (at_origin == placed).all(axis=0)  # may be a corner of the apparatus
+    found: Array = (at_origin & ~is_fixed) | (is_constant & (xy[..., 0] < 0))
+    return found
+
+
+def _find_copies(files: tuple[str, ...], xy: Array, placed: Array) -> list[int]:
+    """Return the rows that repeat an earlier row of their image."""
+    first: dict[tuple[str, bytes, bytes], int] = {}
+    return [
+        row
+        for row in np.flatnonzero(placed.any(axis=1)).tolist()
+        if first.setdefault((files[row], placed[row].tobytes(), xy[row].tobytes()), row) != row
+    ]
+
+
+def _is_resized(stated: Size, actual: Size) -> bool:
+    return abs(stated[0] * actual[1] / (stated[1] * actual[0]) - 1) <= MAX_ASPECT_CHANGE
+
+
+def _resize(xy: Array, stated: Size, actual: Size) -> Array:
+    resized: Array = (xy + 0.5) * np.divide(actual, stated) - 0.5
+    return resized
+
+
+def _orient(xy: Array, size: Size, orientation: int) -> Array:
+    """Map points (J, 2) of an image as it is stored to the displayed one; orientation 5 to 8."""
+    x, y = xy.T
+    if orientation in (6, 7):
+        y = size[1] - 1 - y
+    if orientation in (7, 8):
+        x = size[0] - 1 - x
+    return np.column_stack((y, x))

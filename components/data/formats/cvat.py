@@ -1,0 +1,146 @@
+"""Read the XML files "CVAT for images" and "CVAT for video".
+
+Format: docs.cvat.ai/docs/other/xml_format.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import warnings
+from collections import defaultdict
+from collections.abc import Iterator
+from xml.etree.ElementTree import Element, ParseError, fromstring
+
+from components.data.formats.annotations import (
+    MISSING,
+    OCCLUDED,
+    VISIBLE,
+    Annotations,
+    NamedPoints,
+    from_named_points,
+)
+from components.data.formats.limits import (
+    MAX_POINTS,
+    LimitError,
+    check_limit,
+    check_shape,
+    check_xml_depth,
+)
+from components.data.formats.text import local_name, read_text
+
+PathLike = str | os.PathLike[str]
+Frame = tuple[str, tuple[int, int]]  # name, and width and height
+Shape = tuple[Element, Element]  # a shape, and what has its label and group: itself or its track
+
+
+def is_cvat(text: str) -> bool:
+    """Return whether the text of an XML file is that of CVAT."""
+    return re.search(r"<annotations[\s>]", text[:4096]) is not None
+
+
+def read_cvat(path: PathLike) -> Annotations:
+    """Read one instance per skeleton or, in a file without skeletons, per group of points.
+
+    A point that is "outside" is missing. Of a track, only the keyframes are read, since CVAT
+    interpolates the others; they are named ``VIDEO/frame_000012``. Coordinates are those of the
+    file, as in CVAT's COCO export.
+
+    Raises:
+        FileNotFoundError: the file does not exist.
+        ValueError: it is damaged, has no points, does not say which of them belong together, or
+            exceeds a size limit.
+    """
+    text = read_text(path)
+    check_shape(path, max(text.count("<skeleton"), text.count("<image ")))
+    check_limit(path, text.count("<points") + text.count(";"), MAX_POINTS, "points")
+    check_xml_depth(path, text)
+    try:
+        root = fromstring(text)
+        frames = _shapes_by_frame(path, root)
+        rows = [row for frame, shapes in frames.items() for row in _instances(frame, shapes)]
+    except LimitError:
+        raise
+    except (ParseError, KeyError) as error:
+        raise ValueError(
+            f"'{path}' is not an XML file of CVAT ({type(error).__name__}: {error}). Export again."
+        ) from error
+    except ValueError as error:
+        raise ValueError(f"'{path}': {error}") from error
+    order = [label.findtext("name", "") for label in root.iterfind("meta//label")]
+    return from_named_points(path, rows, order, _edges(root))
+
+
+def _shapes_by_frame(path: PathLike, root: Element) -> dict[Frame, list[Shape]]:
+    kind = "points" if root.find("*/skeleton") is None else "skeleton"
+    if kind == "skeleton" and (loose := len(root.findall("*/points"))):
+        warnings.warn(f"'{path}': {loose} points outside any skeleton are left out.", stacklevel=3)
+    frames: dict[Frame, list[Shape]] = defaultdict(list)
+    has_subsets = len({image.get("subset") for image in root.iterfind("image")}) > 1
+    for image in root.iterfind("image"):
+        name = image.attrib["name"]
+        name = f"{image.get('subset', '')}/{name}" if has_subsets else name
+        size = int(image.get("width", 0)), int(image.get("height", 0))
+        frames[local_name(name), size] += [(shape, shape) for shape in image.iterfind(kind)]
+    if len({track.get("task_id") for track in root.iterfind("track")}) > 1:
+        raise ValueError("it has the tracks of several tasks. Export each task by itself.")
+    video = local_name(root.findtext("meta//source", "")).strip()
+    width, height = (
+        int(root.findtext(f"meta//original_size/{key}", 0)) for key in ("width", "height")
+    )
+    interpolated = 0
+    for track in root.iterfind("track"):
+        for shape in track.iterfind(kind):
+            shown = [points for points in shape.iter("points") if points.get("outside") != "1"]
+            if any(points.get("keyframe") != "0" for points in shown):
+                name = f"{video}/frame_{int(shape.attrib['frame']):06d}".lstrip("/")
+                frames[name, (width, height)].append((shape, track))
+            else:
+                interpolated += bool(shown)
+    if interpolated:
+        warnings.warn(
+            f"'{path}': {interpolated} shapes that CVAT interpolated are left out. Make those that "
+            "you have checked keyframes.",
+            stacklevel=3,
+        )
+    return frames
+
+
+def _instances(frame: Frame, shapes: list[Shape]) -> Iterator[NamedPoints]:
+    groups: dict[object, dict[str, tuple[float, float, int]]] = defaultdict(dict)
+    for shape, owner in shapes:
+        is_single = shape.tag == "points" and ";" not in shape.attrib["points"]
+        points = groups[owner.get("group_id", "") if is_single else shape]
+        for element in shape.iter("points"):
+            label = (owner if element is shape else element).attrib["label"]
+            flag = OCCLUDED if element.get("occluded") == "1" else VISIBLE
+            flag = MISSING if element.get("outside") == "1" else flag
+            pairs = element.attrib["points"].split(";")
+            for number, pair in enumerate(pairs):
+                name = label if len(pairs) == 1 else f"{label}_{number}"
+                if name in points:
+                    raise ValueError(
+                        f"'{frame[0]}' has the point {name!r} twice. In CVAT, group the points of "
+                        "each animal, or use a skeleton."
+                    )
+                try:
+                    x, y = map(float, pair.split(","))
+                except ValueError:
+                    raise ValueError(
+                        f"the point {name!r} of '{frame[0]}' is {pair[:40]!r}; it must be 'x,y'."
+                    ) from None
+                points[name] = x, y, flag
+    return (NamedPoints(*frame, points) for points in groups.values())
+
+
+def _edges(root: Element) -> Iterator[tuple[str, str]]:
+    """Yield the limbs of the skeletons, which CVAT keeps as the text of a drawing."""
+    for drawing in root.iterfind("meta//label/svg"):
+        tags = [
+            dict(re.findall(r'data-([\w-]+)="([^"]*)"', tag))
+            for tag in (drawing.text or "").split("<")
+        ]
+        names = {tag["node-id"]: tag.get("label-name", "") for tag in tags if "node-id" in tag}
+        for tag in tags:
+            if tag.get("node-from") in names and tag.get("node-to") in names:
+                yield names[tag["node-from"]], names[tag["node-to"]]
