@@ -1,7 +1,7 @@
-"""Resume runs that began with an earlier version of a shipped config.
+"""Resume runs that began with an earlier version of a shipped config, or start one offline.
 
-Some had a random VGG in their loss. ``keypointgan_puppets`` lacked ``losses/frame_difference``, and
-had another critic, optimizer and schedule.
+Some had a random VGG in their loss, and so needed no download. ``keypointgan_puppets`` lacked
+``losses/frame_difference``, and had another critic, optimizer and schedule.
 """
 
 from __future__ import annotations
@@ -12,12 +12,43 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+from mmengine.dist import all_gather_object
+
 from registry._compat.configs import former_losses, translate_config, with_stored_losses
 from registry.config.files import SHIPPED_CONFIG_DIR
 from registry.config.loader import load_config
 from registry.io import checkpoint
+from registry.io.downloads import MissingWeightsError, hub_file
 
 ADDED_LOSS = "frame_difference"
+RESNET_REPO = "timm/resnet18.a1_in1k"
+OFFLINE_MESSAGE = (
+    "losses: ResNet-18 is not cached and cannot be downloaded, so the loss uses random filters; "
+    "for its pretrained ones, connect once and train in a new folder"
+)
+
+
+def replaces_random_vgg(node: Any) -> bool:
+    """Return whether a loss has the ResNet-18 that a shipped config took in place of its VGG."""
+    is_resnet = isinstance(node, Mapping) and node.get("weights") == f"hf:{RESNET_REPO}"
+    return is_resnet and former_losses({"losses": {"loss": node}}) is not None
+
+
+def config_to_start(cfg: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return ``cfg`` or, if its ResNet-18 cannot be had, a copy with the former random VGG.
+
+    The caller must then show `OFFLINE_MESSAGE`. All processes of a job get the same answer.
+    """
+    losses = cfg.get("losses") or {}
+    replaced = {key: node for key, node in losses.items() if replaces_random_vgg(node)}
+    if not replaced:
+        return cfg
+    file = None
+    with suppress(MissingWeightsError):
+        file = hub_file(RESNET_REPO, None, "model.safetensors")
+    if all(all_gather_object(file is not None)):
+        return cfg
+    return {**cfg, "losses": {**losses, **(former_losses({"losses": replaced}) or {})}}
 
 
 def config_to_resume(

@@ -10,6 +10,7 @@ from registry._compat import configs as compat
 from registry.build import resolve
 from registry.config.sections import SECTIONS
 from registry.errors import ConfigError, did_you_mean
+from registry.runtime import shell
 from registry.typecheck import get_arguments
 
 
@@ -34,6 +35,11 @@ def parse_options(pairs: Sequence[str], of: str = "--cfg-options") -> dict[str, 
             raise ConfigError(f"{of}: '{pair}' must have the form key=value.")
         options[key] = _parse_value(text)
     return options
+
+
+def format_option(key: str, text: str) -> str:
+    """Return the shell word that sets a key to a text, even one like a number or a list."""
+    return shell.quote(f"{key}={text if _parse_value(text) == text else repr(text)}")
 
 
 def _parse_value(text: str) -> Any:

@@ -23,6 +23,7 @@ from torch import Tensor, nn
 
 from registry.errors import ConfigError
 from registry.io.atomic import atomic_write
+from registry.runtime import shell
 from registry.runtime.device import select_device
 
 DIGEST_PREFIX = b"keypoint-zoo sha256 "  # followed by 64 hexadecimal digits
@@ -57,7 +58,7 @@ def load(path: str | Path) -> dict[str, Any]:
     if not path.is_file():
         raise ConfigError(
             f"there is no checkpoint '{path}'. Train first: keypoint-zoo train CONFIG --work-dir "
-            f"{path.parent}"
+            f"{shell.quote(str(path.parent))}"
         )
     with path.open("rb") as file:
         has_digest = _read_trailer(file)[22:].startswith(DIGEST_PREFIX)

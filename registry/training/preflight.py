@@ -10,6 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from registry._compat.former_recipe import replaces_random_vgg
 from registry.build import build, resolve
 from registry.config import init_from
 from registry.config.sections import parse_section
@@ -61,7 +62,8 @@ def check_inputs(
         # missing data are reported at once, not after a download
         if components or len(runs) > 1:
             _check_data(runs)
-        _check_weights(components)
+        # a new run can do without the ResNet-18 of its loss; see config_to_start
+        _check_weights([c for c in components if resuming or not replaces_random_vgg(c[1])])
     finally:
         checkpoint.set_rng_state(rng_state)
 

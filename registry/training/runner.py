@@ -25,7 +25,7 @@ from mmengine.model import MMDistributedDataParallel
 from mmengine.runner import Runner
 from torch.optim.swa_utils import AveragedModel, get_ema_multi_avg_fn
 
-from registry._compat.former_recipe import config_to_resume
+from registry._compat.former_recipe import OFFLINE_MESSAGE, config_to_resume, config_to_start
 from registry.build import build
 from registry.config import init_from
 from registry.config.loader import load_config
@@ -197,6 +197,10 @@ def _train(
         cfg = config_to_resume(cfg, resume_file, log_rank_zero)
     check_inputs(cfg, work_dir, resuming=resume_file is not None, init_root=init_root)
     if resume_file is None:
+        if (offline_cfg := config_to_start(cfg)) is not cfg:
+            cfg = offline_cfg
+            messages.append(OFFLINE_MESSAGE)
+            log_rank_zero(OFFLINE_MESSAGE)
         for name, init_dir, init_cfg in untrained_init_configs(cfg, work_dir, init_root):
             dry_run(cfg)  # find mistakes in this config before its init config is trained
             messages.append(f"train.init: training {name} first")

@@ -27,6 +27,13 @@ def translate_words(words: Sequence[str]) -> list[str]:
     return [command, *translated, *args[end:]]
 
 
+def former_document(typed_command: str, document: Any) -> Any:
+    """Return a command's JSON document in the shape that it had under the name that was typed."""
+    if typed_command == "check" and isinstance(document.get("parts"), dict):
+        return {**document, "parts": {split: [*row] for split, row in document["parts"].items()}}
+    return document
+
+
 def add_retired_flags(
     command: str, parser: argparse.ArgumentParser, run: Callable[..., Any]
 ) -> Callable[..., Any]:

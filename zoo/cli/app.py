@@ -21,7 +21,7 @@ from collections.abc import Iterator, Sequence
 from importlib import import_module
 from typing import Any
 
-from zoo._compat.command_line import add_retired_flags, translate_words
+from zoo._compat.command_line import add_retired_flags, former_document, translate_words
 from zoo.cli.output import BROKEN_PIPE, INTERRUPTED, CommandResult, UsageError, notice
 from zoo.cli.parser import Parser, ParserExit
 from zoo.errors import FAILED, OK, USAGE, NoWeightsError, ZooError, escape_control_characters
@@ -67,12 +67,12 @@ def main(argv: Sequence[str] | None = None) -> int:
     Args:
         argv: the command and its arguments; None for ``sys.argv[1:]``.
     """
-    args = translate_words(sys.argv[1:] if argv is None else argv)
+    words = sys.argv[1:] if argv is None else argv
     for name, value in DECODER_ENV.items():
         os.environ.setdefault(name, value)
     with _handle_signals() as received:
         try:
-            return _run_command(args, received)
+            return _run_command(words, received)
         except KeyboardInterrupt:  # while the result was being written
             return 128 + received[-1] if received else INTERRUPTED
 
@@ -126,9 +126,9 @@ def _handle_signals() -> Iterator[list[int]]:
             atexit.register(signal.signal, signal.SIGINT, signal.SIG_IGN)
 
 
-def _run_command(args: Sequence[str], received: Sequence[int]) -> int:
+def _run_command(words: Sequence[str], received: Sequence[int]) -> int:
     """Run one command and return its exit status; ``received`` collects the signals."""
-    json_file = None
+    args, json_file = translate_words(words), None
     try:
         with warnings.catch_warnings(), contextlib.ExitStack() as stack:
             warnings.showwarning = lambda message, *_, **__: notice(f"warning: {message}")
@@ -169,7 +169,8 @@ def _run_command(args: Sequence[str], received: Sequence[int]) -> int:
         result = _report_error(run_error, str(run_error), FAILED)
     notice("", passing=True)  # clear the progress line
     text = "\n".join(map(escape_control_characters, result.lines))
-    document = json.dumps(to_json(result.document), indent=2, allow_nan=False)
+    content = former_document(words[0], result.document) if words else result.document
+    document = json.dumps(to_json(content), indent=2, allow_nan=False)
     if result.document is None:
         pass  # no JSON output
     elif isinstance(json_file, str):

@@ -90,6 +90,7 @@ def run(
         return _proofread(data, video, port, no_browser)
     if video is not None:
         raise UsageError("--video is for a result of predict, NAME_landmarks.csv. Leave it out.")
+    from registry.runtime import shell
     from registry.runtime.device import use_device
     from zoo.annotate import PAGE, AnnotationSession
     from zoo.annotate.suggestions import load_pretrained_features
@@ -113,7 +114,7 @@ def run(
             f"{len(session.unchecked)} labelled frames lack {lacking}, which fit would learn as "
             "hidden there. Run annotate again to place it."
         )
-    lines.append(f"next: keypoint-zoo fit {data}")
+    lines.append(f"next: keypoint-zoo fit {shell.quote(data)}")
     return CommandResult({"file": session.file, "frames": count, "points": session.names}, lines)
 
 

@@ -13,6 +13,7 @@ import re
 from pathlib import Path
 
 from registry.io.atomic import translate_disk_errors
+from registry.runtime import shell
 from zoo._compat.import_paths import keep_old_names
 from zoo.cli.output import CommandResult, UsageError
 from zoo.package.writer import staging_folder
@@ -63,8 +64,8 @@ def run(name: str, out: str | None = None) -> CommandResult:
     config = f"keypoint_zoo_{underscored}/configs/{underscored}_convnext_regressor.py"
     component = f"encoders/{underscored}/convnext"
     next_steps = [
-        f"cd {folder}",
-        "pip install -e '.[test]'",
+        f"cd {shell.quote(str(folder))}",
+        f"pip install -e {shell.quote('.[test]')}",
         "pytest",
         f"keypoint-zoo components {component}",
         f"keypoint-zoo train {config}",

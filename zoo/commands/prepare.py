@@ -151,7 +151,7 @@ def _prepare_dataset(
     from components.data.store.reader import FrameStore
     from components.data.store.writer import prepare
     from registry.build import build
-    from registry.config.options import parse_options
+    from registry.config.options import format_option, parse_options
     from registry.runtime import shell
 
     inputs = [*paths, *raw]
@@ -213,7 +213,7 @@ def _prepare_dataset(
             words = [str(folder), "--out", f"work_dirs/{folder.name}"]
             lines.append(f"next: keypoint-zoo fit {shell.join(words)}")
         else:
-            option = shell.quote(f"data.train.root={folder}")
+            option = format_option("data.train.root", str(folder))
             lines += [
                 f"next: keypoint-zoo train factorized_video --cfg-options {option}",
                 "If the camera looks from above, so that the animal may face any direction, "

@@ -13,6 +13,7 @@ from registry.config.loader import load_config
 from registry.config.sections import SECTION_NAMES, parse_section
 from registry.errors import ConfigError, did_you_mean
 from registry.evaluation.evaluator import evaluate
+from registry.runtime import shell
 from registry.runtime.work_sharing import init_work_sharing
 from zoo.catalog import index
 from zoo.catalog.model_refs import parse_reference
@@ -171,7 +172,7 @@ def _find_training_config(
     if config_file is None:
         raise ConfigError(
             f"{ref} does not name a shipped config. Give the config that it was trained with: "
-            f"keypoint-zoo evaluate CONFIG --checkpoint {ref}"
+            f"keypoint-zoo evaluate CONFIG --checkpoint {shell.quote(str(ref))}"
         )
     options = dict(training.get("overrides") or entry.options)
     redacted = [key for key, value in options.items() if '"PATH"' in json.dumps(value)]

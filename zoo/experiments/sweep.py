@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from components.hooks.stopwatch import TimingFinished
+from registry._compat.former_recipe import config_to_start
 from registry.config.files import config_name
 from registry.config.loader import load_config
 from registry.config.options import parse_options
@@ -179,7 +180,7 @@ def compare(
         try:
             cfg = run.load_config()
             if not run.is_finished():
-                dry_run(cfg)
+                dry_run(config_to_start(cfg))
         except ConfigError as error:
             raise ConfigError(f"{run.group}: {error}") from error
     busy_message = f"another comparison is writing in '{out}' ({{}}). Wait for it."

@@ -81,9 +81,12 @@ def locate(
     access = access or Access()
     reference, entry = resolve_weights(ref, access)
     if reference.kind == "run":
+        from registry.runtime import shell  # here, as importing registry loads mmengine
+
+        folder = shell.quote(str(_run_folder(reference.value)))
         raise NotAPackageError(
             f"'{ref}' is a run, not a package. Make a package: keypoint-zoo publish "
-            f"{_run_folder(reference.value)} --license L. Only zoo.load, predict, evaluate, "
+            f"{folder} --license L. Only zoo.load, predict, evaluate, "
             "animate and export accept runs."
         )
     if reference.kind == "dir":

@@ -165,9 +165,11 @@ def _resolve_folder(root: Path) -> Path:
 def _raise_missing_manifest(root: Path, where: str) -> None:
     files = [path.name for path in root.iterdir()]
     if is_run(root):
+        from registry.runtime import shell  # here, as importing registry loads mmengine
+
         raise errors.NotAPackageError(
             f"{where}: {root} is the folder of a training run, not a package. Make a package: "
-            f"keypoint-zoo publish {root} --license L."
+            f"keypoint-zoo publish {shell.quote(str(root))} --license L."
         )
     if any(fnmatchcase(name, pattern) for name in files for pattern in PICKLE_PATTERNS):
         raise errors.UnsafeWeightsError(

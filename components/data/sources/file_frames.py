@@ -38,6 +38,7 @@ from components.data.media.resize import (
 )
 from components.data.media.video import VideoReader
 from components.data.sources.find_clips import Clip, clips_from_table, find_clips
+from registry.config.options import format_option
 from registry.runtime.progress import track_progress
 
 Array = NDArray[Any]
@@ -252,7 +253,7 @@ def match_annotation_rows(
             raise ValueError(
                 f"{place}: '{annotations}' has {len(rows)} individuals in '{paths[frame]}', and a "
                 "sample has one. Crop each animal with `keypoint-zoo prepare video VIDEO --set "
-                f"annotations={annotations}`."
+                f"{format_option('annotations', annotations)}`."
             )
     return {frame: rows[0] for frame, rows in matches.items()}
 

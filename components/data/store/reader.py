@@ -49,6 +49,7 @@ from components.data.sources.file_frames import match_instance_rows
 from components.data.sources.instance_crops import INSTANCE_CLIPS
 from components.data.store import originals
 from registry.roles import READERS
+from registry.runtime import shell
 
 Array = NDArray[Any]
 
@@ -90,8 +91,8 @@ def prepare_hint(root: str | os.PathLike[str]) -> str:
     if f"readers/{name}" not in READERS.names():
         return ""
     return (
-        f"Run `keypoint-zoo prepare {name} --raw FOLDER --out {root}`, where FOLDER is what you "
-        f"downloaded; `keypoint-zoo prepare --list {name}` says from where."
+        f"Run `keypoint-zoo prepare {name} --raw FOLDER --out {shell.quote(str(root))}`, where "
+        f"FOLDER is what you downloaded; `keypoint-zoo prepare --list {name}` says from where."
     )
 
 
@@ -430,7 +431,7 @@ class FrameStore:
             problem = "has no image" if data is None else "is damaged"
             raise OSError(
                 f"frame {t} of '{self.name(clip)}' in '{self.root}' {problem}. "
-                f"`keypoint-zoo check-data {self.root}` says more."
+                f"`keypoint-zoo check-data {shell.quote(str(self.root))}` says more."
             )
         return cv2.cvtColor(image, cv2.COLOR_BGR2RGB)
 

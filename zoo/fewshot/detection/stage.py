@@ -17,6 +17,7 @@ from components.data.store.reader import FrameStore
 from registry.build import build
 from registry.errors import ConfigError
 from registry.io import checkpoint
+from registry.runtime import shell
 from registry.runtime.device import select_device
 from registry.runtime.progress import write_line
 from zoo.fewshot.config_options import MIN_FRAMES_FOR_UPRIGHT, UPRIGHT_ROTATION_DEG, is_upright
@@ -140,7 +141,7 @@ def other_labels_error(out: Path) -> ConfigError:
     """Return the error for a folder in which a ``fit`` on other labels has begun."""
     return ConfigError(
         f"'{out}' has learned from other labels than these. Give another --out; to continue from "
-        f"that model, add --init {out}."
+        f"that model, add --init {shell.quote(str(out))}."
     )
 
 

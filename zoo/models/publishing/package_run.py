@@ -27,6 +27,7 @@ from registry.errors import ConfigError
 from registry.evaluation.evaluator import evaluate
 from registry.io import checkpoint
 from registry.roles import ROLES
+from registry.runtime import shell
 from registry.training.work_dir import load_pipeline
 from zoo.catalog import index
 from zoo.catalog.index_file import ZOO_DIR
@@ -87,8 +88,8 @@ def package_run(
     if iteration < cfg["train"]["iterations"]:
         raise ConfigError(
             f"{last_checkpoint} is at iteration {iteration} of {cfg['train']['iterations']}. "
-            f"Finish the run first: keypoint-zoo train {work_dir}/config.json --work-dir "
-            f"{work_dir} --resume"
+            "Finish the run first: keypoint-zoo train "
+            + shell.join([str(work_dir / "config.json"), "--work-dir", str(work_dir), "--resume"])
         )
     name = name or (repo_id or work_dir.resolve().name).split("/")[-1].replace("_", "-")
     schema.check_name(name, "name")
@@ -96,8 +97,8 @@ def package_run(
     entry = entries.get(name) or entries.get(work_dir.resolve().name.replace("_", "-"))
     if metrics and not Path(metrics).is_file():
         raise ConfigError(
-            f"there are no scores '{metrics}'. Write them: keypoint-zoo evaluate {work_dir} --json "
-            "FILE."
+            f"there are no scores '{metrics}'. Write them: keypoint-zoo evaluate "
+            f"{shell.quote(str(work_dir))} --json FILE."
         )
     model = load_pipeline(cfg, checkpoint_file)
     if dtype is not None:  # score the weights as stored
@@ -136,7 +137,8 @@ def package_run(
     except (KeyError, TypeError, AttributeError) as error:
         raise ConfigError(
             f"{metrics or work_dir / 'metrics.json'} does not hold the rows of a metrics.json "
-            f"({error!r}). Write them again: keypoint-zoo evaluate {work_dir} --json FILE."
+            f"({error!r}). Write them again: keypoint-zoo evaluate "
+            f"{shell.quote(str(work_dir))} --json FILE."
         ) from error
     init = cfg["train"].get("init", {}).values()
     training = {
@@ -188,7 +190,8 @@ def _get_scores(
     if metrics is None and file.stat().st_mtime < checkpoint_file.stat().st_mtime:
         raise ConfigError(
             f"{file} is older than {checkpoint_file}, so it may be of other weights. Run "
-            f"keypoint-zoo evaluate {checkpoint_file} --json FILE, then give --metrics FILE."
+            f"keypoint-zoo evaluate {shell.quote(str(checkpoint_file))} --json FILE, then give "
+            "--metrics FILE."
         )
     modified = datetime.fromtimestamp(file.stat().st_mtime, timezone.utc)
     try:
