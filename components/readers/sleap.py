@@ -12,7 +12,6 @@ from typing import Any
 import numpy as np
 
 from components.data.formats.annotations import MISSING, Annotations
-from components.data.formats.corrections import correct_labels
 from components.data.formats.detect_format import read_annotations
 from components.data.formats.instances import (
     Instance,
@@ -25,6 +24,7 @@ from components.data.formats.sleap import read_frames, source_names
 from components.data.media.files import VIDEO_SUFFIXES, is_video, natural_sort_key
 from components.data.media.frame_iterators import iter_images, iter_video_frames
 from components.data.sources.instance_crops import instance_boxes
+from components.data.sources.label_corrections import correct_labels
 from registry.raw import About, RawClip
 from registry.roles import READERS
 

@@ -13,7 +13,6 @@ from typing import Any
 import numpy as np
 
 from components.data.formats.annotations import MISSING, Annotations
-from components.data.formats.corrections import correct_labels
 from components.data.formats.detect_format import read_annotations
 from components.data.formats.instances import InstanceAnnotations
 from components.data.media.frame_iterators import iter_images, iter_video_frames
@@ -31,6 +30,7 @@ from components.data.sources.find_clips import (
     make_names_unique,
 )
 from components.data.sources.instance_crops import INSTANCE_CLIPS, instance_boxes
+from components.data.sources.label_corrections import correct_labels
 from registry.raw import About, RawClip
 from registry.roles import READERS
 

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from components.data.formats.annotations import make_annotations
-from components.data.formats.corrections import correct_labels
 from components.data.formats.yolo import read_yolo_dataset
 from components.data.sources.instance_crops import instance_clips
+from components.data.sources.label_corrections import correct_labels
 from registry.raw import About, RawClip
 from registry.roles import READERS
 

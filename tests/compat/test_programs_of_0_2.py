@@ -9,7 +9,7 @@ from components.readers.video import Video
 from registry import ConfigError, load_config, train
 from registry._compat import former_recipe
 from registry.training.preflight import check_inputs
-from tests.support.walking_mouse import write_frames
+from tests.support.readers.walking_mouse import write_frames
 from zoo.cli import main
 
 

@@ -8,11 +8,11 @@ from pathlib import Path
 from components.data.formats.annotations import Annotations
 from components.data.formats.coco import read_coco
 from components.data.formats.csv_tables import read_table
-from components.data.formats.cvat import is_cvat, read_cvat
 from components.data.formats.deeplabcut import read_deeplabcut
 from components.data.formats.hdf5 import open_hdf5
 from components.data.formats.imglab import read_imglab
-from components.data.formats.label_studio import is_label_studio, read_label_studio
+from components.data.formats.labelling_tools.cvat import is_cvat, read_cvat
+from components.data.formats.labelling_tools.label_studio import is_label_studio, read_label_studio
 from components.data.formats.penn_300w import read_pts
 from components.data.formats.sleap import is_analysis_file, read_sleap
 from components.data.formats.text import read_text

@@ -15,12 +15,12 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.formats.annotations import MISSING, Annotations
-from components.data.formats.corrections import correct_labels
 from components.data.formats.instances import match_paths, original_names
 from components.data.media.boxes import equalize_sizes, squares_around
 from components.data.media.files import is_image
 from components.data.media.frame_iterators import iter_images
 from components.data.media.images import image_size
+from components.data.sources.label_corrections import correct_labels
 from registry.raw import RawClip
 
 INSTANCE_CLIPS = "/instances/"  # in the names of clips with further animals of a recording

@@ -6,6 +6,7 @@ Legend: N instances, J keypoints, F frames. Positions are in pixels of the recor
 from __future__ import annotations
 
 import contextlib
+import math
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
@@ -16,10 +17,10 @@ import cv2
 import numpy as np
 
 from components.data.formats.annotations import Array
-from components.data.formats.corrections import are_fractions, list_frames
 from components.data.media.images import image_size, read_frame
 from components.data.media.resize import fit_affine, to_pixels
 from components.data.sources.instance_crops import INSTANCE_CLIPS
+from components.data.sources.label_corrections import are_fractions, list_frames
 from components.data.store.reader import FrameStore
 
 # The labels of the papers' datasets are taken as they were released.
@@ -140,8 +141,7 @@ def _read_instances(store: FrameStore) -> _Instances:
 def _check_geometry(labels: _Instances) -> Iterator[tuple[Finding, Array]]:
     """Yield findings on the scale and orientation of a recording's labels, with their rows."""
     frames, everywhere = labels.by_frame(), np.ones(len(labels.xy), bool)
-    chosen = np.unique(np.linspace(0, len(frames) - 1, MAX_FRAMES).round().astype(int))
-    sample = [frames[index] for index in chosen]
+    sample = frames[:: math.ceil(len(frames) / MAX_FRAMES)]
     sizes, images = _frame_sizes(labels, sample)
     points = labels.xy[labels.placed]
     if are_fractions(points) and (np.isfinite(sizes).any() or labels.store.has_images):
@@ -283,7 +283,7 @@ def _explain_misses(
         (f"they are rotated by 180 {exif}", np.column_stack((right - x, bottom - y))),
         (f"they are rotated by 270 {exif}", np.column_stack((y, bottom - x))),
     ]
-    scales = 2 ** np.linspace(-3, 3, 193)
+    scales = 2 ** np.arange(-3, 3.01, 1 / 32)
     scores = np.array([hits(points * scale) for scale in scales])
     scale = float(np.median(scales[scores == scores.max()]))
     resized = "they are scaled{}, as labels of a resized copy need"

@@ -34,7 +34,6 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.formats.annotations import MISSING, Annotations, make_annotations
-from components.data.formats.corrections import correct_labels
 from components.data.formats.detect_format import read_annotations
 from components.data.formats.penn_300w import flip_pairs_from_names
 from components.data.media.resize import (
@@ -47,6 +46,7 @@ from components.data.media.resize import (
 from components.data.motion.background import Background
 from components.data.sources.file_frames import match_instance_rows
 from components.data.sources.instance_crops import INSTANCE_CLIPS
+from components.data.sources.label_corrections import correct_labels
 from components.data.store import originals
 from registry.roles import READERS
 from registry.runtime import shell

@@ -11,7 +11,7 @@ from registry.config.options import format_option, parse_options
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from tests.support.cases import for_each
-from tests.support.walking_mouse import POINTS, write_frames, write_table
+from tests.support.readers.walking_mouse import POINTS, write_frames, write_table
 from zoo.cli import main
 from zoo.fewshot.labels import open_labelled
 

@@ -12,7 +12,14 @@ from components.readers.coco import COCO
 from components.readers.video import Video
 from components.readers.yolo import YOLO
 from tests.support.cases import for_each
-from tests.support.walking_mouse import NAMES, POINTS, SIZE, picture, write_coco, write_frames
+from tests.support.readers.walking_mouse import (
+    NAMES,
+    POINTS,
+    SIZE,
+    picture,
+    write_coco,
+    write_frames,
+)
 
 DRAWING = """<line x1="1" y1="1" x2="2" y2="2" data-type="edge" data-node-from="1" data-node-to="2"></line>
 <circle r="1" data-type="element node" data-element-id="1" data-node-id="1" data-label-name="snout"></circle>

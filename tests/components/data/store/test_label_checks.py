@@ -7,7 +7,7 @@ import pytest
 from PIL import Image, ImageOps
 
 from components.data.formats.annotations import make_annotations
-from components.data.formats.corrections import correct_labels
+from components.data.sources.label_corrections import correct_labels
 from components.data.store.label_checks import check_labels
 from components.data.store.reader import FrameStore, read_prepared
 from components.data.store.writer import prepare
@@ -15,7 +15,7 @@ from components.readers.coco import COCO
 from components.readers.video import Video
 from registry.errors import ConfigError
 from tests.support.cases import for_each
-from tests.support.walking_mouse import (
+from tests.support.readers.walking_mouse import (
     NAMES,
     POINTS,
     SIZE,
