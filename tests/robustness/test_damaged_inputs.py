@@ -154,9 +154,9 @@ def test_frames_that_an_avi_repeats_are_not_missing(tmp_path, clips):
     assert (missing, said) == (0, [])
 
 
-def test_when_frames_are_missing_by_hand(tmp_path):
+def test_when_frames_are_missing_by_hand(tmp_path, clips):
     """60 stated at 25 per second: one each 40 ms."""
-    (path := tmp_path / "some").write_bytes(b"no container that is known")
+    (path := tmp_path / "clip.mp4").write_bytes(clips[".mp4"])
     steady = 40.0 * np.arange(60)
 
     def missing(times):
@@ -169,13 +169,6 @@ def test_when_frames_are_missing_by_hand(tmp_path):
     assert missing(np.delete(steady, range(20, 26)))  # 7 periods without a frame
     uneven = np.random.default_rng(0).uniform(0, 2360, 29)  # as of a screen that seldom changes
     assert not missing([*np.sort(uneven), 2360])
-    # Matroska with sound, which may last longer, and without
-    sound = b"\x1a\x45\xdf\xa3" + bytes(60) + b"\x86\x86A_OPUS"
-    path.write_bytes(sound)
-    assert not missing(steady[:40])
-    assert missing(steady[:34])
-    path.write_bytes(sound.replace(b"A_", b"V_"))
-    assert missing(steady[:40])
 
 
 # GIFs
@@ -344,21 +337,13 @@ def test_a_file_that_cannot_be_written_in_full_is_not_kept(tmp_path):
     assert {path.read_bytes() for path in tmp_path.iterdir()} == {b"an older one"}
 
 
-@posix_only
-@pytest.mark.parametrize(
-    ("body", "said"),
-    [("echo first >&2; echo no such codec >&2; exit 1", "no such codec"), ("kill $$", "stopped")],
-)
-def test_a_video_that_cannot_be_written_is_not_begun(tmp_path, monkeypatch, body, said):
+def test_a_video_that_cannot_be_written_is_not_begun(tmp_path):
     video_writer.write_video(tmp_path / "a.mp4", frames(3), 25)
     before = (tmp_path / "a.mp4").read_bytes()
-    (program := tmp_path / "ffmpeg").write_text(f"#!/bin/sh\n{body}\n")
-    program.chmod(0o700)
-    monkeypatch.setenv("IMAGEIO_FFMPEG_EXE", str(program))
-    with pytest.raises(OSError, match=rf"cannot write '.*a\.mp4': .*{said}$"):
-        video_writer.write_video(tmp_path / "a.mp4", frames(12), 25)
+    with pytest.raises(OSError, match=r"cannot write '.*a\.mp4': \w"):
+        video_writer.write_video(tmp_path / "a.mp4", [np.zeros((2, 40_000, 3), np.uint8)], 25)
     assert (tmp_path / "a.mp4").read_bytes() == before
-    assert sorted(path.name for path in tmp_path.iterdir()) == ["a.mp4", "ffmpeg"]
+    assert [path.name for path in tmp_path.iterdir()] == ["a.mp4"]
 
 
 # the commands

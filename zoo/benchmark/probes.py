@@ -53,11 +53,10 @@ def write_first_frame(video: str, path: str) -> list[int]:
 
 
 def decode(video: str) -> int:
-    """Decode a video with OpenCV and do nothing else; return the number of frames."""
-    capture, count = cv2.VideoCapture(video), 0
-    while capture.read()[0]:
-        count += 1
-    return count
+    """Decode a video to RGB and do nothing else; return the number of frames."""
+    from components.data.media.video import VideoReader
+
+    return len(VideoReader(video, warn=False))
 
 
 def count_steps(config: str) -> dict[str, int]:

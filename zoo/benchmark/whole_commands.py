@@ -74,8 +74,6 @@ def measure_commands(
             _probe(current, "write_clip", clip, str(NUM_CLIP_FRAMES))
         width, height = _probe(current, "write_first_frame", clip, image)
         frames = _probe(current, "decode", clip)
-        if not frames:
-            raise ValueError(f"OpenCV cannot decode '{video}'. Give another video.")
 
         commands: dict[str, dict[str, Measurement]] = {
             "decoding alone": {"current": partial(_time, current, frames, PROBES, "decode", clip)}

@@ -46,10 +46,9 @@ exit status:
 
 
 COMMAND_NAMES = tuple(name for names in COMMANDS.values() for name in names)
-# Environment of OpenCV and FFmpeg, which read it on import. Their logs are silenced because our
-# errors name the problem, and a small file must not decode to a huge image.
+# Environment of OpenCV, which reads it on import. Its log is silenced because our errors
+# name the problem, and a small file must not decode to a huge image.
 DECODER_ENV = {
-    "OPENCV_FFMPEG_LOGLEVEL": "-8",
     "OPENCV_LOG_LEVEL": "SILENT",
     "OPENCV_IO_MAX_IMAGE_PIXELS": str(1 << 28),
 }

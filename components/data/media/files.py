@@ -20,6 +20,12 @@ VIDEO_SUFFIXES = (
     *(".ogv", ".mxf", ".dv", ".qt", ".mj2", ".nut", ".ivf", ".y4m", ".divx", ".cine"),
     *(".h264", ".264", ".avc", ".h265", ".265", ".hevc", ".mjpeg", ".mjpg", ".m1v", ".m2v"),
 )
+# MP4, AVI, Matroska, ASF, FLV, Ogg Theora, MXF, Y4M, an MPEG start code, MPEG-TS and M2TS
+_VIDEO_SIGNATURE = re.compile(
+    rb".{4}(ftyp|moov|mdat)|RIFF.{4}AVI |\x1a\x45\xdf\xa3|\x30\x26\xb2\x75|FLV\x01|OggS.{25}theora"
+    rb"|\x06\x0e\x2b\x34|YUV4MPEG2|\0{2,3}\x01[^\0]|(G.{187}){4}|(.{4}G.{187}){4}",
+    re.DOTALL,
+)
 RECOPY_HINT = "Copy or download it again, or move it away."
 
 
@@ -46,6 +52,11 @@ def is_video(path: Path) -> bool:
     if path.name.startswith("."):
         return False
     return suffix in VIDEO_SUFFIXES or (suffix in TIFF_SUFFIXES and is_tiff_stack(path))
+
+
+def has_video_signature(path: Path) -> bool:
+    """Return whether a file begins like a common video format, whatever its suffix."""
+    return bool(_VIDEO_SIGNATURE.match(read_signature(path, 1024)))
 
 
 def is_still_image(path: Path) -> bool:
@@ -91,9 +102,9 @@ def check_readable(path: str | os.PathLike[str]) -> Path:
 
 @contextlib.contextmanager
 def openable_path(path: str | os.PathLike[str]) -> Iterator[str]:
-    """Yield a name under which OpenCV and FFmpeg can open a file, which need not exist yet.
+    """Yield a name under which OpenCV can open a file, which need not exist yet.
 
-    Both crash on names that are not UTF-8, and take a relative name with a colon for a protocol.
+    It crashes on names that are not UTF-8.
     """
     path = Path(path).absolute()
     try:

@@ -11,6 +11,11 @@ from numpy.typing import NDArray
 MAX_MILLISECOND_FPS = 100.0
 
 
+def index_to_ms(index: int, fps: float) -> float:
+    """Return a time half a period before a frame at a constant rate, from which to decode it."""
+    return max(index - 0.5, 0) * 1000 / fps if fps else 0.0
+
+
 def clean_timestamps(times_ms: Sequence[float], fps: float | None) -> NDArray[np.float64] | None:
     """Return non-decreasing seconds (T,) from the first frame; None if no frame has a time.
 

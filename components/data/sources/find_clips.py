@@ -17,6 +17,7 @@ from components.data.formats.csv_tables import read_rows
 from components.data.formats.text import native_name
 from components.data.media.files import (
     check_readable,
+    has_video_signature,
     is_image,
     is_still_image,
     is_video,
@@ -24,7 +25,6 @@ from components.data.media.files import (
 )
 from components.data.media.images import image_size, read_frame, read_image
 from components.data.media.video import VideoReader
-from components.data.media.video_container import has_video_signature
 from registry.errors import ConfigError
 from registry.raw import RawClip
 

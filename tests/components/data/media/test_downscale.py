@@ -1,4 +1,4 @@
-"""Frames that FFmpeg shrinks are those that OpenCV reads, one for one."""
+"""Frames that are downscaled before their colour conversion match those downscaled after it."""
 
 from __future__ import annotations
 

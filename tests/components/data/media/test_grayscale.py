@@ -7,7 +7,6 @@ import numpy as np
 import pytest
 from imageio_ffmpeg import get_ffmpeg_exe
 
-from components.data.media.grayscale import is_gray_444
 from components.data.media.resize import fit_image
 from components.data.media.video import VideoReader
 
@@ -26,9 +25,9 @@ def encode(path, frames, *options):
 
 def test_the_luma_plane_gives_the_same_frames_and_times(tmp_path, capfd):
     path = encode(tmp_path / "gray.mp4", gray_frames(130), "-pix_fmt", "yuv444p")
-    assert is_gray_444(path, cv2.VideoCapture(str(path)))
     plain, fast = VideoReader(path), VideoReader(path)
     fast.skip_color_if_gray()
+    assert next(fast.iter_gray_or_rgb()).shape == (48, 64)
     expected = np.stack(list(plain))
     np.testing.assert_array_equal(list(fast), expected)
     np.testing.assert_array_equal(list(fast.pick([2, 125])), expected[[2, 125]])

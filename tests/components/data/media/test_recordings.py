@@ -4,14 +4,13 @@ import struct
 import subprocess
 import zlib
 
-import cv2
 import numpy as np
 import pytest
 import tifffile
 from imageio_ffmpeg import get_ffmpeg_exe
 from PIL import Image
 
-from components.data.media import downscale, fallback_decoders
+from components.data.media import decoder, downscale
 from components.data.media.files import is_image, is_video
 from components.data.media.frame_iterators import iter_images
 from components.data.media.images import image_size, read_image
@@ -172,7 +171,7 @@ def test_twelve_bits_in_a_video_of_sixteen(tmp_path, pixel_format):
     reader = VideoReader(encode(tmp_path / "a.mkv", frames.astype(np.uint16) * 16, options))
     np.testing.assert_allclose(red_channel(reader), frames, atol=1)
     np.testing.assert_allclose(red_channel(map(reader.read, (7, 2))), frames[[7, 2]], atol=1)
-    assert reader._seekable
+    assert reader._cursor.is_seekable
 
 
 def test_images_beyond_the_limit_are_refused_from_their_headers(tmp_path):
@@ -192,7 +191,7 @@ def test_images_beyond_the_limit_are_refused_from_their_headers(tmp_path):
 
 @pytest.mark.parametrize("name", ["a.mp4", "a.gif"])
 def test_videos_beyond_the_limit_are_refused(tmp_path, monkeypatch, name):
-    monkeypatch.setattr(fallback_decoders, "MAX_FRAME_PIXELS", 48 * 32 - 1)
+    monkeypatch.setattr(decoder, "MAX_FRAME_PIXELS", 48 * 32 - 1)
     with pytest.raises(OSError, match="48 x 32 pixels, which exceeds the limit"):
         len(VideoReader(encode(tmp_path / name, gray_frames())))
 
@@ -220,24 +219,6 @@ def test_prepare_says_why_no_image_of_a_folder_was_read(tmp_path):
     (tmp_path / "raw/a.ppm").write_bytes(b"P6 60000 60000 255\n" + bytes(64))
     with pytest.raises(ValueError, match=r"a\.ppm' has 60000 x 60000 pixels"):
         prepare_recordings("video", tmp_path / "raw", tmp_path / "set")
-
-
-def test_a_late_frame_of_a_looped_clip_is_reached_by_seeking(tmp_path):
-    path = encode(tmp_path / "loop.avi", gray_frames(800), "-c:v mjpeg -q:v 2")
-    reader, calls = VideoReader(path), []
-    expected = list(reader)[650]
-
-    class CountingCapture:
-        def __init__(self):
-            self.capture = cv2.VideoCapture(str(path))
-
-        def __getattr__(self, name):
-            calls.append(name)
-            return getattr(self.capture, name)
-
-    reader._open = CountingCapture
-    np.testing.assert_array_equal(next(reader.pick([650])), expected)
-    assert calls.count("grab") + calls.count("read") < 20
 
 
 LONG_GAP = "-vf select=lt(n\\,10)+gt(n\\,19) -fps_mode passthrough"

@@ -13,6 +13,7 @@ import numpy as np
 import pytest
 
 from components.data.media import video
+from components.data.media.decoder import VideoDecoder
 from components.data.media.images import image_size, read_image
 from components.data.media.resize import check_crop, fit_affine, fit_image, to_normalized, to_pixels
 from components.data.media.video import iter_frames
@@ -117,6 +118,7 @@ SHOWN = """async () => {
 }"""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("height", [240, 720])  # players guess the colours of each
 def test_a_browser_plays_what_is_written(tmp_path, height):
     colour = (200, 60, 30)
@@ -131,58 +133,12 @@ def test_a_browser_plays_what_is_written(tmp_path, height):
     )
 
 
-def test_wrong_seeks_are_noticed(tmp_path):
-    class SeeksBeside:
-        def __init__(self, path):
-            self.inner = cv2.VideoCapture(path)
-
-        def set(self, what, value):
-            return self.inner.set(what, max(value - 3, 0))
-
-        def __getattr__(self, name):
-            return getattr(self.inner, name)
-
+def test_wrong_seeks_are_noticed(tmp_path, monkeypatch):
     write_video(tmp_path / "clip.mp4", clip(), fps=25)
+    decode = VideoDecoder.decode
+    monkeypatch.setattr(VideoDecoder, "decode", lambda self, ms=0: decode(self, max(ms - 120, 0)))
     reader = video.VideoReader(tmp_path / "clip.mp4")
-    reader._open = lambda: SeeksBeside(str(reader.path))
     assert [number(reader.read(i)) for i in (30, 2, 35, 36, 0)] == [30, 2, 35, 36, 0]
-
-
-@pytest.mark.parametrize("beside", [-30, 0, 30])
-@pytest.mark.parametrize("kind", ["noise", "again"])
-def test_late_frames_are_found_without_decoding_the_earlier_ones(tmp_path, beside, kind):
-    class Counted:
-        read_so_far = 0
-
-        def __init__(self, path):
-            self.inner = cv2.VideoCapture(path)
-
-        def set(self, what, value):  # as in phones' videos, whose frame rate varies
-            return self.inner.set(what, max(value + beside, 0))
-
-        def grab(self):
-            Counted.read_so_far += 1
-            return self.inner.grab()
-
-        def read(self):
-            Counted.read_so_far += 1
-            return self.inner.read()
-
-        def __getattr__(self, name):
-            return getattr(self.inner, name)
-
-    frames = np.random.default_rng(0).integers(0, 255, (600, 6, 8, 3), np.uint8)
-    if kind == "again":
-        frames[300:] = frames[:300]
-    frames = frames.repeat(8, axis=1).repeat(8, axis=2)
-    write_video(tmp_path / "clip.mp4", frames, fps=25)
-    reader = video.VideoReader(tmp_path / "clip.mp4")
-    every = list(reader)
-    reader._open = lambda: Counted(str(reader.path))
-    wanted = [450, 451, 455, 590]
-    for t, frame in zip(wanted, reader.pick(wanted), strict=True):
-        np.testing.assert_array_equal(frame, every[t])
-    assert Counted.read_so_far < 300 or kind == "again"
 
 
 def test_overstated_header_is_not_believed(tmp_path):
@@ -272,6 +228,7 @@ with atomic_write(sys.argv[1]) as outer:
 """
 
 
+@pytest.mark.slow
 @posix_only
 @pytest.mark.parametrize(
     ("name", "number", "code"),

@@ -1,0 +1,265 @@
+"""Decode videos and animated GIFs with PyAV; `VideoReader` is the interface for other modules."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import itertools
+import os
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any, cast
+
+import av
+import cv2
+import numpy as np
+from av.video.reformatter import VideoReformatter
+from numpy.typing import NDArray
+
+from components.data.media import gif
+from components.data.media.bit_depth import estimate_white_level, sample_indices, to_uint8
+from components.data.media.images import Frame
+from components.data.media.limits import MAX_FRAME_PIXELS, check_pixel_count
+from components.data.media.timestamps import index_to_ms
+from components.data.media.video_container import (
+    DEMUX_ERRORS,
+    count_stated_frames,
+    frame_rate,
+    has_missing_frames,
+    has_timestamps,
+    open_container,
+)
+
+_BLACK, _WHITE, _NEUTRAL_CHROMA = 16, 235, 128  # in the limited range. Source: ITU-R BT.601
+_COMMON_FORMATS = ("yuv420p", "yuvj420p", "yuv444p")
+_BICUBIC, _AREA_WITH_FULL_CHROMA = 0x4, 0x2020  # Source: libswscale/swscale.h
+# Codes of colour primaries and transfer functions. Source: ITU-T H.273
+_BT709, _UNSPECIFIED = 1, 2
+_WIDE_PRIMARIES = (9, 11, 12)  # BT.2020, DCI-P3 and Display P3
+_HDR_TRANSFERS = (16, 18)  # PQ and HLG
+
+# What was open at a fork. FFmpeg's threads do not survive it, and freeing their owner in the child
+# would wait for them forever, so the child keeps it here.
+_inherited: list[Any] = []
+
+# PyAV allocates each image anew, and glibc would fetch fresh pages for it, which takes a third
+# longer. Freeing one large block raises its thresholds; see M_MMAP_THRESHOLD in mallopt(3).
+np.empty(30 * 2**20, np.uint8)
+
+
+class VideoDecoder:
+    """The first video stream of a file. Decoding and conversion to an image are separate steps.
+
+    Attributes:
+        fps: the frame rate in the header, which FFmpeg guesses for raw streams; 0 if unknown.
+        has_times: whether the frames have timestamps.
+        has_failed: whether a frame was too damaged to be decoded.
+        stated_length: the number of frames according to the header; 0 if it does not say.
+
+    Raises:
+        OSError: the file is not a video, or its frames exceed the size limit.
+    """
+
+    _container: Any = None
+
+    def __init__(self, path: Path) -> None:
+        self.path, self._pid = path, os.getpid()
+        self._reformatter = VideoReformatter()
+        self._open()
+        self._size = self._stream.width, self._stream.height
+        check_pixel_count(path, self._size, MAX_FRAME_PIXELS)
+        self.fps, self.has_times = frame_rate(self._stream), has_timestamps(self._container)
+        self.stated_length = count_stated_frames(self._container)
+        self._is_gif = self._container.format.name == "gif"
+        if self._is_gif:
+            delays = gif.read_delays(path)
+            self.has_times = any(delays)
+            self.fps = round(len(delays) / sum(delays), 9) if any(delays) else gif.DEFAULT_GIF_FPS
+
+    def __del__(self) -> None:
+        self._close()
+
+    def decode(self, start_ms: float = 0.0) -> Iterator[tuple[float, av.VideoFrame]]:
+        """Yield the time in milliseconds (0 if unknown) and the frame, skipping damaged frames.
+
+        It begins with the first frame at or after `start_ms`, and yields nothing if the file does
+        not allow that seek. Each call invalidates the iterator of the previous one.
+        """
+        if not start_ms:
+            if not self._is_at_start:
+                self._open()
+            yield from self._decode_packets()
+        elif self.has_times:
+            yield from itertools.dropwhile(lambda item: item[0] < start_ms, self._seek(start_ms))
+
+    def to_rgb(self, frame: av.VideoFrame, side: int | None = None) -> Frame:
+        """Return a frame upright as (H, W, 3) uint8 RGB, or stretched to (side, side, 3)."""
+        if self._white_level < 2**16:
+            image = to_uint8(self._to_uint16(frame), self._white_level)
+            if side is not None:
+                image = cast(Frame, cv2.resize(image, (side, side), interpolation=cv2.INTER_AREA))
+            if image.ndim == 2:
+                image = cast(Frame, cv2.cvtColor(image, cv2.COLOR_GRAY2RGB))
+        elif side is not None:
+            image = self._convert(frame, "rgb24", (side, side), _AREA_WITH_FULL_CHROMA).copy()
+        elif frame.format.name in _COMMON_FORMATS:
+            image = np.ascontiguousarray(self._convert(frame, "rgb24", self._size))
+        else:  # FFmpeg rounds these differently to RGB and to BGR, which stored models have seen
+            bgr = self._convert(frame, "bgr24", self._size)
+            image = cast(Frame, cv2.cvtColor(bgr, cv2.COLOR_BGR2RGB))
+        return _upright(image, frame)
+
+    def to_gray(self, frame: av.VideoFrame) -> Frame:
+        """Return the luma of a frame, upright as (H, W) uint8; valid where `is_gray_444` holds."""
+        luma, gain = _plane(frame, 0), 255 / (_WHITE - _BLACK)
+        return _upright(cv2.addWeighted(luma, gain, luma, 0, -_BLACK * gain), frame)
+
+    def is_gray_444(self) -> bool:
+        """Return whether this is H.264 4:4:4 without color, for which `to_gray` is faster.
+
+        FFmpeg writes this format by default when it is given RGB frames, and converting it back
+        takes longer than decoding it. Only keyframes are examined for color.
+        """
+        codec = self._stream.codec_context
+        if (codec.name, codec.pix_fmt) != ("h264", "yuv444p"):
+            return False
+        codec.skip_frame = "NONKEY"
+        keyframes = (frame for _, frame in self.decode())
+        if (first := next(keyframes, None)) is None:
+            return False
+        # A black frame cannot show whether the range of luma is the limited one.
+        rgb = self.to_rgb(first)
+        if not rgb.any() or (rgb != self.to_gray(first)[..., None]).any():
+            return False
+        return all(
+            (frame.width, frame.height, frame.format.name) == (*self._size, "yuv444p")
+            and all((_plane(frame, index) == _NEUTRAL_CHROMA).all() for index in (1, 2))
+            for frame in itertools.chain([first], keyframes)
+        )
+
+    def pixel_aspect_ratio(self) -> float:
+        """Return width / height at which players show a pixel of the upright frames."""
+        ratio = float(self._stream.sample_aspect_ratio or 1)
+        is_sideways = ratio != 1 and any(
+            frame.rotation % 180 == 90 for _, frame in itertools.islice(self.decode(), 1)
+        )
+        return 1 / ratio if is_sideways else ratio
+
+    def has_missing_frames(self, times_ms: Sequence[float]) -> bool:
+        """Return whether frames were lost, given the times of a full pass."""
+        return has_missing_frames(self.path, self.stated_length, self.fps, times_ms)
+
+    def _open(self) -> None:
+        self._close()
+        self._container = open_container(self.path)
+        self._stream = self._container.streams.video[0]
+        self._stream.thread_type = "AUTO"
+        # The frames may grow beyond the size in the header.
+        self._stream.codec_context.options = {"max_pixels": str(2 * MAX_FRAME_PIXELS)}
+        self._origin = self._stream.start_time or 0
+        self._is_at_start, self.has_failed = True, False
+
+    def _close(self) -> None:
+        container, self._container = self._container, None
+        if self._pid != os.getpid():
+            _inherited.append(container)
+        elif container is not None:
+            # PyAV 17 holds the GIL while it frees a decoder, whose threads may need it to log.
+            self._stream.codec_context.flush_buffers()
+            container.close()  # or the garbage collector would, perhaps in a forked process
+
+    def _seek(self, time_ms: float) -> Iterator[tuple[float, av.VideoFrame]]:
+        """Decode from a keyframe at or before a time."""
+        if self._is_at_start:  # only the first packet may have the palette or the encoder's quirks
+            next(self._decode_packets(), None)
+        margin_ms = 0.0
+        while margin_ms < time_ms:
+            ticks = round((time_ms - margin_ms) / 1000 / self._stream.time_base)
+            try:
+                self._container.seek(self._origin + ticks, stream=self._stream)
+            except av.FFmpegError:
+                return iter(())
+            frames = self._decode_packets()
+            if (first := next(frames, None)) is not None and first[0] <= time_ms:
+                return itertools.chain([first], frames)
+            margin_ms = 4 * margin_ms + 500  # without an index, a seek can pass the keyframe
+        return self.decode()
+
+    def _decode_packets(self) -> Iterator[tuple[float, av.VideoFrame]]:
+        self._is_at_start, has_begun = False, False
+        for packet in self._demux():
+            try:
+                frames = self._stream.codec_context.decode(packet)
+            except av.FFmpegError:
+                # A capture of a stream, which has no frame count, may begin before a keyframe.
+                self.has_failed |= has_begun or self._stream.frames > 0
+                continue
+            for frame in frames:
+                has_begun = True
+                ticks = frame.dts if frame.pts is None else frame.pts
+                time = 0 if ticks is None else (ticks - self._origin) * self._stream.time_base
+                yield float(1000 * time), frame
+
+    def _demux(self) -> Iterator[av.Packet[Any] | None]:
+        """Yield the packets up to the end or to an unreadable part, then None to drain."""
+        with contextlib.suppress(*DEMUX_ERRORS):
+            for packet in self._container.demux(self._stream):
+                # An empty packet repeats a frame, but would tell the decoder that the stream ends.
+                if packet.size and (not self._is_gif or gif.is_whole_frame(bytes(packet))):
+                    yield packet
+        yield None
+
+    def _convert(
+        self, frame: av.VideoFrame, pixel_format: str, size: tuple[int, int], flags: int = _BICUBIC
+    ) -> NDArray[Any]:
+        """Convert a frame; from PyAV 18 on, wide gamut and high dynamic range map to BT.709."""
+        colors: dict[str, Any] = {}
+        is_hdr = frame.color_trc in _HDR_TRANSFERS
+        if is_hdr or frame.color_primaries in _WIDE_PRIMARIES:
+            colors["dst_color_primaries"] = _BT709
+            colors["dst_color_trc"] = _BT709 if is_hdr else frame.color_trc
+        else:  # PyAV 17 refuses some values of these tags, although it would not use them
+            frame.color_primaries = frame.color_trc = _UNSPECIFIED
+        try:
+            return self._reformatter.reformat(
+                frame, *size, pixel_format, interpolation=flags, threads=1, **colors
+            ).to_ndarray()
+        except av.FFmpegError as error:
+            raise OSError(
+                f"the colours of '{self.path}' cannot be converted to RGB. Convert it, e.g. to "
+                "H.264 .mp4, or move it away."
+            ) from error
+
+    def _to_uint16(self, frame: av.VideoFrame) -> NDArray[np.uint16]:
+        is_gray = len(frame.format.components) < 3
+        return self._convert(frame, "gray16le" if is_gray else "rgb48le", self._size)
+
+    @functools.cached_property
+    def _white_level(self) -> float:
+        """The value that maps to white; below 2**16 if 12 to 16 bits are only partly used."""
+        pixel_format = self._stream.format
+        if pixel_format is None or not 12 <= pixel_format.components[0].bits <= 16:
+            return 2**16
+        return _estimate_white_level(self.path.absolute(), self.path.stat().st_mtime_ns)
+
+
+@functools.lru_cache(maxsize=2**12)
+def _estimate_white_level(path: Path, _mtime_ns: int) -> float:
+    decoder = VideoDecoder(path)
+    return estimate_white_level(
+        decoder._to_uint16(frame)
+        for index in sample_indices(decoder.stated_length)
+        for _, frame in itertools.islice(decoder.decode(index_to_ms(index, decoder.fps)), 1)
+    )
+
+
+def _plane(frame: av.VideoFrame, index: int) -> NDArray[np.uint8]:
+    plane = frame.planes[index]
+    return np.frombuffer(plane, np.uint8).reshape(-1, plane.line_size)[:, : plane.width]
+
+
+def _upright(image: NDArray[Any], frame: av.VideoFrame) -> Frame:
+    """Apply the rotation in a frame's metadata, if that is a multiple of 90 degrees."""
+    codes = {90: cv2.ROTATE_90_COUNTERCLOCKWISE, 180: cv2.ROTATE_180, 270: cv2.ROTATE_90_CLOCKWISE}
+    code = codes.get(frame.rotation % 360)
+    return cast(Frame, image if code is None else cv2.rotate(image, code))

@@ -1,0 +1,92 @@
+"""Encode H.264 video and AAC audio with PyAV; `write_video` is the interface for other modules."""
+
+from __future__ import annotations
+
+import contextlib
+import heapq
+import os
+from collections.abc import Iterable, Iterator
+from fractions import Fraction
+from pathlib import Path
+from typing import Any
+
+import av
+import numpy as np
+from av.container import OutputContainer
+from av.video.reformatter import VideoReformatter
+
+from components.data.media.images import Frame
+from components.data.media.video_container import DEMUX_ERRORS, open_container
+
+_BT709, _BT601 = 1, 6  # Source: ITU-T H.273
+_SAMPLE_RATE = 48_000  # in Hz; AAC allows only some
+
+
+def encode_h264(
+    path: Path,
+    frames: Iterable[Frame],
+    fps: float,
+    sound: str | os.PathLike[str] | None,
+    pixel_aspect_ratio: float,
+) -> None:
+    """Write frames (H, W, 3) into the container that the suffix names; see `write_video`.
+
+    Raises:
+        av.FFmpegError: the file cannot be written.
+        OSError: the container cannot hold H.264, or `sound` is not a video.
+    """
+    with contextlib.ExitStack() as stack:
+        try:
+            output = stack.enter_context(av.open(f"file:{path.absolute()}", "w"))
+            tracks = [_encode_video(_add_video_stream(output, fps, pixel_aspect_ratio), frames)]
+        except ValueError as error:
+            raise OSError(f"cannot write H.264 into a '{path.suffix}' file. Use .mp4.") from error
+        if sound is not None:
+            with open_container(Path(sound)) as source:
+                indices = [stream.index for stream in source.streams.audio if stream.codec_context]
+            for index in indices:  # each is read at its own pace
+                source = stack.enter_context(open_container(Path(sound)))
+                tracks.append(_encode_audio(output, source.streams[index]))
+        # `merge` starts every track, and so completes its stream, before the header is written.
+        for packet in heapq.merge(*tracks, key=lambda packet: packet.dts * packet.time_base):
+            output.mux(packet)
+
+
+def _add_video_stream(output: OutputContainer, fps: float, pixel_aspect_ratio: float) -> Any:
+    rate = Fraction(fps).limit_denominator(100_000)
+    stream: Any = output.add_stream("libx264", rate, {"preset": "ultrafast"})
+    codec = stream.codec_context
+    codec.pix_fmt, codec.thread_type = "yuv420p", "AUTO"
+    codec.sample_aspect_ratio = Fraction(pixel_aspect_ratio).limit_denominator(1000)
+    # Without colour tags, players guess the matrix from the frame size. BT.601 is the one that
+    # OpenCV 4 assumes, whatever the tags say.
+    codec.color_primaries, codec.color_trc, codec.colorspace = _BT709, _BT709, _BT601
+    return stream
+
+
+def _encode_video(stream: Any, frames: Iterable[Frame]) -> Iterator[Any]:
+    reformatter = VideoReformatter()
+    for index, image in enumerate(frames):
+        height, width = (side // 2 * 2 for side in image.shape[:2])
+        if not index:
+            stream.width, stream.height = width, height
+        rgb = av.VideoFrame.from_numpy_buffer(np.ascontiguousarray(image[:height, :width]), "rgb24")
+        frame = reformatter.reformat(
+            rgb, format="yuv420p", dst_colorspace="ITU601", interpolation="BICUBIC", threads=1
+        )
+        frame.pts = index
+        yield from stream.encode(frame)
+    yield from stream.encode(None)
+
+
+def _encode_audio(output: OutputContainer, source: Any) -> Iterator[Any]:
+    """Yield the packets of an audio track, in mono or stereo, up to its first damaged part."""
+    layout = "mono" if source.channels == 1 else "stereo"
+    stream = output.add_stream("aac", _SAMPLE_RATE, layout=layout)
+    start_s = Fraction(source.container.start_time or 0, av.time_base)
+    with contextlib.suppress(*DEMUX_ERRORS, ValueError):  # the latter if its format changes
+        for frame in source.container.decode(source):
+            if frame.pts is not None:
+                frame.pts -= round(start_s / frame.time_base)
+            yield from stream.encode(frame)
+    yield from stream.encode(None)
