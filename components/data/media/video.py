@@ -216,9 +216,11 @@ class VideoReader:
         """
         length = self.stated_length or 1
         frames: list[Frame] = []
-        for index in np.linspace(0, length - 1, min(count, length)):
+        count = min(count, length)
+        for i in range(count):
+            index = round(i * (length - 1) / max(count - 1, 1))
             try:
-                frames += islice(self.iter_candidates(round(index)), 1)
+                frames += islice(self.iter_candidates(index), 1)
             except OSError:
                 break
         return frames
