@@ -254,7 +254,7 @@ def _estimate_white_level(path: Path, _mtime_ns: int) -> float:
 
 
 def _plane(frame: av.VideoFrame, index: int) -> NDArray[np.uint8]:
-    plane = frame.planes[index]
+    plane: Any = frame.planes[index]
     return np.frombuffer(plane, np.uint8).reshape(-1, plane.line_size)[:, : plane.width]
 
 

@@ -13,7 +13,7 @@ from typing import Any
 import av
 import numpy as np
 from av.container import OutputContainer
-from av.video.reformatter import VideoReformatter
+from av.video.reformatter import Colorspace, VideoReformatter
 
 from components.data.media.images import Frame
 from components.data.media.video_container import DEMUX_ERRORS, open_container
@@ -72,7 +72,11 @@ def _encode_video(stream: Any, frames: Iterable[Frame]) -> Iterator[Any]:
             stream.width, stream.height = width, height
         rgb = av.VideoFrame.from_numpy_buffer(np.ascontiguousarray(image[:height, :width]), "rgb24")
         frame = reformatter.reformat(
-            rgb, format="yuv420p", dst_colorspace="ITU601", interpolation="BICUBIC", threads=1
+            rgb,
+            format="yuv420p",
+            dst_colorspace=Colorspace.ITU601,
+            interpolation="BICUBIC",
+            threads=1,
         )
         frame.pts = index
         yield from stream.encode(frame)

@@ -24,6 +24,7 @@ END_SLACK_S = 0.002  # containers round their duration to milliseconds
 MAX_GAP_FRAMES = 5.5  # shorter gaps are taken for dropped frames without checking the stream
 MAX_HEADER_BYTES = 256  # between two packets of an intact Matroska or FLV file
 DEMUX_ERRORS = (av.FFmpegError, IndexError)  # the latter if damage looks like a further stream
+_NO_TIMESTAMPS = 0x80  # a flag of formats. Source: libavformat/avformat.h
 _MP4, _MATROSKA = "mov,mp4,m4a,3gp,3g2,mj2", "matroska,webm"  # FFmpeg's names
 
 
@@ -49,7 +50,7 @@ def open_container(path: Path) -> InputContainer:
 
 def has_timestamps(container: InputContainer) -> bool:
     """Return whether frames have times; raw streams and concatenated images have none."""
-    is_raw = container.format.flags & av.format.Flags.no_timestamps.value
+    is_raw = container.format.flags & _NO_TIMESTAMPS
     return not (is_raw or container.format.name.endswith(("_pipe", "image2", "obu")))
 
 
