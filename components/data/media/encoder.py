@@ -11,9 +11,8 @@ from pathlib import Path
 from typing import Any
 
 import av
-import numpy as np
+import cv2
 from av.container import OutputContainer
-from av.video.reformatter import Colorspace, VideoReformatter
 
 from components.data.media.images import Frame
 from components.data.media.video_container import DEMUX_ERRORS, open_container
@@ -65,22 +64,27 @@ def _add_video_stream(output: OutputContainer, fps: float, pixel_aspect_ratio: f
 
 
 def _encode_video(stream: Any, frames: Iterable[Frame]) -> Iterator[Any]:
-    reformatter = VideoReformatter()
     for index, image in enumerate(frames):
         height, width = (side // 2 * 2 for side in image.shape[:2])
         if not index:
             stream.width, stream.height = width, height
-        rgb = av.VideoFrame.from_numpy_buffer(np.ascontiguousarray(image[:height, :width]), "rgb24")
-        frame = reformatter.reformat(
-            rgb,
-            format="yuv420p",
-            dst_colorspace=Colorspace.ITU601,
-            interpolation="BICUBIC",
-            threads=1,
-        )
+        frame = av.VideoFrame.from_numpy_buffer(_to_yuv420(image[:height, :width]), "yuv420p")
         frame.pts = index
         yield from stream.encode(frame)
     yield from stream.encode(None)
+
+
+def _to_yuv420(image: Frame) -> Any:
+    """Return the planes (3 H / 2, W) in BT.601's limited range; FFmpeg's scaler is slower."""
+    height, width = image.shape[:2]
+    planes = cv2.cvtColor(image, cv2.COLOR_RGB2YUV_I420)
+    # OpenCV takes the chroma of one pixel in four, which would shift colours by half a pixel.
+    half = cv2.resize(image, (width // 2, height // 2), interpolation=cv2.INTER_LINEAR)
+    _, red, blue = cv2.split(cv2.cvtColor(half, cv2.COLOR_RGB2YCrCb))
+    gain = 224 / 255  # from the full range of chroma to the limited one
+    for plane, chroma in zip(planes[height:].reshape(2, *red.shape), (blue, red)):
+        plane[:] = cv2.convertScaleAbs(chroma, alpha=gain, beta=128 * (1 - gain))
+    return planes
 
 
 def _encode_audio(output: OutputContainer, source: Any) -> Iterator[Any]:
