@@ -13,6 +13,7 @@ import pytest
 
 from registry._compat import moved as registry_moved
 from registry._compat import tables
+from tests.support.cases import for_each
 from tests.support.paths import ROOT
 from zoo._compat import moved as zoo_moved
 from zoo._compat import tables as zoo_tables
@@ -54,7 +55,7 @@ def test_every_released_function_and_class_is_at_its_path_with_its_parameters():
     assert lost == []
 
 
-@pytest.mark.parametrize("module", sorted({*MOVED, *RENAMED}))
+@for_each("module", sorted({*MOVED, *RENAMED}))
 def test_every_row_of_the_tables_resolves(module):
     old = load(module)
     assert [name for name in RENAMED.get(module, ()) if not hasattr(old, name)] == []

@@ -15,6 +15,7 @@ from torch import nn
 import registry
 from registry import ROLES, ConfigError
 from registry.contract import Encoding
+from tests.support.cases import for_each
 from tests.support.paths import ROOT
 from tests.support.readers.bbc_pose import bbc_pose
 from tests.support.readers.celeba import celeba
@@ -74,7 +75,7 @@ def write_files():
     deepfashion("deepfashion")
 
 
-@pytest.mark.parametrize("name", NAMES)
+@for_each("name", NAMES)
 def test_the_file_registers_its_path_and_nothing_else(name):
     module = importlib.import_module(f"components.{name.replace('/', '.')}")
     registered = {

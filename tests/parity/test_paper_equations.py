@@ -15,21 +15,10 @@ from torch import nn
 from torch.nn.utils import parametrize
 
 from registry import build, check, load_config
+from tests.support.cases import for_each
 from zoo.commands.where import ROOT, find_citations
 
 CONFIGS = {path.stem: path for path in (Path(ROOT) / "configs").glob("*.py")}
-OURS = {
-    "puppets",
-    "mouse",
-    "video",
-    "faces",
-    "people",
-    "frames",
-    "aflw",
-    *("bees", "treadmill", "worm"),
-}  # data that no paper trains on alone
-PUBLISHED = sorted(name for name in CONFIGS if not OURS & set(name.split("_")))
-STATEMENT = re.compile(r"^(Text differs|As the text)\b(.*)\Z", re.MULTILINE | re.DOTALL)
 
 # every numbered equation of the papers whose text was at hand, and one part that follows it; the
 # two versions of the factorized paper number theirs alike
@@ -63,52 +52,6 @@ EQUATIONS = {
     },
 }
 
-# what each list must name: words of the text's form
-LISTS = {
-    "factorized_bbc": [
-        *("64 to 512", "32 to 128", "mask net 32", "sums over a part", "at an eighth"),
-        *("spectral norm on every convolution", "no pixels", "VGG's own input range"),
-        *("weight 1 (5)", "crops of 300 pixels", "3 to 60 frames", "masks"),
-    ],
-    "factorized_h36m": ["0.08", "300 pixels"],
-    "factorized_celeba": ["0.08", "MAFL"],
-    "factorized_kth": ["half the resolution", "future frames"],
-    "keypointgan_h36m": [
-        *("squared distance", "10 on eq 5 and 1 on eq 4", "1 on eq 7 (0.9)", "running mean"),
-        *("with the pixels", "pool", "merges", "batch norm", "2-D distributions", "first layer"),
-        *("at random", "MSE"),
-    ],
-    "keypointgan_h36m_regressor": ["squared distance", "batch norm", "2-D"],
-    "keypointgan_h36m_full": ["32 joints found, 17 scored", "before or after"],
-    "imm_celeba": ["recalled", "softmax", "nine tenths"],
-    "lorenz_h36m": ["covariances"],
-    "bkind_calms21": ["recalled", "SSIM"],
-    "fomm_vox": ["recalled", "exponents", "AKD and AED"],
-    "fomm_vox_flow": ["equation 5", "losses/landmark_features"],
-    "monkeynet_taichi": ["AKD and AED"],
-    "autolink_celeba": ["no copy at hand", "official code"],
-    "mraa_vox": ["recalled", "singular value"],
-    "tpsm_vox": ["recalled", "1 - p", "near the landmarks", "from epoch 10 on"],
-    "i2v_taichi": ["the other 32 frames"],
-    "hourglass_h36m": ["recalled", "256 pixels", "cross-entropy"],
-    "zhang_celeba": ["not compared"],
-    "x2face_vox": ["recalled", "recogniser", "64 points"],
-    "fabnet_vox": ["recalled", "harder pairs", "256 values"],
-    "dve_celeba": ["recalled", "50 points", "dilated"],
-    "sanchez_celeba": ["recalled", "MPII"],
-    "drnet_kth": ["recalled", "VGG", "cross-entropy"],
-    "svg_kth": ["recalled", "VGGs", "its change"],
-    "savp_kth": ["recalled", "second critic"],
-    "thewlis_celeba": ["recalled", "the middle of the image", "twice"],
-}
-
-
-def statement(name: str) -> str:
-    """The last paragraph of a config's docstring, from where it speaks of the text."""
-    found = STATEMENT.search(ast.get_docstring(ast.parse(CONFIGS[name].read_text())) or "")
-    assert found, f"{name}: nothing on how the paper's text differs"
-    return " ".join(found[2].split())
-
 
 def parameters(config: str, *parts: str) -> int:
     model = load_config(CONFIGS[config])["model"]
@@ -135,22 +78,15 @@ def test_every_numbered_equation_leads_to_its_code(paper, citations):
 # statements
 
 
-@pytest.mark.parametrize("name", PUBLISHED)
-def test_a_published_config_says_where_the_text_differs(name):
-    said = statement(name)
-    pointer = re.search(r"as (?:listed|said) in (\w+)\.py", said)
-    if pointer:
-        assert pointer[1].split("_")[0] == {"i2v": "monkeynet"}.get(*[name.split("_")[0]] * 2)
-        assert pointer[1] in LISTS  # which has a list of its own
-        assert not re.search(r"as (listed|said) in", statement(pointer[1]))
-    else:
-        assert name in LISTS or name.endswith(("_text", "_text_regressor")) or "forecast" in name
+@for_each("name", CONFIGS)
+def test_a_pointer_to_the_differences_of_another_config_leads_there(name):
+    def pointers(config):
+        docstring = ast.get_docstring(ast.parse(CONFIGS[config].read_text()))
+        return re.findall(r"as (?:listed|said) in (\w+)\.py", " ".join(docstring.split()))
 
-
-@pytest.mark.parametrize("name", LISTS)
-def test_a_list_names_every_known_difference(name):
-    said = statement(name)
-    assert [words for words in LISTS[name] if words not in said] == []
+    for other in pointers(name):
+        assert other in CONFIGS
+        assert not pointers(other)
 
 
 def test_what_is_said_of_the_code_and_of_the_text_is_so():

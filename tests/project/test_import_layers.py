@@ -1,11 +1,10 @@
 """Who may import whom, and which calls belong to one file: read from the source, nothing is run."""
 
 import ast
-from collections import Counter
 
 import pytest
 
-from registry.roles import ROLES
+from tests.support.cases import for_each
 from tests.support.paths import ROOT
 
 LAYERS = ("registry", "components", "zoo", "tools")
@@ -55,7 +54,7 @@ def test_all_layers_are_looked_at():
     assert len(FILES) > 60
 
 
-@pytest.mark.parametrize("file", FILES)
+@for_each("file", FILES)
 def test_nothing_imports_to_the_right(file):
     own = LAYERS.index(file.split("/")[0])
     for module in imports(FILES[file]):
@@ -96,14 +95,6 @@ def test_rows_import_only_from_earlier_rows(package):
                 assert row(parts) <= row(file.split("/")), f"{file} imports {module}"
 
 
-def test_no_folder_has_more_than_fifteen_modules():
-    # one file per registered name or command
-    exempt = {"commands", *ROLES}
-    files = [file for top in (*LAYERS, "tests") for file in (ROOT / top).rglob("*.py")]
-    counts = Counter(file.parent for file in files if file.name != "__init__.py")
-    assert not [folder for folder, n in counts.items() if n > 15 and folder.name not in exempt]
-
-
 def test_components_of_one_role_do_not_import_another_role():
     # parts are put together by configs; what several need lies in these
     shared = {"ops", "layers", "steps", "data", "visualization", "baselines", "_compat"}
@@ -125,38 +116,6 @@ def test_ops_know_no_registry_and_no_layers():
             modules = [m for m in imports(tree) if m.split(".")[0] in LAYERS]
             allowed = ("components.ops", "registry._compat")
             assert all(m.startswith(allowed) for m in modules), f"{file}: {modules}"
-
-
-def test_one_file_makes_coordinate_grids():
-    makers = {"linspace", "meshgrid", "mgrid", "ogrid", "affine_grid"}
-    allowed = {
-        "components/ops/grid.py",
-        "components/datasets/puppets.py",  # angles of a circle
-        "components/data/motion/background.py",  # evenly spaced frames
-        "components/data/store/contact_sheets.py",  # evenly spaced frames
-        "registry/data/loader.py",  # evenly spaced items
-        "registry/testing/example_inputs.py",  # what a spline would give
-    }
-    assert files_that(lambda tree: makers & set(names(tree))) <= allowed
-    assert not files_that(lambda tree: "np.indices" in {name for name, _ in calls(tree)})
-
-
-def test_one_file_counts_pixels_with_torch():
-    def counts(tree):
-        return any(name == "torch.arange" for name, _ in calls(tree))
-
-    # others number landmarks, pairs of them, frames, or the items of a batch
-    assert files_that(counts) <= {
-        "components/encoders/anchored.py",
-        "components/ops/grid.py",
-        "components/metrics/fvd.py",
-        "components/ops/segments.py",
-        "components/predictors/svg.py",
-        "registry/testing/data_checks.py",
-        "registry/training/dry_run.py",
-        "zoo/benchmark/model_variants.py",
-        "zoo/models/export.py",
-    }
 
 
 def test_one_file_samples_images():

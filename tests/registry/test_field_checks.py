@@ -12,6 +12,7 @@ from registry.contract import Outputs
 from registry.field_checks import check_losses
 from registry.protocols import get_role, role_defaults
 from registry.training.job import Job
+from tests.support.cases import for_each
 from tests.support.runs import write_config
 from tests.support.tiny.component_arguments import EXAMPLES
 
@@ -43,7 +44,7 @@ def test_every_pair_of_slot_and_role_is_tried():
     assert len(SLOTS) > 400
 
 
-@pytest.mark.parametrize(("name", "key", "role"), SLOTS)
+@for_each(("name", "key", "role"), SLOTS)
 def test_a_part_of_another_role_is_refused_with_its_place(name, key, role):
     wrong = ONE_OF[role]
     own = {get_role(p) for p in get_slots(ROLES[name.split("/")[0]].get(name))[key]}
@@ -120,7 +121,7 @@ class Nothing:
     fills = frozenset()
 
 
-@pytest.mark.parametrize("name", [n for n in NAMES if n.startswith("losses/")])
+@for_each("name", [n for n in NAMES if n.startswith("losses/")])
 def test_every_field_a_loss_reads_must_be_filled(name):
     """Without any one of them it is refused; with all of them it is not."""
     loss = build(node_of(name))
@@ -222,7 +223,7 @@ def test_a_run_whose_metric_lacks_its_part_never_starts(case, tmp_path):
 # protocols themselves
 
 
-@pytest.mark.parametrize("name", NAMES)
+@for_each("name", NAMES)
 def test_every_optional_attribute_may_be_read_without_asking(name):
     role = name.split("/")[0]
     cls = ROLES[role].get(name)

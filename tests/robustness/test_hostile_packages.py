@@ -19,6 +19,7 @@ import pytest
 import safetensors.torch
 import torch
 
+from tests.support.cases import for_each
 from tests.support.platforms import linux_only
 from tests.support.zoo_packages import (
     RESULT,
@@ -699,9 +700,10 @@ def test_the_watcher_sees_what_it_is_there_for(outcome):
 
 
 @linux_only
-@pytest.mark.parametrize("case", CASES, ids=lambda case: case.name)
-def test_hostile_packages_are_refused_and_do_nothing(case, outcome):
-    row = outcome["cases"][case.name]
+@for_each("name", [case.name for case in CASES])
+def test_hostile_packages_are_refused_and_do_nothing(name, outcome):
+    (case,) = (case for case in CASES if case.name == name)
+    row = outcome["cases"][name]
     assert row["seen"] == []
     assert row["memory"] < 500  # MB
     assert not row["pwned"]

@@ -14,6 +14,7 @@ from components.ops.grid import plane
 from components.ops.tps import Spline, control_grid
 from registry import build
 from registry.contract import Batch, Landmarks, Outputs
+from tests.support.cases import for_each
 
 
 def turned(degrees: float) -> torch.Tensor:
@@ -27,8 +28,8 @@ def limb(degrees: float, long: float = 0.3, short: float = 0.08) -> torch.Tensor
     return frame @ frame.T
 
 
-@pytest.mark.parametrize("start", range(0, 180, 15))
-@pytest.mark.parametrize("turn", [-60, -40, 0, 10, 50])
+@for_each("start", range(0, 180, 15))
+@for_each("turn", [-60, -40, 0, 10, 50])
 def test_a_turning_limb_turns_wherever_it_points(start, turn):
     found = region_transform(limb(start), limb(start + turn))
     torch.testing.assert_close(found, turned(turn), atol=0.04, rtol=0)

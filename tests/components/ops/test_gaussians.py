@@ -13,6 +13,7 @@ from components.ops.gaussians import draw_gaussians, moments, positive_definite,
 from components.ops.part_pooling import pool_parts, spread_parts
 from registry import build
 from registry.contract import Landmarks
+from tests.support.cases import for_each
 
 
 def random(*shape: int, seed: int = 0) -> torch.Tensor:
@@ -151,9 +152,9 @@ HARD = {
 }
 
 
-@pytest.mark.parametrize("dtype", [torch.float16, torch.bfloat16, torch.float32, torch.float64])
-@pytest.mark.parametrize("name", HARD)
-@pytest.mark.parametrize("covariance", ["fitted", "circular", "fixed"])
+@for_each("dtype", [torch.float16, torch.bfloat16, torch.float32, torch.float64])
+@for_each("name", HARD)
+@for_each("covariance", ["fitted", "circular", "fixed"])
 def test_covariances_are_positive_definite(name, dtype, covariance):
     logits = HARD[name].to(dtype, copy=True).requires_grad_()
     found = gaussian(covariance=covariance)(logits)

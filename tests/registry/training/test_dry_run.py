@@ -10,6 +10,7 @@ from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
 from registry.training.dry_run import dry_run
 from registry.training.job import Job
+from tests.support.cases import for_each
 from tests.support.paths import ROOT
 
 CONFIGS = ROOT / "configs"
@@ -34,8 +35,8 @@ def line_of(cfg):
     return str(caught.value)
 
 
-@pytest.mark.parametrize("name", FAMILIES)
-@pytest.mark.parametrize("value", [0, -1, 1.5, "x"])
+@for_each("name", FAMILIES)
+@for_each("value", [0, -1, 1.5, "x"])
 def test_a_number_of_landmarks_that_is_none(name, value):
     line = line_of(config(name, num_landmarks=value))
     assert re.match(r"model\.[\w.]+\.(num_landmarks|out_channels) of [a-z]+/\w+ ", line), line
@@ -48,8 +49,8 @@ def test_a_width_of_nothing(name):
     assert re.match(r"model\.[\w.]+\.width of [a-z]+/\w+ must be an integer", line), line
 
 
-@pytest.mark.parametrize("name", FAMILIES)
-@pytest.mark.parametrize("size", [0, 2**20])
+@for_each("name", FAMILIES)
+@for_each("size", [0, 2**20])
 def test_a_size_that_no_image_has(name, size, tmp_path):
     limit = "at most 8192" if size else "at least 1"
     with pytest.raises(

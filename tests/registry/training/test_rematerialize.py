@@ -17,6 +17,7 @@ from registry.contract import Outputs
 from registry.training.job import Job
 from registry.training.rematerialize import Rematerializer
 from registry.training.step import TrainModule
+from tests.support.cases import for_each
 from tests.support.runs import write_config
 
 READS_THE_GRAPH = hasattr(torch._C._autograd.SavedTensor, "data")  # torch 2.6 does not
@@ -120,10 +121,10 @@ def test_overwriting_what_is_needed_is_still_an_error():
         total.backward()
 
 
-@pytest.mark.parametrize("affine", [False, True])
-@pytest.mark.parametrize("layout", [torch.contiguous_format, torch.channels_last])
-@pytest.mark.parametrize("images", [1, 3])
-@pytest.mark.parametrize(
+@for_each("affine", [False, True])
+@for_each("layout", [torch.contiguous_format, torch.channels_last])
+@for_each("images", [1, 3])
+@for_each(
     ("dtype", "tolerance"), [(torch.float64, 1e-12), (torch.float32, 1e-5), (torch.bfloat16, 1e-2)]
 )
 def test_instance_norm_is_group_norm_with_a_group_for_each_channel(

@@ -17,6 +17,7 @@ import pytest
 
 import zoo
 from registry import load_config
+from tests.support.cases import for_each
 from tests.support.paths import ROOT
 from tests.support.platforms import posix_only
 from tests.support.tiny.bundled_scores import EXPECTED
@@ -287,7 +288,7 @@ def test_an_installed_package_has_its_configs_inside(tmp_path, monkeypatch):
     assert index_file_module._find_config("imm-bbc", index_file_module.ZOO_DIR) == (None, "")
 
 
-@pytest.mark.parametrize("path", CONFIGS, ids=lambda path: path.stem)
+@for_each("path", CONFIGS)
 def test_a_row_says_what_its_config_says(path):
     tasks = {
         "reconstruction": "keypoint-detection",

@@ -4,13 +4,14 @@ import argparse
 
 import pytest
 
+from tests.support.cases import for_each
 from zoo._compat.command_line import translate_words
 from zoo.cli import main
 from zoo.cli.app import COMMAND_NAMES, _module, _parsed
 from zoo.errors import NoWeightsError
 
 
-@pytest.mark.parametrize("command", COMMAND_NAMES)
+@for_each("command", COMMAND_NAMES)
 def test_every_argument_has_a_help_text(command):
     parser = argparse.ArgumentParser()
     _module(command).arguments(parser)

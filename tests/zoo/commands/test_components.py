@@ -12,6 +12,7 @@ import pytest
 from registry import ROLES, docstrings, plugins
 from registry._compat.signatures import current_signature
 from registry.errors import ConfigError
+from tests.support.cases import for_each
 from zoo.cli.output import UsageError
 from zoo.commands import components
 from zoo.formatting import to_json
@@ -24,7 +25,7 @@ def eighty_columns(monkeypatch):
     monkeypatch.setenv("COLUMNS", "80")
 
 
-@pytest.mark.parametrize("name", NAMES)
+@for_each("name", NAMES)
 def test_what_is_read_is_what_the_class_takes(name):
     cls = ROLES[name.split("/")[0]].get(name)
     doc = docstrings.read_component_doc(name)
@@ -52,7 +53,7 @@ def test_what_is_read_is_what_the_class_takes(name):
             assert argument.kind == " | ".join(map(repr, get_args(hints[argument.name])))
 
 
-@pytest.mark.parametrize("what", [None, *ROLES, *NAMES])
+@for_each("what", [None, *ROLES, *NAMES])
 def test_it_fits_a_terminal_of_80_columns(what):
     lines = components.run(what).lines
     file = lines[-1] if what in NAMES else ""  # a path is kept whole, to be copied
