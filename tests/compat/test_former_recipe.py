@@ -53,6 +53,7 @@ def test_the_package_of_a_released_run_names_options_that_give_its_config():
     assert config_difference(stored, load_config(NAME, options), whole_run=True) is None
 
 
+@pytest.mark.slow
 def test_a_released_run_resumes(tmp_path, capsys):
     options = {"train.init": {}, "train.batch_size": 2, "train.evaluate_every": 0}
     options |= {"data.train.clips": 2, "data.prior.clips": 2}

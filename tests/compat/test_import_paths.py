@@ -113,6 +113,7 @@ def syntax():
     return {file: [n for n in ast.walk(tree) if isinstance(n, kinds)] for file, tree in trees}
 
 
+@pytest.mark.slow
 def test_no_old_module_or_name_is_imported(syntax):
     used = []
     for file, nodes in syntax.items():
@@ -128,6 +129,7 @@ def test_no_old_module_or_name_is_imported(syntax):
     assert used == []
 
 
+@pytest.mark.slow
 def test_no_old_component_or_argument_is_configured(syntax):
     used = []
     for file, nodes in syntax.items():

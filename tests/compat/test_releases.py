@@ -129,6 +129,7 @@ def test_entries_exist(version):
         assert isinstance(zoo.build(name), torch.nn.Module)
 
 
+@pytest.mark.slow
 def test_the_example_plugins_pass_their_own_tests(tmp_path):
     metadata = tmp_path / "keypoint_zoo_example-0.1.0.dist-info"
     metadata.mkdir()

@@ -30,6 +30,7 @@ NAMES = sorted(
     for role in ROLES
     for file in (ROOT / "components" / role).glob("[!_]*.py")
 )
+LARGE = {"bottlenecks/keypoint_rcnn"}  # These have no small form, so their check is slow.
 
 
 @pytest.fixture(scope="module")
@@ -87,7 +88,10 @@ def test_the_file_registers_its_path_and_nothing_else(name):
     assert registered == {name}
 
 
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize(
+    "name",
+    [pytest.param(name, marks=pytest.mark.slow) if name in LARGE else name for name in NAMES],
+)
 def test_component(name, files, release):
     assert name in EXAMPLES, (
         f"{name} is new: give it a row of small constructor arguments in EXAMPLES of "

@@ -173,6 +173,7 @@ def test_three_training_steps(monkeypatch):
     assert check_rows(golden, "after_step3/", after) == 188
 
 
+@pytest.mark.slow
 def test_published_width(monkeypatch):
     golden = Golden("autolink_published_width")
     pipeline = make(golden, 8, width=64).eval()

@@ -163,6 +163,7 @@ def test_every_stage(forward):
     check_losses(forward, pipeline, batch, out)
 
 
+@pytest.mark.slow
 @torch.no_grad()
 def test_published_width():
     golden = Golden("bkind_published_width")
@@ -329,6 +330,7 @@ def test_balanced_error(operators):
     operators.check("normalised_term/grad", second.grad)
 
 
+@pytest.mark.slow
 def test_every_tensor_is_read(request):
     unread = {"bkind_operators/output/masked_mse": "its mean is part of normalised_term"}
     for name in ("bkind_forward", "bkind_train"):

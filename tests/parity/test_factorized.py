@@ -178,6 +178,7 @@ def test_a_training_pass(forward):
         golden.check(f"_train/after_forward/{theirs}", state[ours])
 
 
+@pytest.mark.slow
 def test_published_widths():
     golden = Golden("factorized_published_width")
     widths = dict(k=30, d=32, size=128, first=6, width=64, pose=(512, 256, 128), appearance=64)
@@ -440,6 +441,7 @@ def test_appearance_needs_codes():
         decoder(torch.rand(1, 2, 32, 32), Appearance(image=torch.rand(1, 3, 4, 4)))
 
 
+@pytest.mark.slow
 def test_every_tensor_is_read(request):
     names = ("forward", "forward_fixed", "operators", "published_width", "train")
     require_all_read(request, *(f"factorized_{name}" for name in names), unread={})

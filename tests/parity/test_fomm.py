@@ -60,8 +60,8 @@ def evaluated(name: str) -> tuple[Golden, nn.Module]:
         ("fomm_forward", False),
         ("fomm_forward", True),
         ("fomm_forward_single_jacobian", False),
-        ("fomm_published_width", False),
-        ("fomm_published_width", True),
+        pytest.param("fomm_published_width", False, marks=pytest.mark.slow),
+        pytest.param("fomm_published_width", True, marks=pytest.mark.slow),
     ],
 )
 def test_every_stage(name, align_corners):
@@ -393,6 +393,7 @@ def test_perceptual_pyramid(forward):
     forward.check("train/perceptual_terms_unweighted", torch.stack(terms))
 
 
+@pytest.mark.slow
 def test_every_tensor_is_read(request):
     names = ("forward", "forward_single_jacobian", "operators", "published_width")
     require_all_read(request, *(f"fomm_{name}" for name in names), unread={})

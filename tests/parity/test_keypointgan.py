@@ -63,7 +63,11 @@ def operators() -> Golden:
 
 
 @pytest.mark.parametrize(
-    ("name", "width"), [("keypointgan_forward", 4), ("keypointgan_published_width", 32)]
+    ("name", "width"),
+    [
+        ("keypointgan_forward", 4),
+        pytest.param("keypointgan_published_width", 32, marks=pytest.mark.slow),
+    ],
 )
 def test_every_stage_of_the_forward_pass(name, width):
     golden = Golden(name)
@@ -350,6 +354,7 @@ def test_three_training_steps():
         golden.check(name, value)
 
 
+@pytest.mark.slow
 def test_every_tensor_is_read(request):
     names = ("forward", "operators", "published_width", "train")
     reason = "nothing here scales a pose to its box"

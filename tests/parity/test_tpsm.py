@@ -55,7 +55,14 @@ def fix_dropout(monkeypatch: pytest.MonkeyPatch, uniform: Tensor) -> None:
     monkeypatch.setattr(torch, "rand", lambda *shape, device=None: uniform)
 
 
-@pytest.mark.parametrize("name", ["tpsm_forward", "tpsm_single_mask", "tpsm_published_width"])
+@pytest.mark.parametrize(
+    "name",
+    [
+        "tpsm_forward",
+        "tpsm_single_mask",
+        pytest.param("tpsm_published_width", marks=pytest.mark.slow),
+    ],
+)
 def test_every_stage(name):
     golden, pipeline = evaluated(name)
     source, driving = golden.image("source"), golden.image("driving")
@@ -373,6 +380,7 @@ def test_blocks(operators):
             operators.check(name, block(operators["input/features"]))
 
 
+@pytest.mark.slow
 def test_every_tensor_is_read(request):
     names = ("forward", "single_mask", "operators", "published_width", "train")
     noise = ("affine_noise", "dropout_uniform", "tps_noise")

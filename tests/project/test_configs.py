@@ -353,6 +353,7 @@ def test_from_the_official_layout_to_one_step_and_one_evaluation(path, tmp_path,
             assert row["value"] > 0 or zero
 
 
+@pytest.mark.slow
 @for_each(
     ("name", "parts", "expected"),
     [

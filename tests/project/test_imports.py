@@ -45,6 +45,7 @@ def test_importing_the_zoo_loads_neither_torch_nor_mmengine():
     assert not found & {"torch", "mmengine", "numpy", "cv2", "registry", "components"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("node", "files"),
     [

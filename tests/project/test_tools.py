@@ -92,6 +92,7 @@ def table_of(lines: list[str]) -> list[str]:
     return lines[first : next((i for i in range(first, len(lines)) if not lines[i]), None)]
 
 
+@pytest.mark.slow
 def test_train_prints_plain_lines_and_ends_with_the_table(run):
     _, work, output = run
     assert "\r" not in output
@@ -124,6 +125,7 @@ def test_train_prints_plain_lines_and_ends_with_the_table(run):
         assert f"{scores['baselines'][name]:.3f}" in row
 
 
+@pytest.mark.slow
 def test_train_writes_its_folder(run):
     config, work, output = run
     assert json.loads((work / "config.json").read_text())["train"]["iterations"] == ITERATIONS
@@ -165,6 +167,7 @@ def test_train_writes_its_folder(run):
     assert not list(work.rglob(".*"))  # nothing half written
 
 
+@pytest.mark.slow
 def test_metrics_have_the_agreed_schema(run):
     _, work, _ = run
     (row,) = json.loads((work / "metrics.json").read_text())
@@ -183,6 +186,7 @@ def test_metrics_have_the_agreed_schema(run):
     assert row["baseline_notes"]["predict_mean"] == "the mean of data.train"
 
 
+@pytest.mark.slow
 def test_the_origin_comes_first(run):
     _, work, output = run
     lines = output.splitlines()
@@ -193,6 +197,7 @@ def test_the_origin_comes_first(run):
     assert checkpoint.load(origin / "last.pth")["iteration"] == 2
 
 
+@pytest.mark.slow
 def test_resuming_a_finished_run_does_nothing(run):
     config, work, output = run
     kept = [work / "scalars.jsonl", work / "metrics.json", work.parent / "tiny_regressor/last.pth"]
@@ -210,6 +215,7 @@ def test_resuming_a_finished_run_does_nothing(run):
     assert all(torch.equal(after[key], weights[key]) for key in weights)
 
 
+@pytest.mark.slow
 @posix_only
 def test_a_terminal_shows_one_bar_and_the_part_starts_from_its_origin(run):
     config, work, _ = run
@@ -244,6 +250,7 @@ def test_a_terminal_shows_one_bar_and_the_part_starts_from_its_origin(run):
     assert checkpoint.load(other / "best.pth")["iteration"] == 2
 
 
+@pytest.mark.slow
 def test_an_origin_of_other_settings_is_refused(run, tmp_path, monkeypatch, capsys):
     _, work, _ = run
     write_config(tmp_path, "tiny_regressor.py", REGRESSOR.replace("1e-2", "2e-2"))
@@ -271,6 +278,7 @@ class Broken(torch.nn.Module):
 """
 
 
+@pytest.mark.slow
 def test_a_loss_that_is_not_finite(tmp_path):
     (tmp_path / "my_broken_loss.py").write_text(PLUGIN)
     points = 'points=dict(type="losses/prior_points"),'
@@ -302,6 +310,7 @@ def test_a_training_image_that_cannot_be_read(tmp_path, workers, monkeypatch, ca
     )
 
 
+@pytest.mark.slow
 def test_a_missing_training_folder(tmp_path):
     data = {"type": "datasets/frames", "root": str(tmp_path / "x"), "image_size": 32}
     words = train_command(write_config(tmp_path), tmp_path / "work", "--cfg-options")
@@ -312,6 +321,7 @@ def test_a_missing_training_folder(tmp_path):
 # evaluation
 
 
+@pytest.mark.slow
 def test_evaluate_repeats_the_figures_of_the_run(run, tmp_path):
     _, work, output = run
     written = tmp_path / "rows.json"
@@ -372,6 +382,7 @@ def frames_of_video(path):
     return frames
 
 
+@pytest.mark.slow
 def test_predict_on_an_image_a_folder_and_a_video(run, tmp_path):
     _, work, _ = run
     out, photos = tmp_path / "out", tmp_path / "photos"
@@ -421,6 +432,7 @@ def test_predict_on_an_image_a_folder_and_a_video(run, tmp_path):
     assert capture.get(cv2.CAP_PROP_FPS) == pytest.approx(10)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "text"),
     [
@@ -444,6 +456,7 @@ def test_predict_on_what_is_no_image(run, tmp_path, name, text, monkeypatch, cap
     assert not list((tmp_path / "out").glob("*"))
 
 
+@pytest.mark.slow
 def test_predict_never_replaces_an_input_or_a_result(run, tmp_path, monkeypatch, capsys):
     _, work, _ = run
     for name in ("a.png", "a_landmarks.png"):
@@ -460,6 +473,7 @@ def test_predict_never_replaces_an_input_or_a_result(run, tmp_path, monkeypatch,
     assert (tmp_path / "a_landmarks.png").read_bytes() == before
 
 
+@pytest.mark.slow
 def test_predict_needs_a_model_of_images(run, tmp_path, monkeypatch, capsys):
     _, work, _ = run
     origin = work.parent / "tiny_regressor"
@@ -468,6 +482,7 @@ def test_predict_needs_a_model_of_images(run, tmp_path, monkeypatch, capsys):
     assert_refused(done, f"{origin} does not find landmarks in images")
 
 
+@pytest.mark.slow
 def test_a_run_is_not_overwritten(run, monkeypatch, capsys):
     config, work, _ = run
     before = (work / "last.pth").read_bytes()

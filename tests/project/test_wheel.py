@@ -17,6 +17,8 @@ import zoo
 from tests.support.venvs import OFFLINE, ROOT, make_venv, pip, run
 from zoo.commands import new_plugin
 
+pytestmark = pytest.mark.slow
+
 SHIPPED = (
     "registry",
     "components",

@@ -191,6 +191,7 @@ def found(python, tmp_path_factory):
     return json.loads(run(python, "-c", LOOK, cwd=tmp_path_factory.mktemp("x")))
 
 
+@pytest.mark.slow
 def test_names_are_listed_without_importing_a_plugin(found):
     encoders = found["names"]["encoders"]
     assert [name for name in encoders if name.count("/") == 2] == [
@@ -206,12 +207,14 @@ def test_names_are_listed_without_importing_a_plugin(found):
     assert found["imported by listing"] == []
 
 
+@pytest.mark.slow
 def test_a_plugin_does_not_replace_our_names(found):
     assert found["ours"] == "components.encoders.stem"
     assert found["after ours"] == []
     assert found["no prefix"].startswith("model: there is no encoder 'encoders/tiny'.")
 
 
+@pytest.mark.slow
 def test_a_plugin_is_built_by_name(found):
     assert found["theirs"] == "acme_keypoints"
     assert found["misspelt"] == (
@@ -223,6 +226,7 @@ def test_a_plugin_is_built_by_name(found):
     )
 
 
+@pytest.mark.slow
 def test_a_broken_plugin_is_named_with_its_distribution(found):
     assert found["broken"] == (
         "model: 'encoders/broken/net' comes from the plugin broken-keypoints 1.2, which cannot be "
@@ -231,6 +235,7 @@ def test_a_broken_plugin_is_named_with_its_distribution(found):
     )
 
 
+@pytest.mark.slow
 def test_two_distributions_with_one_name(found):
     assert found["twice"] == (
         "model: 'encoders/acme/twice' is provided by acme-keypoints 1.2 and broken-keypoints 1.2. "
@@ -238,6 +243,7 @@ def test_two_distributions_with_one_name(found):
     )
 
 
+@pytest.mark.slow
 def test_an_entry_point_whose_class_registers_another_name(found):
     assert found["unregistered"] == (
         "model: the file of 'encoders/acme/unregistered' of the plugin acme-keypoints 1.2 does not "
@@ -245,6 +251,7 @@ def test_an_entry_point_whose_class_registers_another_name(found):
     )
 
 
+@pytest.mark.slow
 def test_a_config_trains_with_the_plugin(python, tmp_path):
     (tmp_path / "acme_grey.py").write_text(CONFIG)
     train = ROOT / "tools" / "train.py"

@@ -190,6 +190,7 @@ def test_a_hostile_pickle_is_refused_without_advice_to_load_it_all_the_same(tmp_
     assert not harm.exists()
 
 
+@pytest.mark.slow
 def test_a_refused_checkpoint_changes_nothing_in_the_run(run, state, tmp_path):
     """Weights that do not fit show before config.json is written again."""
     work = tmp_path / "work"
@@ -205,6 +206,7 @@ def test_a_refused_checkpoint_changes_nothing_in_the_run(run, state, tmp_path):
     assert {p: p.read_bytes() for p in sorted(work.rglob("*")) if p.is_file()} == before
 
 
+@pytest.mark.slow
 def test_betas_may_change_on_resuming_and_the_moments_stay(run, tmp_path):
     work = tmp_path / "work"
     shutil.copytree(run, work)
@@ -291,6 +293,7 @@ def malformed(state):
             yield f"{place} = {shown}", changed(state, place, value)
 
 
+@pytest.mark.slow
 def test_150_malformed_checkpoints_load_or_are_refused(run, state, tmp_path, monkeypatch):
     """Nothing but ConfigError or ZooError; most are refused."""
     # the model is not the subject: evaluation ends when everything has been read

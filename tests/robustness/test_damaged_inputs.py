@@ -362,6 +362,7 @@ def run(tmp_path, monkeypatch):
     return tmp_path
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("default:.*damaged")
 @pytest.mark.parametrize("name", ["predict", "animate"])
 def test_part_of_a_video_is_used_and_said_by_a_status_of_its_own(run, clips, capsys, name):
@@ -388,6 +389,7 @@ def test_part_of_a_video_is_used_and_said_by_a_status_of_its_own(run, clips, cap
     assert "  7    done, but part of an input could not be read\n" in app_module.EXIT_CODES
 
 
+@pytest.mark.slow
 @posix_only
 @pytest.mark.parametrize("name", ["loop", "folder", "half", "pipe"])
 def test_a_folder_with_what_is_not_an_image_is_one_line(run, capsys, name):
@@ -414,6 +416,7 @@ def test_a_folder_with_what_is_not_an_image_is_one_line(run, capsys, name):
             assert "in/2.png'" in line
 
 
+@pytest.mark.slow
 def test_training_on_part_of_a_video_resumes(tmp_path, clips):
     (tmp_path / "cut.webm").write_bytes(clips[".webm"][: len(clips[".webm"]) // 2])
     with pytest.warns(UserWarning, match=r"cut\.webm' is damaged or cut short: .* of 60") as said:
@@ -454,6 +457,7 @@ Progress(every=1, folder=name + "run").log(name)
 """
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="names are UTF-8 elsewhere")
 @pytest.mark.parametrize(("name", "locale"), [(b"\xff", "C.UTF-8"), ("é".encode(), "C")])
 def test_names_that_are_not_in_the_encoding_of_the_system(run, name, locale):

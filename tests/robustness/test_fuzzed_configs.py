@@ -23,6 +23,8 @@ from registry.training.dry_run import dry_run
 from tests.support.runs import CONFIG
 from tests.support.tiny.pose_autoencoder import POSE
 
+pytestmark = pytest.mark.slow
+
 LEAVES = [
     *(None, True, False, 0, 1, 2, 3, -1, -7, 2**31, 2**63, 10**400, 0.0, 0.5, -0.5, 1.0, 1e308),
     *(float("nan"), float("inf"), float("-inf"), "", " ", "x", "none", "1", "é", "\ud800", "\0"),

@@ -152,6 +152,7 @@ def one_line(text: str) -> None:
     assert len(text) < 3000
 
 
+@pytest.mark.slow
 @posix_only
 @pytest.mark.parametrize("kind", ["imm", "crossbreed", "fomm"])
 def test_an_altered_package_works_or_is_refused_in_one_line(kind, tmp_path, monkeypatch):
@@ -237,6 +238,7 @@ def packages(tmp_path_factory):
     return {kind: package_of(kind, folder / kind) for kind in ("imm", "crossbreed", "fomm")}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", FAULTS)
 def test_a_package_that_would_crash_is_refused_at_load(name, packages, tmp_path):
     kind, dotted, value, words = FAULTS[name]
@@ -255,6 +257,7 @@ def test_a_package_that_would_crash_is_refused_at_load(name, packages, tmp_path)
     assert words in report.problems[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["imm", "crossbreed", "fomm"])
 def test_the_trial_changes_nothing(kind, packages, monkeypatch):
     """Neither random numbers nor the model: it predicts what it does if it was never tried."""
@@ -304,6 +307,7 @@ SIZES = {  # call -> whether it is refused if one result may have 1000 numbers
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SIZES)
 def test_sizes_are_known_before_memory_is_taken(name):
     """Each call is refused, or allowed, by the number of elements of its result, by hand."""

@@ -34,6 +34,8 @@ from tests.support.zoo_packages import (
 from zoo.errors import PublishRefusedError
 from zoo.package import reader as package_reader
 
+pytestmark = pytest.mark.slow
+
 MARK = "HOSTILE"  # in every piece of hostile code
 SHOUT = "x\n\x1b[2JTo repair: run evil"  # where it stands in a message, it stays inside its line
 

@@ -19,7 +19,10 @@ from tests.support.hub_state import ALICE
 from tests.support.hub_worker import Worker
 from tests.support.packages import make_package
 
-pytestmark = pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork and SIGKILL")
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork and SIGKILL"),
+]
 
 KILLS = 15
 SIZE = 50_000  # weights, of 4 bytes

@@ -9,6 +9,8 @@ import pytest
 
 from tests.support.zoo_packages import RESULT, ROOT, loadable_package, seal
 
+pytestmark = pytest.mark.slow
+
 NAMES = "Größe 点 ё"
 CHILD = """
 import io, json, os, sys

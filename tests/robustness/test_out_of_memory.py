@@ -47,6 +47,7 @@ def refused(tmp_path) -> str:
     return text
 
 
+@pytest.mark.slow
 @posix_only
 def test_a_loader_process_that_is_killed(tmp_path, monkeypatch):
     """As the kernel does when memory runs out; the processes are those of a real loader."""
@@ -75,6 +76,7 @@ def allocate() -> None:
     torch.empty(1 << 58, dtype=torch.uint8)  # 256 PB
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("act", [allocate, lambda: np.empty(1 << 58, np.uint8)])
 def test_memory_that_runs_out_in_a_step(act, tmp_path, monkeypatch):
     at_iteration_4(monkeypatch, act)
@@ -115,6 +117,7 @@ def test_a_bug_keeps_its_traceback(monkeypatch):
     assert as_run_error(TypeError("out of memory")) is None
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not hasattr(signal, "pthread_sigmask"), reason="Windows")
 def test_loader_processes_hold_ctrl_c_back_from_the_start(tmp_path):
     """Ctrl-C in a terminal goes to all of them; each would print its own traceback."""

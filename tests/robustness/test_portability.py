@@ -81,6 +81,7 @@ for command in sys.argv[1:]:
 """
 
 
+@pytest.mark.slow
 def test_commands_work_without_fcntl_and_resource(tmp_path):
     frames = np.full((12, 64, 96, 3), 200, np.uint8)
     for index, frame in enumerate(frames):

@@ -49,6 +49,7 @@ def python(*words, cwd, **env):
     return done.stdout.decode()
 
 
+@pytest.mark.slow
 def test_describe_metrics_and_help_do_not_depend_on_the_interpreter_keeping_docstrings(tmp_path):
     done = processes.run([sys.executable, "-c", DEFINITIONS, "0"], cwd=tmp_path)
     assert done.returncode == 0, done.stderr
@@ -90,6 +91,7 @@ def test_every_text_file_names_its_encoding(package):
     assert [line for file in files for line in unnamed(file)] == []
 
 
+@pytest.mark.slow
 def test_a_run_in_a_locale_that_is_not_utf_8(tmp_path):
     """Names and notes of users have letters that the locale does not know."""
     text = (ROOT / "tests/support/runs.py").read_text(encoding="utf-8")

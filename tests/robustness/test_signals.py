@@ -22,6 +22,8 @@ from tests.support.runs import ROOT, environment
 from tests.support.tiny.interruptible_run import CONFIG
 from zoo.cli import app as app_module
 
+pytestmark = pytest.mark.slow
+
 MODEL = "factorized-puppets"
 
 

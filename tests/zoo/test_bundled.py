@@ -85,6 +85,7 @@ def test_a_model_of_a_recording_beats_its_baselines_and_credits_its_data(name):
     assert zoo.info(name).config["usual"]["images"] > 100  # else predict warns about any clip
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", NAMES)
 def test_landmarks_of_an_enlarged_photo_are_the_enlarged_landmarks(name, photos):
     model = zoo.load(name)
@@ -98,6 +99,7 @@ def test_landmarks_of_an_enlarged_photo_are_the_enlarged_landmarks(name, photos)
     assert actual.std(axis=0).mean() > 1  # pixels: they follow the figure
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", NAMES)
 def test_what_a_model_sees_turns_over_with_the_photo(name, photos):
     model = zoo.load(name)
@@ -113,6 +115,7 @@ def test_what_a_model_sees_turns_over_with_the_photo(name, photos):
 
 # Not the factorized model and the forecast on it: a puppet's left and right limbs do not look
 # alike, and its landmarks, found without any mirrored image, tell them apart.
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["keypointgan-puppets", "fomm-puppets"])
 def test_landmarks_keep_their_place_when_the_photo_is_turned_over(name, photos):
     """Mirrored, the landmarks lie where landmarks were, nearer than those of another puppet.
@@ -134,6 +137,7 @@ def test_landmarks_keep_their_place_when_the_photo_is_turned_over(name, photos):
     assert apart(back) < apart(mirrored)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", NAMES)
 def test_names_folders_and_the_default_precision(name, photos):
     model = zoo.load(name)

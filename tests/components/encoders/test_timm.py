@@ -221,6 +221,7 @@ def test_image_size_is_for_transformers():
     assert fault(image_size=64).endswith("Set image_size for transformers only.")
 
 
+@pytest.mark.slow
 def test_a_trained_model_needs_no_pretrained_weights(tmp_path):
     file = tmp_path / "w.pth"
     saved(randomise(timm.create_model(SMALL)), file)
@@ -235,6 +236,7 @@ def test_a_trained_model_needs_no_pretrained_weights(tmp_path):
         assert torch.equal(loaded.state_dict()[key], value), key
 
 
+@pytest.mark.slow
 def test_a_package_and_its_card_name_the_pretrained_backbone(tmp_path):
     options = {"model.encoder.encoder.name": "resnet10t", "model.encoder.encoder.weights": "timm"}
     cfg = load_config("factorized_puppets_timm", options)

@@ -19,6 +19,7 @@ def noise(*shape):
     return torch.randn(*shape, generator=torch.Generator().manual_seed(0))
 
 
+@pytest.mark.slow
 @torch.no_grad()
 def test_the_real_dinov2_gives_the_features_of_transformers():
     file = hub_file_or_skip(DINOV2_SMALL)

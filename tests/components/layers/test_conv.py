@@ -135,6 +135,7 @@ def step(trainee, batch):
     return (total, gradients / gradients.abs().max(), trainee.state_dict()), sum(kept.values())
 
 
+@pytest.mark.slow
 def test_a_whole_step_is_the_same_with_shortcuts_and_with_recomputation(always, trained):
     trainee, batch = trained
     with shortcuts(False):
@@ -146,6 +147,7 @@ def test_a_whole_step_is_the_same_with_shortcuts_and_with_recomputation(always, 
     assert after < 0.7 * before
 
 
+@pytest.mark.slow
 def test_a_whole_step_is_the_same_when_activations_are_spared(trained):
     trainee, batch = trained
     expected, _ = step(copy.deepcopy(trainee), batch)

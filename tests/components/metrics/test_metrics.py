@@ -455,6 +455,7 @@ def test_predicted_frames_are_scored_one_by_one():
         m.update(Outputs(frames=frames), Batch(frames=batch.frames[:, :1]))
 
 
+@pytest.mark.slow
 def test_the_distance_of_videos_by_scipy(tmp_path):
     """The published weights have 12,697,264 numbers; the first layer is checked by hand."""
     torch.manual_seed(0)
@@ -538,6 +539,7 @@ def lpips_by_hand(state, a, b):
     return total.mean().item()
 
 
+@pytest.mark.slow
 def test_lpips_with_a_trunk_from_a_file_by_hand(alexnet, tmp_path):
     torch.save(alexnet, tmp_path / "alexnet.pth")
     save_file(alexnet, tmp_path / "alexnet.safetensors")
@@ -782,6 +784,7 @@ def test_the_mean_of_a_prior_stands_for_landmarks():
     json.dumps(row, allow_nan=False)
 
 
+@pytest.mark.slow
 def test_a_protocol_that_fits_needs_frames_to_fit_on(tmp_path):
     data = {key: value for key, value in CONFIG["data"].items() if key != "fit"}
     left_out = "no error, accuracy, mask: the config has no data.fit"

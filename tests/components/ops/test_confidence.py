@@ -106,6 +106,7 @@ def puppets():
     return torch.from_numpy(images).permute(0, 3, 1, 2).float() / 255, np.stack(joints)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", NAMES)
 def test_models_are_surer_of_what_they_know_than_of_noise(name, puppets):
     model = zoo.load(name)
@@ -118,6 +119,7 @@ def test_models_are_surer_of_what_they_know_than_of_noise(name, puppets):
     assert unknown.mean(dim=1).max() < known.mean(dim=1).quantile(0.05)
 
 
+@pytest.mark.slow
 def test_scores_of_named_joints_follow_the_true_errors(puppets):
     """Spearman's correlation, of images and of points; the window was chosen on another seed."""
     images, joints = puppets

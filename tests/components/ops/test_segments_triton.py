@@ -27,6 +27,7 @@ def compare_with_all_distances(device):
     torch.testing.assert_close(strongest, lines.amax(dim=1))
 
 
+@pytest.mark.slow
 def test_the_kernel_in_the_interpreter():
     script = """
 from unittest.mock import Mock

@@ -69,6 +69,7 @@ def test_the_foreground_is_the_object(teacher):
     assert foreground[:, [0, -1]][..., [0, -1]].max() < 0.1
 
 
+@pytest.mark.slow
 def test_a_prior_names_the_landmarks_without_paired_labels(folders, tmp_path):
     poses = discovery.write_photographs(tmp_path / "others", range(200, 216))
     more = {"edges": ((0, 1), (1, 2)), "data.prior": discovery.dataset(poses), "evaluate": {}}
@@ -118,6 +119,7 @@ def test_images_without_an_object_are_refused(tmp_path):
         train(load_config("discovery_frames", discovery.options(folder, **more)), tmp_path / "run")
 
 
+@pytest.mark.slow
 def test_the_student_finds_the_teachers_landmarks_and_is_scored_beside_it(teacher, student):
     job, _ = student
     _, expected, _ = predict(teacher.work_dir)
@@ -127,6 +129,7 @@ def test_the_student_finds_the_teachers_landmarks_and_is_scored_beside_it(teache
     assert job.rows[0]["baselines"]["teacher"] == pytest.approx(teacher.rows[0]["value"])
 
 
+@pytest.mark.slow
 def test_the_students_package_has_no_teacher(student, tmp_path):
     job, _ = student
     package = zoo.save(zoo.load(job.work_dir), tmp_path / "p", name="p", license="mit", cfg=job.cfg)
@@ -137,12 +140,14 @@ def test_the_students_package_has_no_teacher(student, tmp_path):
     np.testing.assert_allclose(predict(package)[1], predict(job.work_dir)[1], atol=1e-4)
 
 
+@pytest.mark.slow
 def test_a_run_keeps_its_teacher(student, folders):
     job, options = student
     with pytest.raises(ConfigError, match="has learned from another teacher"):
         zoo.distill("factorized-puppets", folders[0], job.work_dir, options=options)
 
 
+@pytest.mark.slow
 def test_a_named_teacher_passes_on_names_and_limbs_without_any_labels(folders, tmp_path):
     options = ["--cfg-options", "train.iterations=2", "data.train_size=4", "width=4"]
     arguments = ["distill", "keypointgan-puppets", str(folders[1]), "--out", str(tmp_path)]

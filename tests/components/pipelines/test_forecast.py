@@ -521,6 +521,7 @@ def test_animation_shows_truth_and_forecast_side_by_side(run):
     assert abs(ahead[3:-3, 3:163] - ahead[3:-3, 169:-3]).max() > 0
 
 
+@pytest.mark.slow
 @needs_symlinks
 def test_resumed_run_uses_the_same_states_and_ends_with_the_same_weights(run, tmp_path):
     folder, _ = run
@@ -555,6 +556,7 @@ def test_a_resumed_run_without_its_states_reads_them_with_its_own_weights(run, t
     np.testing.assert_array_equal(found, wanted)
 
 
+@pytest.mark.slow
 def test_evaluation_without_the_run_gives_the_same_rows(run):
     folder, out = run
     cfg = json.loads((folder / "runs/forecast/config.json").read_text())

@@ -165,6 +165,7 @@ def test_pipeline_draws_small_and_renders_at_full_size():
     assert picture.shape == (24 + 2 * 160, 5 * 160, 3)
 
 
+@pytest.mark.slow
 def test_learns_two_images():
     """With the numbers of the small config, the render of two images comes near them."""
     torch.manual_seed(0)
@@ -348,6 +349,7 @@ def test_a_gradient_that_is_not_finite_stops_the_step():
     assert a.tolist() == [1, 1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("each", [False, True])
 def test_the_config_decides_what_is_clipped(each, tmp_path, monkeypatch):
     made = []

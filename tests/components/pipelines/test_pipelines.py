@@ -105,6 +105,7 @@ def test_missing_image_is_named_with_who_produces_it():
         tiny()(Batch(driving=images()))
 
 
+@pytest.mark.slow
 def test_learns_two_images():
     """Sixty steps on two fixed images with fixed poses: reconstruction drops to a third."""
     pipeline = tiny().train()
@@ -154,6 +155,7 @@ FACTORIZED = dict(
 ADDED = dict(type="compositors/add", stem_width=2, background_widths=(4, 4, 4))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("compositor", [FACTORIZED["compositor"], ADDED, None])
 def test_factorized_model_and_its_ablations_pass_the_component_tests(compositor):
     registry.check("pipelines/reconstruction", **{**FACTORIZED, "compositor": compositor})
@@ -230,6 +232,7 @@ def test_factorized_is_one_group_of_parameters_that_all_start_alike():
             assert parameter.numel() < 64 or parameter.abs().max() > 0.75 * bound, name
 
 
+@pytest.mark.slow
 def test_factorized_model_can_be_copied_after_a_training_step():
     """EMA and evaluation copy it; the normalised weights must not be in the way."""
     pipeline = factorized().train()
@@ -240,6 +243,7 @@ def test_factorized_model_can_be_copied_after_a_training_step():
     assert torch.equal(twin.reconstruct(image, image), pipeline.reconstruct(image, image))
 
 
+@pytest.mark.slow
 def test_factorized_learns_two_images():
     """Thirty steps on two images with one background and an object in two places."""
     pipeline = factorized().train()

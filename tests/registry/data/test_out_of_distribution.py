@@ -148,6 +148,7 @@ def test_a_run_keeps_what_its_images_look_like(run):
     assert model.training  # as it was
 
 
+@pytest.mark.slow
 def test_a_package_keeps_it_and_older_ones_load(run, tmp_path):
     cfg, work = run
     model = zoo.load(work)
@@ -166,6 +167,7 @@ def test_a_package_keeps_it_and_older_ones_load(run, tmp_path):
     assert zoo.build(saved).ood_detector is None  # untrained
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "usual",
     [
@@ -205,6 +207,7 @@ def natural(seed, height=96, width=128):
     return np.clip(128 + 55 * grey[..., None] * tint, 0, 255).astype(np.uint8)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", NAMES)
 def test_bundled_models_tell_photographs_from_puppets(name):
     model = zoo.load(name)
@@ -229,6 +232,7 @@ def test_bundled_models_tell_photographs_from_puppets(name):
         assert torch.equal(model.predict(known).landmarks.xy, found.landmarks.xy)
 
 
+@pytest.mark.slow
 def test_predict_warns_once_per_file_and_writes_scores(tmp_path):
     puppets = Puppets(split="test", seed=52, clips=1, frames_per_clip=40)
     write_video(tmp_path / "known.avi", [puppets.image(i) for i in range(40)], fps=10)

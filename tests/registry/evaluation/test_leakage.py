@@ -107,6 +107,7 @@ def test_images_that_training_saw(here, planted, said):
     assert notes(here) == [f"data.train has {said}{SEEN}"]
 
 
+@pytest.mark.slow
 def test_one_video_cut_in_two(here):
     """The frames between those of the test: none is the same, all are neighbours."""
     scene = cv2.resize(video(4)[0], (384, 384))

@@ -150,6 +150,7 @@ def test_without_locks_it_is_said_once_and_work_resumes(tmp_path, monkeypatch, c
     )
 
 
+@pytest.mark.slow
 @posix_only
 def test_of_two_trainings_started_at_once_exactly_one_resumes(tmp_path, capfd):
     cfg, work = tiny(tmp_path), tmp_path / "runs" / "work"
@@ -205,6 +206,7 @@ def test_a_refused_new_run_leaves_no_folder(tmp_path):
     assert [path.name for path in tmp_path.iterdir()] == ["tiny.py"]
 
 
+@pytest.mark.slow
 def test_continuing_another_run_never_replaces_a_run(tmp_path, finished):
     a, b = (shutil.copytree(finished, tmp_path / name) for name in "ab")
     before, cfg = content(a), tiny(tmp_path, iterations=3)
@@ -230,6 +232,7 @@ def test_what_a_killed_run_left_is_gone_after_the_next_start(tmp_path, finished)
     assert not list(work.rglob(".*"))
 
 
+@pytest.mark.slow
 @posix_only
 def test_a_disk_that_fills_up_keeps_the_last_checkpoint(tmp_path, finished):
     work, cfg = shutil.copytree(finished, tmp_path / "work"), tiny(tmp_path, iterations=4)

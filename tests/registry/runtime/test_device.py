@@ -102,6 +102,7 @@ class FakeAccelerator(TorchFunctionMode):
         return result
 
 
+@pytest.mark.slow
 def test_training_and_evaluation_make_no_float64_on_the_device(tmp_path, monkeypatch):
     monkeypatch.setattr(device, "_requested", ContextVar("device", default=FakeAccelerator.DEVICE))
     monkeypatch.setattr(torch.cuda, "device", nullcontext)

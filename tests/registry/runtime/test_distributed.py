@@ -21,6 +21,8 @@ from tests.support.runs import (
     write_config,
 )
 
+pytestmark = pytest.mark.slow
+
 TORCHRUN = ("-m", "torch.distributed.run", "--standalone", "--nproc_per_node=2")
 # local code named in the config: float64, and batch norm with fixed statistics, since those
 # of half a batch are not those of a whole one

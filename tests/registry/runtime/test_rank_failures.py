@@ -79,6 +79,7 @@ def last_line(process) -> str:
     return said.splitlines()[-1]
 
 
+@pytest.mark.slow
 @posix_only
 @pytest.mark.parametrize("what", ["kill", "stop", "loop", "error"])
 def test_the_other_process_names_the_one_that_is_lost(what, folder):
@@ -117,6 +118,7 @@ def processes_of(folder: Path) -> list[str]:
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not Path("/proc/self/cmdline").exists(), reason="needs /proc")
 def test_torchrun_leaves_no_process_after_ctrl_c(folder):
     words = command(

@@ -17,6 +17,8 @@ from tests.support.tiny.recordings import animal, floor, walk
 from tests.support.zoo_packages import loadable_package
 from zoo.cli import main
 
+pytestmark = pytest.mark.slow
+
 
 def torchrun(*words):
     start = [sys.executable, "-m", "torch.distributed.run", "--standalone", "--nproc_per_node=2"]

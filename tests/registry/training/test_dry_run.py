@@ -69,6 +69,7 @@ def test_puppets_too_small_to_draw(name):
 
 # the multiples that each family's maps need are those of its strides and poolings: 16 for four
 # halvings at full size, 32 behind a reduction by two, 8 for three strides
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "size", "part", "fitting"),
     [

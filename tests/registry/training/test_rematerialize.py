@@ -92,6 +92,7 @@ def test_a_norm_inside_a_checkpoint_is_left_to_it(norm):
     assert kept
 
 
+@pytest.mark.slow
 def test_a_compiled_network_is_left_alone():
     net, x = network(nn.BatchNorm2d(4), nn.ReLU(), InstanceNorm(4), nn.ReLU())
     with Rematerializer().forward("cpu"):

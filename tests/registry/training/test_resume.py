@@ -52,6 +52,7 @@ def wait_for_iteration(process, scalars: Path, iteration: int) -> None:
     raise AssertionError("the run never got there")
 
 
+@pytest.mark.slow
 @posix_only
 @pytest.mark.parametrize("workers", [0, 2])
 def test_resume_after_sigkill_is_exact(tmp_path, uninterrupted, workers):
@@ -74,6 +75,7 @@ def test_resume_after_sigkill_is_exact(tmp_path, uninterrupted, workers):
     assert iterations == list(range(1, 17))
 
 
+@pytest.mark.slow
 @posix_only
 def test_interrupt_writes_a_checkpoint_that_resumes_exactly(tmp_path, uninterrupted):
     config, work = write_config(tmp_path), tmp_path / "work"
@@ -89,6 +91,7 @@ def test_interrupt_writes_a_checkpoint_that_resumes_exactly(tmp_path, uninterrup
     compare(checkpoint.load(work / "last.pth"), uninterrupted)
 
 
+@pytest.mark.slow
 def test_results_do_not_depend_on_workers(tmp_path, uninterrupted):
     config = write_config(tmp_path)
     train(load_config(config, {"data.workers": 2}), tmp_path / "work")
@@ -114,6 +117,7 @@ def test_augmentation_differs_between_passes(tmp_path):
     assert len(set(seeds)) == 72
 
 
+@pytest.mark.slow
 def test_checkpoint_is_plain_data(uninterrupted):
     """Everything in a checkpoint loads without running code (``weights_only=True``, by load)."""
     assert set(uninterrupted) == {
@@ -122,6 +126,7 @@ def test_checkpoint_is_plain_data(uninterrupted):
     assert json.loads(uninterrupted["config"])["image_size"] == 32
 
 
+@pytest.mark.slow
 def test_resume_from_weights_alone_is_refused(tmp_path, uninterrupted):
     state = {key: uninterrupted[key] for key in ("iteration", "config", "model")}
     checkpoint.save(state, tmp_path / "best.pth")
@@ -129,6 +134,7 @@ def test_resume_from_weights_alone_is_refused(tmp_path, uninterrupted):
         train(load_config(write_config(tmp_path)), tmp_path, resume=tmp_path / "best.pth")
 
 
+@pytest.mark.slow
 def test_best_checkpoint_survives_a_resume(tmp_path):
     """A resumed run does not take a worse score for the best one."""
     val = {"type": "datasets/puppets", "split": "test", "image_size": 32, "clips": 1}

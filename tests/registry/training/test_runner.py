@@ -187,6 +187,7 @@ def test_a_run_without_labels_ends_with_images_and_the_next_commands(video_run):
     ]
 
 
+@pytest.mark.slow
 def test_twice_in_one_process_with_scores_printed(tmp_path, capsys):
     cfg = load_config(write_config(tmp_path), {"train.iterations": 2})
     for name in ("a", "b"):
@@ -240,6 +241,7 @@ def contents(folder):
     return {path: path.read_bytes() for path in sorted(folder.rglob("*")) if path.is_file()}
 
 
+@pytest.mark.slow
 def test_a_refused_resume_changes_nothing(tmp_path):
     config, work = write_config(tmp_path), tmp_path / "work"
     train(load_config(config, {"train.iterations": 3}), work)
@@ -265,6 +267,7 @@ def test_a_default_that_is_written_down_is_no_difference(tmp_path):
     )
 
 
+@pytest.mark.slow
 def test_more_iterations_are_kept_in_the_config_and_said(tmp_path):
     config, work = write_config(tmp_path), tmp_path / "work"
     train(load_config(config, {"train.iterations": 4}), work)

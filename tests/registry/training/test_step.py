@@ -41,6 +41,7 @@ def test_gradients_are_clipped_per_group_by_hand():
     )  # norm 0.5 stayed; together they are above 1
 
 
+@pytest.mark.slow
 def test_bfloat16_trains_on_the_cpu_with_float32_weights(tmp_path, monkeypatch):
     monkeypatch.setattr("registry.training.step.fast_bfloat16", lambda device: True)
     job = run(tmp_path, amp=True, iterations=3)
@@ -93,6 +94,7 @@ def test_averaged_weights_by_hand(tmp_path):
     assert torch.equal(saved, two.evaluated().state_dict()[name])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ema", [None, 0.5])
 def test_the_job_finds_what_the_saved_model_finds(tmp_path, ema):
     # such as in the images of a run without scores

@@ -18,6 +18,7 @@ from zoo.cli import main
 from zoo.errors import ZooError
 
 
+@pytest.mark.slow
 def test_the_real_commands_run_and_fill_the_tables(tmp_path, monkeypatch, capsys):
     """They run in this process, which saves importing torch; each is said to take half a second."""
     steps = {}

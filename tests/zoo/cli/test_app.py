@@ -351,6 +351,7 @@ def picture(path, width=60, height=40):
     return path
 
 
+@pytest.mark.slow
 def test_export(ask, model, tmp_path):
     out, image = tmp_path / "tiny.pt2", picture(tmp_path / "a.png")
     words = ("export", f"dir:{model}", "--format", "torch_export", "--out", out, "--images", image)
@@ -439,6 +440,7 @@ def online(endpoint, home, *calls, **more):
     return [tuple(json.loads(line)) for line in done.stdout.splitlines()]
 
 
+@pytest.mark.slow
 def test_the_hub(demo, tmp_path):
     repo, home = "alice/demo", tmp_path / "home"
     home.mkdir()
@@ -619,6 +621,7 @@ def shell(line):
     )  # fmt: skip
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("words", [("list",), ("list", "--json")])
 def test_a_reader_that_has_gone(words):
     """As in ``keypoint-zoo list | head -1``."""
@@ -635,6 +638,7 @@ def test_a_reader_that_has_gone(words):
     assert (done.returncode, done.stderr) == (141, "")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "code", "out", "err"),
     [

@@ -15,6 +15,8 @@ from tests.support.hub_state import ALICE
 from tests.support.hub_worker import Worker
 from tests.support.packages import make_package
 
+pytestmark = pytest.mark.slow
+
 HTML = b"<!doctype html><title>Welcome</title><p>Please log in to use this network.</p>"
 NEVER = "0" * 40
 

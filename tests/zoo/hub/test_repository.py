@@ -131,6 +131,7 @@ def test_round_trip(hub, client, transfer, tmp_path):
     assert client.errors.read_text() == ""  # no bars: this is no terminal
 
 
+@pytest.mark.slow
 def test_pushing_again_changes_nothing_and_sets_the_missing_tag(hub, client, tmp_path):
     folder = make_package(tmp_path / "package")
     hub.fault("POST .*/tag/", status=503)
@@ -194,6 +195,7 @@ def test_push_is_refused_where_it_would_surprise(hub, client, tmp_path):
     assert hub.repos["alice/careful"].refs["main"] == now
 
 
+@pytest.mark.slow
 @without_xet
 def test_a_head_that_moves_never_gives_two_halves(hub, client, tmp_path):
     """Before each request of a pull in turn, somebody publishes another package."""
@@ -226,6 +228,7 @@ def test_a_head_that_moves_never_gives_two_halves(hub, client, tmp_path):
     assert weight(client(PULL, "hf:alice/moving", cache_dir=tmp_path)["path"]) == 2.0
 
 
+@pytest.mark.slow
 def test_a_hub_that_fails_never_gives_an_old_model_silently(hub, client, tmp_path):
     cache = tmp_path / "cache"
     commit = published(hub, "bob/old")
@@ -271,6 +274,7 @@ def test_a_hub_that_fails_never_gives_an_old_model_silently(hub, client, tmp_pat
         assert error.kind == "HubUnreachableError"
 
 
+@pytest.mark.slow
 @both_transfers
 def test_offline_takes_what_is_whole_and_says_what_is_missing(hub, client, transfer, tmp_path):
     home = tmp_path / "home"
@@ -336,6 +340,7 @@ def test_only_the_description_is_fetched_where_that_is_enough(hub, client, tmp_p
     assert weight(client(PULL, "hf:bob/light", cache_dir=tmp_path)["path"]) == 0.0
 
 
+@pytest.mark.slow
 @without_xet
 def test_cut_and_altered_downloads(hub, client, tmp_path):
     commit = published(hub, "bob/faulty", value=3.0, size=600_000)
@@ -359,6 +364,7 @@ def test_cut_and_altered_downloads(hub, client, tmp_path):
     assert f"'bob/faulty@{commit[:8]}': model.safetensors is damaged or was mod" in error.text
 
 
+@pytest.mark.slow
 @both_transfers
 @pytest.mark.parametrize("name", ["evaluation.json", "model.safetensors"])
 def test_a_damaged_cache_is_repaired_online_and_refused_offline(hub, client, tmp_path, name):
@@ -374,6 +380,7 @@ def test_a_damaged_cache_is_repaired_online_and_refused_offline(hub, client, tmp
     assert hub.content("bob/damaged") == folder_content(Path(pulled["path"]))
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(os.name == "nt", reason="symbolic links need a privilege on Windows")
 def test_links_are_followed_in_the_cache_but_not_in_a_package_folder(hub, client, tmp_path):
     published(hub, "bob/linked", value=4.0)
@@ -390,6 +397,7 @@ def test_links_are_followed_in_the_cache_but_not_in_a_package_folder(hub, client
     assert "model.safetensors is damaged" in error.text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("route", "status", "headers", "waits"),
     [
@@ -407,6 +415,7 @@ def test_a_busy_hub_is_waited_for(hub, client, tmp_path, route, status, headers,
     assert client("pop_waits") == waits
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("route", ["/api/models/bob/retry$", "/tree/"])
 def test_retries_end_and_report_the_reason(hub, client, tmp_path, route):
     published(hub, "bob/retry")
@@ -416,6 +425,7 @@ def test_retries_end_and_report_the_reason(hub, client, tmp_path, route):
     assert len(hub.requests(" 429$")) == 6
 
 
+@pytest.mark.slow
 def test_a_push_waits_for_rate_limits_and_reports_a_refusal(hub, client, tmp_path):
     old, new = (make_package(tmp_path / f"{v}", value=float(v)) for v in (51, 52))
     for route in ("/api/models/alice/full$", "repos/create", "preupload", "/commit/", "/tag/"):
@@ -434,6 +444,7 @@ def test_a_push_waits_for_rate_limits_and_reports_a_refusal(hub, client, tmp_pat
     assert hub.content("alice/full") == folder_content(old)
 
 
+@pytest.mark.slow
 def test_a_revision_that_cannot_be_recorded_is_a_warning(hub, client, tmp_path):
     published(hub, "bob/unrecorded", value=1.0)
     client(PULL, "hf:bob/unrecorded", cache_dir=tmp_path)
@@ -444,6 +455,7 @@ def test_a_revision_that_cannot_be_recorded_is_a_warning(hub, client, tmp_path):
     assert f"offline, give revision='{commit}'" in client.errors.read_text()
 
 
+@pytest.mark.slow
 @without_xet
 def test_a_commit_that_fails_and_one_whose_answer_is_lost(hub, client, tmp_path):
     folder = make_package(tmp_path / "p", value=41.0)  # as no other test has it on this Hub
@@ -484,6 +496,7 @@ def test_a_commit_that_fails_and_one_whose_answer_is_lost(hub, client, tmp_path)
     )
 
 
+@pytest.mark.slow
 def test_hostile_and_foreign_repositories(hub, client, tmp_path):
     for name, files, kind, text in [
         ("out", {"../../evil": b"x"}, "IntegrityError", "lists '../../evil', which leads out"),
@@ -535,6 +548,7 @@ def test_hostile_and_foreign_repositories(hub, client, tmp_path):
     assert hub.requests("resolve/.*(bin|txt)") == []
 
 
+@pytest.mark.slow
 def test_who_may_not_is_told_so_and_no_token_is_shown(hub, client, tmp_path):
     published(hub, "bob/gated")
     hub.repos["bob/gated"].gated = True
@@ -589,6 +603,7 @@ def test_who_may_not_is_told_so_and_no_token_is_shown(hub, client, tmp_path):
         assert client(PULL, f"hf:bob/{name}", token=BOB, cache_dir=tmp_path)["commit"]
 
 
+@pytest.mark.slow
 @without_xet
 @pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork")
 def test_three_processes_pull_and_two_push_at_once(hub, client, tmp_path):
@@ -629,6 +644,7 @@ def test_what_killed_downloads_leave_is_found(hub, client, tmp_path):
     assert found == [[str(old), "left over from an interrupted download"]]
 
 
+@pytest.mark.slow
 def test_the_lowest_client_that_is_allowed(hub, tmp_path):
     """The same round trip with the oldest client that pyproject.toml allows."""
     project = (ROOT / "pyproject.toml").read_text()

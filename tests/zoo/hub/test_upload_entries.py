@@ -76,6 +76,7 @@ def statuses(rows):
     return [row["status"] for row in rows.values()]
 
 
+@pytest.mark.slow
 def test_the_zoo_is_published_and_loads_by_name_from_an_empty_cache(hub, client, tmp_path):
     with Worker(hub.url, tmp_path / "owner", HF_TOKEN=ALICE) as owner:
         code, rows = push_all(owner, "--dry-run")
@@ -115,6 +116,7 @@ def test_an_interrupted_call_is_continued_and_nothing_is_sent_twice(hub, client,
     assert (code, text.splitlines()[-1], hub.requests("POST|PUT")) == (0, "3 unchanged", [])
 
 
+@pytest.mark.slow
 def test_other_weights_and_files_stay_until_they_are_replaced_by_name(hub, client, folders):
     published(hub, f"alice/{FIRST}", name=FIRST, value=7.0)
     hub.commit(f"alice/{SECOND}", {"README.md": b"Mine", "pytorch_model.bin": b"other weights"})
@@ -132,6 +134,7 @@ def test_other_weights_and_files_stay_until_they_are_replaced_by_name(hub, clien
     assert statuses(push_all(client)[1]) == ["unchanged", "refused", "unchanged"]
 
 
+@pytest.mark.slow
 def test_weights_that_appear_while_the_repository_is_created_stay(hub, client, tmp_path):
     hub.fault("POST /api/repos/create", before=lambda: published(hub, "alice/race", value=7.0))
     package = make_package(tmp_path / "package")

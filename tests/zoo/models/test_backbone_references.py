@@ -263,6 +263,7 @@ def test_a_fine_tuned_backbone_is_embedded(hub, tmp_path, caplog):
     assert "embeds" not in caplog.text
 
 
+@pytest.mark.slow
 def test_publishing_a_run_with_the_weights_of_timm(hub, tmp_path, capsys):
     cfg = config("timm", name=CONVNET, image_size=None)
     cfg = {**cfg, "train": {**cfg["train"], "iterations": 1}, "evaluate": {}}

@@ -121,6 +121,7 @@ def note(path):
 
 
 # every encoder and every bottleneck; each format at least twice
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "format", "outputs"),
     [
@@ -163,6 +164,7 @@ def test_a_detector_gives_the_same_landmarks_elsewhere(name, format, outputs, ex
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "format"), [("imm_puppets", "onnx"), ("fomm_puppets_flow", "torch_export")]
 )
@@ -177,6 +179,7 @@ def test_a_renderer_draws_the_source_in_the_driving_pose(name, format, exported)
     torch.testing.assert_close(render, expected, rtol=0, atol=1e-3)
 
 
+@pytest.mark.slow
 def test_an_onnx_file_names_its_tensors_and_its_batch(exported):
     path, _ = exported("imm_puppets", "onnx")
     session = onnxruntime.InferenceSession(str(path), providers=["CPUExecutionProvider"])
@@ -186,6 +189,7 @@ def test_an_onnx_file_names_its_tensors_and_its_batch(exported):
     assert (score.name, score.shape) == ("score", ["batch", 16])
 
 
+@pytest.mark.slow
 def test_a_detector_holds_no_more_than_it_needs(exported):
     path, _ = exported("keypointgan_puppets", "torch_export")
     held = sum(value.numel() for value in torch.export.load(path).state_dict.values())
@@ -194,6 +198,7 @@ def test_a_detector_holds_no_more_than_it_needs(exported):
     assert held == sum(v.numel() for part in parts for v in part.state_dict().values())
 
 
+@pytest.mark.slow
 def test_the_model_stays_as_it_was(tmp_path):
     model = copy.deepcopy(small("imm_puppets")).half().train()
     before = {key: value.clone() for key, value in model.state_dict().items()}
@@ -249,6 +254,7 @@ RULES = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("message", RULES)
 def test_what_does_not_compute_the_same_is_not_written(message, tmp_path):
     rule, format, error = RULES[message]
@@ -372,6 +378,7 @@ def test_layers_that_work_in_place_do_not_change_the_maps():
     assert torch.equal(maps["net.0"].relu(), maps["pose"])
 
 
+@pytest.mark.slow
 @posix_only
 @pytest.mark.filterwarnings("ignore:.*multi-threaded.*fork:DeprecationWarning")
 def test_a_full_disk_does_not_end_the_process(tmp_path):

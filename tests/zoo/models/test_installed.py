@@ -104,6 +104,7 @@ def in_new_process(script: str, *words: object, **environment: str):
     return json.loads(process.stdout.splitlines()[-1])
 
 
+@pytest.mark.slow
 def test_an_installed_run_predicts_in_a_new_process_offline(run, command):
     hint = installed.install_hint(load_config(run / "config.json"), "factorized_bbc", run)
     arguments = shlex.split(hint[-1], posix=os.name == "posix")
@@ -127,6 +128,7 @@ print(json.dumps([heavy, entry.weights, entry.license, entry.origin, xy.tolist()
     assert all(torch.equal(v, trained[k]) for k, v in zoo.load(NAME).state_dict().items())
 
 
+@pytest.mark.slow
 def test_a_run_is_not_installed_by_a_dry_run_or_under_a_wrong_name(run, command):
     assert command("publish", run, "--install", "--dry-run")[0] == 0
     code, _, err = command("publish", run, "--install", "factorized-bbc-10")

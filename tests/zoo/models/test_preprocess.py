@@ -154,6 +154,7 @@ def test_a_crop_that_leaves_the_image_is_refused(model, photo):
         cut(photo)
 
 
+@pytest.mark.slow
 def test_compiled_exported_and_copied(model, batch, expected):
     compiled = torch.compile(
         lambda x: model.predict(x).landmarks.xy, backend="eager", fullgraph=True

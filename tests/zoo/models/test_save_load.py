@@ -82,6 +82,7 @@ def test_every_kind_of_pipeline_is_saved_here():
     assert saved >= set(PIPELINES.names())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SAVED)
 def test_a_package_rebuilds_the_trained_model_bit_for_bit(name, tmp_path):
     cfg = config(name)
@@ -112,6 +113,7 @@ class NoInitialValues(torch.overrides.TorchFunctionMode):
         return function(*args, **kwargs)
 
 
+@pytest.mark.slow
 def test_every_config_can_be_built_from_json_without_memory():
     """Of configs whose models differ in nothing but numbers, the first."""
     seen = set()

@@ -70,6 +70,7 @@ def mark(pipeline):
     return float(next(iter(pipeline.state_dict().values())).flatten()[0])
 
 
+@pytest.mark.slow
 @posix_only
 def test_kills_of_save_leave_the_old_or_the_new_model(models, tmp_path):
     """zoo.save, killed at a random moment, 15 times; each time the next process loads."""
@@ -128,6 +129,7 @@ sys.stdout.write(str(count))
 """
 
 
+@pytest.mark.slow
 @posix_only
 def test_a_kill_at_every_single_step_leaves_old_or_new(tmp_path):
     dest, seen = tmp_path / "demo", []
@@ -148,6 +150,7 @@ def test_a_kill_at_every_single_step_leaves_old_or_new(tmp_path):
     assert seen == sorted(seen)
 
 
+@pytest.mark.slow
 @posix_only
 def test_writers_at_once_all_succeed_and_one_is_there(tmp_path):
     dest = tmp_path / "demo"

@@ -114,6 +114,7 @@ def test_two_things_are_two_clips_until_they_meet():
     assert "--set autocrop=false, then `annotate` and `fit`" in result.notes[0]
 
 
+@pytest.mark.slow
 def test_a_clip_of_one_thing_does_not_show_the_other(tmp_path):
     scene, places = floor(), [((40 + t, 50), (200 - t, 78)) for t in range(80)]
     both = [animal(animal(scene, *a, 8), *b, 8) for a, b in places]
@@ -156,6 +157,7 @@ def test_two_people_whose_clothes_are_seen_apart_are_two_clips():
         assert np.abs(middles - 40 - 85 * number).max() < 15
 
 
+@pytest.mark.slow
 def test_a_long_recording_is_read_once_and_costs_under_a_kilobyte_per_frame():
     scene, peaks = floor(120, 90), []
     for length in (150, 1500):
@@ -227,6 +229,7 @@ def phone_clip(path, frames):
     path.write_bytes(data)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["clip.mp4", "frames"])
 def test_points_of_a_recording_are_found_in_what_moves(name, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
@@ -256,6 +259,7 @@ def test_points_of_a_recording_are_found_in_what_moves(name, tmp_path, monkeypat
     assert "'one.png' is one image." in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_a_recording_is_cropped_as_the_training_images_were(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     write_video("clip.mp4", (animal(floor(), *walk(t), size=6) for t in range(40)), 25)

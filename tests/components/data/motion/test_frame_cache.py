@@ -87,6 +87,7 @@ def test_the_cache_leaves_most_of_the_disk_free(expected_length, capacity, monke
     assert (max(lengths), lengths[-1]) == (capacity, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("video", [LENGTH], indirect=True)
 def test_preparing_a_video_loads_no_torch(video, tmp_path):
     code = "import sys; from zoo.cli.app import main; sys.exit(main() or 'torch' in sys.modules)"

@@ -628,6 +628,7 @@ def test_prepare_without_enough_space_changes_nothing(prepare, monkeypatch):
     assert not Path("new").exists()
 
 
+@pytest.mark.slow
 def test_prepare_by_raft_gives_rafts_flow(prepare, net):
     torch.save(net.state_dict(), "raft.pth")
     words = ("--estimator", "raft_small", "--weights", "raft.pth")

@@ -33,6 +33,7 @@ class Reader:
             yield RawClip(name=f"clip{index}", images=images)
 
 
+@pytest.mark.slow
 def test_memory_does_not_grow_with_the_length_of_a_clip(tmp_path):
     peaks = []
     for length in (300, 3000):
