@@ -198,6 +198,7 @@ def command(*words, cwd, env=()):
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("code", ["exit(0)", "raise SystemExit('bye')"])
 def test_a_config_that_calls_exit_does_not_end_the_command_in_success(code, tmp_path):
     (tmp_path / "quits.py").write_text(f"image_size = 8\n{code}\n", encoding="utf-8")

@@ -45,6 +45,7 @@ def test_each_computes_what_it_did_when_it_was_trained(name):
     assert set(report.differences) >= {"landmarks.xy"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", NAMES)
 def test_each_says_how_it_was_made_and_how_good_it_is(name):
     reported = zoo.info(name)

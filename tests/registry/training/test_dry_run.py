@@ -114,6 +114,7 @@ def test_a_run_is_refused_before_its_folder_exists(tmp_path):
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.slow
 def test_a_mistake_does_not_wait_until_an_origin_is_trained(tmp_path):
     from registry.training.runner import train
 

@@ -696,6 +696,7 @@ def test_progress_is_for_terminals(capsys, monkeypatch):
     assert capsys.readouterr().err == "\r\x1b[K1 frame\r\x1b[Kdone\n"
 
 
+@pytest.mark.slow
 def test_the_tool_is_the_command(tmp_path):
     words = [sys.executable, ROOT / "tools/predict.py", "nothing-like-it", ROOT, "--out", tmp_path]
     done = subprocess.run(words, capture_output=True, text=True)

@@ -33,7 +33,6 @@ def states_of(name: str) -> dict[str, dict[str, torch.Tensor]]:
     return states
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("config", "converter", "numbers"),
     [

@@ -36,6 +36,7 @@ def test_a_forecast_that_repeats_the_last_frame(tmp_path):
         assert row["left_out"] == ["no state: this model has no states"]
 
 
+@pytest.mark.slow
 def test_the_best_of_several_forecasts(tmp_path):
     """One repeats the last frame, one the first: of these, the best one for each clip and score."""
     folder, scored = tmp_path / "theirs", {}

@@ -54,6 +54,7 @@ def test_models_are_ranked_and_stay(data, tmp_path):
     assert MODELS[1] in (tmp_path / "leaderboard.md").read_text()
 
 
+@pytest.mark.slow
 def test_scores_of_different_frames_are_told_apart(data, tmp_path):
     rows = score(MODELS[0], data=data)
     again = score(MODELS[0], data=data, options={"evaluate.batch_size": 4})

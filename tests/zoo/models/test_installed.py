@@ -307,6 +307,7 @@ print(json.dumps(found))
 """
 
 
+@pytest.mark.slow
 def test_a_namespace_on_the_hub(packages, tmp_path):
     def publish(hub, owner, key):
         files = {path.as_posix(): data for path, data in contents(packages / key).items()}

@@ -193,6 +193,7 @@ def test_the_config_of_another_model_is_refused_by_its_first_difference(run, cfg
     assert score(run, tmp_path / "config.json")[0]["n"] == 8
 
 
+@pytest.mark.slow
 def test_an_entry_is_scored_by_the_config_it_was_trained_with():
     options = {"data.test.clips": 2, "evaluate.max_items": 8, "data.fit.clips": 4}
     rows = score("factorized-puppets", options=options)

@@ -233,6 +233,7 @@ def inside(tool, *words, monkeypatch):
     return caught.value.code
 
 
+@pytest.mark.slow
 def test_rounded_weights_are_scored_anew(finished, tmp_path, monkeypatch):
     """What is scored is what is stored: the package, evaluated by hand, has the same figures."""
     folder = package_run.package_run(
@@ -391,6 +392,7 @@ for words in json.loads(sys.argv[1]):
 """
 
 
+@pytest.mark.slow
 def test_the_command_plans_and_publishes(finished, tmp_path):
     out = tmp_path / "out"
     arguments = [str(ROOT / "tools/publish.py"), str(finished), "--license", "apache-2.0"]
@@ -441,6 +443,7 @@ def test_the_command_plans_and_publishes(finished, tmp_path):
     }
 
 
+@pytest.mark.slow
 def test_a_plan_needs_no_network(finished, tmp_path):
     out = tmp_path / "out"
     arguments = [str(ROOT / "tools/publish.py"), str(finished), "--license", "apache-2.0"]
