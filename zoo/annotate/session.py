@@ -12,6 +12,7 @@ import cv2
 import numpy as np
 
 from components.data.store.reader import FrameStore
+from components.data.store.suspect_labels import SuspectLabel, locate_suspects, read_suspects
 from zoo.annotate.frame_selection import select_frames
 from zoo.annotate.instances import track_instances
 from zoo.annotate.project import PREVIEW_SIZE_PX, LabelProject
@@ -58,6 +59,7 @@ class AnnotationSession(LabelProject):
 
     Attributes:
         proposed: the frames to label, including those already labelled.
+        suspects: by frame, the labels that the ``fit`` of the model contradicts; they come first.
 
     Raises:
         OSError, ValueError: the dataset or the file cannot be read, or their keypoints differ.
@@ -90,6 +92,8 @@ class AnnotationSession(LabelProject):
             self.save_imported()
         selected = select_frames(self.data, num_frames, self.instances, self.model)
         self.proposed = sorted({*self.instances, *selected})
+        listed = [] if model is None else _read_suspects(model)
+        self.suspects = locate_suspects(self.data, self.names, self.instances, listed)
         self._suggester = None
         if load_features is not None and self.model is None:
             self._suggester = Suggester(data, load_features)
@@ -145,6 +149,8 @@ class AnnotationSession(LabelProject):
             landmarks = _to_page_points(self._predict(*frame)) if self.discovered else []
             details = {"landmarks": landmarks, "size": size, "unchecked": unchecked}
             details["note"] = NO_DETECTOR_NOTE if self._model_needs_crops else ""
+            if causes := [suspect.cause for suspect in self.suspects.get(frame, ())]:
+                details["note"] = f"Check this frame: {'; '.join(causes)}."
             return {**self.get_points(*frame), **details}
         self._check_frame(*frame)
         if resource == "detail":
@@ -170,7 +176,11 @@ class AnnotationSession(LabelProject):
                     {"name": name, "frames": int(length)}
                     for name, length in zip(self.data.names(), self.data.lengths)
                 ],
-                "proposed": sorted({*self.proposed, *self.unchecked}),
+                "proposed": [
+                    *self.suspects,
+                    *sorted({*self.proposed, *self.unchecked} - self.suspects.keys()),
+                ],
+                "suspects": list(self.suspects),
                 "labelled": sorted(self.instances),
                 "incomplete": sorted(self.unchecked),
                 "whole_frames": self.data.has_whole_frames,
@@ -251,6 +261,13 @@ class AnnotationSession(LabelProject):
 
 def _encode_jpeg(image: Array) -> bytes:
     return cv2.imencode(".jpg", image[..., ::-1], [cv2.IMWRITE_JPEG_QUALITY, 92])[1].tobytes()
+
+
+def _read_suspects(model: str) -> list[SuspectLabel]:
+    """Return what ``fit`` has listed, if ``model`` is its folder or a model in it."""
+    path = Path(str(model).removeprefix("dir:"))
+    is_inside = path.name in ("small", "ridge") or path.suffix == ".pth"
+    return read_suspects(path) or (read_suspects(path.parent) if is_inside else [])
 
 
 def _to_page_points(xy: Array) -> PagePoints:

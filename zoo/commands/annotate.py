@@ -7,7 +7,8 @@ click saves the points to DATA/points.csv, in DeepLabCut's layout and in
 pixels of the recording. After the first frame, points are suggested by matching
 features of DINOv2-small, which is downloaded once (88 MB); with --model, by a
 model from `keypoint-zoo fit`, and the recordings in which it scores too low
-come first. A model trained without labels shows its landmarks, to click on.
+come first, after the labels that `fit` found suspect. A model trained without
+labels shows its landmarks, to click on.
 Points can be added, renamed and removed in the page. A point left empty in a
 labelled frame is learned as hidden. On a set made with `--set autocrop=false`,
 several animals per frame can be labelled.

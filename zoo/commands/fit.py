@@ -9,7 +9,8 @@ Learns to find the animals in whole frames, unless one fills them. Then
 trains the config named_frames and a head on DINOv2-small (88 MB, downloaded
 once; without it, from scratch), on the labels and then on the unlabelled
 frames. Cross-validation chooses how to combine them, calibrates the scores and
-estimates the error. Images are augmented with any rotation unless the labels
+estimates the error. Labels that it contradicts are listed, for `annotate
+--model` to open. Images are augmented with any rotation unless the labels
 show an upright subject; --cfg-options rotation=180, or 15, overrides this.
 The recipe named_ensemble lists the parts. Replace one in a copy of that file
 (--config), or with an option such as model.prior=none.
@@ -20,10 +21,13 @@ Repeat the command to resume after an interruption, also after moving DATA and
 from __future__ import annotations
 
 import argparse
+import math
 import os
 from collections.abc import Sequence
 
 from zoo.cli.output import CFG_OPTIONS, DEVICE_OPTION, CommandResult, format_table, notice
+
+MAX_LISTED_SUSPECTS = 5
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -72,7 +76,9 @@ def run(
 ) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
+    from components.data.store.suspect_labels import SUSPECTS_FILE
     from registry.data.out_of_distribution import predict_command
+    from registry.runtime import shell
     from registry.training.runner import Interrupted
     from zoo._compat.fit_outputs import released_fields
     from zoo.fewshot.fit import fit
@@ -94,7 +100,9 @@ def run(
         return CommandResult(document, [message], 128 + stop.signal)
     rows = [["keypoint", "expected error, pixels"]]
     for name, error in zip(result.keypoint_names.tolist(), result.keypoint_errors_px):
-        rows.append([name, f"{error:.1f}"])
+        rows.append(
+            [name, "not learned: outside the crops" if math.isnan(error) else f"{error:.1f}"]
+        )
     baseline = ""
     if result.best_baseline is not None:
         method, error = result.best_baseline
@@ -113,6 +121,15 @@ def run(
         else "this is for the labelled recordings, and new ones will be worse; to estimate how "
         "much, label several recordings about equally"
     )
+    suspects = [f"  {suspect}" for suspect in result.suspect_labels[:MAX_LISTED_SUSPECTS]]
+    if suspects:
+        words = [data, *(["--labels", labels] if labels else []), "--model", out]
+        suspects = [
+            f"labels that the held-out predictions contradict ({len(result.suspect_labels)}, all "
+            f"in {os.path.join(out, SUSPECTS_FILE)}):",
+            *suspects,
+            f"check them: keypoint-zoo annotate {shell.join(words)}",
+        ]
     statistics = None if result.has_detector else result.folder / "usual.json"
     low, high = result.confidence_interval
     lines = [
@@ -125,7 +142,8 @@ def run(
         f"measured with part of the labels: {result.cross_validation_error:.1f} %{baseline}",
         *([f"the better of two methods: {methods}"] if model else []),
         *small,
+        *suspects,
         f"next: {predict_command(result.folder, statistics)}",
     ]
-    added = {"held_out": result.held_out, "has_detector": result.has_detector}
+    added = {key: getattr(result, key) for key in ("held_out", "has_detector", "suspect_labels")}
     return CommandResult({**released_fields(result), **added}, lines)

@@ -11,6 +11,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.store.reader import FrameStore
+from components.data.store.suspect_labels import SuspectLabel, find_suspects, write_suspects
 from registry.evaluation.evaluator import write_metrics
 from zoo._compat.fit_outputs import ReleasedFitFields
 from zoo.fewshot import cross_validation as cv
@@ -40,7 +41,8 @@ class FitResult(ReleasedFitFields):
             model without it, in ``folder/small``; and of ``ridge`` if a model was given.
         keypoint_names: (J,) strings.
         num_labelled_frames: the frames that the model learned from.
-        keypoint_errors_px: (J,) expected error of each keypoint, in pixels of the recording.
+        keypoint_errors_px: (J,) expected error of each keypoint, in pixels of the recording; NaN
+            for one that no crop holds, which is not learned.
         expected_error: expected error over all keypoints.
         cross_validation_error: measured with fewer labels; also in metrics.json.
         confidence_interval: 95 % interval of ``expected_error``; wide if there are few labels.
@@ -51,6 +53,9 @@ class FitResult(ReleasedFitFields):
             of other frames of the labelled recordings.
         has_detector: whether the model finds its instances in whole frames. The errors are those of
             the keypoints in correct crops.
+        suspect_labels: the labels that the held-out predictions contradict, the worst first; also
+            in suspect_labels.csv. Each has ``recording``, ``frame``, ``keypoint``,
+            ``exchanged_with``, and in pixels ``x``, ``y``, ``predicted_x`` and ``predicted_y``.
     """
 
     folder: Path
@@ -65,6 +70,7 @@ class FitResult(ReleasedFitFields):
     best_baseline: tuple[str, float] | None
     held_out: Literal["recordings", "frames"] = "frames"
     has_detector: bool = False
+    suspect_labels: Sequence[SuspectLabel] = ()
 
     def load(self, device: str = "cpu") -> Model:
         """Return the trained model in evaluation mode; see ``zoo.load``."""
@@ -85,9 +91,17 @@ def summarize(
     probe: LinearProbe | None,
     out: Path,
 ) -> FitResult:
-    """Write each method's cross-validation error to its metrics.json; describe the best one."""
+    """Write each method's cross-validation error to its metrics.json; describe the best one.
+
+    The labels that the held-out predictions contradict are written to ``out`` too.
+    """
     names, held_out = store.keypoint_names, predictions["heatmaps"]
-    num_frames = len({(store.file(c), store.frame_name(c, t)) for c, t in labelled_points(store)})
+    points = labelled_points(store)
+    num_frames = len({(store.file(c), store.frame_name(c, t)) for c, t in points})
+    frame_of = {f"{store.name(c)}/{store.frame_name(c, t)}": (c, t) for c, t in points}
+    frames = [frame_of[name] for name in held_out.frame_names]
+    suspects = find_suspects(store, frames, held_out.labels, held_out.predicted)
+    write_suspects(out, suspects)
     baselines = cv.mean_baseline_errors([run / "metrics.json" for run in fold_runs])
     rows = {method: cv.error_row(each, names, baselines) for method, each in predictions.items()}
     if probe is not None:
@@ -110,6 +124,8 @@ def summarize(
     best, ratio = rows[best_method], (1 - 1 / len(set(folds))) ** cv.LEARNING_CURVE_EXPONENT
     # shrink towards the mean: the keypoints' ranking is more reliable than their differences
     keypoint_errors = ratio * np.sqrt([best["value"] * best["extra"][name] for name in names])
+    is_in_a_crop = (np.abs(np.stack(list(points.values()))) <= 1).all(axis=-1).any(axis=0)
+    keypoint_errors[~is_in_a_crop] = np.nan
     gain_from_more = (num_frames / (num_frames + NUM_EXTRA_FRAMES)) ** cv.LEARNING_CURVE_EXPONENT
     usable_baselines = [
         (name, error)
@@ -128,4 +144,5 @@ def summarize(
         error_with_more_labels=ratio * best["value"] * gain_from_more,
         best_baseline=min(usable_baselines, key=lambda item: item[1], default=None),
         held_out="recordings" if by_recording else "frames",
+        suspect_labels=tuple(suspects),
     )
