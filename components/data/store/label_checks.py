@@ -144,12 +144,14 @@ def _check_geometry(labels: _Instances) -> Iterator[tuple[Finding, Array]]:
     sample = frames[:: math.ceil(len(frames) / MAX_FRAMES)]
     sizes, images = _frame_sizes(labels, sample)
     points = labels.xy[labels.placed]
-    if are_fractions(points) and (np.isfinite(sizes).any() or labels.store.has_images):
+    in_fractions = np.array([are_fractions(xy[np.isfinite(xy[:, 0])]) for xy in labels.xy])
+    in_fractions |= are_fractions(points)
+    if in_fractions.any() and (np.isfinite(sizes).any() or labels.store.has_images):
         message = (
             "the labels of {frames} all lie in the first pixel, so they are fractions of the "
             "frame. Give them in pixels, or state each frame's width and height in the file."
         )
-        yield Finding(message, True), everywhere
+        yield Finding(message, True), in_fractions
         return
     cause, are_on_subject = None, False
     if (masks := _subject_masks(labels, sample, sizes, images)) is not None:
@@ -282,6 +284,9 @@ def _explain_misses(
         (f"they are rotated by 90 {exif}", np.column_stack((right - y, x))),
         (f"they are rotated by 180 {exif}", np.column_stack((right - x, bottom - y))),
         (f"they are rotated by 270 {exif}", np.column_stack((y, bottom - x))),
+        # the same, for labels that were fractions of the frame, as in YOLO
+        (f"they are rotated by 90 {exif}", np.column_stack((bottom - y, x)) * size / size[::-1]),
+        (f"they are rotated by 270 {exif}", np.column_stack((y, right - x)) * size / size[::-1]),
     ]
     scales = 2 ** np.arange(-3, 3.01, 1 / 32)
     scores = np.array([hits(points * scale) for scale in scales])

@@ -136,6 +136,8 @@ def _instances(image: str, regions: list[Json]) -> list[NamedPoints]:
                 "Studio, draw a rectangle per animal and drag its points under it in the list of "
                 "regions; export as JSON."
             )
+        if not all(isinstance(region.get(axis), (int, float)) for axis in "xy"):
+            raise ValueError(f"x and y of the point {name!r} of '{image}' must be numbers.")
         points[name] = region["x"] / 100 * size[0], region["y"] / 100 * size[1], VISIBLE
     return list(instances.values())
 

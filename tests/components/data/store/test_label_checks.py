@@ -37,6 +37,8 @@ MISTAKES = [
     (POINTS[..., ::-1], "x and y are exchanged"),
     (np.stack((X, 239 - Y), -1), "counts upwards"),
     (np.stack((Y, 319 - X), -1), "EXIF"),
+    (np.stack((Y / 240, 1 - X / 320), -1) * SIZE, "EXIF"),
+    (np.vstack((POINTS[:1] / SIZE, POINTS[1:])), "fractions of the frame"),
 ]
 
 
