@@ -124,7 +124,7 @@ class Video:
             labels, file, size_of, lambda row: frames[row][0].path(frames[row][1])
         )
         self.notes += corrections
-        is_kept = self.labels.visible.any(axis=1) | ~labels.visible.any(axis=1)
+        is_kept: Any = self.labels.visible.any(axis=1) | ~labels.visible.any(axis=1)
         self.rows = [
             {t: [row for row in rows if is_kept[row]] for t, rows in by_frame.items()}
             for by_frame in matches

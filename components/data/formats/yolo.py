@@ -182,7 +182,7 @@ def _load_notes(path: Path) -> dict[str, Any]:
     text = read_text(path)
     check_json_depth(path, text)
     try:
-        names = next(
+        names: list[str] = next(
             (c["keypoints"] for c in json.loads(text)["categories"] if "keypoints" in c), []
         )
     except (json.JSONDecodeError, LookupError, TypeError) as error:

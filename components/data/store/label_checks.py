@@ -163,7 +163,7 @@ def _check_geometry(labels: _Instances) -> Iterator[tuple[Finding, Array]]:
             everywhere,
         )
         return
-    outside = (np.abs((labels.xy + 0.5) / sizes[:, None] - 0.5) > 0.5 + MARGIN).any(axis=-1)
+    outside = np.abs((labels.xy + 0.5) / sizes[:, None] - 0.5).max(axis=-1) > 0.5 + MARGIN
     is_known = np.isfinite(sizes[:, 0])
     if outside.any():
         share = (2 * outside.sum(axis=1) > labels.placed.sum(axis=1))[is_known].mean()
@@ -375,7 +375,7 @@ def _find_copied_frames(labels: _Instances) -> Iterator[Finding]:
 
 def _check_crops(labels: _Instances, remedy: str) -> Iterator[Finding]:
     corners, sides = labels.windows[:, None, :2], labels.windows[:, None, 2:]
-    outside = (np.abs((labels.xy + 0.5 - corners) / sides - 0.5) > 0.5).any(axis=-1)
+    outside = np.abs((labels.xy + 0.5 - corners) / sides - 0.5).max(axis=-1) > 0.5
     is_lost = (outside == labels.placed).all(axis=1)
     if is_lost.any():
         yield Finding(
