@@ -13,7 +13,7 @@ from numpy.typing import NDArray
 from components.data.media.resize import Crop
 from components.data.motion.background import Background, estimate_clip_background, lru_get
 from components.data.sources.file_frames import FileFrames
-from components.data.store.reader import FrameStore, is_prepared, prepare_hint
+from components.data.store.reader import STORE_FILE, FrameStore, is_prepared, prepare_hint
 from registry.roles import DATASETS
 
 Array = NDArray[Any]
@@ -118,6 +118,7 @@ class Frames:
                 "labelled_only."
             )
         self.image_size, self.pair, self._half = image_size, pair, half
+        self._annotations = annotations
         self._backgrounds: OrderedDict[int, tuple[Background, Array]] | None = (
             OrderedDict() if scene else None
         )
@@ -234,6 +235,13 @@ class Frames:
         if isinstance(self._clips, FrameStore):
             return self._clips.identities()
         return [name[: max(name.find("#"), 0)] for name in self._clips.names()]
+
+    @property
+    def source_files(self) -> list[Path]:
+        """The files of its images, videos or prepared set, and that of its annotations."""
+        clips, labels = self._clips, [Path(self._annotations)] if self._annotations else []
+        images = [clips.root / STORE_FILE] if isinstance(clips, FrameStore) else clips.list_files()
+        return [*images, *filter(Path.is_file, labels)]
 
     def __len__(self) -> int:
         if self._labelled is not None:

@@ -93,9 +93,11 @@ class InstancePatches:
             reduction = OVERSAMPLING * self._scale if OVERSAMPLING * self._scale < 0.9 else 1.0
             self._scale /= reduction
             self._names = [f"{file.stem}/{image['file_name']}" for image in coco["images"]]
+            files = [file.parent / image["file_name"] for image in coco["images"]]
+            self.source_files = [*files, file]
             self._scenes = [
-                _read_scene(file.parent / image["file_name"], instances[image["id"]], reduction)
-                for image in coco["images"]
+                _read_scene(path, instances[image["id"]], reduction)
+                for path, image in zip(files, coco["images"])
             ]
         except (json.JSONDecodeError, LookupError, TypeError, AttributeError) as error:
             raise ValueError(

@@ -74,6 +74,7 @@ class Poses:
         if fit not in ("image", "box"):
             raise ValueError(f"datasets/poses: fit={fit!r} must be 'image' or 'box'.")
         annotations = self._read(source, split)
+        self.source_files = [Path(source)] if Path(source).is_file() else []
 
         names, xy, annotated = annotations.names, annotations.xy, annotations.visible > MISSING
         for name, *ends in midpoints:

@@ -28,6 +28,7 @@ class SelfTraining:
         if tuple(labelled.keypoint_names) != tuple(pseudo_labelled.keypoint_names):
             raise ValueError("labelled and pseudo_labelled must have the same keypoints.")
         self._datasets = labelled, pseudo_labelled
+        self.source_files = [*labelled.source_files, *pseudo_labelled.source_files]
         self.keypoint_names = labelled.keypoint_names
         self.edges, self.flip_pairs = labelled.edges, labelled.flip_pairs
         self.random_target = labelled.random_target or pseudo_labelled.random_target

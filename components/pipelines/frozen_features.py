@@ -14,6 +14,7 @@ from torch.nn import functional as F
 
 from components.pipelines.detector import Detector
 from registry.contract import Batch, Outputs, need
+from registry.data.feature_cache import active_feature_cache
 from registry.data.loader import collate, sample_fixed, to_batch
 from registry.protocols import Bottleneck, Encoder, Transform
 from registry.roles import PIPELINES
@@ -92,6 +93,8 @@ class FrozenFeatures(Detector):
             for index in range(len(dataset))
             for view in ([None] if is_pseudo[index] else range(per_image))
         ]
+        if (feature_cache := active_feature_cache()) is not None:
+            feature_cache.count_images = keys.__len__  # for the size that it announces
         # Runs that start together take different orders, so that they share the backbone's work.
         order = np.random.default_rng().permutation(len(keys))
         views = {

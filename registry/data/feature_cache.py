@@ -4,7 +4,8 @@ An entry is one file, ``FOLDER/NETWORK/xx/IMAGE.npy`` in float16, named by the h
 network's weights and of the image as the network receives it, after any augmentation. It is
 therefore valid for every dataset and config, and an interrupted run keeps what it has computed. The
 folder is ``KEYPOINT_ZOO_FEATURE_CACHE``, by default ``~/.cache/keypoint-zoo/features``; it can be
-deleted at any time.
+deleted at any time. A checksum follows the array in each file, and an entry that does not match it
+is computed again.
 
 Training and evaluation activate a cache, since they see the same images repeatedly. Prediction does
 not.
@@ -13,8 +14,10 @@ not.
 from __future__ import annotations
 
 import hashlib
+import io
 import os
 import shutil
+import zlib
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
@@ -121,7 +124,9 @@ class FeatureCache:
             if shutil.disk_usage(self.folder).free < MIN_FREE_BYTES:
                 raise OSError("its disk is almost full")
             with atomic_write(file) as temporary:
-                np.save(temporary, features.numpy())
+                content = io.BytesIO()
+                np.save(content, features.numpy())
+                temporary.write_bytes(content.getvalue() + _checksum(file, content.getvalue()))
         except OSError as error:
             self.writable = False
             reason = format_error(error).rstrip(".")
@@ -131,9 +136,18 @@ class FeatureCache:
             )
 
 
+def _checksum(file: Path, content: bytes) -> bytes:
+    """Return the CRC-32 of an entry's name and array, as four bytes."""
+    return zlib.crc32(content, zlib.crc32(file.name.encode())).to_bytes(4, "little")
+
+
 def _read(file: Path) -> Tensor | None:
-    """Return the features (h, w, C) in a file; None if it is missing or cut off."""
+    """Return the features (h, w, C) in a file; None if it is missing or damaged."""
     try:
-        return torch.from_numpy(np.load(file))
-    except (OSError, ValueError, EOFError):
+        stored = file.read_bytes()
+    except OSError:
         return None
+    content, checksum = stored[:-4], stored[-4:]
+    if not content or checksum != _checksum(file, content):
+        return None
+    return torch.from_numpy(np.load(io.BytesIO(content)))

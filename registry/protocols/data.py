@@ -7,6 +7,8 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 if TYPE_CHECKING:  # registering a dataset must not import torch
+    from pathlib import Path
+
     import numpy as np
     import torch
     from numpy.typing import NDArray
@@ -27,12 +29,15 @@ class Dataset(Protocol):
         edges: limbs, as pairs of keypoint indices.
         flip_pairs: pairs of left and right keypoints.
         generated: whether items are synthesised from a seed, so that splits cannot overlap.
+        source_files: the files that its items are read from, if a user may change them. A run
+            refuses to resume after their content has changed.
     """
 
     keypoint_names: Sequence[str]
     edges: Sequence[tuple[int, int]]
     flip_pairs: Sequence[tuple[int, int]]
     generated: bool = False
+    source_files: Sequence[Path] = ()
 
     @abstractmethod
     def __len__(self) -> int:

@@ -29,7 +29,7 @@ from registry.evaluation.evaluator import (
     write_metrics,
 )
 from registry.field_checks import check_losses, check_metrics, training_fields
-from registry.io import checkpoint
+from registry.io import checkpoint, provenance
 from registry.runtime import progress
 from registry.training.dry_run import dry_run, get_submodule
 from registry.training.lr_schedule import lr_factor
@@ -194,6 +194,7 @@ class Job:
         with use_feature_cache(self.feature_cache):
             rows = evaluate(self.evaluated(), self.cfg, "last", self.datasets, self.metrics)
         write_metrics(rows, self.work_dir / "metrics.json")
+        provenance.record_scores(self.work_dir)
         return rows
 
     def set_lr(self, optimizer: torch.optim.Optimizer, iteration: int) -> None:

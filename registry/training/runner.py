@@ -34,7 +34,8 @@ from registry.data import out_of_distribution
 from registry.data.feature_cache import use_feature_cache
 from registry.data.loader import train_loader
 from registry.errors import ConfigError
-from registry.io import atomic
+from registry.io import atomic, provenance
+from registry.runtime import shell
 from registry.runtime.device import select_device, use_device
 from registry.runtime.distributed import init_distributed
 from registry.training.activation_checkpoint import enable_checkpointing
@@ -47,8 +48,10 @@ from registry.training.resume_checks import untrained_init_configs
 from registry.training.step import build_optim_wrapper, build_optimizer
 from registry.training.work_dir import (
     default_work_dir,
+    digest_training_data,
     find_resume_checkpoint,
     lock_work_dir,
+    remove_results,
     resume_command,
     save_config,
 )
@@ -104,6 +107,7 @@ def train_and_evaluate(
     launcher: str = "none",
     device: str | None = None,
     init_root: Path | None = None,
+    command: str = "train",
 ) -> Job:
     """Train, evaluate and draw: all that ``keypoint-zoo train`` does, except printing the result.
 
@@ -114,6 +118,7 @@ def train_and_evaluate(
         resume, launcher, device: as in :func:`train`.
         init_root: the folder that holds the runs named in ``train.init``; by default, the parent
             of ``work_dir``.
+        command: the command that the folder belongs to; another one's folder is refused.
 
     Returns:
         The finished job with its ``rows`` and its ``summary``; in a distributed run, these are
@@ -130,7 +135,7 @@ def train_and_evaluate(
         work_dir = work_dir or default_work_dir(cfg)
         cfg = load_config(cfg)
     with _training_context(Path(work_dir), launcher, device):
-        job = _train(cfg, Path(work_dir), resume, launcher, init_root)
+        job = _train(cfg, Path(work_dir), resume, launcher, init_root, command)
         summary = build({"type": "hooks/summary"}, "train")
         job.rows = job.score()
         if get_dist_info()[0] == 0:
@@ -185,11 +190,15 @@ def _train(
     resume: str | Path | None,
     launcher: str,
     init_root: Path | None = None,
+    command: str = "train",
 ) -> Job:
     """Train in a locked folder; nothing is written there until all checks have passed."""
     init_root = init_root or work_dir.parent
     rank, world_size = get_dist_info()
     resume_file = find_resume_checkpoint(work_dir, resume)
+    has_checkpoint = (work_dir / "last.pth").is_file()
+    if not has_checkpoint:  # any run may be trained further; its checkpoint is compared below
+        provenance.check_owner(work_dir, command, "--work-dir")
     log_every, folder = parse_section(cfg, "train").log_every, str(work_dir)
     progress = build({"type": "hooks/progress", "every": log_every, "folder": folder}, "train")
     messages = []
@@ -207,6 +216,15 @@ def _train(
             log_rank_zero(messages[-1])
             train(init_cfg, init_dir, resume="auto", launcher=launcher)
     job = Job(cfg, work_dir, resume_file, init_root)
+    inputs = digest_training_data(job.datasets, work_dir)
+    if has_checkpoint:
+        checkpoint_path = shell.quote(str(work_dir / "last.pth"))
+        advice = (
+            f"To go on with the new data, give another --work-dir and --resume {checkpoint_path}."
+        )
+        provenance.check_unchanged(
+            work_dir, inputs, advice if command == "train" else "Give another --out."
+        )
     settings = job.settings
     device = select_device()
     job.module.to(device)
@@ -253,6 +271,9 @@ def _train(
         job.progress.say("train.sync_batch_norm needs GPUs; it is ignored here.")
     runner = make_runner(job, optimizer, loader, hooks, world_size)
     if rank == 0:
+        provenance.write_record(work_dir, command, inputs)
+        if job.state is None or job.state["iteration"] < settings.iterations:
+            remove_results(work_dir)
         save_config(cfg, work_dir)
     # images that are augmented anew every time would only fill the disk
     with use_feature_cache(job.feature_cache if job.data.views else None):

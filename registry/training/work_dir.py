@@ -14,10 +14,12 @@ from torch import distributed as dist
 
 from registry.build import build_model
 from registry.config.files import config_name
+from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.io.atomic import atomic_write
 from registry.io.locks import exclusive_lock
+from registry.io.provenance import digest_files
 from registry.runtime import shell
 from registry.runtime.device import select_device
 
@@ -29,8 +31,12 @@ def default_work_dir(config: str | Path) -> Path:
 
 
 @contextlib.contextmanager
-def lock_work_dir(work_dir: Path) -> Iterator[None]:
+def lock_work_dir(work_dir: Path, flag: str = "--work-dir") -> Iterator[None]:
     """Lock a run's folder against other runs; the first process holds the lock for all.
+
+    Args:
+        work_dir: the folder.
+        flag: with which the user has named it, for the message.
 
     Raises:
         ConfigError: another run is writing there; in all processes.
@@ -42,7 +48,7 @@ def lock_work_dir(work_dir: Path) -> Iterator[None]:
         if rank == 0:
             message = (
                 f"another training is writing in '{work_dir}' ({{}}). Wait for it, or give another "
-                "--work-dir."
+                f"{flag}."
             )
             try:
                 stack.enter_context(exclusive_lock(work_dir / ".claim", message))
@@ -78,6 +84,33 @@ def find_resume_checkpoint(work_dir: Path, resume: str | Path | None) -> Path | 
             f"{start}, give a --work-dir of its own."
         )
     return start
+
+
+def digest_training_data(datasets: LazyDatasets, work_dir: Path) -> dict[str, str]:
+    """Return digests of the files of ``data.train`` and ``data.prior``, if they are known."""
+    digests, results = {}, work_dir.absolute()
+    for name in ("train", "prior"):
+        dataset = datasets(name)
+        while hasattr(dataset, "frame_dataset"):
+            dataset = dataset.frame_dataset
+        files = getattr(dataset, "source_files", ())
+        # A folder of images may hold the run, whose panels are no input.
+        files = [f for f in files if f.suffix != ".png" or not f.absolute().is_relative_to(results)]
+        if files:
+            digests[f"data.{name}"] = digest_files(files)
+    return digests
+
+
+def remove_results(work_dir: Path) -> None:
+    """Delete what describes a run's weights, before training changes them."""
+    for name in (
+        "metrics.json",
+        "usual.json",
+        "held_out.gif",
+        "training_frames.gif",
+        "keypoints.png",
+    ):
+        (work_dir / name).unlink(missing_ok=True)
 
 
 def resume_command(

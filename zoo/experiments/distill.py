@@ -13,9 +13,10 @@ from registry.config.loader import load_config
 from registry.config.options import parse_options
 from registry.config.sections import parse_section
 from registry.errors import ConfigError
-from registry.io import checkpoint
+from registry.io import checkpoint, provenance
 from registry.training.job import Job
 from registry.training.runner import train_and_evaluate
+from registry.training.work_dir import lock_work_dir
 from zoo.models.load import load
 from zoo.models.model import Model
 from zoo.models.publishing.as_part import describe_as_part
@@ -52,15 +53,20 @@ def distill(
         The finished job, with its ``work_dir``, the ``rows`` of its scores and its ``summary``.
 
     Raises:
-        ConfigError: the teacher has no landmarks, or ``out`` has learned from another teacher.
+        ConfigError: the teacher has no landmarks, or ``out`` holds another model, or has learned
+            from another teacher or other images.
     """
     model, out = load(teacher), Path(out)
     overrides = dict(options if isinstance(options, Mapping) else parse_options(options))
     cfg = _build_config(
         model, teacher, {"data.train.root": str(Path(data).absolute()), **overrides}
     )
-    _save_teacher(model, out)
-    return train_and_evaluate(cfg, out, resume="auto", device=device, init_root=out)
+    with lock_work_dir(out, "--out"):
+        provenance.check_owner(out, "distill")
+        _save_teacher(model, out)
+    return train_and_evaluate(
+        cfg, out, resume="auto", device=device, init_root=out, command="distill"
+    )
 
 
 def _build_config(model: Model, ref: str | Path, options: Mapping[str, Any]) -> dict[str, Any]:

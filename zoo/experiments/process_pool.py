@@ -13,6 +13,7 @@ import torch
 from registry.errors import ConfigError, RunError
 from registry.runtime.device import select_device, use_device
 from registry.runtime.progress import write_line
+from registry.runtime.workers import exit_with_parent
 from registry.training.runner import Interrupted
 
 MAX_CPU_WORKERS = 4  # each needs nearly 1 GB of memory
@@ -81,6 +82,7 @@ def _restore_environment(previous: Mapping[str, str | None]) -> None:
 def _worker(
     function: Callable[[Sequence[Any]], None], jobs: Sequence[Any], device: str | None = None
 ) -> None:
+    exit_with_parent()
     if hasattr(os, "setsid"):
         os.setsid()  # Ctrl-C reaches the parent alone, which then ends this process once
     try:

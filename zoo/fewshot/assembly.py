@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import json
+import shutil
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -31,6 +32,8 @@ from zoo.fewshot.plan import Plan, Run
 from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, TRAINED_PARTS
 
 NUM_BATCH_NORM_FRAMES = 24
+RUN_LOGS = ("log.txt", "scalars.jsonl", "curve.png", "training.png")
+ASSEMBLED_KEY = "assembled"  # marks a checkpoint as written by `fit`, and not trained since
 
 
 @dataclass(frozen=True)
@@ -96,22 +99,27 @@ class Assembler:
             correct_batch_norm(model, *_labelled_batch(plan))
         cfg = load_config(stage / "config.json")
         cfg["model"] = self._model_section(choice, len(heads))
-        weights = {f"pipeline.{key}": value for key, value in model.state_dict().items()}
         if plan.detector is not None:
             cfg["model"][DETECTOR] = plan.detector.config
-            weights |= {f"pipeline.{DETECTOR}.{k}": v for k, v in plan.detector.weights.items()}
+            detector = build(plan.detector.config, f"model.{DETECTOR}", "detectors")
+            detector.load_state_dict(plan.detector.weights)
+            model.instance_detector = detector
             if node := plan.recipe.model.get("tracker"):
                 cfg["model"]["tracker"] = node
-                if isinstance(tracker := build(node, "model.tracker", "trackers"), nn.Module):
-                    weights |= tracker.state_dict(prefix="pipeline.tracker.")
+                model.tracker = build(node, "model.tracker", "trackers")
+        weights = {f"pipeline.{key}": value for key, value in model.state_dict().items()}
         unreliable = {"score"}  # the network's own, not the calibrated one
         if choice.feature_weight:
             cfg["image_size"] = cfg["data"]["train"]["image_size"] = 2 * plan.store.image_size
             unreliable |= {"detail", "landmark_spread"}
         text = json.dumps(cfg, indent=2)
         folder.mkdir(parents=True, exist_ok=True)
-        state = {"iteration": cfg["train"]["iterations"], "config": text, "model": weights}
-        checkpoint.save(state, folder / "last.pth")
+        state = {**checkpoint.load(stage / "last.pth"), "config": text, "model": weights}
+        checkpoint.save(_adapt_training_state(state, model), folder / "last.pth")
+        for name in RUN_LOGS:
+            if (stage / name).is_file():
+                with atomic_write(folder / name) as temporary:
+                    shutil.copyfile(stage / name, temporary)
         if usual := out_of_distribution.load_ood_detector(stage / "usual.json"):
             quantiles = {k: v for k, v in usual.quantiles.items() if k not in unreliable}
             out_of_distribution.save_ood_detector(replace(usual, quantiles=quantiles), folder)
@@ -151,6 +159,19 @@ class Assembler:
             head.load_state_dict(checkpoint.load(folder / HEAD_FILE)["model"])
         loaded: nn.Module = encoder
         return loaded
+
+
+def _adapt_training_state(state: dict[str, Any], model: nn.Module) -> dict[str, Any]:
+    """Extend the pixel network's state to the whole model, so that ``train --resume`` takes it."""
+    [group] = state["optimizer"]["param_groups"]
+    # The encoder's parameters come first, and keep their moments.
+    num_trained = sum(parameter.requires_grad for parameter in model.parameters())
+    optimizer = {**state["optimizer"], "param_groups": [{**group, "params": [*range(num_trained)]}]}
+    weights = state["model"]
+    names = [f"pipeline.{name}" for name, _ in model.named_buffers()]
+    buffers = {name: weights[name] for name in names if name in weights}
+    ranks = [{**state["ranks"][0], "buffers": buffers}]
+    return {**state, "optimizer": optimizer, "ranks": ranks, "ema": None, ASSEMBLED_KEY: True}
 
 
 def _labelled_batch(plan: Plan) -> tuple[torch.Tensor, torch.Tensor]:

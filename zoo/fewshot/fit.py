@@ -12,8 +12,10 @@ import numpy as np
 from components.data.store.label_checks import check_crops
 from components.data.store.reader import FrameStore
 from registry.config.options import parse_options
+from registry.io import provenance
 from registry.runtime.device import use_device
 from registry.runtime.progress import write_line
+from registry.training.work_dir import lock_work_dir
 from zoo._compat import released_fit
 from zoo.fewshot import settings, warm_start
 from zoo.fewshot.assembly import Assembler
@@ -32,7 +34,7 @@ from zoo.fewshot.model_selection import calibrate, choose_models
 from zoo.fewshot.plan import make_plan
 from zoo.fewshot.recipe import PIXELS, Recipe, load_recipe
 from zoo.fewshot.report import FitResult as FitResult
-from zoo.fewshot.report import method_folder, summarize
+from zoo.fewshot.report import method_folder, remove_other_models, summarize
 from zoo.fewshot.self_training import TRIALS_DIR
 from zoo.fewshot.stages import train_stages
 from zoo.models.load import load
@@ -100,8 +102,8 @@ def fit(
 
     Raises:
         ConfigError: there are too few labelled frames, an option is unknown or could have no
-            effect, ``out`` was trained on other labels or settings, or ``init`` has another
-            network.
+            effect, ``out`` holds another model or was trained on other data, labels or settings,
+            or ``init`` has another network.
     """
     out = Path(out)
     given = options if isinstance(options, Mapping) else parse_options(options)
@@ -111,7 +113,9 @@ def fit(
             return released_fit.resume(
                 data, out, labels, model, given, has_newer_arguments=is_newer
             )
-        return _fit(load_recipe(config, given), data, out, labels, model, init)
+        recipe = load_recipe(config, given)
+        with lock_work_dir(out, "--out"):
+            return _fit(recipe, data, out, labels, model, init)
 
 
 def _fit(
@@ -122,6 +126,7 @@ def _fit(
     model: str | Path | None,
     init: str | Path | None,
 ) -> FitResult:
+    settings.check_folder(out)
     labels, store = open_labelled(data, labels)
     recipe.check()
     initial = None
@@ -130,7 +135,7 @@ def _fit(
         warm_start.check_compatible(initial, init, recipe.configs[PIXELS])
     if model is not None:
         load_landmark_model(model)  # a wrong one is refused before anything is trained
-    has_backbone = settings.begin(recipe, out, has_init=init is not None)
+    has_backbone = settings.begin(recipe, out, store, initial)
 
     old_detector = getattr(initial, "instance_detector", None)
     detector = learn_detector(store, recipe, out / TRIALS_DIR, old_detector, model is not None)
@@ -160,4 +165,6 @@ def _fit(
         predictions[method] = candidate.held_out
     fold_runs = [run.second_stage for run in plan.fold_runs]
     result = summarize(store, predictions, fold_runs, plan.folds, plan.by_recording, probe, out)
+    remove_other_models(out, result.method_errors)
+    provenance.record_scores(out)
     return replace(result, has_detector=detector is not None and result.folder == out)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal
@@ -15,6 +15,7 @@ from components.data.store.suspect_labels import SuspectLabel, find_suspects, wr
 from registry.evaluation.evaluator import write_metrics
 from zoo._compat.fit_outputs import ReleasedFitFields
 from zoo.fewshot import cross_validation as cv
+from zoo.fewshot.assembly import RUN_LOGS
 from zoo.fewshot.labels import Array, labelled_points
 from zoo.fewshot.linear_probe import LinearProbe
 from zoo.models.load import load
@@ -80,6 +81,15 @@ class FitResult(ReleasedFitFields):
 def method_folder(out: Path, method: str) -> Path:
     """Return the folder of a method's model within the folder of a ``fit``."""
     return out if method == "heatmaps" else out / method
+
+
+def remove_other_models(out: Path, methods: Collection[str]) -> None:
+    """Delete the small model of an earlier call if this call has none, since it would be stale."""
+    if "small" not in methods and (folder := method_folder(out, "small")).is_dir():
+        for name in ("config.json", "last.pth", "metrics.json", "usual.json", *RUN_LOGS):
+            (folder / name).unlink(missing_ok=True)
+        if not any(folder.iterdir()):  # a package in it is the user's
+            folder.rmdir()
 
 
 def summarize(

@@ -2,15 +2,23 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 from pathlib import Path
 from typing import Any
 
+from torch import nn
+
+from components.data.landmark_cache import fingerprint
+from components.data.store.reader import STORE_FILE, FrameStore
 from registry.errors import ConfigError
+from registry.io import checkpoint, provenance
 from registry.io.atomic import atomic_write
 from registry.io.downloads import MissingWeightsError
+from registry.runtime import shell
 from registry.runtime.progress import write_line
 from registry.training.resume_checks import config_difference
+from zoo.fewshot.assembly import ASSEMBLED_KEY
 from zoo.fewshot.detection.stage import DETECTOR_FILE
 from zoo.fewshot.head_training import HEAD_FILE, build_feature_encoder
 from zoo.fewshot.labels import LABELS_FILE
@@ -30,17 +38,42 @@ SELF_TRAINING_VARIABLES = (
 )
 
 
-def begin(recipe: Recipe, out: Path, has_init: bool) -> bool:
+def check_folder(out: Path) -> None:
+    """Raise ConfigError if ``fit`` would overwrite a model that it has not made."""
+    provenance.check_owner(out, "fit")
+    for file in (out / "last.pth", out / "small" / "last.pth"):
+        with contextlib.suppress(ConfigError):  # one that is missing or damaged is written again
+            state = checkpoint.load(file)
+            if "optimizer" in state and not state.get(ASSEMBLED_KEY):
+                break
+    else:
+        return
+    raise ConfigError(
+        f"'{file}' was trained further with keypoint-zoo train, which fit would undo. Give another "
+        "--out."
+    )
+
+
+def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | None) -> bool:
     """Record the settings of a ``fit``, or compare them with those that its folder began with.
+
+    Args:
+        recipe, out, store: those of the ``fit``.
+        initial: the model of ``--init``, if any.
 
     Returns:
         Whether the head on pretrained features is trained. It is not if the recipe lacks it, or if
         the default backbone could not be loaded when the folder began.
 
     Raises:
-        ConfigError: a part that is already trained would differ, or a backbone that the user has
-            asked for cannot be loaded.
+        ConfigError: an input or a part that is already trained would differ, or a backbone that
+            the user has asked for cannot be loaded.
     """
+    has_init = initial is not None
+    inputs = {
+        "DATA": provenance.digest_files([store.root / STORE_FILE]),
+        "the model of --init": None if initial is None else fingerprint(initial.state_dict(), ""),
+    }
     file, backbone = out / SETTINGS_FILE, (recipe.model.get(FEATURES) or {}).get("backbone")
     settings = {"backbone": backbone, "init": has_init, **_describe(recipe)}
     stored = json.loads(file.read_text(encoding="utf-8")) if file.is_file() else None
@@ -49,12 +82,16 @@ def begin(recipe: Recipe, out: Path, has_init: bool) -> bool:
         for part, patterns in FINISHED.items()
         if any(any((out / TRIALS_DIR).glob(pattern)) for pattern in patterns)
     }
-    if stored is not None and finished:
+    if stored is not None and (finished or any((out / TRIALS_DIR).glob("**/last.pth"))):
         if stored["init"] != has_init:
             raise ConfigError(
                 f"'{out}' began {'with' if stored['init'] else 'without'} --init. Repeat that "
                 "command, or give another --out."
             )
+        advice = "Give another --out"
+        if (out / "last.pth").is_file():
+            advice += f"; to continue from its model, add --init {shell.quote(str(out))}"
+        provenance.check_unchanged(out, inputs, f"{advice}.")
         if changed := _find_difference(stored, settings, finished, recipe):
             raise ConfigError(
                 f"'{out}' was trained with a different {changed}. Repeat the command that began "
@@ -70,6 +107,7 @@ def begin(recipe: Recipe, out: Path, has_init: bool) -> bool:
             "training from scratch, which is worse on photographs and on other recordings. Once "
             "DINOv2 can be downloaded, fit into another --out."
         )
+    provenance.write_record(out, "fit", inputs)
     with atomic_write(file) as temporary:
         temporary.write_text(json.dumps(settings, indent=2) + "\n", encoding="utf-8")
     return has_backbone

@@ -174,6 +174,10 @@ class FileFrames:
         check_crop(self._crop, (image.shape[1], image.shape[0]), "datasets/frames: crop")
         return fit_image(image, self._image_size, self._fit, self._crop)[0]
 
+    def list_files(self) -> list[Path]:
+        """Return the video, the strip or the images of each clip."""
+        return [file for clip in self._clips for file in clip.paths[: 1 if clip.one_file else None]]
+
     def image(self, clip: int, t: int) -> Array:
         """Return a frame (image_size, image_size, 3), uint8 RGB."""
         frame = int(self._starts[clip]) + t

@@ -135,7 +135,7 @@ def encode_clip(
                 continue
             data = _encode_image(resized, suffix)
             checksum = zlib.crc32(data)
-        rows.append((name, *window, data, checksum, _encode_points(clip, t)))
+        rows.append((name, *window, data, checksum, encode_points(clip, t)))
     if length > num_read and not skipped:
         skipped.append((clip.name, f"{length - num_read} of its {length} frames are missing"))
     if not rows:  # one entry, under the name by which a resumed run recognizes the clip
@@ -158,7 +158,7 @@ def _encode_image(image: Any, suffix: str) -> bytes:
     return cv2.imencode(suffix, pixels, options)[1].tobytes()
 
 
-def _encode_points(clip: RawClip, t: int) -> str | None:
+def encode_points(clip: RawClip, t: int) -> str | None:
     """Return the keypoints of a frame as JSON; None if there are none."""
     if clip.xy is None:
         return None

@@ -65,6 +65,7 @@ OPTIONAL_TABLES = (
     "(clip INTEGER PRIMARY KEY, width INTEGER, height INTEGER, image BLOB)",
     "CREATE TABLE IF NOT EXISTS sizes (clip INTEGER PRIMARY KEY, width INTEGER, height INTEGER)",
     "CREATE TABLE IF NOT EXISTS timestamps (file TEXT PRIMARY KEY, seconds BLOB)",
+    "CREATE TABLE IF NOT EXISTS recordings (file TEXT PRIMARY KEY, digest TEXT)",
 )
 INCOMPLETE_MESSAGE = (
     "'{}' is not complete: its preparation was interrupted. Run the same command again to continue."

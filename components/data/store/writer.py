@@ -24,13 +24,15 @@ from components.data.media.resize import FIT_MODES
 from components.data.motion.frame_cache import CachedVideoFrames
 from components.data.store.encode import EncodedClip, encode_clip
 from components.data.store.reader import FORMAT_VERSION, OPTIONAL_TABLES, STORE_FILE, TABLES
+from components.data.store.repeat import Comparison
 from registry._compat.configs import translate_component
 from registry.errors import ConfigError, RunError
 from registry.io.atomic import translate_disk_errors
 from registry.io.locks import exclusive_lock
 from registry.raw import RawClip
-from registry.runtime.progress import progress_bar
+from registry.runtime.progress import progress_bar, write_line
 from registry.runtime.work_sharing import Mapper, init_work_sharing, map_distributed, map_local
+from registry.runtime.workers import exit_with_parent
 
 PAGE_BYTES = 8192  # an image of 128 x 128 pixels takes one or two pages
 CLIPS_PER_TRANSACTION = 32  # an interruption loses at most this many clips
@@ -64,8 +66,8 @@ def prepare(
 ) -> PrepareResult:
     """Write the clips of a reader into the prepared set ``out``.
 
-    Clips that the set already has are left unchanged, so an interrupted run resumes, and a
-    repeated run does nothing. The result does not depend on interruptions or ``workers``.
+    Clips that the set already has keep their images, so an interrupted run resumes. Labels that
+    have changed are replaced. The result does not depend on interruptions or ``workers``.
 
     Args:
         reader: a component of the role ``readers``.
@@ -78,7 +80,8 @@ def prepare(
             first one writes the set, the others report no clips.
 
     Raises:
-        ConfigError: ``out`` holds another set, or another process writes to it.
+        ConfigError: ``out`` holds another set, a recording in it has changed, or another process
+            writes to it.
         OSError: it cannot be written.
         RunError: a process that reads images died.
         ValueError: nothing could be read.
@@ -109,9 +112,14 @@ def prepare(
         database, count = _open_for_writing(out, about), 1
         try:
             num_existing = database.execute("SELECT count(*) FROM clips").fetchone()[0]
-            pending = (clip for clip in reader.clips() if not _is_processed(database, clip, out))
+            comparison = Comparison(database, out, reader.own_recordings)
+            pending = comparison.iter_new(reader.clips())
             with _spool_folder(spool_dir), _make_mapper(workers, world_size) as mapper:
                 _insert_clips(database, mapper(encode, pending))
+            if num_relabelled := comparison.finish():
+                write_line(
+                    f"{out}: the labels of {num_relabelled} frames have changed, and are replaced"
+                )
             count, frames = database.execute("SELECT count(*), sum(frames) FROM clips").fetchone()
             skipped = database.execute("SELECT name, reason FROM skipped").fetchall()
             if not count:
@@ -190,6 +198,7 @@ def _set_up_worker() -> None:
     """Set up a process that reads images: one thread each, and Ctrl-C is for the main process."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     cv2.setNumThreads(0)
+    exit_with_parent()
 
 
 def _open_for_writing(out: Path, about: dict[str, Any]) -> sqlite3.Connection:
@@ -225,19 +234,6 @@ def _open_for_writing(out: Path, about: dict[str, Any]) -> sqlite3.Connection:
     for statement in OPTIONAL_TABLES:
         database.execute(statement)
     return database
-
-
-def _is_processed(database: sqlite3.Connection, clip: RawClip, out: Path) -> bool:
-    """Return whether an earlier run wrote a clip, or left it out."""
-    row = database.execute("SELECT file FROM clips WHERE name = ?", (clip.name,)).fetchone()
-    # earlier releases stored some paths as they were typed
-    if row and Path(row[0]).absolute() != Path(clip.file).absolute():
-        raise ConfigError(
-            f"'{out}' has a clip '{clip.name}' of another file, '{row[0]}'. Rename one of them, "
-            "or choose another --out."
-        )
-    skipped_query = "SELECT 1 FROM skipped WHERE name = ?"
-    return bool(row or database.execute(skipped_query, (clip.name,)).fetchone())
 
 
 def _insert_clips(

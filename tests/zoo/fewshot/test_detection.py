@@ -1,5 +1,6 @@
 """The detector that `fit` learns from the same labels, and the crops that it cuts."""
 
+import errno
 import json
 import shutil
 
@@ -176,3 +177,14 @@ def test_a_neighbour_is_pasted_beside_the_subject():
         offset = (added.nonzero() * added[added > 0][:, None]).sum(dim=0) / added.sum() - 31.5
         assert offset.norm() == pytest.approx(0.6 * 32, abs=0.2)
     assert PasteNeighbour(probability=0)(batch, torch.arange(8)).driving.equal(images)
+
+
+def test_a_full_disk_is_not_taken_for_a_missing_recording(tmp_path, monkeypatch):
+    store = prepare(tmp_path, 1, "autocrop=false")
+
+    def full_disk(*_):
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    monkeypatch.setattr("registry.io.checkpoint.save", full_disk)
+    with pytest.raises(OSError, match=r"detector\.pth' is not finished.*No space"):
+        learn_detector(store, recipe(), tmp_path / "trials", None)

@@ -22,6 +22,7 @@ from registry.contract import Batch, Landmarks, Outputs
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.io.downloads import MissingWeightsError
+from registry.training.work_dir import lock_work_dir
 from tests.support.cases import for_each
 from tests.support.tiny.discovery import BACKBONE
 from tests.support.tiny.recordings import floor
@@ -401,7 +402,7 @@ def test_other_images_with_the_same_labels_do_not_pass_for_a_move(fitted, prepar
     assert main([*args, "--workers", "0", "--size", "48"]) == 0
     shutil.copy(fitted.folder.with_name("set") / "points.csv", tmp_path / "set")
     run = shutil.copytree(fitted.folder, tmp_path / "named")
-    with pytest.raises(ConfigError, match=r"different data\.train"):
+    with pytest.raises(ConfigError, match="the content of DATA has changed"):
         zoo.fit(tmp_path / "set", run, options=TINY)
 
 
@@ -461,6 +462,8 @@ def test_a_changed_project_continues_from_its_model(fitted, data, tmp_path, caps
     assert (trial - old.encoder.net.first[0].weight).abs().max() > 1e-4
     assert main([*args, "train.lr=1e-9"]) == 2
     assert "began with --init" in capsys.readouterr().err
+    assert main([*args, "train.lr=1e-9", "--init", str(fitted.folder / "small")]) == 2
+    assert "the content of the model of --init has changed" in capsys.readouterr().err
 
 
 @pytest.mark.slow
@@ -564,3 +567,46 @@ def test_parts_that_need_no_training_can_be_replaced_in_a_finished_fit(fitted, t
     for model in (large, small):
         assert type(model.bottleneck).__name__ == "Peak"
         assert len(model.prior.exemplars) == 3
+
+
+def test_a_folder_is_not_taken_over_by_another_command(fitted, tmp_path, capsys):
+    data, begun = str(fitted.folder.with_name("set")), tmp_path / "begun"
+    run = shutil.copytree(fitted.folder / "trials/all", tmp_path / "run")
+    before = (run / "last.pth").read_bytes()
+    for has_record in (True, False):
+        if not has_record:
+            (run / "made_from.json").unlink()
+        assert main(["fit", data, "--out", str(run), *TINY_ARGS]) == 2
+        assert "holds the work of keypoint-zoo train" in capsys.readouterr().err
+    assert main(["distill", str(run), data, "--out", str(run)]) == 2
+    assert "which distill would overwrite" in capsys.readouterr().err
+    assert (run / "last.pth").read_bytes() == before
+    assert not [*run.glob("trials"), *run.glob("teacher")]
+    shutil.copytree(fitted.folder, begun, ignore=shutil.ignore_patterns("last.pth"))
+    assert main(["train", str(run / "config.json"), "--work-dir", str(begun)]) == 2
+    assert "holds the work of keypoint-zoo fit" in capsys.readouterr().err
+
+
+def test_a_folder_has_one_writer(fitted):
+    with lock_work_dir(fitted.folder), pytest.raises(ConfigError, match="give another --out"):
+        zoo.fit(fitted.folder.with_name("set"), fitted.folder, options=TINY)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("model", ["", "small"])
+def test_the_result_is_a_run_that_train_continues_and_fit_then_leaves_alone(
+    model, fitted, tmp_path
+):
+    out = shutil.copytree(fitted.folder, tmp_path / "named")
+    run = out / model
+    assert all((run / name).is_file() for name in ("log.txt", "curve.png", "training.png"))
+    args = [str(run / "config.json"), "--work-dir", str(run), "--resume"]
+    assert main(["train", *args, "--cfg-options", "train.iterations=2"]) == 0
+    old, new = zoo.load(fitted.folder / model), zoo.load(run)
+    assert not torch.equal(old.encoder.net.head.weight, new.encoder.net.head.weight)
+    torch.testing.assert_close(
+        old.instance_detector.state_dict(), new.instance_detector.state_dict()
+    )
+    assert not (run / "metrics.json").exists()  # it was of the former weights
+    with pytest.raises(ConfigError, match="was trained further"):
+        zoo.fit(fitted.folder.with_name("set"), out, options=TINY)

@@ -21,7 +21,7 @@ from components.data.media.video_writer import write_gif
 from registry import ConfigError, load_config
 from registry.build import build_model
 from registry.evaluation.evaluator import evaluate, write_metrics
-from registry.io import checkpoint
+from registry.io import checkpoint, provenance
 from tests.support.hub_server import serve, unreachable
 from tests.support.hub_state import ALICE
 from tests.support.paths import ROOT
@@ -330,11 +330,16 @@ def test_a_run_that_is_not_finished(finished, tmp_path):
     assert not (tmp_path / "out").exists()
 
 
-def test_scores_older_than_the_weights_are_refused(finished, tmp_path):
+def test_scores_are_tied_to_their_weights_by_content_and_not_by_time(finished, tmp_path):
     work = tmp_path / "factorized_puppets"
     shutil.copytree(finished, work)
-    os.utime(work / "last.pth", (1_000_000_001, 1_000_000_001))
-    with pytest.raises(ConfigError, match=r"metrics\.json is older than .*last\.pth"):
+    provenance.record_scores(work)
+    os.utime(work / "metrics.json", (1, 1))  # as after a copy
+    package_run.package_run(work, tmp_path / "copied", license="apache-2.0")
+    state = checkpoint.load(work / "last.pth")
+    next(iter(state["model"].values())).add_(1)
+    checkpoint.save(state, work / "last.pth")
+    with pytest.raises(ConfigError, match=r"metrics\.json is of other weights than .*last\.pth"):
         package_run.package_run(work, tmp_path / "p", license="apache-2.0")
 
 

@@ -27,6 +27,10 @@ MAX_MEDIAN_DIFFERENCE = 16  # grey levels between a stored crop and its recordin
 COMPARED_SIZE = 32  # pixels
 
 
+class RecordingError(OSError):
+    """The whole frames of a recording cannot be read, or are not those that a set was made of."""
+
+
 class FrameKey(NamedTuple):
     """A whole frame: its video or folder, and its name there."""
 
@@ -93,8 +97,15 @@ def iter_whole_frames(store: FrameStore, frames: Frames) -> Iterator[tuple[Frame
     """Yield the frames (H, W, 3) uint8 RGB in their order, with one pass over each video.
 
     Raises:
-        OSError: a recording is gone, or is no longer the one that the set was made of.
+        RecordingError: a recording is gone, or is no longer the one that the set was made of.
     """
+    try:
+        yield from _read_whole_frames(store, frames)
+    except OSError as error:
+        raise RecordingError(str(error)) from error
+
+
+def _read_whole_frames(store: FrameStore, frames: Frames) -> Iterator[tuple[FrameKey, Array]]:
     store = FrameStore(store.root, COMPARED_SIZE, cache=False)
     for recording, group in groupby(frames, key=lambda key: key.recording):
         keys = list(group)

@@ -15,7 +15,7 @@ from components.data.media.images import image_size
 from components.data.media.resize import source_window
 from components.data.store.reader import FrameStore
 from registry.build import build
-from registry.errors import ConfigError
+from registry.errors import ConfigError, format_error
 from registry.io import checkpoint
 from registry.runtime import shell
 from registry.runtime.device import select_device
@@ -25,6 +25,7 @@ from zoo.fewshot.detection.crops import InstanceCrops
 from zoo.fewshot.detection.frames import (
     FrameKey,
     Frames,
+    RecordingError,
     WholeFrame,
     collect_frames,
     crops_around,
@@ -125,7 +126,7 @@ def learn_detector(
             reader = InstanceCrops(store, frames, crops, detector.eval().to(select_device()))
             size = recipe.configs[PIXELS]["data"]["train"]["image_size"]
             reader.write(folder / CROPS_DIR, 2 * size)
-    except OSError as error:
+    except RecordingError as error:
         if file.is_file() or is_required or not (single or is_cropped):
             raise ConfigError(
                 f"fit needs whole frames to train the detector, but {str(error).rstrip('.')}. "
@@ -133,6 +134,11 @@ def learn_detector(
             ) from error
         write_line(f"the model gets no detector: {error}")
         return None
+    except OSError as error:
+        raise OSError(
+            f"the detector '{file}' is not finished: {format_error(error).rstrip('.')}. The same "
+            "command continues."
+        ) from error
     new_crops = folder / CROPS_DIR if about["new_crops"] else None
     return TrainedDetector(about["detector"], state["model"], new_crops, single)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import math
+import shutil
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -47,7 +48,7 @@ def train_detector(
     detector without trainable parameters is only built.
 
     Raises:
-        OSError: the whole frames cannot be read.
+        RecordingError: the whole frames cannot be read.
     """
     keys = list(targets)[:: math.ceil(len(targets) / MAX_FRAMES)]
     _, first_image = next(iter_whole_frames(store, {keys[0]: frames[keys[0]]}))
@@ -75,6 +76,7 @@ def _write_coco(
     store: FrameStore, frames: Frames, targets: Targets, scale: float, folder: Path
 ) -> Path:
     """Write the frames, resized by ``scale``, and a COCO file of their crops; return that file."""
+    shutil.rmtree(folder, ignore_errors=True)  # an interrupted call may have had other labels
     images: list[dict[str, Any]] = []
     instances: list[dict[str, Any]] = []
     whole_frames = iter_whole_frames(store, frames)

@@ -25,7 +25,7 @@ from registry.data import out_of_distribution
 from registry.docstrings import get_docstring
 from registry.errors import ConfigError
 from registry.evaluation.evaluator import evaluate
-from registry.io import checkpoint
+from registry.io import checkpoint, provenance
 from registry.roles import ROLES
 from registry.runtime import shell
 from registry.training.work_dir import load_pipeline
@@ -187,9 +187,9 @@ def _get_scores(
         return evaluate(model, cfg, selection=checkpoint_file.stem), datetime.now(timezone.utc)
     if not file.is_file():
         return (), datetime.now(timezone.utc)
-    if metrics is None and file.stat().st_mtime < checkpoint_file.stat().st_mtime:
+    if metrics is None and provenance.has_stale_scores(checkpoint_file.parent):
         raise ConfigError(
-            f"{file} is older than {checkpoint_file}, so it may be of other weights. Run "
+            f"{file} is of other weights than {checkpoint_file}. Run "
             f"keypoint-zoo evaluate {shell.quote(str(checkpoint_file))} --json FILE, then give "
             "--metrics FILE."
         )

@@ -1,0 +1,140 @@
+"""Compare what ``prepare`` is given again with what its set already holds."""
+
+from __future__ import annotations
+
+import sqlite3
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+
+import numpy as np
+
+from components.data.media.files import is_image
+from components.data.store.encode import encode_points
+from registry.errors import ConfigError
+from registry.io.provenance import digest_files
+from registry.raw import RawClip
+
+EDITED_LABELS_FILE = "points.csv"  # in a set: `annotate`'s copy of the labels, which `fit` prefers
+
+
+class Comparison:
+    """Finds the clips that a set lacks, and the labels of the others that have changed.
+
+    Args:
+        database: of the set, open for writing.
+        out: its folder.
+        has_recordings: whether the clips are the user's own recordings, whose content may change.
+    """
+
+    def __init__(self, database: sqlite3.Connection, out: Path, has_recordings: bool) -> None:
+        self.database, self.out, self.has_recordings = database, out, has_recordings
+        self._names: dict[str, set[str]] = defaultdict(set)  # of the given clips, by their file
+        self._changed_points: list[tuple[str | None, int]] = []  # and the number of their frame
+
+    def iter_new(self, clips: Iterable[RawClip]) -> Iterator[RawClip]:
+        """Yield the clips that no earlier run has written or left out.
+
+        Raises:
+            ConfigError: a clip of the set has the same name, but other frames or crops.
+        """
+        for clip in clips:
+            if self.has_recordings and clip.file not in self._names:
+                self._check_content(clip.file)
+            if self.has_recordings:
+                self._names[clip.file].add(clip.name)
+            query = "SELECT file, first, frames FROM clips WHERE name = ?"
+            if row := self.database.execute(query, (clip.name,)).fetchone():
+                self._compare(clip, *row)
+            elif not self._is_skipped(clip.name):
+                yield clip
+
+    def finish(self) -> int:
+        """Store the changed labels in one transaction; return of how many frames they are.
+
+        Raises:
+            ConfigError: the set has a clip that its recording no longer gives, or the user has
+                edited its labels.
+        """
+        for name, file in self.database.execute("SELECT name, file FROM clips").fetchall():
+            if file in self._names and name not in self._names[file]:
+                raise self._error(f"has a clip '{name}' that '{file}' and its labels do not give")
+        if self._changed_points and (self.out / EDITED_LABELS_FILE).is_file():
+            raise ConfigError(
+                f"the labels of {len(self._changed_points)} frames have changed, but '{self.out}' "
+                f"has its own in {EDITED_LABELS_FILE}, from keypoint-zoo annotate. Rename that "
+                "file to take the new labels, or choose another --out."
+            )
+        if self._changed_points:
+            with self.database:
+                query = "UPDATE frames SET points = ? WHERE number = ?"
+                self.database.executemany(query, self._changed_points)
+        return len(self._changed_points)
+
+    def _check_content(self, file: str) -> None:
+        """Compare a video or a folder of frames with its recorded digest, or record that."""
+        path = Path(file)
+        try:
+            digest = digest_files(
+                sorted(filter(is_image, path.iterdir())) if path.is_dir() else [path]
+            )
+        except OSError:  # reading its frames reports that
+            return
+        query = "SELECT digest FROM recordings WHERE file = ?"
+        stored = self.database.execute(query, (file,)).fetchone()
+        if stored == (digest,):
+            return
+        if (
+            stored
+            and self.database.execute("SELECT 1 FROM clips WHERE file = ?", (file,)).fetchone()
+        ):
+            raise self._error(f"was prepared before the content of '{file}' changed")
+        is_in_transaction = self.database.in_transaction
+        self.database.execute("INSERT OR REPLACE INTO recordings VALUES (?, ?)", (file, digest))
+        if not is_in_transaction:
+            self.database.commit()
+
+    def _compare(self, clip: RawClip, file: str, first: int, length: int) -> None:
+        if Path(file).absolute() != Path(clip.file).absolute():  # it may be stored as it was typed
+            raise ConfigError(
+                f"'{self.out}' has a clip '{clip.name}' of another file, '{file}'. Rename one of "
+                "them, or choose another --out."
+            )
+        query = 'SELECT number, name, points, "left", top, width, height FROM frames '
+        rows = self.database.execute(
+            f"{query} WHERE number BETWEEN ? AND ?", (first, first + length - 1)
+        )
+        index_of = {name: t for t, name in enumerate(clip.frames)}
+        if len(clip.frames) > length and not self._has_skipped_frames(clip.name):
+            raise self._error(f"has fewer frames of '{clip.name}' than there are now")
+        for position, (number, name, points, *window) in enumerate(rows.fetchall()):
+            is_in_place = position < len(clip.frames) and clip.frames[position] == name
+            t = position if is_in_place else index_of.get(name) if index_of else int(name)
+            if t is None or (clip.xy is not None and t >= len(clip.xy)):
+                raise self._error(f"has a frame '{clip.name}/{name}' that is gone")
+            if (new_points := encode_points(clip, t)) != points:
+                # A crop that was cut around the old labels may not show the new ones.
+                if clip.boxes is not None and not _is_same_crop(clip.boxes[t], window):
+                    raise self._error(f"has other labels and another crop for '{clip.name}/{name}'")
+                self._changed_points.append((new_points, number))
+
+    def _is_skipped(self, name: str) -> bool:
+        return bool(
+            self.database.execute("SELECT 1 FROM skipped WHERE name = ?", (name,)).fetchone()
+        )
+
+    def _has_skipped_frames(self, name: str) -> bool:
+        query = (
+            "SELECT 1 FROM skipped WHERE name = ?1 OR substr(name, 1, length(?1) + 1) = ?1 || '/'"
+        )
+        return bool(self.database.execute(query, (name,)).fetchone())
+
+    def _error(self, what: str) -> ConfigError:
+        return ConfigError(f"'{self.out}' {what}. Choose another --out.")
+
+
+def _is_same_crop(box: Iterable[float], window: Iterable[int]) -> bool:
+    """Return whether a box and its stored window, which may be padded, have the same centre."""
+    (corner, size), (stored_corner, stored_size) = np.reshape([*box, *window], (2, 2, 2))
+    has_same_center = np.abs(corner + size / 2 - stored_corner - stored_size / 2).max() <= 1.5
+    return bool(has_same_center and np.abs(size - stored_size).min() <= 1)

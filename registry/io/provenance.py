@@ -1,0 +1,124 @@
+"""What a folder of results was made from, so that a repeated command never returns a stale result.
+
+A command that is run again in its folder resumes if its inputs are unchanged. Otherwise it redoes
+what the change affects, or refuses and names the difference. Inputs are compared by content, never
+by path or file time, so they can be moved and copied.
+
+The folder of a model keeps this record in ``made_from.json``, beside the config that holds its
+options. A folder without that file is recognised by what it holds, and its inputs are unknown.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import math
+import os
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from registry.errors import ConfigError
+from registry.io.atomic import atomic_write
+
+RECORD_FILE = "made_from.json"
+# A file that only this command writes, the most specific first.
+COMMAND_MARKS = {
+    "manifest.json": "publish",
+    "trials/settings.json": "fit",
+    "trials/detector.pth": "fit",
+    "teacher/last.pth": "distill",
+    "last.pth": "train",
+}
+BLOCK_BYTES, MAX_BLOCKS, MAX_FILES = 2**18, 1024, 2000
+
+
+def digest_files(files: Sequence[str | Path]) -> str:
+    """Return a SHA-256 of the content of files, in their order; their paths do not count.
+
+    It covers the size of each file. To stay fast, it covers the bytes of at most 2,000 evenly
+    spaced files, the last among them. Of each, it reads at most 256 MiB in evenly spaced blocks.
+
+    Raises:
+        OSError: a file cannot be read.
+    """
+    digest, step = hashlib.sha256(), math.ceil(len(files) / MAX_FILES)
+    for index, path in enumerate(files):
+        size = os.path.getsize(path)
+        digest.update(size.to_bytes(8, "little"))
+        if (len(files) - 1 - index) % step == 0:
+            with open(path, "rb") as file:
+                for start in range(0, size, max(BLOCK_BYTES, math.ceil(size / MAX_BLOCKS))):
+                    file.seek(start)
+                    digest.update(file.read(BLOCK_BYTES))
+    return digest.hexdigest()
+
+
+def read_record(folder: Path) -> dict[str, Any]:
+    """Return the record of a folder: ``command``, and the digests of its ``inputs`` by name.
+
+    ``scored`` is the digest of the checkpoint that ``metrics.json`` is of. Any key may be absent.
+
+    Raises:
+        ConfigError: the record is damaged.
+    """
+    file = folder / RECORD_FILE
+    if not file.is_file():
+        commands = (command for mark, command in COMMAND_MARKS.items() if (folder / mark).is_file())
+        return {"command": command} if (command := next(commands, None)) else {}
+    try:
+        record = json.loads(file.read_text(encoding="utf-8"))
+    except (ValueError, RecursionError):
+        record = None
+    if not isinstance(record, dict) or not isinstance(record.get("inputs", {}), dict):
+        raise ConfigError(
+            f"'{file}' is damaged. Copy it again, or delete it if the inputs are unchanged."
+        )
+    return record
+
+
+def check_owner(folder: Path, command: str, flag: str = "--out") -> None:
+    """Raise ConfigError if another command has written a model into a folder, or has begun to."""
+    owner = read_record(folder).get("command", command)
+    if owner != command:
+        raise ConfigError(
+            f"'{folder}' holds the work of keypoint-zoo {owner}, which {command} would overwrite. "
+            f"Give another {flag}, or move that folder away."
+        )
+
+
+def check_unchanged(folder: Path, inputs: Mapping[str, str | None], advice: str) -> None:
+    """Raise ConfigError if a folder was made from other inputs; it names the first that differs.
+
+    Args:
+        folder: it holds results.
+        inputs: the digest of each input, by its name in messages; None if it is not given.
+        advice: a sentence on what to do.
+    """
+    stored = read_record(folder).get("inputs", {})
+    for name, digest in inputs.items():
+        if stored.get(name, digest) != digest:
+            raise ConfigError(f"the content of {name} has changed since '{folder}' began. {advice}")
+
+
+def write_record(folder: Path, command: str, inputs: Mapping[str, str | None]) -> None:
+    """Record the inputs of a folder, whose lock the caller holds; it keeps its first command."""
+    record = {"command": command, **read_record(folder)}
+    _write(folder, {**record, "inputs": {**record.get("inputs", {}), **inputs}})
+
+
+def record_scores(folder: Path) -> None:
+    """Record that a folder's ``metrics.json`` is of its present ``last.pth``."""
+    if (folder / "last.pth").is_file():
+        _write(folder, {**read_record(folder), "scored": digest_files([folder / "last.pth"])})
+
+
+def has_stale_scores(folder: Path) -> bool:
+    """Return whether a folder's ``metrics.json`` is known to be of another ``last.pth``."""
+    scored = read_record(folder).get("scored")
+    return scored is not None and scored != digest_files([folder / "last.pth"])
+
+
+def _write(folder: Path, record: Mapping[str, Any]) -> None:
+    with atomic_write(folder / RECORD_FILE) as temporary:
+        temporary.write_text(json.dumps(record, indent=2) + "\n", encoding="utf-8")
