@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 
 from components.data.store.reader import FrameStore
+from registry.io.locks import exclusive_lock
 from zoo.annotate.instances import first_copies, merged_instances, restore_point
+from zoo.annotate.merging import merge_edit
 from zoo.annotate.skeleton import (
     SKELETON_FILE,
     Skeleton,
@@ -28,7 +31,7 @@ from zoo.fewshot.labels import (
     locate_frames,
     write_label_table,
 )
-from zoo.fewshot.unchecked import read_unchecked, write_unchecked
+from zoo.fewshot.unchecked import UNCHECKED_FILE, read_unchecked, write_unchecked
 
 PREVIEW_SIZE_PX = 512
 
@@ -59,6 +62,7 @@ class LabelProject:
     ) -> None:
         self.file = Path(data, LABELS_FILE)
         self._store_lock = threading.RLock()  # for the database connection, names and points
+        self._known_content, self._is_editing = self._read_files(), False
         saved_labels = str(self.file) if self.file.is_file() else None
         self.data = FrameStore(data, PREVIEW_SIZE_PX, annotations=saved_labels)
         imported = FrameStore(data, PREVIEW_SIZE_PX, annotations=labels) if labels else self.data
@@ -99,6 +103,43 @@ class LabelProject:
             unchecked.setdefault(copies.get(frame, frame), set()).update(stored)
         self.unchecked = self._still_missing(unchecked)
 
+    @contextmanager
+    def editing(self) -> Iterator[None]:
+        """Hold the dataset's labels for one edit, after taking up what others have saved.
+
+        Raises:
+            ValueError: someone has left the table in a state that cannot be read.
+        """
+        with self._store_lock, ExitStack() as stack:
+            if not self._is_editing:
+                stack.enter_context(exclusive_lock(self.file.with_name(f".{LABELS_FILE}.claim")))
+                self.refresh()
+                self._is_editing = True
+                stack.callback(self._end_edit)
+            yield
+
+    def refresh(self) -> None:
+        """Read the labels again if another process or program has changed their files."""
+        with self._store_lock:
+            if (content := self._read_files()) == self._known_content:
+                return
+            other = LabelProject(self.data.root, () if self.file.is_file() else self.names)
+            if other.names != self.names:
+                self._check_editable()
+            self.names, self.instances = other.names, other.instances
+            self.unchecked, self._known_content = other.unchecked, content
+            self._edit_order |= dict.fromkeys(other.instances)
+            is_outdated = any(name not in self.names for edge in self.skeleton for name in edge)
+            if self._skeleton_file.is_file() or is_outdated:
+                self.skeleton = other.skeleton
+
+    def _end_edit(self) -> None:
+        self._is_editing, self._known_content = False, self._read_files()
+
+    def _read_files(self) -> list[bytes | None]:
+        files = (self.file.with_name(name) for name in (LABELS_FILE, SKELETON_FILE, UNCHECKED_FILE))
+        return [file.read_bytes() if file.is_file() else None for file in files]
+
     @property
     def points(self) -> dict[FrameId, Array]:
         """`instances`, but (J, 2) for a frame that has only one."""
@@ -123,9 +164,11 @@ class LabelProject:
 
     def save_imported(self) -> None:
         """Save what was read from ``labels``; opening a project writes nothing."""
-        self._save(self.names, self.instances)
-        if self._has_imported_edges:  # the table has no place for them
-            self._set_skeleton(self.skeleton)
+        imported = self.instances
+        with self.editing():
+            self._save(self.names, {**imported, **self.instances})
+            if self._has_imported_edges:  # the table has no place for them
+                self._set_skeleton(self.skeleton)
 
     def set_points(
         self, clip: int, t: int, points: Sequence[Any], unchecked: Iterable[str] = ()
@@ -135,13 +178,18 @@ class LabelProject:
         Raises:
             ValueError: as there, or the frame has several instances.
         """
-        with self._store_lock:
+        with self.editing():
             if len(self.instances.get((clip, t), ())) > 1:
                 raise ValueError("this frame has several animals. Reload the page.")
             return self.set_instances(clip, t, [points], unchecked)
 
     def set_instances(
-        self, clip: int, t: int, instances: Sequence[Sequence[Any]], unchecked: Iterable[str] = ()
+        self,
+        clip: int,
+        t: int,
+        instances: Sequence[Sequence[Any]],
+        unchecked: Iterable[str] = (),
+        base: Sequence[Sequence[Any]] | None = None,
     ) -> int:
         """Replace a frame's instances and save the file; those without a keypoint are left out.
 
@@ -150,6 +198,8 @@ class LabelProject:
             instances: for each, [x, y] per keypoint as fractions of width and height, or None.
             unchecked: names of missing keypoints that are yet to be looked for. The other missing
                 ones are hidden.
+            base: the instances that the edit began with. If given, only what it has changed is
+                saved, so that what others have saved in this frame meanwhile is kept.
 
         Returns:
             The number of labelled frames.
@@ -159,20 +209,28 @@ class LabelProject:
                 several instances in a crop.
         """
         self._check_frame(clip, t)
-        rows = [
-            [(np.nan, np.nan) if p is None else (float(p[0]), float(p[1])) for p in points]
-            for points in instances
-        ]
-        with self._store_lock:
-            if any(len(row) != len(self.names) or np.isinf(row).any() for row in rows):
-                raise ValueError(f"a frame has {len(self.names)} points for each animal")
-            xy = np.array(rows, np.float64).reshape(-1, len(self.names), 2)
+        with self.editing():
+            xy = self._from_page(instances)
+            if base is not None:
+                saved = self.instances.get((clip, t), xy[:0])
+                is_single = not self.has_several_instances
+                xy = merge_edit(self._from_page(base), xy, saved, is_single=is_single)
             self._check_count((clip, t), len(xy))
-            self._save(self.names, {**self.instances, (clip, t): 2 * xy - 1})
+            self._save(self.names, {**self.instances, (clip, t): xy})
             self._set_unchecked({**self.unchecked, (clip, t): set(unchecked)})
             self._edit_order.pop((clip, t), None)
             self._edit_order[clip, t] = None
         return len(self.instances)
+
+    def _from_page(self, instances: Sequence[Sequence[Any]]) -> Array:
+        """Convert the page's fractions of width and height to keypoints (N, J, 2) in [-1, 1]."""
+        rows = [
+            [(np.nan, np.nan) if p is None else (float(p[0]), float(p[1])) for p in points]
+            for points in instances
+        ]
+        if any(len(row) != len(self.names) or np.isinf(row).any() for row in rows):
+            raise ValueError(f"a frame has {len(self.names)} points for each animal")
+        return 2 * np.array(rows, np.float64).reshape(-1, len(self.names), 2) - 1
 
     def add_point(self, name: str) -> str:
         """Add a keypoint, with the labels that it had if it was removed; return what was done.
@@ -180,7 +238,7 @@ class LabelProject:
         Raises:
             ValueError: the name is empty or taken, or a model predicts the keypoints.
         """
-        with self._store_lock:
+        with self.editing():
             self._check_editable()
             name = self._check_new_name(name)
             instances = {
@@ -216,7 +274,7 @@ class LabelProject:
             ValueError: it does not exist, the new name is empty or taken, or a model predicts the
                 keypoints.
         """
-        with self._store_lock:
+        with self.editing():
             self._check_editable()
             self._index(name)
             new = {name: self._check_new_name(new_name)}
@@ -235,7 +293,7 @@ class LabelProject:
         Raises:
             ValueError: it does not exist or is the only one, or a model predicts the keypoints.
         """
-        with self._store_lock:
+        with self.editing():
             self._check_editable()
             index, message = self._index(name), f"Removed {name}."
             if len(self.names) == 1:
@@ -257,7 +315,7 @@ class LabelProject:
         Raises:
             ValueError: a keypoint does not exist, or both are the same.
         """
-        with self._store_lock:
+        with self.editing():
             if self._index(name) == self._index(other):
                 raise ValueError("a line needs two different points.")
             others = [edge for edge in self.skeleton if {*edge} != {name, other}]

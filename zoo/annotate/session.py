@@ -109,9 +109,12 @@ class AnnotationSession(LabelProject):
         The paths are ``/state``, ``/{image,detail,points,suggestions}/CLIP/T`` and
         ``/keypoints/{add,rename,remove,connect}``. A body sent to ``/points`` replaces that frame's
         keypoints: their list, or ``points`` (or ``instances``, a list of such lists) with the
-        ``names`` that the sender knows and those that are ``unchecked``. One sent to ``/keypoints``
+        ``names`` that the sender knows and those that are ``unchecked``. With ``base``, the
+        instances that the sender last knew, it is merged instead. One sent to ``/keypoints``
         lists the arguments, and gets the new state with a ``message``.
         """
+        if path == "/state" or path.startswith("/points/"):
+            self.refresh()
         if path == "/state":
             return self.state
         if path.startswith("/keypoints/") and body is not None:
@@ -133,12 +136,13 @@ class AnnotationSession(LabelProject):
             return self.get_suggestions(*frame)
         if resource == "points":
             if isinstance(body, dict):
-                with self._store_lock:
+                with self.editing():
                     if body.get("names") != list(self.names):
                         raise ValueError("the points were changed elsewhere. Reload the page.")
                     points, unchecked = body.get("points", ()), body.get("unchecked", ())
                     if "instances" in body:
-                        return {"frames": self.set_instances(*frame, body["instances"], unchecked)}
+                        instances, base = body["instances"], body.get("base")
+                        return {"frames": self.set_instances(*frame, instances, unchecked, base)}
                     return {"frames": self.set_points(*frame, points, unchecked)}
             if body is not None:
                 return {"frames": self.set_points(*frame, body)}

@@ -74,7 +74,10 @@ def create_server(
             if not super().parse_request():
                 return False
             # prevents DNS rebinding, by which another site could read the images
-            if (self.headers["Host"] or "").rpartition(":")[0] in ("127.0.0.1", "localhost"):
+            host = self.headers["Host"] or ""
+            # A browser names the site that sends a request; other programs name none.
+            is_own = self.headers["Origin"] in (None, f"http://{host}")
+            if is_own and host.rpartition(":")[0] in ("127.0.0.1", "localhost"):
                 return True
             self.send_error(HTTPStatus.FORBIDDEN)
             return False

@@ -10,8 +10,10 @@ import cv2
 import numpy as np
 from numpy.typing import NDArray
 
-from zoo.inference.chain.detection import WholeFrames
+from registry.runtime.progress import write_line
+from zoo.inference.chain.detection import TopDown, WholeFrames
 from zoo.inference.chain.estimates import Array, Frame
+from zoo.inference.chain.zoom import MIN_ZOOM_GAIN, choose_zoom, score_frames
 from zoo.inference.predict import make_predictor
 from zoo.models.model import Model
 
@@ -46,6 +48,8 @@ class LivePredictor:
         model: from ``zoo.load``, or a reference as it takes them.
         example: a frame of this camera that shows an animal. A model with a detector needs it if
             the animals have another size in pixels than in training.
+            If it scores less than the model expects, a line on stderr says so.
+        bgr: whether the frames and the example have their colours in OpenCV's order.
         min_score, device, num_individuals: as for :func:`zoo.predict`.
 
     Attributes:
@@ -59,8 +63,9 @@ class LivePredictor:
         ValueError: ``example`` is no frame.
 
     Example:
-        ``live = zoo.LivePredictor("named-mouse")``; then, for each frame,
-        ``xy, confidence = live(frame)``, and ``xy[0, live.names.index("snout")]`` is x and y.
+        ``live = zoo.LivePredictor("named-mouse", bgr=True)``; then, for each frame of a
+        ``cv2.VideoCapture``, ``xy, confidence = live(frame)``, and
+        ``xy[0, live.names.index("snout")]`` is x and y.
     """
 
     def __init__(
@@ -68,17 +73,21 @@ class LivePredictor:
         model: Model | str | Path,
         *,
         example: NDArray[np.uint8] | None = None,
+        bgr: bool = False,
         min_score: float = 0.0,
         device: str | None = None,
         num_individuals: int | None = None,
     ) -> None:
-        examples = [] if example is None else [Frame(_check_frame(example))]
+        self._bgr = bgr
+        examples = [] if example is None else [self._to_frame(example)]
         predictor = make_predictor(
             model, device, min_score=min_score, num_individuals=num_individuals
         )
         self._chain = predictor.make_chain(None, is_video=True, sample=lambda _: examples)
         self._tracking = predictor.make_tracking(self._chain, is_video=True)
         self._min_score, self.zoom = min_score, self._chain.zoom
+        if examples:
+            self._check_example(examples[0])
         self.names: list[str] = list(predictor.model.keypoints["names"])
         left, top, width, height = predictor.preprocess.crop or (0, 0, *WARM_UP_SIZE)
         frame = examples[0] if examples else Frame(np.zeros((top + height, left + width, 3), "u1"))
@@ -99,8 +108,8 @@ class LivePredictor:
         """Find the landmarks of the next frame.
 
         Args:
-            frame: uint8, RGB (H, W, 3) or gray (H, W) or (H, W, 1), of any size. OpenCV delivers
-                BGR: give ``frame[..., ::-1]``. It is neither changed nor kept.
+            frame: uint8, (H, W, 3) in RGB, or in BGR with ``bgr=True``; or gray (H, W) or
+                (H, W, 1). It may have any size, and is neither changed nor kept.
 
         Returns:
             ``xy`` (N, K, 2) in pixels and ``confidence`` (N, K); see :class:`Poses`. N is 1 for a
@@ -110,13 +119,38 @@ class LivePredictor:
             ValueError: the frame is of another type or shape.
         """
         chain = replace(self._chain, zoom=self.zoom)
-        [found] = chain.step([Frame(_check_frame(frame))]).estimates
+        [found] = chain.step([self._to_frame(frame)]).estimates
         rows = self._track(found)
         self._num_rows = max(self._num_rows, int(rows.max(initial=0)) + 1)
         points = np.full((self._num_rows, len(self.names), 3), np.nan, np.float32)
         points[rows[rows >= 0]] = found.peaks[rows >= 0, :, 0]
         points[points[..., 2] < self._min_score, :2] = np.nan
         return Poses(points[..., :2], points[..., 2])
+
+    def _to_frame(self, frame: NDArray[np.uint8]) -> Frame:
+        image = _check_frame(frame)
+        if self._bgr and image.ndim == 3:
+            image = cv2.cvtColor(image, cv2.COLOR_BGR2RGB)
+        return Frame(image)
+
+    def _check_example(self, example: Frame) -> None:
+        """Say if the example scores too low, and correct its zoom if its colours are the cause."""
+        detection, pose = self._chain.detection, self._chain.pose
+        if not isinstance(detection, TopDown):
+            return
+        score = score_frames(detection, pose, [example], self.zoom)
+        if score >= (expected := detection.min_mean_score):
+            return
+        advice = "Give an example that shows an animal well, or label frames of this camera."
+        if example.image.ndim == 3:
+            swapped = [example._replace(image=np.ascontiguousarray(example.image[..., ::-1]))]
+            zoom = choose_zoom(detection, pose, swapped)
+            if score_frames(detection, pose, swapped, zoom) > MIN_ZOOM_GAIN * score:
+                self.zoom = zoom
+                advice = f"It scores better with red and blue exchanged: try bgr={not self._bgr}."
+        write_line(
+            f"the example scores {score:.2f}, and the model expects {expected:.2f}. {advice}"
+        )
 
 
 def _check_frame(frame: Any) -> Array:

@@ -8,6 +8,7 @@ from itertools import count
 from os.path import realpath  # unlike Path.resolve, it does not raise for a loop of links
 from pathlib import Path
 
+from zoo.inference.recordings import recording_name
 from zoo.inference.result_record import RECORD_SUFFIX, ResultRecord
 from zoo.inference.track_formats import (
     DEEPLABCUT_SCORER,
@@ -40,9 +41,9 @@ class OutputFolder:
         self._protected.update(map(realpath, paths))
 
     def result_name(self, recording: Path) -> str:
-        """Return a recording's stem, prefixed with its folders if another one has that stem."""
+        """Return a recording's name, prefixed with its folders if another one has that name."""
         path, name = recording.absolute(), ""
-        for part in reversed(path.with_suffix("").parts[1:]):
+        for part in reversed((*path.parent.parts[1:], recording_name(path))):
             name = f"{part}_{name}" if name else part
             if self._recordings.setdefault(name, path) == path:
                 break
@@ -69,7 +70,13 @@ class OutputFolder:
         return path
 
     def write(
-        self, name: str, tracks: Tracks, formats: Sequence[str], *, size_columns: bool = True
+        self,
+        name: str,
+        tracks: Tracks,
+        formats: Sequence[str],
+        *,
+        size_columns: bool = True,
+        is_proofread: bool = False,
     ) -> list[Path]:
         """Write the CSV and one file per format, then the further files that some formats have.
 
@@ -82,6 +89,7 @@ class OutputFolder:
             tracks: what to write.
             formats: keys of `FORMATS`.
             size_columns: give the CSV the columns ``width`` and ``height``, if they are known.
+            is_proofread: whether a person has corrected the identities.
         """
         formats = list(dict.fromkeys(("csv", *formats)))
         contents = {
@@ -89,7 +97,11 @@ class OutputFolder:
             "nwb": tracks.individual(0),
         }
         # If this call is interrupted, these would describe other results than those beside them.
-        self._remove_outdated(name + RECORD_SUFFIX)
+        if is_proofread:  # the record holds the only copy of the corrections, so it is never gone
+            pending = ResultRecord(tracks, formats, size_columns, {}, is_proofread=True)
+            pending.write(self.check_free(name + RECORD_SUFFIX))
+        else:
+            self._remove_outdated(name + RECORD_SUFFIX)
         self._remove_outdated(name + DOUBTFUL_SUFFIX)
         paths = []
         for format_name in formats:
@@ -107,7 +119,7 @@ class OutputFolder:
             write_doubtful(tracks, written[-1])
         if has_identities:
             files = {path.relative_to(self.root).as_posix(): file_sha256(path) for path in written}
-            record = ResultRecord(tracks, formats, size_columns, files)
+            record = ResultRecord(tracks, formats, size_columns, files, is_proofread=is_proofread)
             record.write(self.reserve(name + RECORD_SUFFIX))
         return paths
 

@@ -17,11 +17,12 @@ from components.data.store.reader import is_prepared
 from registry.runtime.device import fast_bfloat16, select_device
 from registry.runtime.distributed import init_independent_ranks
 from registry.runtime.progress import write_line
+from zoo.inference.corrections import keep_corrections
 from zoo.inference.cropping import crop_recording, list_croppable
 from zoo.inference.output_folder import OutputFolder
 from zoo.inference.overlays import write_overlays
 from zoo.inference.predictor import Predictor
-from zoo.inference.recordings import Recording, check_exists, open_recordings
+from zoo.inference.recordings import Recording, check_exists, open_recordings, recording_name
 from zoo.inference.track_formats import FORMATS_WITH_TIMES, check_formats
 from zoo.inference.tracks import Tracks
 from zoo.models.load import best_device, load
@@ -108,7 +109,7 @@ def predict(
                 f"'{path}' holds several recordings. Give one of them, or use "
                 "zoo.inference.predict.predict_recordings, which yields the tracks of each."
             )
-        return predictor.run(recording, recording.path.stem).tracks
+        return predictor.run(recording, recording_name(recording.path)).tracks
 
 
 def predict_recordings(
@@ -135,7 +136,7 @@ def predict_recordings(
     with _open_temporarily(predictor, path, crop) as recordings:
         while recordings:  # each is let go, with its timestamps, when it is done
             recording = recordings.pop(0)
-            yield predictor.run(recording, recording.path.stem).tracks
+            yield predictor.run(recording, recording_name(recording.path)).tracks
 
 
 def predict_to_files(
@@ -163,7 +164,7 @@ def predict_to_files(
         ref: as for ``zoo.load``.
         inputs: images, folders of images, videos, and sets made by ``keypoint-zoo prepare``.
         out: folder for the results, ``NAME_landmarks.*``. An input, or the result of another one,
-            is never overwritten.
+            is never overwritten, and corrections of an earlier result are kept.
         batch_size, smooth, min_score, fps, num_individuals: as for :func:`predict`.
         formats: keys of `zoo.inference.track_formats.FORMATS` to write beside the CSV.
         crop: as for :func:`predict`, but the crops are kept in ``out`` and reused.
@@ -260,7 +261,7 @@ def _write_results(
     if video and recording.reader is not None:
         folder.check_free(f"{name}_landmarks.mp4")  # before the work, rather than after it
     prediction = predictor.run(recording, name, resume_files)
-    tracks = prediction.tracks
+    tracks, is_proofread = keep_corrections(folder.root, name, prediction.tracks)
     if tracks.times is None and (recording.reader or FORMATS_WITH_TIMES.intersection(formats)):
         write_line(
             f"{recording.path} states no frame rate, so its results have no times. Add --fps with "
@@ -270,7 +271,9 @@ def _write_results(
         write_overlays(recording, tracks, folder, name) if video or recording.is_images else ()
     )
     # Programs read the CSV by position, and that of a prepared set has no width and height.
-    table, *files = folder.write(name, tracks, formats, size_columns=not recording.is_prepared)
+    table, *files = folder.write(
+        name, tracks, formats, size_columns=not recording.is_prepared, is_proofread=is_proofread
+    )
     for file in resume_files.values():
         file.unlink()
     num_frames = len(tracks.xy)

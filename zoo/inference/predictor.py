@@ -11,6 +11,7 @@ from pathlib import Path
 
 import numpy as np
 
+from components.ops.stats.calibration import UNCALIBRATED
 from registry.build import build
 from registry.errors import ConfigError
 from registry.instances import PossibleIdSwitch
@@ -230,16 +231,19 @@ class Predictor:
         points[points[..., 2] < self.min_score, :2] = np.nan
         num_frames = len(points)
         fps, times = recording.timing(num_frames, self.fps)
+        # A recording without animals has the same columns as any other.
+        has_scores = "landmarks.score" in self.model.infers or np.isfinite(points[..., 2]).any()
         return Tracks(
             names=self.model.keypoints["names"],
             edges=[(int(a), int(b)) for a, b in self.model.keypoints["edges"]],
             frames=recording.frame_names(name, num_frames),
             xy=points[..., :2],
-            scores=None if np.isnan(points[..., 2]).all() else points[..., 2],
+            scores=points[..., 2] if has_scores else None,
             source=recording.media(),
             sizes=recording.frame_sizes(num_frames),
             fps=fps,
             times=times,
+            calibrated=tuple(getattr(self.model, "calibration", UNCALIBRATED)) != UNCALIBRATED,
         )
 
     @cached_property

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence
 from itertools import islice
@@ -88,7 +89,11 @@ class Recording(ABC):
         """Return up to ``count`` frames from all over the recording, at their own size."""
         if self.reader is not None:
             return [Frame(image) for image in self.reader.sample(count)]
-        return [Frame(self.read_image(t)) for t in evenly_spaced(len(self.images), count)]
+        frames = []
+        for t in evenly_spaced(len(self.images), count):
+            with contextlib.suppress(OSError):  # the pass over all frames reports it
+                frames.append(Frame(self.read_image(t)))
+        return frames
 
     def frames_to_check(self) -> set[int]:
         """Return the indices of the frames to compare with the training images."""
@@ -206,14 +211,40 @@ class ImageRecording(Recording):
         if not self.images:
             raise FileNotFoundError(f"the folder '{path}' has no images. Give images or a video.")
         self._sizes = np.zeros((len(self.images), 2), int)
+        self._indices = np.arange(len(self.images))  # in the folder, of the images that are kept
+        self._num_unreadable = 0
 
     def iter_frames(self, clip: int, start: int) -> Iterator[Frame]:
-        """Yield the images at their own sizes."""
-        indices = range(start, len(self.images))
+        """Yield the images at their own sizes; unreadable ones are named, and leave ``images``.
+
+        Raises:
+            OSError: no image can be read.
+        """
+        indices, errors = range(start, len(self.images)), {}
         for t in track_progress(indices, len(indices), str(self.path)):
-            image = self.read_image(t)
+            try:
+                image = self.read_image(t)
+            except OSError as error:
+                errors[t] = error
+                continue
             self._sizes[t] = image.shape[1], image.shape[0]
             yield Frame(image)
+        if len(errors) == len(self.images):
+            raise errors[0]
+        for problem in errors.values():
+            write_line(f"left out: {problem}")
+        kept = [t for t in range(len(self.images)) if t not in errors]
+        self.images = [self.images[t] for t in kept]
+        self._sizes, self._indices = self._sizes[kept], self._indices[kept]
+        self._num_unreadable += len(errors)
+
+    def num_unreadable(self) -> int:
+        """Return how many images could not be read."""
+        return self._num_unreadable
+
+    def frame_indices(self, num_frames: int) -> Array:
+        """Return the positions in the folder, which have gaps where an image is unreadable."""
+        return self._indices
 
     def frame_names(self, name: str, num_frames: int) -> Sequence[str]:
         """Return the file names."""
@@ -357,6 +388,15 @@ def check_exists(path: Path) -> None:
         raise FileNotFoundError(
             f"there is no input '{path}'. Give an image, a folder of images, or a video."
         )
+
+
+def recording_name(path: Path) -> str:
+    """Return a file's name without its suffix, or the whole name of a folder, which may be gone."""
+    return (
+        path.stem
+        if path.is_file() or (path.suffix.lower() in VIDEO_SUFFIXES and not path.is_dir())
+        else path.name
+    )
 
 
 def open_recordings(path: Path, preprocess: Preprocess, full_size: bool) -> list[Recording]:

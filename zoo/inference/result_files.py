@@ -96,7 +96,9 @@ class ResultFiles:
                 raise ValueError(
                     f"another program has written '{self._record_file}'. Run annotate again."
                 )
-            record = replace(record, replaced=sorted(self._check_unchanged(record.files)))
+            replaced = sorted(self._check_unchanged(record.files))
+            is_proofread = outdates_overlay or self._record.is_proofread
+            record = replace(record, replaced=replaced, is_proofread=is_proofread)
             record.write(staged_record)
             digest = file_sha256(staged_record)
             if outdates_overlay and self._overlay.is_file():

@@ -31,6 +31,7 @@ class ResultRecord:
         tracks, formats, size_columns: the arguments of ``OutputFolder.write``.
         files: the SHA-256 of each result, by its path from the folder of the record.
         replaced: the SHA-256 of the results that these replace, which an interruption may leave.
+        is_proofread: whether a person has swapped individuals in these tracks.
     """
 
     tracks: Tracks
@@ -38,6 +39,7 @@ class ResultRecord:
     size_columns: bool
     files: Mapping[str, str]
     replaced: Sequence[str] = ()
+    is_proofread: bool = False
 
     def write(self, path: Path) -> None:
         """Write the arrays, and the rest as JSON in the array ``about``, atomically."""
@@ -56,6 +58,8 @@ class ResultRecord:
             "size_columns": self.size_columns,
             "files": dict(self.files),
             "replaced": list(self.replaced),
+            "is_proofread": self.is_proofread,
+            "calibrated": tracks.calibrated,
         }
         arrays: dict[str, Any] = {key: getattr(tracks, key) for key in RECORD_ARRAYS}
         arrays["about"] = np.array(json.dumps(about).encode())
@@ -73,9 +77,10 @@ class ResultRecord:
             with path.open("rb") as file, np.load(file) as stored:
                 about = json.loads(stored["about"].item())
                 tracks = Tracks(**record_fields(stored, about))
-            return cls(
-                tracks, about["formats"], about["size_columns"], about["files"], about["replaced"]
-            )
+            fields = (about[key] for key in ("formats", "size_columns", "files", "replaced"))
+            formats, size_columns, files, replaced = fields
+            is_proofread = bool(about.get("is_proofread", replaced))  # only a swap replaces files
+            return cls(tracks, formats, size_columns, files, replaced, is_proofread)
         except (BadZipFile, EOFError, KeyError, TypeError, ValueError, zlib.error) as error:
             raise ValueError(
                 f"'{path}' is damaged, or was not written by `keypoint-zoo predict`. Copy it "

@@ -12,6 +12,7 @@ import math
 import shutil
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 from datetime import datetime, timezone
 from importlib import util
 from pathlib import Path
@@ -24,6 +25,7 @@ from numpy.typing import NDArray
 from components.data.formats.coco import write_coco
 from components.data.formats.csv_tables import escape_cell, write_csv
 from components.data.formats.text import portable_name
+from components.data.media.images import convert_exif_points
 from registry.errors import ConfigError
 from registry.io.atomic import atomic_write
 from registry.runtime.progress import write_line
@@ -36,6 +38,7 @@ Array = NDArray[Any]
 SCORER = "keypoint-zoo"
 DEEPLABCUT_SCORER = f"DLC_{SCORER}"  # SimBA finds the video's name by splitting at "DLC_"
 TIDY_COLUMNS = ["file", "time", "individual", "keypoint", "x", "y", "score"]
+CALIBRATED = "calibrated: the probability that a point is shown, and within 5 % of its crop's side"
 MAX_JITTER_S = 1e-6  # timestamps this close to an even spacing are stored as a rate in NWB
 
 
@@ -149,6 +152,13 @@ def _is_sleap_video(path: str) -> bool:
     return path.lower().endswith(MediaVideo.EXTS)
 
 
+def _in_stored_pixels(tracks: Tracks) -> Tracks:
+    """Return the tracks as SLEAP needs them: it shows a photograph without its EXIF orientation."""
+    if isinstance(tracks.source, str):
+        return tracks
+    return replace(tracks, xy=convert_exif_points(tracks.xy, tracks.source, to_stored=True))
+
+
 def _sleap_template(tracks: Tracks, open_video: bool) -> Any:
     """Return sleap-io's labels with the video, skeleton and tracks, and one placeholder frame.
 
@@ -193,6 +203,7 @@ def _write_slp(path: Path, tracks: Tracks) -> None:
             f"{tracks.source}: SLEAP may not show the frames of this file type. Convert it to .mp4 "
             "with all its frames, and replace the video in SLEAP."
         )
+    tracks = _in_stored_pixels(tracks)
     template = _sleap_template(tracks, open_video=True)
     if not tracks.tracked:
         template.tracks = []
@@ -241,6 +252,7 @@ def _write_sleap_analysis(path: Path, tracks: Tracks) -> None:
     import h5py
     import sleap_io
 
+    tracks = _in_stored_pixels(tracks)
     template = _sleap_template(tracks, open_video=False)
     # The file has room for one path, and sleap-io cannot read the list that it would write.
     template.video.filename = _absolute_paths(tracks)[0]
@@ -325,7 +337,7 @@ def _write_nwb(path: Path, tracks: Tracks) -> None:
                 unit="pixels",
                 reference_frame="(0, 0) is the centre of the top left pixel, y points down",
                 confidence=points[:, index, k, 2],
-                confidence_definition="the model's score, from 0 to 1",
+                confidence_definition=CALIBRATED if tracks.calibrated else "0 to 1, not calibrated",
                 **timing,
             )
             for k, name in enumerate(names)

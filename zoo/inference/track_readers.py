@@ -24,6 +24,7 @@ from components.data.formats.instances import import_extra
 from components.data.formats.sleap import is_analysis_file, open_sleap
 from components.data.formats.spreadsheet import unescape_cell
 from components.data.formats.text import native_name, read_text
+from components.data.media.images import convert_exif_points
 from registry.instances import PossibleIdSwitch
 from zoo.inference.frame_names import FrameNames
 from zoo.inference.track_formats import TIDY_COLUMNS
@@ -99,6 +100,7 @@ def record_fields(stored: Any, about: dict[str, Any]) -> Fields:
         "edges": [(a, b) for a, b in about["edges"]],
         "frames": FrameNames(frames, num_frames) if isinstance(frames, str) else frames,
         "doubtful": _switches(about["doubtful"]),
+        "calibrated": bool(about.get("calibrated")),
     }
 
 
@@ -234,6 +236,8 @@ def _read_sleap(path: Path) -> Fields:
                 pose[:, :2] = instance.numpy()
                 pose[:, 2] = instance.points["score"] if is_predicted else 1
         source, fps = video.filename, video.backend_metadata.get("fps")
+    if not isinstance(source, str):
+        points[..., :2] = convert_exif_points(points[..., :2], source, to_stored=False)
     edges = [(int(a), int(b)) for a, b in skeleton.edge_inds]
     frames = _names_in(source, length)
     more = {"edges": edges, "source": source, "fps": fps, "tracked": tracked}

@@ -45,6 +45,8 @@ class Tracks:
         tracked: whether an individual is the same animal in all frames. If not, as for unrelated
             images, its number only tells the instances of one frame apart.
         doubtful: the moments at which identities may be wrong, in the order of their frames.
+        calibrated: whether a score is the probability that its point is right, as for a model from
+            ``fit``.
     """
 
     names: Sequence[str]
@@ -58,6 +60,7 @@ class Tracks:
     times: Array | None = None
     tracked: bool = True
     doubtful: Sequence[PossibleIdSwitch] = ()
+    calibrated: bool = False
 
     def __post_init__(self) -> None:
         if self.times is None and self.fps is not None:

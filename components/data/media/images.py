@@ -8,7 +8,7 @@ import os
 import struct
 import warnings
 import zlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, cast
 
@@ -188,3 +188,28 @@ def image_size(path: str | os.PathLike[str]) -> tuple[int, int]:
     except PILLOW_ERRORS as error:
         raise OSError(UNDECODABLE_MESSAGE.format(path)) from error
     return (height, width) if transposed else (width, height)
+
+
+def convert_exif_points(xy: NDArray[Any], files: Sequence[str], *, to_stored: bool) -> NDArray[Any]:
+    """Convert points between upright photographs and their pixels as the files store them.
+
+    Args:
+        xy: (T, ..., 2) in pixels.
+        files: the image of each of the T frames. The points of one that is gone stay as they are.
+        to_stored: whether the points are in the upright images, as `read_image` returns them.
+    """
+    converted = xy.copy()
+    for points, file in zip(converted, files):
+        try:
+            with _open_with_pillow(Path(file)) as image:
+                size, orientation = np.array(image.size), image.getexif().get(_EXIF_ORIENTATION, 1)
+        except PILLOW_ERRORS:
+            continue
+        is_transposed = orientation in (5, 6, 7, 8)
+        is_mirrored = [orientation in (2, 3, 7, 8), orientation in (3, 4, 6, 7)]  # stored x and y
+        if is_transposed and to_stored:
+            points[:] = points[..., ::-1].copy()
+        points[:] = np.where(is_mirrored, size - 1 - points, points)
+        if is_transposed and not to_stored:
+            points[:] = points[..., ::-1].copy()
+    return converted

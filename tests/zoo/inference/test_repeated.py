@@ -1,0 +1,137 @@
+"""Predicting again, or with one bad file, loses nothing; outputs agree with other tools."""
+
+import csv
+
+import cv2
+import numpy as np
+import pytest
+from PIL import Image, ImageOps
+
+import zoo
+from components.data.media.images import convert_exif_points
+from components.data.media.video_writer import write_video
+from tests.support.tiny.colour_animals import draw, make_model, truth
+from zoo.cli import main
+from zoo.inference.result_files import ResultFiles
+
+POSE = [(60, 40), (32, 40)]
+
+
+@pytest.fixture
+def predict(tmp_path, monkeypatch):
+    """Run the command with a model that reads colours, into the folder `out`."""
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("zoo.inference.predict.load", lambda *_, **__: make_model())
+    return lambda *words: main(["predict", "colours", *words, "--out", "out", "--no-video"])
+
+
+def save_photos(folder, count):
+    folder.mkdir()
+    for t in range(count):
+        cv2.imwrite(str(folder / f"{t}.png"), draw(np.add(POSE, 10 * t))[..., ::-1])
+
+
+def test_swaps_survive_a_new_prediction_or_are_kept_beside_it(predict, tmp_path, capsys):
+    write_video("clip.mp4", [draw(poses) for poses in truth()[:5]], 25)
+    table = "out/clip_landmarks.csv"
+    assert predict("clip.mp4", "--individuals", "2") == 0
+    predicted, results = zoo.Tracks.load(table).xy, ResultFiles(table)
+    results.save(results.tracks.swapped(0, 1, 2))
+    corrected = np.concatenate((predicted[:2], predicted[2:, ::-1]))
+    for formats in (["npz"], ["tidy"]):
+        assert predict("clip.mp4", "--individuals", "2", "--format", *formats) == 0
+        np.testing.assert_array_equal(zoo.Tracks.load(table).xy, corrected)
+    np.testing.assert_allclose(
+        zoo.Tracks.load("out/clip_landmarks_tidy.csv").xy, corrected, atol=0.01
+    )
+    assert not list(tmp_path.glob("out/*_corrected_*"))
+
+    assert predict("clip.mp4", "--individuals", "3") == 0
+    assert "They are kept in out/clip_corrected_1" in capsys.readouterr().err
+    kept = zoo.Tracks.load("out/clip_corrected_1/clip_landmarks.csv")
+    np.testing.assert_array_equal(kept.xy, corrected)
+    edited = (tmp_path / table).read_bytes() + b"a note\n"
+    (tmp_path / table).write_bytes(edited)
+    assert predict("clip.mp4", "--individuals", "3") == 0
+    assert (tmp_path / "out/clip_corrected_2/clip_landmarks.csv").read_bytes() == edited
+
+
+def test_folders_with_dots_in_their_names_have_their_own_results(predict, tmp_path):
+    for name in ("m1_2024.03.01", "m1_2024.03.02"):
+        save_photos(tmp_path / name, 1)
+        assert predict(name) == 0
+        assert (tmp_path / "out" / f"{name}_landmarks.csv").is_file()
+
+
+def test_a_damaged_photo_is_named_and_the_others_keep_their_times(predict, tmp_path, capsys):
+    save_photos(tmp_path / "photos", 4)
+    damaged = tmp_path / "photos/1.png"
+    damaged.write_bytes(damaged.read_bytes()[:100])
+    assert predict("photos", "--fps", "10", "--individuals", "1", "--format", "npz") == 7
+    assert "1.png" in capsys.readouterr().err
+    tracks = zoo.Tracks.load("out/photos_landmarks.npz")
+    assert list(tracks.frames) == ["0.png", "2.png", "3.png"]
+    np.testing.assert_allclose(tracks.times, [0, 0.2, 0.3])
+    np.testing.assert_allclose(tracks.xy[:, 0], [np.add(POSE, d) for d in (0, 20, 30)], atol=2)
+
+
+def test_a_recording_without_animals_has_the_usual_columns(predict):
+    write_video("empty.mp4", [draw([])] * 2, 25)
+    assert predict("empty.mp4") == 0
+    with open("out/empty_landmarks.csv", newline="") as file:
+        assert {"head_score", "tail_score"} <= set(next(csv.reader(file)))
+
+
+def test_points_follow_all_eight_exif_orientations(tmp_path):
+    pixels, file = np.zeros((5, 9), np.uint8), str(tmp_path / "photo.png")
+    pixels[1, 2] = 255
+    for orientation in range(1, 9):
+        exif = Image.Exif()
+        exif[0x0112] = orientation
+        Image.fromarray(pixels).save(file, exif=exif)
+        with Image.open(file) as image:
+            upright = np.argwhere(np.asarray(ImageOps.exif_transpose(image)))[:, ::-1].astype(float)
+        stored = convert_exif_points(upright, [file], to_stored=True)
+        assert stored.tolist() == [[2, 1]]
+        assert convert_exif_points(stored, [file], to_stored=False).tolist() == upright.tolist()
+
+
+@pytest.mark.slow
+def test_sleap_shows_the_points_of_a_rotated_photo_on_the_animal(predict):
+    import sleap_io
+
+    exif = Image.Exif()
+    exif[0x0112] = 6
+    Image.fromarray(np.rot90(draw(POSE))).save("photo.jpg", exif=exif, quality=95)
+    assert predict("photo.jpg", "--format", "slp") == 0
+    frame = sleap_io.load_slp("out/photo_landmarks.slp")[0]
+    head = np.argwhere(frame.image[..., 0] > 150).mean(axis=0)[::-1]
+    np.testing.assert_allclose(frame.numpy()[0, 0, :2], head, atol=2)
+    np.testing.assert_allclose(zoo.Tracks.load("out/photo_landmarks.slp").xy[0, 0], POSE, atol=2)
+
+
+@pytest.mark.slow
+def test_nwb_says_whether_scores_are_calibrated(tmp_path):
+    import h5py
+
+    cv2.imwrite(str(tmp_path / "photo.png"), draw(POSE)[..., ::-1])
+    model, definitions = make_model(), []
+    for calibration in (model.calibration, (1.2, 0.3, -0.5)):
+        model.calibration = calibration
+        zoo.predict(model, tmp_path / "photo.png").save(tmp_path / "tracks.nwb")
+        with h5py.File(tmp_path / "tracks.nwb") as file:
+            confidence = file["processing/behavior/PoseEstimation/head/confidence"]
+            definitions.append(confidence.attrs["definition"])
+    assert "not calibrated" in definitions[0]
+    assert definitions[1].startswith("calibrated")
+
+
+def test_live_frames_may_be_in_opencvs_order():
+    bgr = np.ascontiguousarray(draw(POSE)[..., ::-1])
+    live = zoo.LivePredictor(make_model(), bgr=True, example=bgr)
+    np.testing.assert_allclose(live(bgr).xy[0], POSE, atol=2)
+
+
+def test_a_live_example_that_scores_too_low_is_reported(capsys):
+    zoo.LivePredictor(make_model(min_mean_score=0.5), example=draw([]))
+    assert "the example scores 0.00, and the model expects 0.50" in capsys.readouterr().err

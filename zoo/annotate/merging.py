@@ -1,0 +1,67 @@
+"""Merge one tab's edit of a frame with what another tab or process has saved meanwhile."""
+
+from __future__ import annotations
+
+import numpy as np
+
+from registry.assignment import match
+from zoo.fewshot.labels import Array
+
+MAX_DISTANCE = 0.03  # between two copies of one animal; the frame is 2 wide
+ROUNDING = 2e-3  # of a point that has been written to the table and read again
+
+
+def merge_edit(base: Array, edited: Array, saved: Array, *, is_single: bool) -> Array:
+    """Apply to the saved instances of a frame the changes that lead from ``base`` to ``edited``.
+
+    Only the points that the edit has placed, moved or removed are changed. An animal that it has
+    deleted stays if someone else has changed it since.
+
+    Args:
+        base, edited: the frame as a tab knew it before its edit, and after it.
+        saved: the frame as it is saved now.
+        is_single: whether the set shows one animal, so that all its points belong together.
+
+    Shapes:
+        three of (N, J, 2), each with its own N and NaN for a missing point -> (N, J, 2)
+    """
+    if base.shape == saved.shape and _is_same(base, saved).all():
+        return edited
+    is_single = is_single and max(map(len, (base, edited, saved))) <= 1
+    edited_of, saved_of = (_pair(base, other, is_single) for other in (edited, saved))
+    merged, added = saved.copy(), []
+    for index, before in enumerate(base):
+        after = edited[edited_of[index]] if index in edited_of else None
+        if index not in saved_of:
+            added += [after] if after is not None and not _is_same(before, after).all() else []
+        elif after is not None:
+            is_changed = ~_is_same(before, after)
+            merged[saved_of[index], is_changed] = after[is_changed]
+        elif _is_same(before, saved[saved_of[index]]).all():
+            merged[saved_of[index]] = np.nan
+    new = np.delete(edited, list(edited_of.values()), axis=0)
+    new_elsewhere = np.setdiff1d(range(len(saved)), list(saved_of.values())).astype(int)
+    twins = _pair(new, saved[new_elsewhere], is_single)
+    for index, pose in enumerate(new):
+        if index in twins:
+            is_placed = np.isfinite(pose[:, 0])
+            merged[new_elsewhere[twins[index]], is_placed] = pose[is_placed]
+        else:
+            added.append(pose)
+    merged = np.concatenate((merged, np.reshape(added, (-1, *merged.shape[1:]))))
+    result: Array = merged[np.isfinite(merged).any(axis=(1, 2))]
+    return result
+
+
+def _is_same(first: Array, second: Array) -> Array:
+    """Return for each point (..., 2) whether it is in the same place, or missing, in both."""
+    is_same: Array = np.isclose(first, second, rtol=0, atol=ROUNDING, equal_nan=True).all(axis=-1)
+    return is_same
+
+
+def _pair(first: Array, second: Array, is_single: bool) -> dict[int, int]:
+    """Return which instance of ``second`` each of ``first`` is, by their nearest same keypoint."""
+    distances = np.linalg.norm(first[:, None] - second, axis=-1)
+    nearest = np.fmin.reduce(distances, axis=-1, initial=2 * MAX_DISTANCE)
+    rows, columns = match(nearest, np.inf if is_single else MAX_DISTANCE)
+    return dict(zip(rows.tolist(), columns.tolist()))
