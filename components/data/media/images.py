@@ -190,6 +190,24 @@ def image_size(path: str | os.PathLike[str]) -> tuple[int, int]:
     return (height, width) if transposed else (width, height)
 
 
+def exif_orientation(path: str | os.PathLike[str] | None) -> int:
+    """Return the EXIF orientation of an image, from 1 (upright, or unknown) to 8."""
+    if path is not None:
+        with contextlib.suppress(*PILLOW_ERRORS), _open_with_pillow(Path(path)) as image:
+            # Pillow would decode a whole PNG to look for EXIF data that its header does not have.
+            if image.format != "PNG" or "exif" in image.info:
+                orientation = image.getexif().get(_EXIF_ORIENTATION)
+                return int(orientation) if orientation in range(1, 9) else 1
+    return 1
+
+
+def to_upright(xy: NDArray[Any], stored_size: Sequence[int], orientation: int) -> NDArray[Any]:
+    """Map points (..., 2) from an image as its file stores it to the upright image."""
+    is_mirrored = [orientation in (2, 3, 7, 8), orientation in (3, 4, 6, 7)]  # in x, and in y
+    mirrored = np.where(is_mirrored, np.subtract(stored_size, 1) - xy, xy)
+    return mirrored[..., ::-1] if orientation >= 5 else mirrored
+
+
 def convert_exif_points(xy: NDArray[Any], files: Sequence[str], *, to_stored: bool) -> NDArray[Any]:
     """Convert points between upright photographs and their pixels as the files store them.
 
@@ -200,16 +218,12 @@ def convert_exif_points(xy: NDArray[Any], files: Sequence[str], *, to_stored: bo
     """
     converted = xy.copy()
     for points, file in zip(converted, files):
-        try:
-            with _open_with_pillow(Path(file)) as image:
-                size, orientation = np.array(image.size), image.getexif().get(_EXIF_ORIENTATION, 1)
-        except PILLOW_ERRORS:
+        if (orientation := exif_orientation(file)) == 1:
             continue
-        is_transposed = orientation in (5, 6, 7, 8)
-        is_mirrored = [orientation in (2, 3, 7, 8), orientation in (3, 4, 6, 7)]  # stored x and y
-        if is_transposed and to_stored:
-            points[:] = points[..., ::-1].copy()
-        points[:] = np.where(is_mirrored, size - 1 - points, points)
-        if is_transposed and not to_stored:
-            points[:] = points[..., ::-1].copy()
+        size = image_size(file)
+        if to_stored:  # the quarter turns undo each other, and every other orientation itself
+            orientation = {6: 8, 8: 6}.get(orientation, orientation)
+        elif orientation >= 5:
+            size = size[::-1]
+        points[:] = to_upright(points, size, orientation)
     return converted

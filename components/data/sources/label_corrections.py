@@ -5,7 +5,6 @@ What a file leaves open is found by `components.data.store.label_checks`.
 
 from __future__ import annotations
 
-import contextlib
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 from dataclasses import replace
@@ -13,10 +12,9 @@ from pathlib import Path
 from typing import TypeVar
 
 import numpy as np
-from PIL import ExifTags, Image
 
 from components.data.formats.annotations import MISSING, Annotations, Array
-from components.data.media.images import PILLOW_ERRORS
+from components.data.media.images import exif_orientation, to_upright
 
 Labels = TypeVar("Labels", bound=Annotations)
 Size = tuple[int, int]
@@ -81,7 +79,7 @@ def correct_labels(
                 xy[row], change = _resize(xy[row], stated, actual), "they are scaled to fit"
                 sizes[row] = actual
             elif refer_to_stated and orientation >= 5 and _is_resized(stated[::-1], actual):
-                xy[row] = _resize(_orient(xy[row], stated, orientation), stated[::-1], actual)
+                xy[row] = _resize(to_upright(xy[row], stated, orientation), stated[::-1], actual)
                 change = "they are rotated by the EXIF orientation, which the tool ignored"
                 sizes[row] = actual
             else:
@@ -110,15 +108,6 @@ def are_fractions(xy: Array) -> bool:
     return bool(len(xy) > 1 and np.abs(xy).max() <= MAX_FRACTION and (xy != np.rint(xy)).any())
 
 
-def exif_orientation(image: Path | None) -> int:
-    """Return the EXIF orientation of an image, from 1 (upright, or none) to 8."""
-    if image is not None:
-        with contextlib.suppress(*PILLOW_ERRORS), Image.open(image) as opened:
-            orientation = opened.getexif().get(ExifTags.Base.Orientation)
-            return int(orientation) if orientation in range(1, 9) else 1
-    return 1
-
-
 def _find_stand_ins(xy: Array, placed: Array) -> Array:
     """Return which points (N, J) stand for hidden ones."""
     is_constant = placed & (xy[..., 0] == xy[..., 1]) & (xy[..., 0] == np.rint(xy[..., 0]))
@@ -145,13 +134,3 @@ def _is_resized(stated: Size, actual: Size) -> bool:
 def _resize(xy: Array, stated: Size, actual: Size) -> Array:
     resized: Array = (xy + 0.5) * np.divide(actual, stated) - 0.5
     return resized
-
-
-def _orient(xy: Array, size: Size, orientation: int) -> Array:
-    """Map points (J, 2) of an image as it is stored to the displayed one; orientation 5 to 8."""
-    x, y = xy.T
-    if orientation in (6, 7):
-        y = size[1] - 1 - y
-    if orientation in (7, 8):
-        x = size[0] - 1 - x
-    return np.column_stack((y, x))
