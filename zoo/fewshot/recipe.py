@@ -211,9 +211,10 @@ def _route(options: Mapping[str, Any], recipe: Config, configs: Mapping[str, Con
     prefixes = {part: f"origins.{_init_of(recipe, part)[0]}." for part in configs}
     others = {part: cfg for part, cfg in configs.items() if part != PIXELS}
     augmentation = configs.get(FEATURES, {}).get("model", {}).get("augmentation")
-    routed, implied = {}, {}
+    routed: Config = {}
+    implied: Config = {}
     for key, value in options.items():
-        section, name, *_ = *key.split("."), ""
+        section, name = [*key.split("."), ""][:2]
         owners = [part for part, cfg in configs.items() if key in _variables(cfg)]
         owners = [PIXELS] if key == "image_size" else owners
         if (

@@ -88,10 +88,7 @@ def test_a_config_beside_the_recipe_is_used_and_must_agree_with_it(tmp_path):
         ({"model.feature_encoder.num_heads": 2}, "one per fold"),
         ({"origins.named_features.image_size": 64}, "must have twice the 128"),
         ({"origins.named_features.data.train.root": "a/b"}, "is set by fit"),
-        (
-            {"origins.named_features.losses.hidden.weigth": 1},
-            "Did you mean 'weight'",
-        ),  # codespell:ignore
+        ({"origins.named_features.losses.hidden.weights": 1}, "Did you mean 'weight'"),
         ({"feature_weights": [2.0]}, "must be from"),
     ],
 )
