@@ -119,7 +119,6 @@ def test_images_without_an_object_are_refused(tmp_path):
         train(load_config("discovery_frames", discovery.options(folder, **more)), tmp_path / "run")
 
 
-@pytest.mark.slow
 def test_the_student_finds_the_teachers_landmarks_and_is_scored_beside_it(teacher, student):
     job, _ = student
     _, expected, _ = predict(teacher.work_dir)
@@ -129,7 +128,6 @@ def test_the_student_finds_the_teachers_landmarks_and_is_scored_beside_it(teache
     assert job.rows[0]["baselines"]["teacher"] == pytest.approx(teacher.rows[0]["value"])
 
 
-@pytest.mark.slow
 def test_the_students_package_has_no_teacher(student, tmp_path):
     job, _ = student
     package = zoo.save(zoo.load(job.work_dir), tmp_path / "p", name="p", license="mit", cfg=job.cfg)
@@ -140,7 +138,6 @@ def test_the_students_package_has_no_teacher(student, tmp_path):
     np.testing.assert_allclose(predict(package)[1], predict(job.work_dir)[1], atol=1e-4)
 
 
-@pytest.mark.slow
 def test_a_run_keeps_its_teacher(student, folders):
     job, options = student
     with pytest.raises(ConfigError, match="has learned from another teacher"):

@@ -79,7 +79,6 @@ def last_line(process) -> str:
     return said.splitlines()[-1]
 
 
-@pytest.mark.slow
 @posix_only
 @pytest.mark.parametrize("what", ["kill", "stop", "loop", "error"])
 def test_the_other_process_names_the_one_that_is_lost(what, folder):

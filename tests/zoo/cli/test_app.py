@@ -621,7 +621,6 @@ def shell(line):
     )  # fmt: skip
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("words", [("list",), ("list", "--json")])
 def test_a_reader_that_has_gone(words):
     """As in ``keypoint-zoo list | head -1``."""
