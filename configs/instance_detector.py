@@ -53,4 +53,5 @@ train = dict(
     clip=5.0,
     lr_factors=((0, 0.04), (30, 1.0), (180, 1.0), (600, 0.02)),
     log_every=200,
+    measure_images=False,
 )

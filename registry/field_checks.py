@@ -87,7 +87,9 @@ def _check_reads(
         for field in component.reads:
             owner, _, subfield = field.partition(".")
             if owner == "batch":
-                if batch is None or subfield.removeprefix("extra.") in batch:
+                if batch is None or not batch.isdisjoint(
+                    (subfield, subfield.removeprefix("extra."))
+                ):
                     continue
                 label, source = (
                     f"Batch.{subfield}",

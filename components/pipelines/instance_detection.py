@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import cast
 
-from torch import nn
+import torch
+from torch import Tensor, nn
 
-from registry.contract import Batch, Outputs
+from registry.contract import Batch, Landmarks, Outputs, need
 from registry.protocols import InstanceDetector
 from registry.roles import PIPELINES
 
@@ -33,6 +35,24 @@ class InstanceDetection(nn.Module):
     def forward(self, batch: Batch) -> Outputs:
         """Return the detector's outputs for the driving image."""
         return self.detector(batch)
+
+    @torch.no_grad()
+    def predict(self, images: Tensor) -> Outputs:
+        """Return the detector's raw outputs; use ``detector.find_instances`` for its boxes.
+
+        Shapes:
+            (B, 3, H, W) in [0, 1] -> Outputs with landmarks (B, 0, 2)
+        """
+        no_landmarks = Landmarks(xy=images.new_zeros(len(images), 0, 2))
+        return replace(self(Batch(driving=images)), landmarks=no_landmarks)
+
+    def infer(self, batch: Batch) -> Outputs:
+        """Return what :meth:`predict` does for the driving image.
+
+        Shapes:
+            Batch with driving (B, 3, H, W) -> Outputs with landmarks (B, 0, 2)
+        """
+        return self.predict(need(batch, "driving"))
 
     def parameter_groups(self) -> dict[str, list[nn.Parameter]]:
         """Return all parameters as the only group."""

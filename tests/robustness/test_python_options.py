@@ -71,7 +71,7 @@ def unnamed(file):
         called = node.func
         name = called.attr if isinstance(called, ast.Attribute) else getattr(called, "id", "")
         owner = getattr(getattr(called, "value", None), "id", "")
-        if name not in CALLS or owner in ("Image", "os", "tarfile", "zipfile", "webbrowser"):
+        if name not in CALLS or owner in ("Image", "av", "os", "tarfile", "zipfile", "webbrowser"):
             continue
         text = ast.unparse(node)
         mode = [a.value for a in node.args if isinstance(a, ast.Constant)]

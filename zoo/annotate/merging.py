@@ -55,8 +55,8 @@ def merge_edit(base: Array, edited: Array, saved: Array, *, is_single: bool) -> 
 
 def _is_same(first: Array, second: Array) -> Array:
     """Return for each point (..., 2) whether it is in the same place, or missing, in both."""
-    is_same: Array = np.isclose(first, second, rtol=0, atol=ROUNDING, equal_nan=True).all(axis=-1)
-    return is_same
+    is_close = np.isclose(first, second, rtol=0, atol=ROUNDING, equal_nan=True)
+    return np.asarray(is_close.all(axis=-1))
 
 
 def _pair(first: Array, second: Array, is_single: bool) -> dict[int, int]:

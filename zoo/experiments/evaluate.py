@@ -134,7 +134,7 @@ def _find_all_protocols(cfg: Mapping[str, Any]) -> dict[str, Any]:
             key: value for key, value in run_path(str(file)).items() if key in SECTION_NAMES
         }
         other_cfg = json.loads(json.dumps(sections))  # tuples become lists
-        same_data = _identify_test_data(other_cfg["data"]) == test_data
+        same_data = _identify_test_data(other_cfg.get("data", {})) == test_data
         for name, metric in other_cfg.get("evaluate", {}).get("metrics", {}).items():
             if metric["type"] == "metrics/keypoint_error":
                 applies = same_data and predicts_keypoints

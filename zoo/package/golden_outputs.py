@@ -102,7 +102,7 @@ def _run_stages(model: Any, inputs: Mapping[str, Tensor]) -> dict[str, Tensor]:
 
 
 def _iter_tensors(value: Any, prefix: str) -> Iterator[tuple[str, Tensor]]:
-    """Yield the non-empty tensors in nested dataclasses, with their dotted names."""
+    """Yield the non-empty tensors in nested dataclasses and dicts, with their dotted names."""
     if isinstance(value, Tensor):
         if value.numel():  # skips the empty landmarks of a model that has none
             yield prefix, value
@@ -110,6 +110,9 @@ def _iter_tensors(value: Any, prefix: str) -> Iterator[tuple[str, Tensor]]:
         for field in dataclasses.fields(value):
             child = getattr(value, field.name)
             yield from _iter_tensors(child, f"{prefix}.{field.name}".lstrip("."))
+    elif isinstance(value, Mapping):
+        for key, child in value.items():
+            yield from _iter_tensors(child, f"{prefix}.{key}")
 
 
 def compare_golden(model: Any, golden: Mapping[str, Tensor]) -> dict[str, float]:

@@ -76,7 +76,7 @@ class Comparison:
         path = Path(file)
         try:
             digest = digest_files(
-                sorted(filter(is_image, path.iterdir())) if path.is_dir() else [path]
+                sorted(f for f in path.iterdir() if is_image(f)) if path.is_dir() else [path]
             )
         except OSError:  # reading its frames reports that
             return

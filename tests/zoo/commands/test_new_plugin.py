@@ -25,11 +25,16 @@ def test_what_it_writes(told):
     assert told["files"] == [
         "README.md",
         "keypoint_zoo_acme_lab/__init__.py",
+        "keypoint_zoo_acme_lab/blobs.py",
         "keypoint_zoo_acme_lab/configs/acme_lab_convnext_regressor.py",
+        "keypoint_zoo_acme_lab/configs/acme_lab_recipe.py",
         "keypoint_zoo_acme_lab/convnext.py",
+        "keypoint_zoo_acme_lab/filter_bank.py",
         "keypoint_zoo_acme_lab/index.json",
+        "keypoint_zoo_acme_lab/lanes.py",
         "pyproject.toml",
         "tests/test_component.py",
+        "tests/test_recipe.py",
     ]
     assert sorted(told["answer"].document["files"]) == told["files"]
 

@@ -17,6 +17,7 @@ from registry.contract import Batch
 from tests.support.paths import ROOT
 from tests.support.platforms import posix_only
 from tests.support.tiny.component_arguments import CENTERNET, ENSEMBLE
+from tests.support.tiny.discovery import BACKBONE
 from zoo.errors import IntegrityError, PublishRefusedError, UnknownEntryError, WeightsMismatchError
 from zoo.models import load as load_module
 from zoo.models import preprocess
@@ -29,7 +30,7 @@ CONFIGS = ROOT / "configs"
 SMALL = ("keypointgan", "factorized", "fomm", "monkeynet", "imm", "lorenz", "forecast", "i2v")
 SMALL += ("zhang", "thewlis", "svg")
 SAVED = [f"{name}_puppets" for name in SMALL] + ["keypointgan_puppets_regressor", "ridge"]
-SAVED += ["discovery_frames", "distilled_frames", "ensemble"]
+SAVED += ["discovery_frames", "distilled_frames", "ensemble", "named_features", "instance_detector"]
 
 
 def config(name):
@@ -49,6 +50,8 @@ def config(name):
         head = cfg["model"].get("teacher", cfg["model"])["encoder"]
         head["encoder"] |= {"name": "test_vit", "layers": [0, 1], "input_size": 256}
         return {**cfg, "origins": {}}
+    if name == "named_features":
+        return load_config(name, {"image_size": 64, "model.encoder.backbone": BACKBONE})
     return load_config(CONFIGS / f"{name}.py")
 
 
@@ -72,7 +75,8 @@ def outputs(pipeline, size):
     if hasattr(pipeline, "infer"):
         source, driving = torch.rand(2, 2, 3, size, size, generator=make)
         actual = pipeline.infer(Batch(source=source, driving=driving))
-        return [actual.landmarks.xy, *([] if actual.render is None else [actual.render])]
+        renders = [] if actual.render is None else [actual.render]
+        return [actual.landmarks.xy, *renders, *actual.extra.values()]
     with torch.no_grad():
         return [pipeline(Batch(poses=torch.rand(2, 15, 2, generator=make))).prior_landmarks.xy]
 
