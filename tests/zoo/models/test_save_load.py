@@ -50,6 +50,8 @@ def config(name):
         head = cfg["model"].get("teacher", cfg["model"])["encoder"]
         head["encoder"] |= {"name": "test_vit", "layers": [0, 1], "input_size": 256}
         return {**cfg, "origins": {}}
+    if name == "instance_detector":
+        return load_config(name, {"image_size": 64})
     if name == "named_features":
         return load_config(name, {"image_size": 64, "model.encoder.backbone": BACKBONE})
     return load_config(CONFIGS / f"{name}.py")
