@@ -7,6 +7,7 @@ import contextlib
 import io
 import json
 import os
+import re
 import struct
 import subprocess
 import sys
@@ -201,6 +202,20 @@ def test_a_gif_has_all_its_frames(tmp_path, options, fps):
     for i in (4, 0, 3, 2):
         np.testing.assert_array_equal(reader.read(i), expected[i])
     np.testing.assert_array_equal(list(video.iter_frames(tmp_path / "a.gif")), expected)
+
+
+@pytest.mark.parametrize("num_removed", [2, 5])
+def test_a_gif_needs_no_control_blocks(tmp_path, num_removed):
+    path = tmp_path / "a.gif"
+    expected = gif(path, duration=40)
+    block = re.compile(rb"!\xf9\x04....\0", re.DOTALL)
+    data, count = block.subn(b"", path.read_bytes(), count=num_removed)
+    assert count == num_removed
+    path.write_bytes(data)
+    reader = video.VideoReader(path)
+    np.testing.assert_array_equal(list(reader), expected)
+    np.testing.assert_array_equal(reader.read(1), expected[1])
+    assert reader.missing == 0
 
 
 def test_a_gif_shows_white_where_it_is_transparent(tmp_path):

@@ -8,6 +8,7 @@ its video, and frames of varying duration are counted as if the rate were consta
 from __future__ import annotations
 
 import contextlib
+import io
 from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
@@ -36,10 +37,13 @@ def open_container(path: Path) -> InputContainer:
     """
     # PyAV asks FFmpeg to invent missing times, which puts the B-frames of an AVI out of order.
     options = {"protocol_whitelist": "file", "fflags": "-genpts"}
+    source: str | io.BytesIO = f"file:{path.absolute()}"
+    if read_signature(path).startswith(b"GIF8"):
+        data = path.read_bytes()
+        if (completed := gif.add_control_blocks(data)) != data:
+            source = io.BytesIO(completed)
     with contextlib.suppress(av.FFmpegError):
-        container = av.open(
-            f"file:{path.absolute()}", container_options=options, metadata_errors="replace"
-        )
+        container = av.open(source, "r", container_options=options, metadata_errors="replace")
         if container.streams.video and container.streams.video[0].codec_context is not None:
             return container
         container.close()

@@ -107,7 +107,10 @@ def index(content: Any, entries: str = ENTRIES) -> Callable[[Path], None]:
 
 def on_path() -> None:
     """Put the distributions on the path of the command's process."""
+    from registry import plugins
+
     sys.path.insert(0, str(Path("site").absolute()))
+    plugins._components.cache_clear()  # the fork has inherited a list without them
 
 
 def answers(word: str) -> Callable[[Path, Outcome], str | None]:
