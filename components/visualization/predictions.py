@@ -68,7 +68,8 @@ def draw_test_errors(job: Job) -> np.ndarray | None:
         pairs = to_pixel(np.stack((points[frame], truth[frame]), axis=1), side)
         for pair, colour in zip(pairs, make_palette(len(pairs)).tolist()):
             if np.isfinite(pair).all():
-                predicted, target = np.round(pair).astype(int).tolist()
+                # OpenCV takes only coordinates that fit an int32.
+                predicted, target = np.round(pair).clip(-(2**14), 2**14).astype(int).tolist()
                 cv2.line(cell, predicted, target, colour, 1, cv2.LINE_AA)
                 cv2.circle(cell, predicted, 3, colour, -1, cv2.LINE_AA)
                 cv2.circle(cell, target, 5, colour, 1, cv2.LINE_AA)

@@ -195,7 +195,8 @@ def _require_overridden_datasets(cfg: dict[str, Any], options: Mapping[str, Any]
     """Make an optional dataset required if an option overrides one of its keys."""
     optional = cfg.get("data", {}).get("optional")
     if isinstance(optional, list):
-        overridden = [key.split(".")[1] for key in options if key.startswith("data.")]
+        names = [key.split(".")[1] for key in options if key.startswith("data.")]
+        overridden = [name for name in names if name in ("fit", "test")]  # others stay an error
         cfg["data"]["optional"] = [name for name in optional if name not in overridden]
 
 

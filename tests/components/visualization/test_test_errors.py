@@ -71,3 +71,14 @@ def test_marks_lie_on_undistorted_frames(tmp_path, width, height):
 def test_forecasts_keep_the_aspect_ratio():
     frames = forecast_frames(torch.zeros(2, 3, 32, 32), torch.zeros(1, 3, 32, 32), aspect=3)
     assert [frame.shape for frame in frames] == [(160 + 6, 2 * (480 + 6), 3)] * 2
+
+
+def test_a_label_far_outside_is_a_line_that_leaves_the_image():
+    metric = build({"type": "metrics/keypoint_error"}, "m", "metrics")
+    truth = torch.tensor([[[1e12, 0.0]]])
+    batch = Batch(driving=torch.zeros(1, 3, 8, 8), keypoints=truth, name=("a/0",))
+    metric.update(Outputs(landmarks=Landmarks(xy=torch.zeros(1, 1, 2))), batch)
+    dataset = Puppets(split="test", clips=1, frames_per_clip=2)
+    job = SimpleNamespace(metrics={"m": metric}, datasets=lambda name: dataset, cfg={})
+    (colour,) = make_palette(1)
+    np.testing.assert_allclose(draw_test_errors(job)[128, 250].astype(int), colour, atol=40)

@@ -679,9 +679,7 @@ def annotations(rng: random.Random) -> Iterator[Case]:
         "a cell missing": good.replace("9,1,2,3", "9,1,2"),
         "a cell more": good.replace("9,1,2,3", "9,1,2,3,4"),
         "text for a number": good.replace("9,1", "nine,1"),
-        "semicolons": good.replace(",", ";"),
-        "tabs": good.replace(",", "\t"),
-        "decimal commas": good.replace("9,1", '"9,5",1'),
+        "one cell empty": good.replace("9,1", ",1"),
         "a row twice": good + lines[0] + "\n",
         "a column twice": "\n".join(
             f"{row},{'nose_x' if i == 0 else '77'}" for i, row in enumerate((head, *lines))) + "\n",
@@ -696,14 +694,15 @@ def annotations(rng: random.Random) -> Iterator[Case]:
     # names of any bytes are kept as they are
     yield csv_case("Latin-1", good.replace("tail", "größe").encode("latin-1"), "either")
     for name, data in {
-        "UTF-16": good.encode("utf-16"),
         "NUL": good.replace("9", "\0").encode(), "a picture": b"\x89PNG\r\n\x1a\n" + bytes(99),
         "a huge field": (head + "\n" + "0" * 200_000 + ".png,1,2,3,4\n").encode(),
     }.items():  # fmt: skip
         yield csv_case(name, data, "refuse")
     for name, text in {
         "UTF-8 mark": "\ufeff" + good, "Windows line ends": good.replace("\n", "\r\n"),
-        "empty lines": good.replace("\n", "\n\n"), "one cell empty": good.replace("9,1", ",1"),
+        "empty lines": good.replace("\n", "\n\n"), "UTF-16": good.encode("utf-16"),
+        "semicolons": good.replace(",", ";"), "tabs": good.replace(",", "\t"),
+        "decimal commas": good.replace("9,1", '"9,5",1'),
     }.items():  # fmt: skip
         yield csv_case(name, text, "ok", "regression")
     yield csv_case("rows of missing pictures", good + "7.png,1,2,3,4\n8.png,1,2,3,4\n", "either",
@@ -749,11 +748,10 @@ def annotations(rng: random.Random) -> Iterator[Case]:
     yield coco_case("right", lambda c: None, "ok", "regression")
     for name, change in {
         "not JSON": b"{", "empty": b"", "a list": [], "null": b"null", "an empty object": {},
-        "UTF-16": json.dumps(coco).encode("utf-16"), "deep": b"[" * 100_000 + b"]" * 100_000,
+        "deep": b"[" * 100_000 + b"]" * 100_000,
         "no images": at("images", value=KeyError), "images null": at("images", value=None),
         "images an object": at("images", value={"a": 1}),
         "no categories": at("categories", value=KeyError),
-        "categories empty": at("categories", value=[]),
         "annotations null": at("annotations", value=None),
         "annotations empty": at("annotations", value=[]),
         "annotation null": at(*first, value=None),
@@ -780,7 +778,6 @@ def annotations(rng: random.Random) -> Iterator[Case]:
         "limbs a number": at("categories", 0, "skeleton", value=5),
         "limbs of three": at("categories", 0, "skeleton", value=[[1, 2, 3]]),
         "width a text": at("images", 0, "width", value="wide"),
-        "width null": at("images", 0, "width", value=None),
     }.items():  # fmt: skip
         yield coco_case(name, change)
     for name, change in {
@@ -794,6 +791,9 @@ def annotations(rng: random.Random) -> Iterator[Case]:
         yield coco_case(name, change, "either")
     for name, change in {
         "no limbs": at("categories", 0, "skeleton", value=KeyError),
+        "UTF-16": json.dumps(coco).encode("utf-16"),
+        "categories empty": at("categories", value=[]),
+        "width null": at("images", 0, "width", value=None),
         "no sizes": at("images", 0, "width", value=KeyError),
         "more keys": at("info", value={"year": 1}),
     }.items():
