@@ -157,7 +157,6 @@ OTHERS = [
     ("fomm_puppets", "model.motion.num_landmarks", "11"),
     ("fomm_puppets", "model.decoder.num_down_blocks", "9"),
     ("fomm_puppets", "losses.deformed.output_key", "nosuch"),
-    ("fomm_puppets", "data.transforms", "[]"),
     ("fomm_puppets", "losses.perceptual.scales", "[0]"),
     ("fomm_puppets", "losses.perceptual.tap_weights", "[1]"),
     ("imm_puppets", "model.rasterizer.stride", "7"),
@@ -185,9 +184,9 @@ WORDS = [
 ]
 # right, or a matter of taste
 RIGHT = ["train.lr=0", "num_landmarks=1", "train.ema=none", "data.train.pair_range=[1,2]",
-         "model.encoder.widths=64,64,32", "losses.perceptual.weight=0.5",
+         "model.encoder.widths=64,64,32", "losses.layers.weight=0.5",
          "train.amp=false"]  # fmt: skip
-DOUBTFUL = ["losses.perceptual.weight=-1", "train.clip=0", "train.lr_factors=[[5,1],[2,1]]",
+DOUBTFUL = ["losses.layers.weight=-1", "train.clip=0", "train.lr_factors=[[5,1],[2,1]]",
             "train.lr_factors=[[1,-1]]", "train.ema=1", "bottleneck=1",
             "train.weight_decay=nan", "train.seed=2**70", "plugins=['json']",
             "train.hooks=[{'type':'hooks/summary'}]", "train.clip=nan", "data.workers=1",
@@ -246,7 +245,8 @@ def options(rng: random.Random) -> Iterator[Case]:
             count = max(1, round(0.6 * len(values)))
             for value in rng.sample(values, count):
                 dotted = f"{section}.{key}" if section else key
-                yield option(section or "top", "factorized_puppets", dotted, value)
+                config = "imm_puppets" if key.startswith("perceptual") else "factorized_puppets"
+                yield option(section or "top", config, dotted, value)
     for config, key, value in OTHERS:
         yield option("other configs", config, key, value)
     for word in WORDS:
