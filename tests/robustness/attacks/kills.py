@@ -294,7 +294,7 @@ def mixed(
         path: mark
         for path, mark in common.snapshot(folder).items()
         if not any(part.startswith(".") for part in Path(path).parts)
-        and not path.endswith((".incomplete", ".lock"))
+        and not path.endswith((".incomplete", ".lock", ".unfinished"))  # the last is for resuming
         and mark != "folder"
     }
     found = [
