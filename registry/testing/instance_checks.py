@@ -93,7 +93,7 @@ def _two_animals(num_keypoints: int) -> tuple[Instances, Any]:
     truth = np.concatenate([rng.permutation(2) for _ in range(NUM_FRAMES)])
     is_shown = (frames != NUM_FRAMES - 10) & ((frames != NUM_FRAMES - 5) | (truth == 0))
     frames, truth = frames[is_shown], truth[is_shown]
-    centers = SIDE + np.column_stack((frames, 10 * SIDE * truth))
+    centers = SIDE + np.column_stack((frames, 0 * frames)) + 10 * SIDE * truth[:, None]
     xy = centers[:, None] + rng.uniform(-SIDE / 3, SIDE / 3, (num_keypoints, 2))
     scores, sides = np.full(xy.shape[:2], 0.9), np.full(len(frames), SIDE)
     return Instances(frames, xy, scores, sides, fps=30.0), truth

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import ast
 import csv
+import inspect
 import json
 import re
 import runpy
@@ -172,10 +173,15 @@ def workspace(tmp_path, monkeypatch):
     monkeypatch.setattr("zoo.experiments.sweep.MAX_CALIBRATION_S", 0.0)
     monkeypatch.setattr("zoo.cli.web_server.run_server", visit)
     monkeypatch.setenv("NO_PROXY", "*")
-    resolved = registry.config.loader._resolve_config
-    monkeypatch.setattr(
-        registry.config.loader, "_resolve_config", lambda *a, **k: shorten(resolved(*a, **k))
-    )
+    resolve = registry.config.loader._resolve_config
+
+    def resolve_and_shorten(*args, **kwargs):
+        """Shorten the configs of train.init only after they are compared with their user's."""
+        cfg = resolve(*args, **kwargs)
+        is_nested = inspect.signature(resolve).bind(*args, **kwargs).arguments.get("chain")
+        return cfg if is_nested else shorten(cfg)
+
+    monkeypatch.setattr(registry.config.loader, "_resolve_config", resolve_and_shorten)
     monkeypatch.syspath_prepend(str(tmp_path))
     return tmp_path
 
