@@ -51,6 +51,12 @@ SMALL_ARGS, TINY_ARGS = (
 )
 
 
+@pytest.fixture(autouse=True)
+def one_thread():
+    """With more threads, fit starts a process for each, which no monkeypatch reaches."""
+    torch.set_num_threads(1)
+
+
 @pytest.fixture(scope="module")
 def prepared(tmp_path_factory):
     return prepare_walk(tmp_path_factory.mktemp("walk"))
