@@ -91,7 +91,7 @@ def best_candidates(
                 assert found.score is not None
                 landmarks[choice].append(torch.cat((found.xy, found.score[..., None]), dim=-1))
     candidates = [
-        _candidate(plan, choice, torch.cat(rows).double().cpu().numpy())
+        _candidate(plan, choice, torch.cat(rows).cpu().double().numpy())
         for choice, rows in landmarks.items()
     ]
     candidates.sort(key=lambda each: each.error * (PRIOR_BONUS if each.choice.prior else 1))

@@ -106,7 +106,7 @@ def _pseudo_labels(assembler: Assembler, run: Run, teacher: EnsembleConfig) -> P
                 found = model.decode(model.members(images))
                 assert found.score is not None
                 rows.append(torch.cat((found.xy, found.score[..., None]), dim=-1))
-        xy, mass = np.split(torch.cat(rows).double().cpu().numpy(), [2], axis=-1)
+        xy, mass = np.split(torch.cat(rows).cpu().double().numpy(), [2], axis=-1)
         hidden = _hidden_share(run)
         shares = hidden + DROPPED_SHARE * (1 - hidden)
         thresholds = np.array([np.quantile(mass[:, k], share) for k, share in enumerate(shares)])
