@@ -11,6 +11,7 @@ from torch.nn import functional as F
 
 from components.data.landmark_cache import fingerprint
 from components.layers.pretrained.backbone import describe_backbone, load_backbone
+from components.ops.backend.tracing import is_exporting
 from registry.contract import Encoding
 from registry.data.feature_cache import active_feature_cache
 from registry.roles import ENCODERS
@@ -87,7 +88,7 @@ class Pretrained(nn.Module):
         return self
 
     def forward(self, image: Tensor) -> Encoding:
-        if self.frozen and not image.requires_grad and not torch.compiler.is_exporting():
+        if self.frozen and not image.requires_grad and not is_exporting():
             return Encoding(maps=self._cached_features(image))
         return Encoding(maps=self._features(image))
 

@@ -81,3 +81,10 @@ def test_entries_belong_to_the_weights_and_to_frozen_backbones(folder):
         torch.testing.assert_close(encoder(IMAGES).maps, expected[1], atol=1e-3, rtol=1e-3)
         assert build({**BACKBONE, "frozen": False})(IMAGES).maps.requires_grad
     assert len(list(folder.rglob("*.npy"))) == 6
+
+
+def test_the_cache_works_without_is_exporting_as_in_torch_2_6(folder, monkeypatch):
+    monkeypatch.delattr(torch.compiler, "is_exporting", raising=False)
+    with use_feature_cache(FeatureCache(lambda: 3, lambda _: None)):
+        build(BACKBONE)(IMAGES)
+    assert len(list(folder.rglob("*.npy"))) == 3
