@@ -84,7 +84,9 @@ def test_entries_belong_to_the_weights_and_to_frozen_backbones(folder):
 
 
 def test_the_cache_works_without_is_exporting_as_in_torch_2_6(folder, monkeypatch):
-    monkeypatch.delattr(torch.compiler, "is_exporting", raising=False)
+    # a newer torch calls it too, so it is hidden from our code only
+    compiler = SimpleNamespace(is_compiling=torch.compiler.is_compiling)
+    monkeypatch.setattr("components.ops.backend.tracing.torch", SimpleNamespace(compiler=compiler))
     with use_feature_cache(FeatureCache(lambda: 3, lambda _: None)):
         build(BACKBONE)(IMAGES)
     assert len(list(folder.rglob("*.npy"))) == 3
