@@ -261,6 +261,9 @@ class Loader(DataLoader[dict[str, Any]]):
 
     def __iter__(self) -> Any:
         """Start the loader processes; they inherit the mask that blocks these signals."""
+        if self.num_workers:
+            # a fork starts at once and needs no `if __name__ == "__main__"`; only Linux can
+            self.multiprocessing_context = "fork" if sys.platform == "linux" else "spawn"
         if not hasattr(signal, "pthread_sigmask"):  # Windows
             return super().__iter__()
         previous_mask = signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT, signal.SIGTERM])

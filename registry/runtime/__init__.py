@@ -1,1 +1,1 @@
-"""The process: device and precision, distributed start-up, allocator, progress bars."""
+"""The process: device and precision, distributed start-up, settings, progress bars."""

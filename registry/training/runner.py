@@ -11,6 +11,7 @@ import contextlib
 import itertools
 import os
 import tempfile
+import time
 import warnings
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -21,6 +22,7 @@ import torch
 from mmengine.config import Config
 from mmengine.dist import get_dist_info
 from mmengine.hooks import Hook
+from mmengine.logging import MessageHub, MMLogger
 from mmengine.model import MMDistributedDataParallel
 from mmengine.runner import Runner
 from torch.optim.swa_utils import AveragedModel, get_ema_multi_avg_fn
@@ -34,10 +36,11 @@ from registry.data import out_of_distribution
 from registry.data.feature_cache import use_feature_cache
 from registry.data.loader import train_loader
 from registry.errors import ConfigError
-from registry.io import atomic, provenance
+from registry.io import atomic, checkpoint, provenance
 from registry.runtime import shell
 from registry.runtime.device import select_device, use_device
 from registry.runtime.distributed import init_distributed
+from registry.runtime.process_state import allow_open_files
 from registry.training.activation_checkpoint import enable_checkpointing
 from registry.training.dry_run import dry_run
 from registry.training.job import Job, log_rank_zero
@@ -57,6 +60,7 @@ from registry.training.work_dir import (
 )
 
 _RUN_COUNTER = itertools.count()  # numbers the runs of this process: mmengine needs unique names
+OPEN_FILES = 4096  # each tensor that a loader process has sent is an open file while it lives
 
 
 def wrap_distributed(model: torch.nn.Module, *, sync_batch_norm: bool) -> Any:
@@ -77,6 +81,15 @@ class _QuietRunner(Runner):  # type: ignore[misc]
 
     It has no visualizer either, which would import matplotlib: the hooks draw with OpenCV.
     """
+
+    def setup_env(self, env_cfg: Any) -> None:
+        # mmengine's sets the start method, OpenCV's threads and variables for the whole process
+        self._rank, self._world_size = get_dist_info()
+        self._timestamp = time.strftime("%Y%m%d_%H%M%S")
+
+    def build_logger(self, log_level: int | str = "INFO", **_: Any) -> Any:
+        # without a file, which would repeat log.txt and stay open
+        return MMLogger.get_instance(self._experiment_name, log_level=log_level)
 
     def build_visualizer(self, visualizer: Any = None) -> Any:
         return SimpleNamespace(add_config=lambda cfg: None)
@@ -180,8 +193,22 @@ def _training_context(work_dir: Path, launcher: str, device: str | None) -> Iter
     """Select the device, join the process group and lock the run's folder."""
     with use_device(device):
         init_distributed(launcher)
-        with lock_work_dir(work_dir):
+        with lock_work_dir(work_dir), allow_open_files(OPEN_FILES), _restore_globals():
             yield
+
+
+@contextlib.contextmanager
+def _restore_globals() -> Iterator[None]:
+    """Give the caller back its random state, and its current logger and message hub of mmengine."""
+    rng_state = checkpoint.get_rng_state()
+    instances = [(kind._instance_dict, set(kind._instance_dict)) for kind in (MMLogger, MessageHub)]
+    try:
+        yield
+    finally:
+        checkpoint.set_rng_state(rng_state)
+        for by_name, previous in instances:  # the current instance is the last one
+            for name in set(by_name) - previous:
+                del by_name[name]
 
 
 def _train(
@@ -309,13 +336,13 @@ def make_runner(
         "param_scheduler",
         "checkpoint",
     )
-    # mmengine writes a log, which repeats log.txt, scalars.jsonl and config.json
+    # mmengine makes a folder for its log
     with (
         tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder,
         warnings.catch_warnings(),
     ):
-        # each process would repeat these warnings; older torch has no other name for the second
-        warnings.filterwarnings("ignore", "Setting ..._NUM_THREADS|`broadcast_buffers` is deprec")
+        # each process would repeat this warning; older torch has no other name for the argument
+        warnings.filterwarnings("ignore", "`broadcast_buffers` is deprec")
         runner = _QuietRunner(
             model=job.module,
             work_dir=folder,
@@ -328,6 +355,7 @@ def make_runner(
             cfg=Config(cfg),
             randomness={"seed": settings.seed},
             log_level="WARNING",
+            default_scope=None,  # it would replace the scope of a caller that uses mmengine
             experiment_name=f"{job.work_dir.name}-{os.getpid()}-{next(_RUN_COUNTER)}",
         )
     runner._work_dir = str(job.work_dir)  # for third-party hooks

@@ -139,11 +139,9 @@ def run(
     if video or model or baseline:
         raise UsageError("--video, --model and --baseline belong to `benchmark commands`.")
     notice("importing torch ...", passing=True)
-    import torch
-
     from registry.runtime.device import fast_bfloat16, use_device
+    from registry.runtime.process_state import use_threads
 
-    torch.set_num_threads(threads or torch.get_num_threads())
     if config is not None:
         from registry.config.loader import load_config
         from registry.config.options import parse_options
@@ -151,14 +149,14 @@ def run(
 
         flags = {"train.batch_size": batch, "train.amp": dtype and dtype == "bfloat16"}
         options = {k: v for k, v in flags.items() if v is not None} | parse_options(cfg_options)
-        with use_device(device):
+        with use_threads(threads), use_device(device):
             for reply in handle_requests(StepServer(load_config(config, options)), sys.stdin):
                 sys.stdout.write(json.dumps(reply) + "\n")
                 sys.stdout.flush()
         return CommandResult(None, [])
     from zoo.benchmark.timing import Setup
 
-    with use_device(device) as selected:
+    with use_threads(threads), use_device(device) as selected:
         amp = dtype == "bfloat16" if dtype else fast_bfloat16(selected.type)
         return _measure(suite, rounds or 7, Setup(selected.type, batch, amp, compile))
 
