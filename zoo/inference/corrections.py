@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import contextlib
 import shutil
+import tempfile
+from collections.abc import Sequence
 from dataclasses import replace
 from itertools import count
 from pathlib import Path
@@ -12,23 +14,29 @@ import numpy as np
 
 from registry.io.atomic import atomic_write
 from registry.runtime.progress import write_line
-from zoo.inference.result_record import RECORD_SUFFIX, ResultRecord
+from zoo.inference.output_folder import OutputFolder
+from zoo.inference.result_record import DIGESTS_SUFFIX, RECORD_SUFFIX, ResultRecord, read_digests
+from zoo.inference.track_formats import FORMATS
 from zoo.inference.tracks import Tracks
 from zoo.package.backbones import file_sha256
 
 TOLERANCE_PX = 1e-3
 
 
-def keep_corrections(root: Path, name: str, tracks: Tracks) -> tuple[Tracks, bool]:
+def keep_corrections(
+    root: Path, name: str, tracks: Tracks, formats: Sequence[str], *, size_columns: bool
+) -> tuple[Tracks, bool]:
     """Carry swaps of identities over to new tracks, or else copy the corrected result aside.
 
     Swaps are carried over if the new tracks have the same poses in each frame. Otherwise, and if a
-    result was edited in another program, the old files are copied to ``NAME_corrected_N/``. A line
-    on stderr says which was done.
+    result was edited in another program, the old files are copied to ``NAME_corrected_N/``. A file
+    without a recorded digest counts as edited unless it equals the new one. A line on stderr says
+    what was done.
 
     Args:
         root, name: the folder and the name of the results, which are about to be overwritten.
         tracks: the new prediction.
+        formats, size_columns: with which ``OutputFolder.write`` is going to write it.
 
     Returns:
         The tracks to write, and whether they have a person's identities.
@@ -36,26 +44,49 @@ def keep_corrections(root: Path, name: str, tracks: Tracks) -> tuple[Tracks, boo
     record_file, record = root / (name + RECORD_SUFFIX), None
     with contextlib.suppress(FileNotFoundError, ValueError):  # a damaged one holds nothing to keep
         record = ResultRecord.read(record_file)
-    if record is None:
-        return tracks, False
-    files = [root / file for file in record.files if (root / file).is_file()]
-    is_edited = not {*map(file_sha256, files)} <= {*record.files.values(), *record.replaced}
-    carries_over = record.is_proofread and _have_same_poses(record.tracks, tracks)
-    if is_edited or (record.is_proofread and not carries_over):
-        folders = (root / f"{name}_corrected_{number}" for number in count(1))
-        folder = next(folder for folder in folders if not folder.exists())
-        for file in (*files, record_file):
-            with atomic_write(folder / file.relative_to(root)) as temporary:
-                shutil.copyfile(file, temporary)
+    digests = read_digests(root / (name + DIGESTS_SUFFIX)) if record is None else record.files
+    known = {*digests.values(), *(record.replaced if record else ())}
+    carries_over = loses_swaps = False
+    if record is not None and record.is_proofread:
+        old = record.tracks
+        carries_over = _have_same_poses(old, tracks)
+        loses_swaps = not carries_over
+        if carries_over:
+            tracks = replace(tracks, xy=old.xy, scores=old.scores, doubtful=old.doubtful)
+    requested = (f"{name}_landmarks{FORMATS[each][0]}" for each in ("csv", *formats))
+    files = [file for file in dict.fromkeys((*digests, *requested)) if (root / file).is_file()]
+    edited = {file: sha for file in files if (sha := file_sha256(root / file)) not in known}
+    if edited:  # or written by an earlier release, or by a call that was interrupted
+        new = _digest_results(name, tracks, formats, size_columns)
+        edited = {file: sha for file, sha in edited.items() if sha not in new}
+    if edited or loses_swaps:
+        folder = _copy_aside(root, name, [*files, record_file.name] if record else files)
+        was = "was" if loses_swaps or edited.keys() & digests.keys() else "may have been"
         write_line(
-            f"{name}: the earlier result was corrected by hand, and the new one lacks those "
+            f"{name}: the earlier result {was} corrected by hand, and the new one lacks those "
             f"corrections. They are kept in {folder}."
         )
-    if not carries_over:
-        return tracks, False
-    write_line(f"{name}: the identities that you have corrected are kept.")
-    old = record.tracks
-    return replace(tracks, xy=old.xy, scores=old.scores, doubtful=old.doubtful), True
+    if carries_over:
+        write_line(f"{name}: the identities that you have corrected are kept.")
+    return tracks, carries_over
+
+
+def _digest_results(
+    name: str, tracks: Tracks, formats: Sequence[str], size_columns: bool
+) -> set[str]:
+    """Return the SHA-256 of each file that the tracks would be written as."""
+    with tempfile.TemporaryDirectory() as folder:
+        OutputFolder(Path(folder), ()).write(name, tracks, formats, size_columns=size_columns)
+        return {file_sha256(file) for file in Path(folder).rglob("*") if file.is_file()}
+
+
+def _copy_aside(root: Path, name: str, files: Sequence[str]) -> Path:
+    folders = (root / f"{name}_corrected_{number}" for number in count(1))
+    folder = next(folder for folder in folders if not folder.exists())
+    for file in files:
+        with atomic_write(folder / file) as temporary:
+            shutil.copyfile(root / file, temporary)
+    return folder
 
 
 def _have_same_poses(first: Tracks, second: Tracks) -> bool:

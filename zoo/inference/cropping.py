@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import contextlib
 import hashlib
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from itertools import chain
 from pathlib import Path
 
 from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.sources.find_clips import Clip, find_clips
 from components.data.store.reader import STORE_FILE, FrameStore
 from registry.io.atomic import atomic_write
+from registry.io.provenance import digest_files
 from registry.runtime.progress import write_line
 from zoo.inference.recordings import VideoRecording, is_single_image
 
@@ -67,19 +69,34 @@ def _is_overlay(clip: Clip, input_path: Path, out: Path) -> bool:
 
 def _discard_outdated_crops(folder: Path, input_path: Path, recordings: Sequence[Clip]) -> None:
     """Delete the crops of an input whose files were changed, added or removed; record its state."""
-    digest = hashlib.sha256()
-    for clip in recordings:
-        for file in clip.paths[:1] if clip.one_file else clip.paths:
-            status = file.stat()
-            digest.update(repr((str(file), status.st_size, status.st_mtime_ns)).encode())
+    clips = [clip.paths[:1] if clip.one_file else clip.paths for clip in recordings]
+    # The paths count too, because they name the clips and the frames.
+    content = ascii([([str(file) for file in files], _digest(files)) for files in clips])
     prefix = f"{str(input_path.absolute())!a} "
-    fingerprint, fingerprint_file = prefix + digest.hexdigest(), folder / FINGERPRINT_FILE
+    fingerprint = prefix + hashlib.sha256(content.encode()).hexdigest()
+    fingerprint_file = folder / FINGERPRINT_FILE
     if fingerprint_file.is_file() and (folder / STORE_FILE).is_file():
         stored = fingerprint_file.read_text(encoding="ascii", errors="replace")
         if stored == fingerprint or not stored.startswith(prefix):  # `prepare` refuses the latter
             return
-        write_line(f"{input_path} has changed since it was cropped, so it is cropped again.")
-        for file in folder.glob(f"{STORE_FILE}*"):  # with the journal of an interrupted write
-            file.unlink()
+        if stored != prefix + _former_digest(chain.from_iterable(clips)):
+            write_line(f"{input_path} has changed since it was cropped, so it is cropped again.")
+            for file in folder.glob(f"{STORE_FILE}*"):  # with the journal of an interrupted write
+                file.unlink()
     with atomic_write(fingerprint_file) as temporary:
         temporary.write_text(fingerprint, encoding="ascii")
+
+
+def _digest(files: Sequence[Path]) -> str | None:
+    with contextlib.suppress(OSError):  # reading its frames reports that
+        return digest_files(files)
+    return None
+
+
+def _former_digest(files: Iterable[Path]) -> str:
+    """Return the digest that earlier releases stored beside the crops of these files."""
+    digest = hashlib.sha256()
+    for file in files:
+        status = file.stat()
+        digest.update(repr((str(file), status.st_size, status.st_mtime_ns)).encode())
+    return digest.hexdigest()

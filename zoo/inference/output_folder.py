@@ -9,7 +9,7 @@ from os.path import realpath  # unlike Path.resolve, it does not raise for a loo
 from pathlib import Path
 
 from zoo.inference.recordings import recording_name
-from zoo.inference.result_record import RECORD_SUFFIX, ResultRecord
+from zoo.inference.result_record import DIGESTS_SUFFIX, RECORD_SUFFIX, ResultRecord, write_digests
 from zoo.inference.track_formats import (
     DEEPLABCUT_SCORER,
     FORMATS,
@@ -81,8 +81,9 @@ class OutputFolder:
         """Write the CSV and one file per format, then the further files that some formats have.
 
         Several tracked individuals also get ``NAME_doubtful.csv``, the moments at which identities
-        may be wrong, and ``NAME_tracks.npz``, from which a swap writes all files anew. These two
-        are not among the returned paths, which programs read by position.
+        may be wrong, and ``NAME_tracks.npz``, from which a swap writes all files anew. Other
+        results get ``NAME_results.sha256``, their digests. These three are not among the returned
+        paths, which programs read by position.
 
         Args:
             name: from `result_name`.
@@ -117,10 +118,13 @@ class OutputFolder:
         if has_identities or tracks.doubtful:
             written.append(self.reserve(name + DOUBTFUL_SUFFIX))
             write_doubtful(tracks, written[-1])
+        files = {path.relative_to(self.root).as_posix(): file_sha256(path) for path in written}
         if has_identities:
-            files = {path.relative_to(self.root).as_posix(): file_sha256(path) for path in written}
             record = ResultRecord(tracks, formats, size_columns, files, is_proofread=is_proofread)
             record.write(self.reserve(name + RECORD_SUFFIX))
+            self._remove_outdated(name + DIGESTS_SUFFIX)
+        else:
+            write_digests(self.reserve(name + DIGESTS_SUFFIX), files)
         return paths
 
     def _remove_outdated(self, file_name: str) -> None:

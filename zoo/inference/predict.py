@@ -261,7 +261,11 @@ def _write_results(
     if video and recording.reader is not None:
         folder.check_free(f"{name}_landmarks.mp4")  # before the work, rather than after it
     prediction = predictor.run(recording, name, resume_files)
-    tracks, is_proofread = keep_corrections(folder.root, name, prediction.tracks)
+    # Programs read the CSV by position, and that of a prepared set has no width and height.
+    size_columns = not recording.is_prepared
+    tracks, is_proofread = keep_corrections(
+        folder.root, name, prediction.tracks, formats, size_columns=size_columns
+    )
     if tracks.times is None and (recording.reader or FORMATS_WITH_TIMES.intersection(formats)):
         write_line(
             f"{recording.path} states no frame rate, so its results have no times. Add --fps with "
@@ -270,9 +274,8 @@ def _write_results(
     overlays = (
         write_overlays(recording, tracks, folder, name) if video or recording.is_images else ()
     )
-    # Programs read the CSV by position, and that of a prepared set has no width and height.
     table, *files = folder.write(
-        name, tracks, formats, size_columns=not recording.is_prepared, is_proofread=is_proofread
+        name, tracks, formats, size_columns=size_columns, is_proofread=is_proofread
     )
     for file in resume_files.values():
         file.unlink()

@@ -15,6 +15,7 @@ from components.ops.stats.calibration import UNCALIBRATED
 from registry.build import build
 from registry.errors import ConfigError
 from registry.instances import PossibleIdSwitch
+from registry.io.provenance import digest_files
 from registry.runtime.progress import write_line
 from zoo.inference.chain.backend import MIN_PASSES, accelerate
 from zoo.inference.chain.detection import TopDown, WholeFrames
@@ -89,6 +90,7 @@ class Predictor:
         self.model, self.preprocess = model, preprocess
         self.batch_size, self.amp = max(batch_size, 1), amp
         self.fps, self.min_score, self.smooth = fps, min_score, smooth
+        self._input_digests: dict[Path, str] = {}  # all clips of a prepared set share one file
         self.top_down: TopDown | None = None
         if (detector := getattr(model, "instance_detector", None)) is not None:
             if num_individuals is not None and num_individuals < 1:
@@ -258,14 +260,15 @@ class Predictor:
         return digest.hexdigest()
 
     def _resume_file(self, path: Path, chain: Chain, recording: Recording, clip: int) -> ResumeFile:
-        # Files of earlier releases hold the digest of this key, so it must not change.
-        status = recording.data_file.stat()
-        key = f"{self._weights_digest} {recording.data_file.absolute()}"
-        key += f" {status.st_size} {status.st_mtime_ns}"
-        if chain.pose.num_peaks > 1:
-            key += f" {chain.pose.num_peaks} peaks"
+        # Stored files hold the digest of one of these keys, so they must not change.
+        rest = f" {chain.pose.num_peaks} peaks" if chain.pose.num_peaks > 1 else ""
         if recording.is_prepared:
-            key += f" {clip}"
+            rest += f" {clip}"
         elif top_down := self.top_down:
-            key += f" {chain.zoom} {top_down.num_individuals} {top_down.given_count is not None}"
-        return ResumeFile(path, key, chain.pose.shape, chain.detection.is_top_down)
+            rest += f" {chain.zoom} {top_down.num_individuals} {top_down.given_count is not None}"
+        file = recording.data_file.absolute()
+        if file not in self._input_digests:
+            self._input_digests[file] = digest_files([file])
+        key, status = f"{self._weights_digest} {self._input_digests[file]}{rest}", file.stat()
+        former_key = f"{self._weights_digest} {file} {status.st_size} {status.st_mtime_ns}{rest}"
+        return ResumeFile(path, key, chain.pose.shape, chain.detection.is_top_down, former_key)

@@ -1,11 +1,14 @@
-"""``NAME_tracks.npz``: all that is needed to write the results of a recording again.
+"""The record beside the results of a recording, which tells whether a person has edited them.
 
-No result format holds everything: the CSV has no times, skeleton or source, and rounds the scores.
+For several tracked individuals it is ``NAME_tracks.npz``, which also has all that is needed to
+write the results again. No result format holds everything: the CSV has no times, skeleton or
+source, and rounds the scores. Other results have only their digests, in ``NAME_results.sha256``.
 """
 
 from __future__ import annotations
 
 import json
+import re
 import zlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -21,6 +24,21 @@ from zoo.inference.track_readers import RECORD_ARRAYS, record_fields
 from zoo.inference.tracks import Tracks
 
 RECORD_SUFFIX = "_tracks.npz"
+DIGESTS_SUFFIX = "_results.sha256"
+
+
+def write_digests(path: Path, digests: Mapping[str, str]) -> None:
+    """Write the SHA-256 of files, by their paths from its folder, as ``sha256sum`` does."""
+    lines = (f"{digest}  {file}\n" for file, digest in digests.items())
+    with atomic_write(path) as temporary:
+        temporary.write_bytes("".join(lines).encode("utf-8", "surrogateescape"))
+
+
+def read_digests(path: Path) -> dict[str, str]:
+    """Read what `write_digests` wrote; a missing file or a damaged line gives no digest."""
+    data = path.read_bytes() if path.is_file() else b""
+    lines = re.findall(rb"^([0-9a-f]{64})  ((?:[\w-]+/)?[^/\0\n]+)$", data, re.MULTILINE)
+    return {file.decode("utf-8", "surrogateescape"): digest.decode() for digest, file in lines}
 
 
 @dataclass(frozen=True)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import hashlib
+import os
 import subprocess
 from importlib import import_module
 
@@ -15,6 +17,7 @@ import zoo
 from tests.support.zoo_packages import loadable_package
 from zoo.cli import main
 from zoo.inference.chain.pose import PoseEstimator
+from zoo.inference.cropping import crop_recording
 from zoo.inference.predict import predict, predict_recordings, predict_to_files
 
 NUM_FRAMES = 24
@@ -179,6 +182,25 @@ def test_a_replaced_video_is_cropped_again(package, tmp_path, capsys):
     encode(tmp_path / "new.mp4", 50).replace(video)
     np.testing.assert_allclose(predict_times(), np.arange(NUM_FRAMES) / 50, atol=1e-6)
     assert "cropped again" in capsys.readouterr().err
+
+
+@pytest.mark.slow
+def test_crops_follow_the_content_of_a_recording(tmp_path, capsys):
+    video, crops = encode(tmp_path / "clip.mp4", 20), tmp_path / "crops"
+
+    def is_cropped_again(file_time):
+        os.utime(video, (file_time, file_time))
+        crop_recording(video, crops, 32, None)
+        return "cropped again" in capsys.readouterr().err
+
+    assert not is_cropped_again(1)
+    status = repr((str(video), video.stat().st_size, 10**9))  # as earlier releases recorded it
+    former = f"{str(video)!a} {hashlib.sha256(status.encode()).hexdigest()}"
+    (crops / "recordings.sha256").write_text(former)
+    assert not is_cropped_again(1)
+    assert not is_cropped_again(2)
+    video.write_bytes(video.read_bytes().replace(b"Lavf", b"lavf"))
+    assert is_cropped_again(2)
 
 
 def test_every_skipped_file_of_a_folder_is_named(model, tmp_path, capsys):

@@ -1,6 +1,8 @@
 """Predicting again, or with one bad file, loses nothing; outputs agree with other tools."""
 
 import csv
+import hashlib
+from pathlib import Path
 
 import cv2
 import numpy as np
@@ -54,6 +56,38 @@ def test_swaps_survive_a_new_prediction_or_are_kept_beside_it(predict, tmp_path,
     (tmp_path / table).write_bytes(edited)
     assert predict("clip.mp4", "--individuals", "3") == 0
     assert (tmp_path / "out/clip_corrected_2/clip_landmarks.csv").read_bytes() == edited
+
+
+def test_an_edited_result_of_one_animal_is_kept_beside_the_new_one(predict, tmp_path, capsys):
+    save_photos(tmp_path / "photos", 2)
+    table, words = Path("out/photos_landmarks.csv"), ("photos", "--individuals", "1")
+    assert predict(*words, "--min-score", "0.99999") == 0
+    first = table.read_bytes()
+    digest = hashlib.sha256(first).hexdigest()
+    assert Path("out/photos_results.sha256").read_text() == f"{digest}  photos_landmarks.csv\n"
+    assert predict(*words, "--format", "tidy") == 0
+    fresh = table.read_bytes()
+    assert fresh != first
+    assert not list(tmp_path.glob("out/*_corrected_*"))
+    for number, file in enumerate((table, Path("out/photos_landmarks_tidy.csv")), 1):
+        edited = file.read_bytes() + b"a note\n"
+        file.write_bytes(edited)
+        assert predict(*words, "--format", "tidy") == 0
+        assert f"photos_corrected_{number}" in capsys.readouterr().err
+        assert Path(f"out/photos_corrected_{number}", file.name).read_bytes() == edited
+        assert table.read_bytes() == fresh
+
+
+def test_a_table_without_a_digest_is_kept_unless_it_equals_the_new_one(predict, tmp_path, capsys):
+    save_photos(tmp_path / "photos", 1)
+    table, words = Path("out/photos_landmarks.csv"), ("photos", "--individuals", "1")
+    assert predict(*words) == 0
+    for note in (b"", b"a note\n"):
+        Path("out/photos_results.sha256").unlink()
+        table.write_bytes(edited := table.read_bytes() + note)
+        assert predict(*words) == 0
+        assert ("may have been corrected" in capsys.readouterr().err) == bool(note)
+    assert Path("out/photos_corrected_1", table.name).read_bytes() == edited
 
 
 def test_folders_with_dots_in_their_names_have_their_own_results(predict, tmp_path):

@@ -2,6 +2,7 @@
 
 import hashlib
 import itertools
+import os
 import shutil
 
 import cv2
@@ -186,6 +187,26 @@ def test_decoding_resumes_inside_a_swap(model, folder, tmp_path, monkeypatch):
         file.write(b"torn")
     model.stop_at = None
     assert (run("cut"), model.seen) == (whole, LENGTH - 8)
+
+
+@pytest.mark.parametrize("is_changed", [False, True])
+def test_resuming_follows_the_content_of_a_video(model, folder, tmp_path, monkeypatch, is_changed):
+    monkeypatch.setattr("zoo.inference.predict.load", lambda *_, **__: model)
+    monkeypatch.setattr("zoo.inference.chain.loop.thread_map", map)
+    video = shutil.copyfile(folder / "clip.avi", tmp_path / "clip.avi")
+    os.utime(video, (1, 1))
+    model.seen, model.stop_at = 0, 8
+    with pytest.raises(KeyboardInterrupt):
+        list(predict_to_files("tiny", [video], tmp_path, batch_size=4, video=False))
+    if is_changed:  # with the same path, size and time
+        video.write_bytes(video.read_bytes().replace(b"Lavf", b"lavf"))
+        os.utime(video, (1, 1))
+    else:
+        (tmp_path / "copy").mkdir()
+        video = shutil.copyfile(video, tmp_path / "copy/clip.avi")
+    model.seen, model.stop_at = 0, None
+    list(predict_to_files("tiny", [video], tmp_path, batch_size=4, video=False))
+    assert model.seen == (LENGTH if is_changed else LENGTH - 8)
 
 
 def test_an_unfinished_file_of_an_earlier_release_resumes(folder, tmp_path):

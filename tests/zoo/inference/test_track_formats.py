@@ -327,7 +327,8 @@ def test_doubtful_moments_are_listed_until_a_result_has_no_identities(tmp_path):
             '7,0.3500,1 2,"close, or lost"',
         ]
         OutputFolder(tmp_path, []).write("clip", later, [])
-        assert [path.name for path in tmp_path.iterdir()] == ["clip_landmarks.csv"]
+        names = {path.name for path in tmp_path.iterdir()}
+        assert names == {"clip_landmarks.csv", "clip_results.sha256"}
 
 
 @pytest.mark.filterwarnings("default")

@@ -32,12 +32,14 @@ class ResumeFile:
         key: what the rows depend on; a file with another key is started anew.
         shape: (K, P, 3), that of one instance's peaks.
         is_top_down: whether a detector finds the instances.
+        former_key: the key that earlier releases gave the same rows.
     """
 
     path: Path
     key: str
     shape: tuple[int, int, int]
     is_top_down: bool
+    former_key: str | None = None
 
     def collect(self, iter_estimates: Callable[[int], Iterable[Estimates]]) -> Estimates:
         """Return the estimates of the whole clip, appending new ones to the file as they come.
@@ -48,7 +50,7 @@ class ResumeFile:
         Raises:
             OSError: the file cannot be written, or another process is writing it.
         """
-        file, header = self.path, hashlib.sha256(self.key.encode("utf-8", "replace")).digest()
+        file, header = self.path, _header(self.key)
         lock = file.with_name(f".{file.name}.claim")
         busy_message = f"'{file}' is being written by {{}}. Wait for it, or choose another --out."
         with exclusive_lock(lock, busy_message), translate_disk_errors(file):
@@ -74,7 +76,7 @@ class ResumeFile:
     def _read_whole_frames(self, header: bytes) -> tuple[int, bytearray]:
         """Return the number of stored frames and their rows, without a partly written frame."""
         stored = self.path.read_bytes() if self.path.is_file() else b""
-        if not stored.startswith(header):
+        if not stored.startswith((header, _header(self.former_key or self.key))):
             return 0, bytearray()
         length = self._row_length
         num_frames = num_rows = (len(stored) - len(header)) // (4 * length)
@@ -104,3 +106,7 @@ class ResumeFile:
         rows = rows[is_instance]
         peaks = rows[:, PEAKS:].reshape(-1, *self.shape)
         return Estimates(counts, rows[:, SCORE], rows[:, SIDE], peaks)
+
+
+def _header(key: str) -> bytes:
+    return hashlib.sha256(key.encode("utf-8", "replace")).digest()
