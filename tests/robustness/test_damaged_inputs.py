@@ -113,6 +113,16 @@ def test_a_video_that_is_cut_short_is_noticed(tmp_path, clips, suffix, share):
         assert f"'{path}' is damaged or cut short: {length} of {LENGTH} frames" in said[0]
 
 
+def test_a_last_frame_that_cannot_be_decoded_is_noticed(tmp_path, clips):
+    path, content = tmp_path / "clip.mp4", bytearray(clips[".mp4"])
+    start = content.rindex(b"\0\0\1\xb6", 0, content.index(b"moov"))  # begins a frame of MPEG-4
+    content[start : start + 4] = b"\xff" * 4
+    path.write_bytes(content)
+    length, missing, (said,) = read(path)
+    assert (length, missing) == (LENGTH - 1, 1)
+    assert f"{LENGTH - 1} of {LENGTH} frames" in said
+
+
 @pytest.mark.parametrize("suffix", [*SUFFIXES, ".mp4"])
 def test_a_hole_in_a_video_is_noticed(tmp_path, clips, suffix):
     path, content = tmp_path / f"clip{suffix}", bytearray(clips[suffix])

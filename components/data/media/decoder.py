@@ -61,6 +61,7 @@ class VideoDecoder:
     """
 
     _container: Any = None
+    _thread_type = "AUTO"
 
     def __init__(self, path: Path) -> None:
         self.path, self._pid = path, os.getpid()
@@ -147,13 +148,30 @@ class VideoDecoder:
 
     def has_missing_frames(self, times_ms: Sequence[float]) -> bool:
         """Return whether frames were lost, given the times of a full pass."""
-        return has_missing_frames(self.path, self.stated_length, self.fps, times_ms)
+        if has_missing_frames(self.path, self.stated_length, self.fps, times_ms):
+            return True
+        is_short = self.has_times and len(times_ms) < self.stated_length
+        return is_short and self._fails_after(max(times_ms))
+
+    def _fails_after(self, time_ms: float) -> bool:
+        """Return whether a frame after the last keyframe before a time cannot be decoded.
+
+        With a thread per frame, the last frames arrive together, and PyAV's ``decode`` drops an
+        error that follows a good one. They are therefore decoded again without such threads.
+        """
+        self._thread_type = "SLICE"
+        self._open()
+        frames = self._seek(time_ms)
+        self.has_failed = False  # what comes before the keyframe may need earlier frames
+        for _ in frames:
+            pass
+        return self.has_failed
 
     def _open(self) -> None:
         self._close()
         self._container = open_container(self.path)
         self._stream = self._container.streams.video[0]
-        self._stream.thread_type = "AUTO"
+        self._stream.thread_type = self._thread_type
         # The frames may grow beyond the size in the header.
         self._stream.codec_context.options = {"max_pixels": str(2 * MAX_FRAME_PIXELS)}
         self._origin = self._stream.start_time or 0
