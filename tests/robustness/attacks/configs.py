@@ -184,9 +184,9 @@ WORDS = [
 ]
 # right, or a matter of taste
 RIGHT = ["train.lr=0", "num_landmarks=1", "train.ema=none", "data.train.pair_range=[1,2]",
-         "model.encoder.widths=64,64,32", "losses.layers.weight=0.5",
+         "model.encoder.widths=64,64,32", "losses.layers.mask=0.5",
          "train.amp=false"]  # fmt: skip
-DOUBTFUL = ["losses.layers.weight=-1", "train.clip=0", "train.lr_factors=[[5,1],[2,1]]",
+DOUBTFUL = ["losses.layers.mask=-1", "train.clip=0", "train.lr_factors=[[5,1],[2,1]]",
             "train.lr_factors=[[1,-1]]", "train.ema=1", "bottleneck=1",
             "train.weight_decay=nan", "train.seed=2**70", "plugins=['json']",
             "train.hooks=[{'type':'hooks/summary'}]", "train.clip=nan", "data.workers=1",

@@ -381,13 +381,14 @@ def cases_of(rng: random.Random, _: Path) -> Iterator[Case]:
     for what, code in in_use().items():
         # these are numbers, not mistakes in wiring: the run may begin, and must stop or be right
         free = what in ("forward: an in-place change", "returns no gradient", "returns integers")
+        is_right = what == "returns a tensor"  # the contract takes it as the maps
         numbers = what in ("returns NaN", "returns infinity")
         # what the part returns fails in the part that takes it
         yield train(
             "in use",
             what,
             component(code),
-            "either" if free else "refuse",
+            "ok" if is_right else "either" if free else "refuse",
             "appearance",
             "model",
             "iteration",
