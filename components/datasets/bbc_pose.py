@@ -11,6 +11,7 @@ from numpy.typing import NDArray
 from components.data.media.images import image_size as size_of
 from components.data.media.images import read_image
 from components.data.media.resize import Crop, fit_affine, fit_image, fit_size, to_normalized
+from components.data.sources.sampled_files import sample_files
 from registry.roles import DATASETS
 
 Array = NDArray[Any]
@@ -72,6 +73,7 @@ class BBCPose:
             )
         self.root, self.image_size, self.crop = Path(root), image_size, crop
         self.pair_range = pair_range if split == "train" else None
+        self._joints_file = self.root / f"code/{'results' if split == 'test' else 'bbcpose'}.mat"
         read = self._read_test if split == "test" else self._read_trainval
         self._videos, self._frames, self._joints = read(SPLIT_VIDEOS.get(split, range(0)))
         unique = np.unique(self._videos, return_index=True, return_counts=True)
@@ -82,7 +84,7 @@ class BBCPose:
     def _read_trainval(self, videos: range) -> tuple[Array, Array, Array]:
         """Return video (N,), frame (N,) and joints (N, 2, 7) of videos, in temporal order."""
         per_video = []
-        entries = self._load_mat("bbcpose")[0]
+        entries = self._load_mat()[0]
         for video in videos:
             # fields by position: name, type, source, train_frames, train_joints
             frames, joints = list(entries[video - 1])[3:5] if video <= len(entries) else ([], [])
@@ -100,19 +102,19 @@ class BBCPose:
     def _read_test(self, _: range) -> tuple[Array, Array, Array]:
         """Return video, frame and joints of the test frames, in the order of results.mat."""
         # fields by position: gt, frames, videos
-        joints, frames, videos, *_rest = self._load_mat("results")[0][0]
+        joints, frames, videos, *_rest = self._load_mat()[0][0]
         return _cast_annotations(videos, frames, joints.reshape(2, 7, -1).transpose(2, 0, 1))
 
-    def _load_mat(self, name: str) -> Array:
+    def _load_mat(self) -> Array:
         from scipy.io import loadmat  # slow to import
 
-        path = self.root / "code" / f"{name}.mat"
+        path = self._joints_file
         if not path.is_file():
             raise FileNotFoundError(
                 f"datasets/bbc_pose: no file '{path}'. Unpack bbcpose_extbbcpose_code_1.0.tgz of "
                 "www.robots.ox.ac.uk/~vgg/data/pose into root=, so that it holds code/."
             )
-        return loadmat(path)[name]
+        return loadmat(path)[path.stem]
 
     def _path(self, item: int) -> Path:
         path = self.root / str(self._videos[item]) / f"{self._frames[item]}.jpg"
@@ -123,6 +125,11 @@ class BBCPose:
                 "root=: 1 ... 20, each with <frame>.jpg."
             )
         return path
+
+    @property
+    def source_files(self) -> list[Path]:
+        """A sample of its frames, and the file of their joints."""
+        return [*sample_files(self._path, len(self)), self._joints_file]
 
     def __len__(self) -> int:
         return len(self._frames)

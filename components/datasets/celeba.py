@@ -11,6 +11,7 @@ from numpy.typing import NDArray
 from components.data.media.images import image_size as size_of
 from components.data.media.images import read_image
 from components.data.media.resize import fit_affine, fit_image, fit_size, to_normalized
+from components.data.sources.sampled_files import sample_files
 from registry.roles import DATASETS
 
 Array = NDArray[Any]
@@ -68,6 +69,7 @@ class CelebA:
                 "unpack them into Img of root=."
             )
         self._folder = folders[0]
+        self._list_files: list[Path] = []  # those that have been read
         self.files = self._select_files()
         rows = self._read_lines("Anno/list_landmarks_align_celeba.txt", "CelebA")[2:]
         row_by_file = {line.split(maxsplit=1)[0]: line for line in rows}
@@ -103,6 +105,7 @@ class CelebA:
                 f"datasets/celeba: no file '{path}' of {release}. Download it from {urls[release]} "
                 f"and put it at {name} of root=."
             )
+        self._list_files.append(path)
         return [
             line.strip() for line in path.read_text(encoding="utf-8").splitlines() if line.strip()
         ]
@@ -117,6 +120,11 @@ class CelebA:
                 "all of CelebA's aligned images."
             )
         return path
+
+    @property
+    def source_files(self) -> list[Path]:
+        """A sample of its images, and the lists of its split and of the landmarks."""
+        return [*sample_files(self._path, len(self)), *self._list_files]
 
     def __len__(self) -> int:
         return len(self.files)

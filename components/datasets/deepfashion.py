@@ -13,6 +13,7 @@ from numpy.typing import NDArray
 from components.data.media.files import is_image
 from components.data.media.images import read_image
 from components.data.media.resize import fit_image, fit_size
+from components.data.sources.sampled_files import sample_files
 from registry.roles import DATASETS
 
 VIEW_PATTERN = re.compile(r"_\d_?([a-z]+)$")  # 01_4_full, or ...01_4full in flattened names
@@ -87,6 +88,11 @@ class DeepFashion:
             path.stem if is_flattened else path.relative_to(self._folder).with_suffix("").as_posix()
         )
         return re.sub("^fashion|[/_]", "", name)
+
+    @property
+    def source_files(self) -> list[Path]:
+        """A sample of its images."""
+        return sample_files(self.files.__getitem__, len(self))
 
     def __len__(self) -> int:
         return len(self.files)

@@ -11,6 +11,7 @@ from numpy.typing import NDArray
 
 from components.data.media.images import read_image
 from components.data.media.resize import fit_image, fit_size
+from components.data.sources.sampled_files import sample_files
 from registry.roles import DATASETS
 
 Array = NDArray[Any]
@@ -184,6 +185,16 @@ class SimpleH36M:
         if not path.is_file():
             raise FileNotFoundError(f"datasets/simple_h36m: no file '{path}' of {self.layout}.")
         return path
+
+    @property
+    def source_files(self) -> list[Path]:
+        """The images, masks and landmarks of a sample of its frames."""
+
+        def sample(folder: str, suffix: str) -> list[Path]:
+            return sample_files(lambda i: self._file(*self._items[i], folder, suffix), len(self))
+
+        images, masks = sample("WithBackground", ".jpg"), sample(MASK_DIR, ".png")
+        return [*images, *masks, *sample("Landmarks", ".mat")]
 
     def __len__(self) -> int:
         return len(self._items)

@@ -16,9 +16,10 @@ from registry.config import init_from
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
-from registry.io import checkpoint
+from registry.io import checkpoint, provenance
 from registry.io.downloads import MissingWeightsError
 from registry.training.resume_checks import untrained_init_configs
+from registry.training.work_dir import digest_training_data
 from registry.typecheck import get_arguments
 
 WEIGHT_ARGUMENTS = ("weights", "trunk")  # a string there names a download or a file
@@ -42,8 +43,9 @@ def check_inputs(
         init_root: holds the folders of its init configs; by default, they are beside ``work_dir``.
 
     Raises:
-        ConfigError: an input is missing or unusable. For pretrained weights, the message names the
-            ``--cfg-options`` key that takes a local file.
+        ConfigError: an input is missing or unusable, or the data of a trained init config have
+            changed. For pretrained weights, the message names the ``--cfg-options`` key that takes
+            a local file.
     """
     init_root = init_root or work_dir.parent
     runs = {"": cfg} if resuming else dict(_pending_runs(cfg, work_dir, init_root))
@@ -53,6 +55,8 @@ def check_inputs(
     sections = SECTIONS if scored or not resuming else SECTIONS[1:]
     rng_state = checkpoint.get_rng_state()
     try:
+        if not resuming:
+            _check_init_data(cfg, init_root)
         components = [
             component
             for prefix, run_cfg in runs.items()
@@ -78,6 +82,22 @@ def _pending_runs(
             checkpoint.load(init_root / name / "last.pth")
     for name, folder, init_cfg in untrained_init_configs(cfg, work_dir, init_root):
         yield from _pending_runs(init_cfg, folder, folder.parent, f"{prefix}origins.{name}.")
+
+
+def _check_init_data(cfg: Mapping[str, Any], init_root: Path) -> None:
+    """Raise ConfigError if the run of an init config was trained on data that have changed."""
+    for name in init_from.init_config_names(cfg):
+        folder, init_cfg = init_root / name, cfg.get("origins", {}).get(name)
+        if init_cfg is None or not (folder / "last.pth").is_file():
+            continue
+        if provenance.read_record(folder).get("inputs"):
+            try:
+                inputs = digest_training_data(LazyDatasets(parse_section(init_cfg, "data")), folder)
+            except (ConfigError, OSError):  # a finished run is of use without its data
+                inputs = {}
+            advice = "It is the run of train.init: move it away to train it again."
+            provenance.check_unchanged(folder, inputs, advice)
+        _check_init_data(init_cfg, init_root)
 
 
 def _check_weights(components: Sequence[tuple[str, Mapping[str, Any], str]]) -> None:

@@ -17,8 +17,11 @@ from registry import load_config
 from registry.data.feature_cache import FeatureCache
 from registry.errors import ConfigError
 from registry.io import checkpoint, provenance
+from registry.roles import DATASETS
+from registry.training.preflight import check_inputs
 from registry.training.runner import train
 from tests.support import processes
+from tests.support.readers import bbc_pose, celeba, deepfashion, simple_h36m
 from zoo.cli import main
 
 POINTS = np.array([[[4.0 + t, 5], [9, 10.0 + t]] for t in range(4)])
@@ -118,6 +121,47 @@ def test_a_run_does_not_resume_on_changed_labels_but_can_go_on_elsewhere(project
     train(longer, "run", resume="auto")
     assert checkpoint.load("run/last.pth")["iteration"] == 2
     assert not Path("run/metrics.json").exists()
+
+
+def test_the_run_of_an_init_config_is_refused_after_its_data_have_changed(project):
+    options = {"image_size": 16, "width": 4, "model.encoder.levels": 1, "num_landmarks": 2}
+    options |= {"data.train.root": "frames", "data.train.annotations": "labels.csv"}
+    options |= {"train.panels_every": 0, "train.measure_images": False, "train.iterations": 1}
+    first = load_config("named_frames", options)
+    train(first, "first")
+    second = {**first, "train": {**first["train"], "init": {"encoder": "first"}}}
+    second["origins"] = {"first": first}
+    check_inputs(second, Path("second"), resuming=False)
+    write_labels(POINTS + 1)
+    with pytest.raises(ConfigError, match=r"data\.train has changed since 'first'.*train\.init"):
+        train(second, "second")
+    assert not Path("second/config.json").exists()
+    shutil.rmtree("frames")  # the weights remain of use
+    check_inputs(second, Path("second"), resuming=False)
+
+
+@pytest.mark.parametrize(
+    ("name", "write", "files"),
+    [
+        (
+            "bbc_pose",
+            lambda root: bbc_pose.bbc_pose(root, range(1, 11)),
+            ["4.jpg", "bbcpose.mat"],
+        ),
+        ("celeba", lambda root: celeba.celeba(root, 14), ["000002.jpg", "list_landmarks*"]),
+        ("deepfashion", deepfashion.deepfashion, ["*_full.jpg"]),
+        ("simple_h36m", lambda root: simple_h36m.write(root, ["Posing"], 4), ["2.jpg", "2.mat"]),
+    ],
+)
+def test_a_change_of_a_published_dataset_is_noticed(name, write, files, tmp_path):
+    root = write(tmp_path) or tmp_path
+    dataset = DATASETS.build({"type": f"datasets/{name}", "root": str(root), "image_size": 8})
+    digests = {provenance.digest_files(dataset.source_files)}
+    for pattern in files:
+        for file in tmp_path.rglob(pattern):
+            file.write_bytes(file.read_bytes()[::-1])
+        digests.add(provenance.digest_files(dataset.source_files))
+    assert len(digests) == 1 + len(files)
 
 
 def test_a_damaged_record_is_named(tmp_path):
