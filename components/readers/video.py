@@ -21,7 +21,6 @@ from components.data.media.video import DEFAULT_FPS
 from components.data.motion.autocrop import Crop, autocrop
 from components.data.motion.foreground import isolate_subject
 from components.data.motion.frame_cache import CachedVideoFrames, FrameCache
-from components.data.sources.file_frames import match_frames
 from components.data.sources.find_clips import (
     Clip,
     RecordedClip,
@@ -31,6 +30,7 @@ from components.data.sources.find_clips import (
 )
 from components.data.sources.instance_crops import INSTANCE_CLIPS, instance_boxes
 from components.data.sources.label_corrections import correct_labels
+from components.data.sources.label_matching import match_frames
 from registry.raw import About, RawClip
 from registry.roles import READERS
 

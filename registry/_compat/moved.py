@@ -258,6 +258,11 @@ RENAMED = {
     },
     "components.data.sheets": {"write_sheets": "write_contact_sheets"},
     "components.data.shrinking": {"shrunk": "iter_downscaled"},
+    "components.data.sources.file_frames": {
+        "SUFFIXES": "components.data.sources.label_matching:SUFFIXES",
+        "match_frames": "components.data.sources.label_matching:match_frames",
+        "match_instance_rows": "components.data.sources.label_matching:match_instance_rows",
+    },
     "components.data.split_videos": {"frames_at": "iter_clip_frames"},
     "components.data.state_cache": {"read_clips": "compute_states"},
     "components.data.stated": {

@@ -19,7 +19,7 @@ from components.data.formats.instances import InstanceAnnotations, path_parts, w
 from components.data.formats.spreadsheet import open_table, point_columns
 from components.data.formats.text import native_name, read_text
 from components.data.media.files import natural_sort_key
-from components.data.sources.file_frames import match_frames
+from components.data.sources.label_matching import match_frames
 from registry.evaluation.instance_metrics import Frame, animal_lengths, box_areas
 from zoo.inference.tracks import Tracks
 

@@ -1,21 +1,4 @@
-"""The prepared format: all frames of a data set as small images in one SQLite file.
-
-A prepared set is a folder with ``frames.sqlite``; any SQLite client can show its tables::
-
-    about   key, value            JSON: format, reader, options, names, edges, ..., "complete" last
-    clips   number, name, split, identity, file, first, frames
-    frames  number, name, left, top, width, height, image, checksum, points
-    skipped name, reason          what could not be read, or was left out
-    scenes  clip, width, height, image   the static background, if it is known
-    sizes   clip, width, height   of the original frames, if they all have one size
-    timestamps  file, seconds     of all frames of a video that has times; little-endian float64
-
-Frames of a clip have consecutive numbers from ``first`` on. ``image`` is a square JPEG or PNG that
-shows the rectangle (left, top, width, height) of the original image, ``checksum`` its CRC-32;
-``points`` is JSON, a row [x, y, flag] per keypoint in pixels of the original image, centres at
-integers, with COCO's flags, or NULL where nothing is annotated. Sets of poses have no images. A
-scene's image shows the whole original frame, downscaled from this width and height.
-"""
+"""Read the clips, frames and keypoints of a prepared set; `database` describes its format."""
 
 from __future__ import annotations
 
@@ -44,85 +27,47 @@ from components.data.media.resize import (
     to_normalized,
 )
 from components.data.motion.background import Background
-from components.data.sources.file_frames import match_instance_rows
 from components.data.sources.instance_crops import INSTANCE_CLIPS
 from components.data.sources.label_corrections import correct_labels
+from components.data.sources.label_matching import match_instance_rows
 from components.data.store import originals
-from registry.roles import READERS
+from components.data.store.database import (
+    FORMAT_VERSION,
+    INCOMPLETE_MESSAGE,
+    OPTIONAL_TABLES,
+    STORE_FILE,
+    TABLES,
+    connect,
+    decode_points,
+    is_prepared,
+    prepare_hint,
+)
 from registry.runtime import shell
+
+__all__ = [
+    "AUTOCROP_READERS",
+    "FORMAT_VERSION",
+    "INCOMPLETE_MESSAGE",
+    "INSTANCE_READERS",
+    "MAX_CACHE_BYTES",
+    "MAX_DETAIL_SIZE",
+    "OPTIONAL_TABLES",
+    "STORE_FILE",
+    "TABLES",
+    "FrameStore",
+    "connect",
+    "decode_points",
+    "is_prepared",
+    "prepare_hint",
+    "read_prepared",
+]
 
 Array = NDArray[Any]
 
-STORE_FILE = "frames.sqlite"
-FORMAT_VERSION = 1
 AUTOCROP_READERS = ("video", "deeplabcut")
 INSTANCE_READERS = ("coco", "imglab", "yolo")  # their frames are named <row>_<stem>
 MAX_DETAIL_SIZE = 2048  # pixels per side
 MAX_CACHE_BYTES = 256 * 2**20  # decoded images are cached only if all of them fit
-# Sets of earlier versions lack these tables, and get them when they are extended.
-OPTIONAL_TABLES = (
-    "CREATE TABLE IF NOT EXISTS scenes "
-    "(clip INTEGER PRIMARY KEY, width INTEGER, height INTEGER, image BLOB)",
-    "CREATE TABLE IF NOT EXISTS sizes (clip INTEGER PRIMARY KEY, width INTEGER, height INTEGER)",
-    "CREATE TABLE IF NOT EXISTS timestamps (file TEXT PRIMARY KEY, seconds BLOB)",
-    "CREATE TABLE IF NOT EXISTS recordings (file TEXT PRIMARY KEY, digest TEXT)",
-)
-INCOMPLETE_MESSAGE = (
-    "'{}' is not complete: its preparation was interrupted. Run the same command again to continue."
-)
-TABLES = """
-CREATE TABLE about (key TEXT PRIMARY KEY, value TEXT) WITHOUT ROWID;
-CREATE TABLE clips (number INTEGER PRIMARY KEY, name TEXT UNIQUE, split TEXT, identity TEXT,
-                    file TEXT, first INTEGER, frames INTEGER);
-CREATE TABLE frames (number INTEGER PRIMARY KEY, name TEXT, "left" INTEGER, top INTEGER,
-                     width INTEGER, height INTEGER, image BLOB, checksum INTEGER, points TEXT);
-CREATE TABLE skipped (name TEXT, reason TEXT);
-CREATE INDEX skipped_name ON skipped (name);
-"""
-
-
-def is_prepared(root: str | os.PathLike[str]) -> bool:
-    """Return whether a folder is a prepared set, complete or not."""
-    return Path(root, STORE_FILE).is_file()
-
-
-def prepare_hint(root: str | os.PathLike[str]) -> str:
-    """Return the command that prepares a missing set; '' if its name is not that of a reader."""
-    name = Path(root).name
-    if f"readers/{name}" not in READERS.names():
-        return ""
-    return (
-        f"Run `keypoint-zoo prepare {name} --raw FOLDER --out {shell.quote(str(root))}`, where "
-        f"FOLDER is what you downloaded; `keypoint-zoo prepare --list {name}` says from where."
-    )
-
-
-def connect(root: str | os.PathLike[str]) -> sqlite3.Connection:
-    """Open a prepared set for reading; one connection per process.
-
-    Raises:
-        OSError: the file cannot be opened.
-        ValueError: it is incomplete, damaged or of another format.
-    """
-    path = Path(root, STORE_FILE).absolute()
-    try:
-        # read-only; a server's threads share the connection
-        uri = f"{path.as_uri()}?mode=ro"
-        database = sqlite3.connect(uri, uri=True, check_same_thread=False)
-        row = database.execute("SELECT value FROM about WHERE key = 'format'").fetchone()
-    except sqlite3.OperationalError as error:
-        if path.with_name(f"{STORE_FILE}-journal").exists():
-            raise ValueError(INCOMPLETE_MESSAGE.format(root)) from error
-        raise OSError(f"'{path}' cannot be read: {error}.") from error
-    except sqlite3.DatabaseError as error:
-        raise ValueError(f"'{path}' is damaged ({error}). Prepare the set again.") from error
-    version = row[0] if row else 0
-    if int(version) != FORMAT_VERSION:
-        raise ValueError(
-            f"'{path}' has format {version}, this version reads {FORMAT_VERSION}. "
-            "Prepare the set again."
-        )
-    return database
 
 
 class FrameStore:
@@ -535,16 +480,6 @@ class FrameStore:
         offset = numbers - self._clips["first"][clip]
         positions: Array = (ends[clip] - self.lengths[clip] + offset)[inside]
         return positions
-
-
-def decode_points(points: str | None, window: Any, count: int) -> tuple[Array, Array]:
-    """Return keypoints (J, 2) normalized to a window, and which are annotated (J,)."""
-    if points is None:
-        return np.full((count, 2), np.nan, np.float32), np.zeros(count, bool)
-    rows = np.array(json.loads(points), np.float64).reshape(-1, 3)
-    annotated = rows[:, 2] > MISSING
-    xy = to_normalized(rows[:, :2], fit_affine((0, 0), crop=window))
-    return np.where(annotated[:, None], xy, np.float32(np.nan)), annotated
 
 
 def read_prepared(

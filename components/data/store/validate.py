@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 import cv2
 import numpy as np
 
-from components.data.store.reader import connect, decode_points
+from components.data.store.database import connect, decode_points
 from registry.roles import READERS
 from registry.runtime.progress import progress_bar
 

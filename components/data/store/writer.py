@@ -22,8 +22,8 @@ import numpy as np
 
 from components.data.media.resize import FIT_MODES
 from components.data.motion.frame_cache import CachedVideoFrames
+from components.data.store.database import FORMAT_VERSION, OPTIONAL_TABLES, STORE_FILE, TABLES
 from components.data.store.encode import EncodedClip, encode_clip
-from components.data.store.reader import FORMAT_VERSION, OPTIONAL_TABLES, STORE_FILE, TABLES
 from components.data.store.repeat import Comparison
 from registry._compat.configs import translate_component
 from registry.errors import ConfigError, RunError

@@ -14,7 +14,7 @@ from components.data.formats import deeplabcut
 from components.data.formats.detect_format import read_annotations
 from components.data.formats.limits import MAX_KEYPOINTS, MAX_POINTS, MAX_ROWS, LimitError
 from components.data.media.video_writer import write_video
-from components.data.sources.file_frames import match_annotation_rows
+from components.data.sources.label_matching import match_annotation_rows
 from components.readers.coco import COCO
 from components.readers.sleap import SLEAP
 from components.readers.video import Video
