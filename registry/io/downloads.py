@@ -59,12 +59,15 @@ def call_with_timeout(function: Callable[[], T], progress: Callable[[], object] 
 def hub_file(repo_id: str, revision: str | None, filename: str) -> Path:
     """Return a file of a Hub repository, from the Hub client's cache or by downloading it once.
 
-    A download is announced with its size.
+    A download is announced with its size. While the Hub is busy or limits the request rate, the
+    requests are repeated.
 
     Raises:
         MissingWeightsError: the file is not cached, and the Hub is unreachable or does not have it.
     """
     import huggingface_hub as hub
+
+    from registry.io.hub_retries import with_retries
 
     try:
         cached = hub.try_to_load_from_cache(repo_id, filename, revision=revision)
@@ -72,16 +75,18 @@ def hub_file(repo_id: str, revision: str | None, filename: str) -> Path:
             return Path(cached)
         url = hub.hf_hub_url(repo_id, filename, revision=revision)
         # asked first, because the download retries an unreachable host for minutes
-        size = call_with_timeout(lambda: hub.get_hf_file_metadata(url)).size or 0
+        metadata = with_retries(lambda: call_with_timeout(lambda: hub.get_hf_file_metadata(url)))
+        size = metadata.size or 0
         write_line(f"downloading {filename} of {repo_id} ({size / 1e6:.0f} MB), once")
-        return Path(hub.hf_hub_download(repo_id, filename, revision=revision))
+        return Path(with_retries(lambda: hub.hf_hub_download(repo_id, filename, revision=revision)))
     except MemoryError:
         raise
     except Exception as error:  # of the client's HTTP library, its offline mode, or the disk
         reason = textwrap.shorten(format_error(error), 200, placeholder=" [...]").rstrip(".")
+        command = f"hf download {repo_id} {filename}{f' --revision {revision}' if revision else ''}"
         raise MissingWeightsError(
             f"{filename} of the Hub repository '{repo_id}' is not cached and cannot be downloaded: "
-            f"{reason}. Connect once, or download that file elsewhere and pass it as weights=."
+            f"{reason}. Connect once, or run `{command}` elsewhere and copy that Hub cache here."
         ) from error
 
 

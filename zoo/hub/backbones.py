@@ -11,10 +11,11 @@ from typing import Any
 import huggingface_hub as hf
 from huggingface_hub import constants
 
+from registry.io.hub_retries import with_retries
 from zoo.catalog.model_refs import Access
 from zoo.errors import IntegrityError, NotCachedError, ZooError
 from zoo.hub import cache, lookup
-from zoo.hub.client import MAX_RESPONSE_BYTES, progress_bars, translate_hub_errors, with_retries
+from zoo.hub.client import MAX_RESPONSE_BYTES, progress_bars, translate_hub_errors
 from zoo.hub.download import is_offline
 from zoo.package.backbones import BackboneReference, file_sha256, get_references
 

@@ -1,4 +1,4 @@
-"""Calls to ``huggingface_hub``: retries, limits on responses, and translation of its errors.
+"""Calls to ``huggingface_hub``: limits on responses, and translation of its errors.
 
 The token is passed on to the client and never appears in a message.
 """
@@ -8,24 +8,28 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import itertools
-import logging
 import sys
 import time
-from collections import Counter
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Iterator
 from fnmatch import fnmatchcase
-from typing import Any, TypeVar
+from typing import Any
 
 import huggingface_hub as hf
 from huggingface_hub import constants
 from huggingface_hub import errors as hf_errors
-from huggingface_hub.utils import get_session, parse_ratelimit_headers  # type: ignore[attr-defined]
 from huggingface_hub.utils.tqdm import (
     are_progress_bars_disabled,
     disable_progress_bars,
     enable_progress_bars,
 )
 
+from registry.io.hub_retries import (
+    http_status,
+    requested_wait,
+    response_hook,
+    root_cause,
+    with_retries,
+)
 from zoo.errors import (
     AccessError,
     HubUnreachableError,
@@ -37,15 +41,8 @@ from zoo.errors import (
 )
 from zoo.package.reader import FILE_PATTERNS, MAX_FILES
 
-log = logging.getLogger("keypoint_zoo")
-T = TypeVar("T")
-
 MAX_RESPONSE_BYTES = 16 << 20  # for API responses, as opposed to files
 MAX_RESPONSE_S = 60.0  # to read an API response
-# The statuses that the client retries in its own downloads, and its waits in seconds.
-TRANSIENT_STATUSES = (408, 429, 500, 502, 503, 504)
-BACKOFF_S = (1, 2, 4, 8, 8)
-MAX_WAIT_S = 600  # the Hub's rate limits have windows of five minutes
 
 
 def is_package_file(path: str) -> bool:
@@ -94,49 +91,6 @@ def has_content(file: Any, data: bytes) -> bool:
     if file.lfs is not None:
         return bool(file.lfs.sha256 == hashlib.sha256(data).hexdigest())
     return bool(file.blob_id == hashlib.sha1(b"blob %d\0" % len(data) + data).hexdigest())
-
-
-def with_retries(call: Callable[[], T], statuses: Container[int] = TRANSIENT_STATUSES) -> T:
-    """Call the client, and repeat the call while the Hub is busy or limits the request rate.
-
-    Which requests the client retries depends on its version. Its attempts are counted too, so the
-    two never multiply. A wait that the server asks for replaces the exponential backoff.
-
-    Args:
-        call: a call of the client that is safe to repeat after one of ``statuses``.
-        statuses: HTTP statuses after which to repeat it.
-    """
-    failures: Counter[tuple[str, str]] = Counter()
-
-    def count_failure(response: Any) -> None:
-        if response.status_code in statuses:
-            failures[response.request.method, str(response.request.url)] += 1
-
-    for backoff in BACKOFF_S:
-        try:
-            with _response_hook(count_failure):
-                return call()
-        except Exception as error:
-            status, requested = http_status(error), _requested_wait(error)
-            exhausted = max(failures.values(), default=0) > len(BACKOFF_S)
-            if status not in statuses or exhausted or (requested or 0) > MAX_WAIT_S:
-                raise
-        wait = backoff if requested is None else requested + 1  # the server rounds down
-        log.warning(
-            "%s answered with status %s. Retrying in %s s.", constants.ENDPOINT, status, wait
-        )
-        time.sleep(wait)
-    return call()
-
-
-def _requested_wait(error: BaseException) -> int | None:
-    """Return the seconds that the server asks to wait, from RateLimit or Retry-After."""
-    headers = getattr(getattr(root_cause(error), "response", None), "headers", {})
-    limit = parse_ratelimit_headers(headers)
-    if limit is not None and limit.remaining == 0:
-        return int(limit.reset_in_seconds)
-    seconds = headers.get("Retry-After", "")
-    return int(seconds) if seconds.isdecimal() else None
 
 
 @contextlib.contextmanager
@@ -191,21 +145,8 @@ def _limit_responses(max_bytes: int, listing: bool) -> Iterator[None]:
 
         response.iter_bytes = iter_limited
 
-    with _response_hook(wrap_response):
+    with response_hook(wrap_response):
         yield
-
-
-@contextlib.contextmanager
-def _response_hook(hook: Callable[[Any], None]) -> Iterator[None]:
-    """Call ``hook`` with every response of the client's session, before its body is read."""
-    session: Any = get_session()
-    hooks = session.event_hooks
-    session.event_hooks = {**hooks, "response": [*hooks["response"], hook]}
-    try:
-        yield
-    finally:
-        others = [other for other in session.event_hooks["response"] if other is not hook]
-        session.event_hooks = {**session.event_hooks, "response": others}
 
 
 def invalid_response_error(reason: str) -> HubUnreachableError:
@@ -214,20 +155,6 @@ def invalid_response_error(reason: str) -> HubUnreachableError:
         f"{constants.ENDPOINT} does not answer like a Hub: {reason}. Check HF_ENDPOINT and the "
         "proxy, or try again later."
     )
-
-
-def root_cause(error: BaseException) -> BaseException:
-    """Return the original error, which the client wraps in its own."""
-    wrappers = (hf_errors.LocalEntryNotFoundError, RuntimeError)
-    while isinstance(error, wrappers) and error.__cause__ is not None:
-        error = error.__cause__
-    return error
-
-
-def http_status(error: BaseException | None) -> int | None:
-    """Return the HTTP status that caused a client error; None if there was no response."""
-    response = getattr(error and root_cause(error), "response", None)
-    return getattr(response, "status_code", None)
 
 
 def _translate_error(
@@ -267,7 +194,7 @@ def _translate_error(
             f"{endpoint} refuses this for {repo_id}{reason or ': no reason given'}"
         )
     if status is not None:
-        wait = _requested_wait(error)
+        wait = requested_wait(error)
         advice = "" if wait is None else f" It asks to wait {wait} s."
         return HubUnreachableError(f"{endpoint} answered with status {status}{reason}.{advice}")
     if isinstance(error, (ValueError, LookupError, TypeError, AttributeError)) and not isinstance(

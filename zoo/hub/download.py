@@ -15,15 +15,14 @@ from pathlib import Path
 import huggingface_hub as hf
 from huggingface_hub import constants
 
+from registry.io.hub_retries import http_status, with_retries
 from zoo.catalog.model_refs import Access
 from zoo.errors import HubUnreachableError, IntegrityError, ZooError
 from zoo.hub import cache, lookup
 from zoo.hub.client import (
     MAX_RESPONSE_BYTES,
-    http_status,
     progress_bars,
     translate_hub_errors,
-    with_retries,
 )
 from zoo.hub.lookup import check_commit
 from zoo.package.reader import FILE_PATTERNS, Package, open_package

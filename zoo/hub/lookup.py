@@ -9,6 +9,7 @@ from typing import Any
 import huggingface_hub as hf
 from huggingface_hub import utils as hf_utils
 
+from registry.io.hub_retries import with_retries
 from zoo import errors
 from zoo.catalog.entry import Entry
 from zoo.catalog.model_refs import Access
@@ -19,7 +20,6 @@ from zoo.hub.client import (
     is_package_file,
     list_tree,
     translate_hub_errors,
-    with_retries,
 )
 from zoo.package import schema
 from zoo.package.backbones import backbone_sizes

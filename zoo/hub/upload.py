@@ -16,6 +16,7 @@ from typing import Any
 import huggingface_hub as hf
 from huggingface_hub import constants
 
+from registry.io.hub_retries import with_retries
 from zoo import errors
 from zoo.errors import HubUnreachableError, IntegrityError, PublishConflictError, ZooError
 from zoo.hub import cache
@@ -25,7 +26,6 @@ from zoo.hub.client import (
     list_tree,
     progress_bars,
     translate_hub_errors,
-    with_retries,
 )
 from zoo.hub.lookup import check_commit, get_repo_info
 from zoo.package.reader import Package, check_publishable, open_package

@@ -1,0 +1,51 @@
+"""Pretrained weights from a Hub that is busy for a moment, or for good."""
+
+import pytest
+
+from registry.io.downloads import MissingWeightsError, hub_file
+from tests.support.cases import for_each
+from tests.support.hub_client import use_hub
+from tests.support.hub_server import serve
+
+REPO, FILE = "acme/backbone", "model.safetensors"
+
+
+@pytest.fixture
+def hub(tmp_path, monkeypatch):
+    with serve(tmp_path / "server", xet=False) as hub:
+        use_hub(monkeypatch, hub.url, tmp_path / "cache")
+        yield hub
+
+
+@pytest.fixture
+def waits(monkeypatch):
+    """The seconds that were to be waited."""
+    seconds = []
+    monkeypatch.setattr("time.sleep", lambda wait: wait and seconds.append(wait))
+    return seconds
+
+
+@for_each(
+    ("status", "headers", "expected"),
+    [(429, {"Retry-After": "40"}, [41]), (429, {}, [1]), (503, {}, [1])],
+)
+def test_one_refusal_does_not_cost_the_file(hub, waits, status, headers, expected):
+    waits.clear()
+    commit = hub.commit(REPO, {FILE: b"weights"})
+    hub.fault("HEAD .*/resolve/", status=status, headers=headers)
+    assert hub_file(REPO, commit, FILE).read_bytes() == b"weights"
+    assert waits == expected
+
+
+def test_a_lasting_refusal_ends_with_the_way_to_fetch_the_file_elsewhere(hub, waits):
+    commit = hub.commit(REPO, {FILE: b"weights"})
+    hub.fault("/resolve/", times=100, status=429)
+    with pytest.raises(MissingWeightsError, match=f"hf download {REPO} {FILE} --revision {commit}"):
+        hub_file(REPO, commit, FILE)
+    assert waits == [1, 2, 4, 8, 8]
+
+
+def test_a_file_that_does_not_exist_is_asked_for_once(hub, waits):
+    with pytest.raises(MissingWeightsError):
+        hub_file(REPO, hub.commit(REPO, {}), FILE)
+    assert (len(hub.requests("/resolve/")), waits) == (1, [])
