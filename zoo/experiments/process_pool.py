@@ -20,7 +20,7 @@ MAX_CPU_WORKERS = 4  # each needs nearly 1 GB of memory
 
 
 def worker_environments() -> list[dict[str, str]]:
-    """Return the environment of each process.
+    """Return the environment of each process; an empty one stands for this process.
 
     Small networks gain little from a second core, but independent runs scale well.
     """
@@ -29,13 +29,15 @@ def worker_environments() -> list[dict[str, str]]:
         return [{}]
     visible = os.environ.get("CUDA_VISIBLE_DEVICES")
     if selected.type != "cpu" and (count := torch.cuda.device_count()):
-        devices = visible.split(",")[:count] if visible else map(str, range(count))
-        return [{"CUDA_VISIBLE_DEVICES": device} for device in devices]
+        others = visible.split(",")[:count] if visible else [str(i) for i in range(count)]
+        # this process keeps its GPU until it ends, and a GPU may admit only one process
+        del others[torch.cuda.current_device()]
+        return [{}, *({"CUDA_VISIBLE_DEVICES": device} for device in others)]
     return [{"OMP_NUM_THREADS": "1"}] * min(torch.get_num_threads(), MAX_CPU_WORKERS)
 
 
 def run_in_processes(function: Callable[[Sequence[Any]], None], jobs: Sequence[Any]) -> None:
-    """Split jobs round-robin between worker processes; with a single worker, run them here.
+    """Split jobs round-robin between processes; this one takes the share of its own GPU.
 
     Args:
         function: importable function that takes a list of jobs; it may train.
@@ -44,21 +46,27 @@ def run_in_processes(function: Callable[[Sequence[Any]], None], jobs: Sequence[A
     Raises:
         RunError: a process ended early.
         KeyboardInterrupt: Ctrl-C; the runs have written their checkpoints.
+        Interrupted: the same, while this process was training.
     """
     environments = worker_environments()[: len(jobs)]
     if len(environments) < 2:
         function(jobs)
         return
-    processes = []
+    processes, device = [], select_device().type
+    shares = [jobs[i :: len(environments)] for i in range(len(environments))]
     try:
-        for i, environment in enumerate(environments):
+        for share, environment in zip(shares, environments):
+            if not environment:
+                continue
             previous = {name: os.environ.get(name) for name in environment}
             os.environ |= environment  # read when the process starts
-            worker_args = function, jobs[i :: len(environments)], select_device().type
+            worker_args = function, share, device
             process = multiprocessing.get_context("spawn").Process(target=_worker, args=worker_args)
             process.start()
             processes.append(process)
             _restore_environment(previous)
+        if not environments[0]:
+            function(shares[0])
         for process in processes:
             process.join()
     except KeyboardInterrupt:
@@ -66,6 +74,7 @@ def run_in_processes(function: Callable[[Sequence[Any]], None], jobs: Sequence[A
     finally:
         for process in processes:
             process.terminate()  # after Ctrl-C: it writes its checkpoint
+        for process in processes:
             process.join()
     if any(process.exitcode for process in processes):
         raise RunError("a process ended early. The same command continues.")
@@ -90,6 +99,6 @@ def _worker(
             function(jobs)
     except Interrupted as stop:
         sys.exit(128 + stop.signal)
-    except (ConfigError, OSError) as error:
+    except (ConfigError, RunError, OSError) as error:
         write_line(f"error: {error}")
         sys.exit(1)
