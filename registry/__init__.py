@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from registry.build import build
 from registry.config import load_config
-from registry.errors import ConfigError
+from registry.errors import ConfigError, explain_system_libraries
 from registry.roles import (
     BOTTLENECKS,
     COMPOSITORS,
@@ -64,6 +64,7 @@ __all__ = [
 ]
 
 
+@explain_system_libraries()
 def train(
     cfg: Mapping[str, Any] | str | Path,
     work_dir: str | Path | None = None,
@@ -89,6 +90,7 @@ def train(
     return job
 
 
+@explain_system_libraries()
 def check(name: str, /, **arguments: Any) -> Any:
     """Run the component tests on one registered name and return a report of those that passed.
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 import difflib
 import os
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 
 from registry._compat.import_paths import keep_old_names
 
@@ -15,7 +16,11 @@ class ConfigError(ValueError):
 
 
 class RunError(RuntimeError):
-    """A run with a valid config failed: memory ran out, or a process died or hangs."""
+    """A run with a valid config failed: memory ran out, a GPU failed, a process died or hangs."""
+
+
+class SystemLibraryError(ImportError):
+    """OpenCV needs a library that this system lacks; the text says how to do without or get it."""
 
 
 OUT_OF_MEMORY_MESSAGES = (
@@ -26,10 +31,19 @@ OUT_OF_MEMORY_MESSAGES = (
     "Cannot allocate memory",  # the kernel, when a loader process is started
     "insufficient shared memory",  # a container's /dev/shm
 )
+GPU_MEMORY_ADVICE = "If other programs fill the GPU, use another (--device cuda:N) or --device cpu."
+# Faults of the machine; CUDA's other errors, such as an illegal access, are bugs.
+UNUSABLE_GPU_MESSAGES = (
+    "no kernel image is available",  # torch was not built for this GPU
+    "busy or unavailable",  # another process has it for itself
+    "driver version is insufficient",
+    "PTX was compiled with an unsupported toolchain",
+    "uncorrectable ECC error",
+)
 
 
 def as_run_error(error: BaseException) -> RunError | None:
-    """Translate an out-of-memory error or a dead loader worker; return None for other errors.
+    """Translate lack of memory, an unusable GPU or a dead loader worker; None for other errors.
 
     Args:
         error: caught in a training step or in a command.
@@ -42,15 +56,54 @@ def as_run_error(error: BaseException) -> RunError | None:
             f"a loader process ended unexpectedly, as when memory runs out ({match[0].strip()}) "
             "Lower data.workers or batch_size, or set data.workers=0."
         )
+    if isinstance(error, RuntimeError) and any(part in text for part in UNUSABLE_GPU_MESSAGES):
+        return RunError(
+            f"the GPU cannot be used ({first_line(error)}). Use --device cpu; `keypoint-zoo "
+            "doctor` checks this machine."
+        )
     if isinstance(error, MemoryError) or any(message in text for message in OUT_OF_MEMORY_MESSAGES):
         last_line = next((line for line in reversed(text.strip().splitlines()) if line.strip()), "")
         if isinstance(error, (MemoryError, RuntimeError, OSError)) or "cv2" in repr(type(error)):
-            reason = f" ({last_line.strip()[:200]})" if last_line else ""
+            on_gpu = "CUDA" in text  # CUDA's errors end with advice on debugging
+            line = first_line(error) if on_gpu else last_line.strip()[:200]
+            reason, advice = f" ({line})" if line else "", f" {GPU_MEMORY_ADVICE}" if on_gpu else ""
             return RunError(
                 f"memory ran out{reason}. Compute batches in parts (train.micro_batches=4), or "
-                "lower evaluate.batch_size, data.workers or the size of the images."
+                f"lower evaluate.batch_size, data.workers or the size of the images.{advice}"
             )
     return None
+
+
+def as_library_error(error: BaseException) -> SystemLibraryError | None:
+    """Translate OpenCV's failure to import without libGL or the like; None for other errors."""
+    if isinstance(error, SystemLibraryError):
+        return error
+    if not isinstance(error, ImportError) or "cv2" not in (error.name or "").split("."):
+        return None
+    if not (missing := re.match(r"(\S+): cannot open shared object file", str(error))):
+        return None
+    return SystemLibraryError(
+        f"OpenCV needs {missing[1]}, which this system lacks. keypoint-zoo opens no window, so run "
+        "`pip uninstall -y opencv-python && pip install --force-reinstall --no-deps "
+        "opencv-python-headless`. Or install the libraries: `apt-get install libgl1 libglib2.0-0`, "
+        "or `dnf install mesa-libGL glib2`."
+    )
+
+
+@contextmanager
+def explain_system_libraries() -> Iterator[None]:
+    """Apply :func:`as_library_error` to a block, or a function, that may import OpenCV."""
+    try:
+        yield
+    except ImportError as error:
+        if (explained := as_library_error(error)) is None or explained is error:
+            raise
+        raise explained from error
+
+
+def first_line(error: BaseException) -> str:
+    """Return the start of an error's text, without a full stop; its class if it has no text."""
+    return str(error).strip().partition("\n")[0][:200].rstrip(".") or type(error).__name__
 
 
 def did_you_mean(word: str, options: Iterable[str]) -> str:

@@ -19,7 +19,7 @@ from registry import plugins
 from registry._compat.import_paths import keep_old_names
 from registry._compat.registered_classes import adapt_component
 from registry._compat.tables import COMPONENTS, RETIRED_COMPONENTS
-from registry.errors import ConfigError, did_you_mean
+from registry.errors import ConfigError, did_you_mean, explain_system_libraries
 
 
 def _check_components_package() -> None:
@@ -68,6 +68,7 @@ class Role(Registry):  # type: ignore[misc]
         files = pkgutil.iter_modules(package.submodule_search_locations) if package else ()
         return [f"{self.name}/{file.name}" for file in files if file.name[0] != "_"]
 
+    @explain_system_libraries()
     def get(self, key: str) -> Any:
         """Return the class registered under ``key``.
 

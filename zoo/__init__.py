@@ -90,7 +90,13 @@ __all__ = ["Entry", "list", "names", "register_index", *_LAZY_IMPORTS]
 def __getattr__(name: str) -> Any:
     if name not in _LAZY_IMPORTS:
         return _import_paths.lookup(__name__, name)
-    return getattr(import_module(_LAZY_IMPORTS[name]), name)
+    try:
+        return getattr(import_module(_LAZY_IMPORTS[name]), name)
+    except ImportError:
+        from registry.errors import explain_system_libraries  # lazy: this imports mmengine
+
+        with explain_system_libraries():
+            raise
 
 
 def __dir__() -> Any:

@@ -3,15 +3,24 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import re
+import warnings
 from collections.abc import Iterator
 from contextvars import ContextVar
+from functools import cache
 
 import torch
 
-from registry.errors import ConfigError
+from registry.errors import ConfigError, first_line
+from registry.runtime.progress import write_line
+
+MIN_FREE_BYTES = 2**28  # a GPU with less counts as full
+# the number of processes that torchrun, Slurm and MPI have started
+WORLD_SIZE_VARIABLES = ("WORLD_SIZE", "SLURM_STEP_NUM_TASKS", "OMPI_COMM_WORLD_SIZE")
 
 _requested: ContextVar[torch.device | None] = ContextVar("device", default=None)
+_working_gpus: set[torch.device] = set()
 
 
 def select_device(name: str | None = None) -> torch.device:
@@ -19,14 +28,14 @@ def select_device(name: str | None = None) -> torch.device:
 
     Args:
         name: ``cpu``, ``cuda``, ``cuda:N`` or ``mps``. None selects the device of the enclosing
-            :func:`use_device` block; outside one, CUDA if available and otherwise the CPU. MPS is
-            used only on request.
+            :func:`use_device` block; outside one, that of :func:`default_device`.
 
     Raises:
-        ConfigError: the name is unknown, or this machine has no such device.
+        ConfigError: the name is unknown, this machine has no such device, or it is a GPU that is
+            full or on which torch's kernels do not run.
     """
     if name is None:
-        return _requested.get() or torch.device("cuda" if torch.cuda.is_available() else "cpu")
+        return _requested.get() or default_device()[0]
     if not re.fullmatch(r"cpu|mps|cuda(:(0|[1-9][0-9]?))?", name):
         raise ConfigError(f"--device: unknown device '{name}'. Use cpu, cuda, cuda:N or mps.")
     device = torch.device(name)
@@ -42,9 +51,90 @@ def select_device(name: str | None = None) -> torch.device:
                 f"--device {name}: the last visible GPU is cuda:{count - 1}. Use that or an "
                 "earlier one, or check CUDA_VISIBLE_DEVICES."
             )
+        if not _is_one_of_several():
+            check_gpu(device)
     if device.type == "mps" and not torch.backends.mps.is_available():
         raise ConfigError("--device mps: MPS is not available on this machine. Use --device cpu.")
     return device
+
+
+def default_device() -> tuple[torch.device, str]:
+    """Return the device that is used unless another is requested, and the reason for it.
+
+    That is CUDA if it works, and otherwise the CPU; MPS is used only on request. If there is a GPU
+    that cannot be used, one line on stderr says so, and the process stays on the CPU.
+    """
+    if not torch.cuda.is_available():
+        if torch.backends.mps.is_available():
+            return torch.device("cpu"), "the GPU is used only with --device mps"
+        if torch.version.cuda is None:
+            return torch.device("cpu"), "this torch was built without CUDA"
+        return torch.device("cpu"), "torch finds no NVIDIA GPU with a driver that is recent enough"
+    if not _is_one_of_several() and (problem := _default_gpu_problem()):
+        return torch.device("cpu"), problem
+    return torch.device("cuda"), "CUDA is available"
+
+
+def check_gpu(device: torch.device) -> None:
+    """Check that a GPU can be used.
+
+    Raises:
+        ConfigError: it is full, or torch's kernels do not run on it.
+    """
+    if problem := _find_gpu_problem(device):
+        raise ConfigError(f"{problem}, or use --device cpu.")
+
+
+def _is_one_of_several() -> bool:
+    """Return whether a launcher has started several processes.
+
+    Each checks its own GPU once it knows its rank. None may fall back to the CPU on its own.
+    """
+    return any(os.environ.get(name, "1") != "1" for name in WORLD_SIZE_VARIABLES)
+
+
+@cache
+def _default_gpu_problem() -> str | None:
+    if problem := _find_gpu_problem(torch.device("cuda")):
+        write_line(f"computing on the CPU, because {problem}.")
+    return problem
+
+
+def _find_gpu_problem(device: torch.device) -> str | None:
+    """Return why a GPU cannot be used and what to do, without a full stop; None if it works."""
+    if device in _working_gpus:  # what this process allocates later does not make it full
+        return None
+    gpu = "the GPU" if device.index is None else f"the GPU {device}"
+    if visible := os.environ.get("CUDA_VISIBLE_DEVICES"):
+        gpu += f" (CUDA_VISIBLE_DEVICES={visible})"
+    other = "Wait for the programs that nvidia-smi lists, or select another GPU"
+    try:
+        free_bytes = _probe_gpu(device)
+    except Exception as error:  # of the driver, of cuDNN, or of torch's own checks
+        reason = first_line(error)
+        if re.search("out of memory|ALLOC_FAILED|busy or unavailable", reason):
+            return f"{gpu} is full or taken ({reason}). {other}"
+        return (
+            f"torch {torch.__version__} cannot compute on {gpu} ({reason}). Install a build of "
+            "torch for this GPU and driver from pytorch.org"
+        )
+    if free_bytes < MIN_FREE_BYTES:
+        return f"{gpu} is full or taken ({free_bytes >> 20} MiB are free). {other}"
+    _working_gpus.add(device)
+    return None
+
+
+def _probe_gpu(device: torch.device) -> int:
+    """Run small kernels of torch and of cuDNN; return the bytes that this process can allocate.
+
+    ``torch.cuda.is_available`` only asks the driver, which also lists GPUs that are too old or too
+    new for the installed torch.
+    """
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore")  # torch's paragraphs about such a GPU
+        ones = torch.ones(1, 1, 3, 3, device=device)
+        torch.conv2d(ones, ones).item()  # waits, since a kernel's error may come late
+        return torch.cuda.mem_get_info(ones.device)[0] + torch.cuda.memory_reserved(ones.device)
 
 
 @contextlib.contextmanager
@@ -55,7 +145,7 @@ def use_device(name: str | None) -> Iterator[torch.device]:
         name: as for :func:`select_device`.
 
     Raises:
-        ConfigError: the name is unknown, or this machine has no such device.
+        ConfigError: as for :func:`select_device`.
 
     Example:
         >>> with use_device("cpu"):

@@ -13,7 +13,7 @@ from torch.distributed.distributed_c10d import PrefixStore
 from torch.distributed.rendezvous import rendezvous
 
 from registry.errors import ConfigError, RunError
-from registry.runtime.device import select_device
+from registry.runtime.device import check_gpu, select_device
 from registry.runtime.heartbeat import Heartbeat, shorten_error
 
 RENDEZVOUS_TIMEOUT = timedelta(minutes=10)  # until all processes have started
@@ -40,7 +40,7 @@ def get_rank_info(launcher: str) -> tuple[int, int] | None:
         None without a launcher.
 
     Raises:
-        ConfigError: that launcher did not start this process.
+        ConfigError: that launcher did not start this process, or its GPU cannot be used.
     """
     if launcher == "none":
         if not dist.is_torchelastic_launched():
@@ -67,7 +67,9 @@ def get_rank_info(launcher: str) -> tuple[int, int] | None:
             "GPUs with CUDA_VISIBLE_DEVICES."
         )
     if device == torch.device("cuda"):  # Slurm may show each process only its own GPU
-        torch.cuda.set_device(int(os.environ["LOCAL_RANK"]) % torch.cuda.device_count())
+        index = int(os.environ["LOCAL_RANK"]) % torch.cuda.device_count()
+        check_gpu(torch.device("cuda", index))
+        torch.cuda.set_device(index)
     return int(os.environ["RANK"]), int(os.environ["WORLD_SIZE"])
 
 

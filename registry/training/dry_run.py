@@ -19,7 +19,7 @@ from registry.config.input_size import get_image_size
 from registry.config.sections import Data, Train, parse_section
 from registry.contract import MissingFieldError
 from registry.data.loader import LazyDatasets, collate, iter_batches, to_batch, training_items
-from registry.errors import ConfigError, did_you_mean, format_error
+from registry.errors import GPU_MEMORY_ADVICE, ConfigError, as_run_error, did_you_mean, format_error
 from registry.evaluation.evaluator import (
     applicable_metrics,
     build_metrics,
@@ -56,6 +56,7 @@ def dry_run(
     Raises:
         ConfigError: a part cannot process the items; the text names it and, if the image size is
             the reason, the nearest sizes that work.
+        RunError: the GPU cannot be used.
     """
     data: Data = parse_section(cfg, "data")
     settings: Train = parse_section(cfg, "train")
@@ -90,6 +91,9 @@ def dry_run(
             module, components, size = None, {}, get_image_size(cfg)
             if isinstance(error, MemoryError) or "memory" in message.lower():
                 hint = f"Two images of {size} x {size} do not fit into memory. Lower image_size."
+                hint += f" {GPU_MEMORY_ADVICE}" if "CUDA" in message else ""
+            elif run_error := as_run_error(error):  # the machine's fault, not the config's
+                raise run_error from error
             elif size and arrays is not None and (sizes := _suggest_sizes(cfg, arrays, size)):
                 choices = " or ".join(map(str, sizes))
                 hint = f"image_size={size} does not fit this model. Use {choices}."

@@ -161,11 +161,12 @@ def _run_command(words: Sequence[str], received: Sequence[int]) -> int:
             raise
         result = _report_error(error, str(error), USAGE)
     except Exception as error:
-        from registry.errors import as_run_error
+        from registry.errors import as_library_error, as_run_error
 
-        if (run_error := _find_peer_failure(error) or as_run_error(error)) is None:
+        known = _find_peer_failure(error) or as_run_error(error) or as_library_error(error)
+        if known is None:
             raise
-        result = _report_error(run_error, str(run_error), FAILED)
+        result = _report_error(known, str(known), FAILED)
     notice("", passing=True)  # clear the progress line
     text = "\n".join(map(escape_control_characters, result.lines))
     content = former_document(words[0], result.document) if words else result.document

@@ -19,7 +19,7 @@ LAUNCHER_OPTION: dict[str, Any] = {
 }
 DEVICE_OPTION: dict[str, Any] = {
     "metavar": "DEVICE",
-    "help": "cpu, cuda, cuda:N or mps; default: cuda if available, else cpu",
+    "help": "cpu, cuda, cuda:N or mps; default: cuda if it works, else cpu",
 }
 CFG_OPTIONS: dict[str, Any] = {
     "action": "extend",

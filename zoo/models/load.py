@@ -103,10 +103,13 @@ def load(
 
     Raises:
         ZooError: one of the classes in zoo/errors.py; the text says what to do.
-        ConfigError: the config or the checkpoint of a run cannot be read.
+        ConfigError: the config or the checkpoint of a run cannot be read, or the GPU cannot be
+            used.
     """
     options = Access(**access)
     reference = parse_reference(ref, options.revision)
+    if torch.device(device).type == "cuda":
+        select_device(str(device))  # raises if that GPU cannot be used
     if not pretrained:
         model = build(ref, overrides=overrides, **access)
     elif reference.kind == "run":

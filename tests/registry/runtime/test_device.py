@@ -30,6 +30,7 @@ from zoo.experiments.process_pool import worker_environments
 def one_gpu(monkeypatch):
     monkeypatch.setattr(torch.cuda, "is_available", lambda: True)
     monkeypatch.setattr(torch.cuda, "device_count", lambda: 1)
+    monkeypatch.setattr(device, "_find_gpu_problem", lambda _: None)
 
 
 @pytest.fixture

@@ -118,7 +118,7 @@ def test_the_work_directory_holds_only_our_files(tmp_path):
 def test_synchronised_batch_norm_is_asked_for_on_gpus_alone(
     asked, cuda, expected, monkeypatch, tmp_path
 ):
-    monkeypatch.setattr(torch.cuda, "is_available", lambda: cuda)
+    monkeypatch.setattr(runner, "select_device", lambda: torch.device("cuda" if cuda else "cpu"))
     monkeypatch.setattr(runner, "_QuietRunner", lambda **given: SimpleNamespace(rank=1, **given))
     settings = Train(iterations=1, batch_size=1, lr=1.0, sync_batch_norm=asked)
     pipeline = SimpleNamespace(pipeline=None)
