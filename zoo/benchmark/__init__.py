@@ -1,1 +1,1 @@
-"""Speed and memory, measured beside reference implementations."""
+"""Speed and memory, measured beside reference implementations; checks of the machine."""

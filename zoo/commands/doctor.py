@@ -1,10 +1,17 @@
-"""Find what is broken or left over in the zoo, cache or a folder."""
+"""Check this machine, and find what is broken or left over.
+
+Without DIR and --fix it reports the device and why it was chosen, a training
+step and a prediction there compared with the CPU's, video decoding, the Hub
+and the cached backbones. That text can be pasted into a bug report: it holds
+no token, and no user name in its paths.
+"""
 
 from __future__ import annotations
 
 import argparse
+from dataclasses import asdict
 
-from zoo.cli.output import CommandResult
+from zoo.cli.output import DEVICE_OPTION, CommandResult, UsageError, format_table, notice
 from zoo.errors import FAILED, OK
 
 
@@ -13,16 +20,39 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     text = "also search this folder for temporary files of killed commands"
     parser.add_argument("folder", metavar="DIR", nargs="?", help=text)
     parser.add_argument("--fix", action="store_true", help="remove the leftover files")
+    parser.add_argument("--device", **DEVICE_OPTION)
 
 
-def run(folder: str | None, fix: bool) -> CommandResult:
+def run(folder: str | None, fix: bool, device: str | None = None) -> CommandResult:
     """Run the command."""
     from zoo.models.doctor import doctor
 
+    checks_machine = folder is None and not fix
+    if device is not None and not checks_machine:
+        raise UsageError("--device belongs to the check of the machine. Leave out DIR and --fix.")
     findings = doctor(folder, fix=fix)
     remaining = doctor(folder) if fix and findings else findings
     lines = [line if line in remaining else f"{line} (removed)" for line in findings]
-    document = {"findings": findings, "left": remaining}
+    result = CommandResult(
+        {"findings": findings, "left": remaining},
+        lines or ["nothing is broken or left over"],
+        FAILED if remaining else OK,
+    )
+    return _add_machine(result, device) if checks_machine else result
+
+
+def _add_machine(files: CommandResult, device: str | None) -> CommandResult:
+    """Return the checks of this machine, followed by the findings about files."""
+    from zoo.benchmark.machine_check import check_machine, redact
+
+    checks = []
+    for check in check_machine(device):
+        notice(f"checked: {check.name}", passing=True)
+        checks.append(check)
+    rows = [(check.status, check.name, check.text) for check in checks]
+    rows += [("failed" if files.code else "ok", "files", redact(line)) for line in files.lines]
     return CommandResult(
-        document, lines or ["nothing is broken or left over"], FAILED if remaining else OK
+        {**files.document, "machine": [asdict(check) for check in checks]},
+        format_table(rows, cut=False),
+        FAILED if any(status == "failed" for status, _, _ in rows) else OK,
     )

@@ -299,7 +299,8 @@ def test_doctor(ask, monkeypatch):
         return found
 
     monkeypatch.setattr("zoo.models.doctor.doctor", doctor)
-    assert ask("doctor") == (1, "x: damaged\nleft over: y\n", "")
+    monkeypatch.setattr("zoo.benchmark.machine_check.check_machine", lambda device: ())
+    assert ask("doctor") == (1, "failed  files  x: damaged\nfailed  files  left over: y\n", "")
     code, out, _ = ask("doctor", "--fix", "--json")
     assert (code, json.loads(out)) == (
         1, {"findings": ["x: damaged", "left over: y"], "left": ["x: damaged"]}
