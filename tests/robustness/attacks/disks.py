@@ -223,7 +223,8 @@ def strangers(folder: Path, *states: dict[str, str]) -> list[tuple[str, str]]:
     """Return files that are neither of before nor of a finished command."""
     known = {name for state in states for name in state}
     ours = {path for path, mark in common.snapshot(folder).items() if mark != "folder"} - known
-    return [("leftover", path) for path in sorted(ours)]
+    # A prediction resumes from its .unfinished file, which must be gone once that has ended.
+    return [("leftover", path) for path in sorted(ours) if not path.endswith(".unfinished")]
 
 
 def ours(problems: list[tuple[str, str]]) -> list[tuple[str, str]]:
