@@ -21,6 +21,7 @@ from __future__ import annotations
 import itertools
 import json
 import random
+import re
 import shutil
 import sys
 import time
@@ -40,6 +41,8 @@ RUNS = {
 }
 MOMENTS = ("any time", "a change to the disk", "in a checkpoint", "any time", "the end")
 LIMIT = 120  # seconds of a command
+# In this folder of empty files, the Hub's client tries whether its cache can hold links.
+LINK_PROBE = re.compile(r"models--[^/]+/tmp\w{8}(/dummy_file_(src|dst))?$")
 
 
 def train(configs: Path, kind: str, work: Path, *more: str) -> list[str]:
@@ -295,6 +298,7 @@ def mixed(
         for path, mark in common.snapshot(folder).items()
         if not any(part.startswith(".") for part in Path(path).parts)
         and not path.endswith((".incomplete", ".lock", ".unfinished"))  # the last is for resuming
+        and not LINK_PROBE.search(path)
         and mark != "folder"
     }
     found = [
@@ -374,7 +378,7 @@ def after(folder: Path, new: dict[str, str]) -> list[tuple[str, str]]:
     ]
     # the Hub client keeps part of a download; doctor finds it when it has been there for an hour
     more = [path for path in sorted(set(now) - set(new)) if not path.endswith(".incomplete")]
-    return found + [("leftover", path) for path in more]
+    return found + [("leftover", path) for path in more if not LINK_PROBE.search(path)]
 
 
 def kill_pushes(report: Any, options: Any, there: Path, rng: random.Random) -> None:
