@@ -52,7 +52,8 @@ def fit_calibration(mass: Tensor, is_right: Tensor) -> Tensor:
 
     Source: none. Related: Platt scaling (Platt, 1999)
     """
-    mass, known = mass.double(), is_right.isfinite()
+    mass, is_right = mass.cpu().double(), is_right.cpu()  # MPS has no float64
+    known = is_right.isfinite()
     typical, precision = mass.new_tensor(TYPICAL), mass.new_tensor(PRIOR_PRECISION)
     coefficients = typical.clone().requires_grad_()
     optimizer = torch.optim.LBFGS([coefficients], max_iter=100, line_search_fn="strong_wolfe")

@@ -8,6 +8,8 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
+from components.ops.backend.float64 import to_float64
+
 NUM_BORDER_NEIGHBOURS = 5
 NUM_CLUSTER_ITERATIONS = 10
 FOREGROUND_MARGIN = 5.0  # logit of the mean foreground patch; that of the background is minus this
@@ -22,10 +24,10 @@ def principal_components(features: Tensor, count: int) -> tuple[Tensor, Tensor]:
     Shapes:
         (N, C) -> weight (count, C), bias (count,)
     """
-    variances, directions = torch.linalg.eigh(torch.cov(features.T).double())
+    variances, directions = torch.linalg.eigh(to_float64(torch.cov(features.T)))
     variances = variances[-count:].clamp_min(1e-6 * float(variances[-1]) + 1e-12)
     weight = directions[:, -count:] / variances**0.25 / variances.sqrt().mean().sqrt()
-    weight = weight.T.flip(0).to(features)
+    weight = weight.T.flip(0).to(features.dtype).to(features.device)
     return weight, -weight @ features.mean(dim=0)
 
 
