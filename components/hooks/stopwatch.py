@@ -9,6 +9,7 @@ from mmengine.hooks import Hook
 
 from registry._compat.import_paths import keep_old_names
 from registry.roles import HOOKS
+from registry.runtime.device import select_device, synchronize
 
 WARMUP_ITERS = 3  # not measured: memory is allocated, kernels are chosen
 
@@ -53,6 +54,7 @@ class Stopwatch(Hook):  # type: ignore[misc]
         self, runner: Any, batch_idx: int, data_batch: Any = None, outputs: Any = None
     ) -> None:
         """Record the time of the step, and stop once enough has been measured."""
+        synchronize(str(select_device()))  # a step returns before a GPU has finished it
         self.step_end = time.monotonic()
         self.step_times.append(self.step_end - self.step_start)
         data_times, step_times = self.data_times[WARMUP_ITERS:], self.step_times[WARMUP_ITERS:]

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import torch
 from torch import Tensor, nn
+
+from components.ops.backend.transfer import upload
 
 
 class ImagePool(nn.Module):
@@ -29,10 +33,16 @@ class ImagePool(nn.Module):
         super().__init__()
         self.register_buffer("pool", torch.zeros(size, *shape))
         self.register_buffer("filled", torch.zeros((), dtype=torch.long))
+        self._filled: int | None = None  # the host's copy: reading the buffer waits for a GPU
+
+    def _load_from_state_dict(self, *args: Any, **kwargs: Any) -> None:
+        super()._load_from_state_dict(*args, **kwargs)
+        self._filled = None
 
     @torch.no_grad()
     def forward(self, fake: Tensor) -> Tensor:
-        batch, size, filled = len(fake), len(self.pool), int(self.filled)
+        batch, size = len(fake), len(self.pool)
+        filled = int(self.filled) if self._filled is None else self._filled
         if batch > size:
             raise ValueError(
                 f"a history of {size} images needs batches of at most {size}, got {batch}."
@@ -40,12 +50,12 @@ class ImagePool(nn.Module):
         num_new = min(batch, size - filled)
         self.pool[filled : filled + num_new] = fake[:num_new].to(self.pool.dtype)
         self.filled += num_new
+        self._filled = filled + num_new
         # drawn on the CPU: the checkpoint restores that generator on every device
-        slots = torch.randperm(filled or 1)[: batch - num_new].to(fake.device)
-        swap = (torch.rand(batch - num_new) < 0.5).to(fake.device)
-        remaining = fake[num_new:]
-        replayed = torch.where(
-            swap[:, None, None, None], self.pool[slots].to(fake.dtype), remaining
-        )
-        self.pool[slots[swap]] = remaining[swap].to(self.pool.dtype)
+        slots = torch.randperm(filled or 1)[: batch - num_new]
+        swap = torch.rand(batch - num_new) < 0.5
+        slots, swap = upload(slots, fake.device), upload(swap, fake.device)[:, None, None, None]
+        remaining, stored = fake[num_new:], self.pool[slots]
+        replayed = torch.where(swap, stored.to(fake.dtype), remaining)
+        self.pool[slots] = torch.where(swap, remaining.to(stored.dtype), stored)
         return torch.cat((fake[:num_new], replayed))

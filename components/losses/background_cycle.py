@@ -7,6 +7,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.ops.affine import product
+from components.ops.backend.transfer import constant, upload
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
@@ -32,8 +33,8 @@ class BackgroundCycle(nn.Module):
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         affines = need(outputs, "background")
         to_source, to_driving = affines.unbind(dim=1)
-        last_row = affines.new_tensor((0.0, 0.0, 1.0)).expand(len(affines), 1, 3)
+        last_row = constant((0.0, 0.0, 1.0), affines).expand(len(affines), 1, 3)
         cycle = product(
             torch.cat((to_source, last_row), dim=1), torch.cat((to_driving, last_row), dim=1)
         )
-        return self.weight * F.l1_loss(cycle, torch.eye(3).to(cycle).expand_as(cycle))
+        return self.weight * F.l1_loss(cycle, upload(torch.eye(3), cycle).expand_as(cycle))

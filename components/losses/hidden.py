@@ -7,6 +7,7 @@ from collections.abc import Sequence
 import torch
 from torch import Tensor, nn
 
+from components.ops.backend.transfer import constant
 from components.ops.grid import at_least_float32
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
@@ -46,7 +47,7 @@ class Hidden(nn.Module):
                 f"losses/hidden: {len(self.probabilities)} probabilities, but {prob.shape[1]} "
                 "keypoints. Give one for each."
             )
-        if_missing = prob.new_tensor(self.probabilities or 1.0)
+        if_missing = constant(self.probabilities or 1.0, prob)
         hidden = (1 - visible) * torch.where(xy.isnan().any(dim=-1), if_missing, 1.0)
         divergence = (prob.square().sum(dim=(-2, -1)) * prob[0, 0].numel()).log()
         loss: Tensor = self.weight * (hidden * divergence).mean()

@@ -7,6 +7,8 @@ from collections.abc import Sequence
 import torch
 from torch import Tensor
 
+from components.ops.backend.transfer import indices
+
 
 def flip_order(count: int, pairs: Sequence[Sequence[int]]) -> list[int]:
     """Return the landmark order in which left and right are swapped.
@@ -41,9 +43,9 @@ def nearer_flip(xy: Tensor, reference: Tensor, pairs: Sequence[Sequence[int]]) -
     """
     if not pairs:
         return xy
-    order = flip_order(xy.shape[1], pairs)
+    order = indices(flip_order(xy.shape[1], pairs), xy)
     swapped = xy[:, order]
-    paired = [k for pair in pairs for k in pair]
+    paired = indices([k for pair in pairs for k in pair], xy)
     distance = (xy - reference)[:, paired].norm(dim=-1).mean(dim=-1)
     swapped_distance = (swapped - reference)[:, paired].norm(dim=-1).mean(dim=-1)
     return torch.where((swapped_distance < distance)[:, None, None], swapped, xy)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import torch
 from torch import Tensor
 
+from components.ops.backend.transfer import upload
 from components.ops.gaussians import circular, mahalanobis
 from components.ops.grid import at_least_float32
 
@@ -20,7 +21,7 @@ def to_contract(flow: Tensor) -> Tensor:
         (B, 2, h, w) -> (B, 2, h, w)
     """
     height, width = flow.shape[-2:]
-    return flow * torch.tensor([2 / width, 2 / height]).to(flow)[:, None, None]
+    return flow * upload(torch.tensor([2 / width, 2 / height]), flow)[:, None, None]
 
 
 def windows(xy: Tensor, variance: float, height: int, width: int) -> Tensor:

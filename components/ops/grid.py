@@ -7,6 +7,7 @@ from typing import Literal
 import torch
 from torch import Tensor
 
+from components.ops.backend.transfer import constant
 from components.ops.pixel_coordinates import from_pixel, to_pixel
 
 Grid = Literal["half_pixel", "corners", "left_edge"]
@@ -79,7 +80,7 @@ def to_pixels(xy: Tensor, height: int, width: int) -> Tensor:
         >>> to_pixels(torch.tensor([-0.75, 0.75]), 4, 4)
         tensor([0., 3.])
     """
-    return to_pixel(xy, xy.new_tensor((width, height)))
+    return to_pixel(xy, constant((width, height), xy))
 
 
 def at_least_float32(x: Tensor) -> Tensor:

@@ -13,6 +13,7 @@ from typing import Literal
 import torch
 from torch import Tensor
 
+from components.ops.backend.transfer import upload
 from components.ops.gaussians import positive_definite
 from components.ops.grid import at_least_float32
 
@@ -60,7 +61,7 @@ def from_states(states: Tensor, kind: StateType = "cholesky") -> tuple[Tensor, T
             return states[..., :2], positive_definite(matrix, MIN_EIGENVALUE)
         det = matrix[..., 0, 0] * matrix[..., 1, 1] - matrix[..., 0, 1] * matrix[..., 1, 0]
         singular = (det.abs() < MIN_DETERMINANT)[..., None, None]
-        return states[..., :2], torch.where(singular, torch.eye(2).to(matrix), matrix)
+        return states[..., :2], torch.where(singular, upload(torch.eye(2), matrix), matrix)
     l11, l21, l22 = states[..., 2:].unbind(-1)
     cross = l11 * l21
     rows = (

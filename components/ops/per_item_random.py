@@ -6,12 +6,14 @@ import numpy as np
 import torch
 from torch import Tensor
 
+from components.ops.backend.transfer import upload
+
 
 class ItemRandom:
     """Draw numbers for every item of a batch from that item's own generator.
 
     Args:
-        seeds: (B,) integer seeds, from the data loader.
+        seeds: (B,) integer seeds, from the data loader; on the CPU.
         stream: gives different users of the same seeds independent draws.
         device: device of the returned numbers.
     """
@@ -29,4 +31,4 @@ class ItemRandom:
         return self._stack([generator.uniform(low, high, shape) for generator in self.generators])
 
     def _stack(self, draws: list[np.ndarray]) -> Tensor:
-        return torch.from_numpy(np.stack(draws).astype(np.float32)).to(self.device)
+        return upload(torch.from_numpy(np.stack(draws).astype(np.float32)), self.device)

@@ -14,6 +14,7 @@ import torch
 from torch import Tensor
 
 from components.ops.backend.tracing import is_traced
+from components.ops.backend.transfer import constant, indices
 from components.ops.grid import Grid, at_least_float32, axis
 
 _MIN_SQ_LENGTH = 1e-6  # squared length below which a segment is a point
@@ -117,7 +118,7 @@ def _nearest_edge(start: Tensor, end: Tensor, penalty: Tensor, x: Tensor, y: Ten
     # offsets along and across each segment from its midpoint, as sums f(x) + g(y)
     midpoint, half = (start + end) / 2, (end - start) / 2
     half_length = half.norm(dim=-1, keepdim=True)
-    default_direction = half.new_tensor((1, 0))  # for segments of length zero
+    default_direction = constant((1, 0), half)  # for segments of length zero
     direction = torch.where(half_length > _MIN_SQ_LENGTH, half / half_length, default_direction)
     ux, uy = direction.split(1, dim=-1)  # (B, E, 1)
     if start.dtype == torch.float32 and not is_traced() and (kernel := _kernel(start.device)):
@@ -170,7 +171,7 @@ def _distance_to_edge(
 
 
 def _endpoints(xy: Tensor, edges: Sequence[Sequence[int]]) -> tuple[Tensor, Tensor]:
-    index = torch.as_tensor(edges, device=xy.device)
+    index = indices(edges, xy)
     return xy[:, index[:, 0]], xy[:, index[:, 1]]
 
 

@@ -15,6 +15,7 @@ from torch import Tensor
 
 from components.ops.backend.float64 import to_float64
 from components.ops.backend.tracing import is_traced
+from components.ops.backend.transfer import indices, upload
 from components.ops.grid import Grid, axis, plane
 
 Kernel = Literal["r2_log_r2", "l1"]
@@ -32,6 +33,7 @@ class Spline:
             r^2 log(r + 1e-6) of the L1 distance (FOMM).
         canvas: coordinates are divided by this before and multiplied by it after: 2 for splines
             defined on an image padded by half its size on every side (KeypointGAN).
+        is_affine: the weights are known to be 0, which spares a GPU the iteration in ``invert``.
     """
 
     control: Tensor
@@ -39,6 +41,7 @@ class Spline:
     affine: Tensor
     kernel: Kernel = "r2_log_r2"
     canvas: float = 1.0
+    is_affine: bool = False
 
     def __call__(self, xy: Tensor) -> Tensor:
         """Map points.
@@ -96,12 +99,30 @@ class Spline:
         Shapes:
             (B, P, 2) -> (B, P, 2)
         """
-        inverse_linear = torch.linalg.inv(self.affine[..., :2]).transpose(-1, -2)
+        on_host = self.weight.is_cpu  # elsewhere, a check of values would wait for the device
+        inverse_linear = torch.linalg.inv_ex(self.affine[..., :2], check_errors=on_host)[0].mT
         guess = (xy - self.canvas * self.affine[..., None, :, 2]) @ inverse_linear
-        for _ in range(steps if self.weight.any() else 0):
+        if self.is_affine or (on_host and not self.weight.any()):
+            return guess
+        for _ in range(steps):
             error = self(guess) - xy
-            guess = guess - torch.linalg.solve(self.slope(guess), error[..., None])[..., 0]
+            guess = guess - _solve(self.slope(guess), error[..., None])[..., 0]
         return guess
+
+
+def affine_spline(affine: Tensor) -> Spline:
+    """Return the splines that are these affine maps.
+
+    Shapes:
+        (B, 2, 3) -> Spline of B
+    """
+    control = upload(control_grid(1), affine).expand(len(affine), -1, -1)
+    return Spline(control, torch.zeros_like(control), affine, is_affine=True)
+
+
+def _solve(matrix: Tensor, rhs: Tensor) -> Tensor:
+    """Solve linear systems. On a GPU a singular one gives inf or NaN: a check would wait for it."""
+    return torch.linalg.solve_ex(matrix, rhs, check_errors=matrix.is_cpu)[0]
 
 
 @lru_cache(maxsize=8)
@@ -171,9 +192,9 @@ def fit(control: Tensor, moved: Tensor, smoothing: float = 0.0) -> Spline:
     system = system + smoothing * torch.eye(n + 3, dtype=system.dtype, device=system.device)
     rhs = torch.cat((moved, moved.new_zeros(len(moved), 3, 2)), dim=1)
     # float64: the system of a 10 x 10 grid is too ill-conditioned for float32
-    solution = torch.linalg.solve(to_float64(system), to_float64(rhs))
+    solution = _solve(to_float64(system), to_float64(rhs))
     solution = solution.to(moved.dtype).to(moved.device)
-    affine = solution[:, n:].transpose(1, 2)[..., [1, 2, 0]]
+    affine = solution[:, n:].mT[..., indices((1, 2, 0), solution)]
     return Spline(control.expand_as(moved), solution[:, :n], affine)
 
 

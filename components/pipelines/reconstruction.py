@@ -14,6 +14,7 @@ import torch
 from torch import Tensor, nn
 
 from components.layers.image_pool import ImagePool
+from components.ops.backend.transfer import upload
 from components.ops.confidence import agreement
 from components.ops.flips import nearer_flip
 from components.steps.gan_single_backward import critic_scores, frozen_call
@@ -193,7 +194,7 @@ class Reconstruction(nn.Module):
             "pose_image": _as_pose_image(maps, driving),
             "drawn": pose.drawn,
             "appearance": appearance,
-            "edges": edges if edges is None else edges.to(pose.drawn),
+            "edges": edges if edges is None else upload(edges, pose.drawn),
             "render": render,
             "layers": layers,
         }

@@ -7,6 +7,7 @@ from collections.abc import Callable
 import torch
 from torch import Tensor, nn
 
+from components.ops.backend.transfer import upload
 from components.ops.grid import at_least_float32
 from components.ops.landmark_states import STATE_DIMS, StateType
 from components.ops.latent_noise import kl_divergence
@@ -68,7 +69,7 @@ class LearnedPrior(nn.Module):
         past, future = state[:, :-1], state[:, 1:]
         if noise is None:
             shape = (len(state), past.shape[1] + steps, self.latent)
-            noise = torch.randn(shape).to(state) if self.training else state.new_zeros(shape)
+            noise = upload(torch.randn(shape), state) if self.training else state.new_zeros(shape)
         past_noise, future_noise = noise.tensor_split((past.shape[1],), dim=1)
 
         posterior = _split_gaussian(self.tell(self.posterior(future)[0]))

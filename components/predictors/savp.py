@@ -11,6 +11,7 @@ from torch.nn import functional as F
 from components.layers.blocks import upsample2
 from components.layers.conv import Conv2d
 from components.layers.instance_norm import InstanceNorm
+from components.ops.backend.transfer import upload
 from components.ops.grid import at_least_float32
 from components.ops.image.dynamic_filters import apply_kernels
 from components.ops.latent_noise import kl_divergence
@@ -107,7 +108,7 @@ class Savp(nn.Module):
         batch, num_pairs = frames.shape[0], frames.shape[1] - 1
         shape = (batch, num_pairs + steps, self.latent)
         if noise is None:
-            noise = torch.randn(shape).to(frames) if self.training else frames.new_zeros(shape)
+            noise = upload(torch.randn(shape), frames) if self.training else frames.new_zeros(shape)
         if not self.latent:
             return noise
         if num_pairs:

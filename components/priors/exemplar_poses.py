@@ -10,6 +10,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.ops.backend.transfer import constant
 from components.ops.grid import at_least_float32, axis
 from components.ops.stats.procrustes import Array, align_all, mean_squared_distance, to_complex
 from registry.data.loader import evenly_spaced
@@ -67,7 +68,7 @@ class ExemplarPoses(nn.Module):
         Shapes:
             poses (F, K, 2) in [-1, 1], NaN where a keypoint is missing
         """
-        points = to_complex(poses[evenly_spaced(len(poses), MAX_POSES)].double().cpu().numpy())
+        points = to_complex(poses[evenly_spaced(len(poses), MAX_POSES)].cpu().double().numpy())
         points = points[np.isfinite(points).any(axis=1)]
         aligned = align_all(points, points, upright=self.num_rotations == 1)
         distances = mean_squared_distance(points, aligned).clip(max=1.0)
@@ -133,7 +134,7 @@ class ExemplarPoses(nn.Module):
     def _rotated_exemplars(self) -> tuple[Tensor, Tensor]:
         """Return x and y, each (K, exemplars * rotations), rotated about the image's centre."""
         angles = [2 * math.pi * i / self.num_rotations for i in range(self.num_rotations)]
-        cos, sin = (self.exemplars.new_tensor([*map(f, angles)]) for f in (math.cos, math.sin))
+        cos, sin = (constant([*map(f, angles)], self.exemplars) for f in (math.cos, math.sin))
         x, y = self.exemplars.permute(2, 1, 0)[..., None]
         return (x * cos - y * sin).flatten(1), (x * sin + y * cos).flatten(1)
 

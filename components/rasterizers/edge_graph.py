@@ -8,6 +8,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.ops.backend.transfer import indices
 from components.ops.grid import Grid
 from components.ops.segments import strongest_line
 from registry.contract import Landmarks
@@ -54,7 +55,7 @@ class EdgeGraph(nn.Module):
 
     def forward(self, landmarks: Landmarks) -> Tensor:
         size = self.image_size
-        a, b = zip(*self.pairs)
+        a, b = indices(self.pairs, self.raw).unbind(dim=1)
         strengths = F.softplus(self.rate * self.raw[a, b])
         xy, thickness = landmarks.xy, self.thickness
         return strongest_line(xy, self.pairs, strengths, thickness, size, size, self.grid)[:, None]

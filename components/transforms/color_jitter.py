@@ -8,6 +8,7 @@ import torch
 from torch import Tensor
 from torchvision.transforms.v2 import functional as F
 
+from components.ops.backend.transfer import upload
 from components.ops.per_item_random import ItemRandom
 from registry.contract import Batch, need
 from registry.roles import TRANSFORMS
@@ -91,5 +92,5 @@ def shift_hue(image: Tensor, turns: Tensor) -> Tensor:
     )
     hue = (hue / 6 + turns) % 1
     # position of each channel on the colour wheel: red 5/6, green 3/6, blue 1/6 ahead
-    k = (torch.tensor([5.0, 3.0, 1.0], device=image.device).view(1, 3, 1, 1) + hue * 6) % 6
+    k = (upload(torch.tensor([5.0, 3.0, 1.0]), image.device).view(1, 3, 1, 1) + hue * 6) % 6
     return high - (high - low) * torch.minimum(k, 4 - k).clamp(0, 1)

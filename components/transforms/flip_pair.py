@@ -8,6 +8,7 @@ from dataclasses import replace
 import torch
 from torch import Tensor
 
+from components.ops.backend.transfer import constant, indices
 from components.ops.flips import flip_order
 from components.ops.per_item_random import ItemRandom
 from registry.contract import Batch, need
@@ -75,10 +76,11 @@ class FlipPair:
                 torch.where(swap, source_scene, scene),
             )
         flipped_driving = maybe_mirror(new_driving)
-        sign = 1 - 2 * mirror[:, 0].to(driving.dtype) * driving.new_tensor((1, 0))  # of x, y
+        sign = 1 - 2 * mirror[:, 0].to(driving.dtype) * constant((1, 0), driving)  # of x, y
         flow, points, visible = maybe_mirror(batch.flow), batch.keypoints, batch.visible
         if points is not None:
-            order, is_mirrored = flip_order(points.shape[1], self.flip_pairs or ()), mirror[:, 0, 0]
+            order = indices(flip_order(points.shape[1], self.flip_pairs or ()), points)
+            is_mirrored = mirror[:, 0, 0]
             points = torch.where(is_mirrored[..., None], points[:, order], points) * sign
             visible = (
                 None if visible is None else torch.where(is_mirrored, visible[:, order], visible)

@@ -8,6 +8,7 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
+from components.ops.backend.transfer import constant
 from components.ops.per_item_random import ItemRandom
 from registry.contract import Batch, need
 from registry.roles import TRANSFORMS
@@ -75,7 +76,7 @@ class Lighting:
 
 def _blur(images: Tensor, std: Tensor) -> Tensor:
     """Blur each of the images (B, C, H, W) by a Gaussian with its own deviation (B,) in pixels."""
-    kernel = (-images.new_tensor([4, 1, 0, 1, 4]) / (2 * std[:, None].square())).softmax(dim=1)
+    kernel = (-constant([4, 1, 0, 1, 4], images) / (2 * std[:, None].square())).softmax(dim=1)
     kernel = kernel.repeat_interleave(images.shape[1], dim=0)[:, None, None]
     stacked = F.pad(images.flatten(0, 1)[None], (2, 2, 2, 2), mode="replicate")
     for weights in (kernel, kernel.mT):

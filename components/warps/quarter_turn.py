@@ -6,7 +6,7 @@ import torch
 from torch import Tensor
 
 from components.ops.per_item_random import ItemRandom
-from components.ops.tps import Spline, affine_matrix, control_grid
+from components.ops.tps import Spline, affine_matrix, affine_spline
 from registry._compat.import_paths import keep_old_names
 from registry.roles import WARPS
 
@@ -34,8 +34,7 @@ def quarter_turn_spline(quarters: Tensor) -> Spline:
     unit_scale = quarters.new_ones(len(quarters), 2)
     # rounded: the cosine of a right angle is 0
     affine = affine_matrix(quarters * torch.pi / 2, unit_scale, 0 * unit_scale).round()
-    control = control_grid(1).to(quarters).expand(len(quarters), -1, -1)
-    return Spline(control, torch.zeros_like(control), affine)
+    return affine_spline(affine)
 
 
 keep_old_names(__name__)

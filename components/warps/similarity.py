@@ -8,7 +8,7 @@ import torch
 from torch import Tensor
 
 from components.ops.per_item_random import ItemRandom
-from components.ops.tps import Spline, affine_matrix, control_grid
+from components.ops.tps import Spline, affine_matrix, affine_spline
 from registry.roles import WARPS
 
 
@@ -34,5 +34,4 @@ class Similarity:
         angle = random.uniform(-self.rotation, self.rotation)
         scale = 1 + random.uniform(-self.scale, self.scale, 1).expand(-1, 2)
         affine = affine_matrix(angle, scale, random.uniform(-self.shift, self.shift, 2))
-        control = control_grid(1).to(device).expand(len(seeds), -1, -1)
-        return Spline(control, torch.zeros_like(control), affine)
+        return affine_spline(affine)

@@ -7,6 +7,7 @@ import math
 import torch
 from torch import Tensor
 
+from components.ops.backend.transfer import upload
 from components.ops.per_item_random import ItemRandom
 from components.ops.tps import Spline, affine_matrix, control_grid
 from registry.roles import WARPS
@@ -54,5 +55,5 @@ class TpsGaussian:
             random.normal(100, 2) * self.warp_sd[0]
             + half_mask * random.normal(100, 2) * self.warp_sd[1]
         )
-        control = control_grid(10).to(device).expand_as(weight)
+        control = upload(control_grid(10), device).expand_as(weight)
         return Spline(control, weight, affine_matrix(angle, scale, shift), canvas=self.canvas)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import torch
 from torch import Tensor
 
+from components.ops.backend.transfer import upload
 from components.ops.per_item_random import ItemRandom
 from components.ops.tps import Kernel, Spline, control_grid
 from registry.roles import WARPS
@@ -33,5 +34,5 @@ class TpsL1:
         random = ItemRandom(seeds, stream, device)
         affine = torch.eye(2, 3, device=device) + random.normal(2, 3) * self.affine_sd
         weight = (random.normal(25, 1) * self.warp_sd).expand(-1, -1, 2)
-        control = control_grid(5).to(device).expand_as(weight)
+        control = upload(control_grid(5), device).expand_as(weight)
         return Spline(control, weight, affine, kernel=self.kernel)

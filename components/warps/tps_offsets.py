@@ -7,6 +7,7 @@ import math
 import torch
 from torch import Tensor
 
+from components.ops.backend.transfer import upload
 from components.ops.per_item_random import ItemRandom
 from components.ops.tps import Spline, affine_matrix, control_grid, fit
 from registry._compat.import_paths import keep_old_names
@@ -60,7 +61,7 @@ def spline_from_offsets(offsets: Tensor, matrix: Tensor) -> Spline:
         offsets (B, 49, 2), matrix (B, 2, 3) -> Spline of B
     Source: zhang sec 3
     """
-    control = control_grid(7, extent=6 / 7).to(offsets)
+    control = upload(control_grid(7, extent=6 / 7), offsets)
     spline = fit(control, offsets)
     return Spline(spline.control, spline.weight / 2, spline.affine + matrix)
 

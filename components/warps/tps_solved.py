@@ -5,6 +5,7 @@ from __future__ import annotations
 import torch
 from torch import Tensor
 
+from components.ops.backend.transfer import upload
 from components.ops.per_item_random import ItemRandom
 from components.ops.tps import Spline, affine_matrix, fit
 from registry.roles import WARPS
@@ -39,7 +40,7 @@ class TpsSolved:
 
     def __call__(self, seeds: Tensor, stream: int, device: torch.device) -> Spline:
         random = ItemRandom(seeds, stream, device)
-        signs = torch.tensor([(-1.0, -1.0), (-1.0, 1.0), (1.0, -1.0), (1.0, 1.0)], device=device)
+        signs = upload(torch.tensor([(-1.0, -1.0), (-1.0, 1.0), (1.0, -1.0), (1.0, 1.0)]), device)
         control = torch.cat((0.5 * signs, 0.2 * signs))
         moved = control + random.uniform(-self.displacement, self.displacement, 8, 2)
         scale = random.uniform(0.95 * self.scale, 1.05 * self.scale, 1, 2)

@@ -7,6 +7,7 @@ import math
 import torch
 from torch import Tensor
 
+from components.ops.backend.transfer import upload
 from components.ops.per_item_random import ItemRandom
 from components.ops.tps import Spline, control_grid, fit
 from registry.roles import WARPS
@@ -42,7 +43,7 @@ class TpsUniform:
     def __call__(self, seeds: Tensor, stream: int, device: torch.device) -> Spline:
         random = ItemRandom(seeds, stream, device)
         # points at pixels 10 ... 118 of 128; the official pivot is half of the last, pixel 59
-        control = control_grid(10, extent=54 / 64).to(device) + 0.5 / 64
+        control = upload(control_grid(10, extent=54 / 64), device) + 0.5 / 64
         shift = random.uniform(-self.point_range, self.point_range, 100, 2)
         angle = random.uniform(-self.rotation, self.rotation)
         stretch = random.uniform(*self.scale, 2)

@@ -6,7 +6,7 @@ import torch
 from torch import Tensor
 
 from components.ops.per_item_random import ItemRandom
-from components.ops.tps import Spline, control_grid
+from components.ops.tps import Spline, affine_spline
 from registry.roles import WARPS
 
 
@@ -35,5 +35,4 @@ class Zoom:
         # the resized image spans [-scale, scale]; the window can shift by this much to each side
         shift = random.uniform(-1, 1, 2, 1) * (scale - 1).clamp_min(0)
         affine = torch.cat((torch.eye(2, device=device).expand(len(scale), -1, -1), shift), dim=-1)
-        control = control_grid(1).to(device).expand(len(scale), -1, -1)
-        return Spline(control, torch.zeros_like(control), affine / scale)
+        return affine_spline(affine / scale)

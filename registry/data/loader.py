@@ -176,15 +176,16 @@ def to_batch(
             (B, H, W), flow (B, h, w, 2), points (B, J, 2), states (B, T, K, S); anything else goes
             into ``extra``.
         device: where the batch goes.
-        transforms: applied in order, each (Batch, per-item seeds (B,)) -> Batch.
+        transforms: applied in order, each (Batch, per-item seeds (B,) on the CPU) -> Batch.
     """
     values: dict[str, Any] = {}
     dtype = torch.get_default_dtype()
     for key, value in arrays.items():
-        if isinstance(value, Tensor):
+        if isinstance(value, Tensor) and key != "seed":  # the host draws the random numbers
             if value.dtype == torch.float64:  # converted first: MPS has no float64
                 value = value.to(dtype)
-            value = value.to(device, non_blocking=True)
+            # MPS may read the source after it is freed
+            value = value.to(device, non_blocking=torch.device(device).type == "cuda")
         if key in ("source", "target", "driving", "frames", "scene", "source_scene"):
             # NHWC in memory viewed as NCHW: channels-last without a copy
             value = value.movedim(-1, -3).to(dtype) / 255

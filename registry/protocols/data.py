@@ -123,7 +123,7 @@ class Transform(Protocol):
 
     @abstractmethod
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
-        """Batch, seeds (B,) -> Batch."""
+        """Batch, seeds (B,) on the CPU -> Batch."""
 
 
 class Spline(Protocol):

@@ -15,9 +15,10 @@ from registry.errors import RunError, as_run_error
 from registry.runtime.allocator import keep_freed_memory
 from registry.runtime.distributed import get_heartbeat
 from registry.training.job import Job
-from registry.training.step import run_train_step
+from registry.training.step import defer_finite_check, run_train_step
 
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM)
+FINITE_CHECK_EVERY = 100  # iterations, on a GPU and in a run that does not log
 
 
 class Interrupted(Exception):
@@ -58,6 +59,7 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
 
         Raises:
             Interrupted: after Ctrl-C or SIGTERM, with the checkpoint written.
+            FloatingPointError: a loss or a gradient is not finite; nothing later has been saved.
             RunError: memory ran out, or a loader process or another process of the run died.
         """
         runner, job = self.runner, self.job
@@ -103,19 +105,22 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
 
     def _iterate(self) -> None:
         runner, job = self.runner, self.job
+        finite_check = defer_finite_check(job.module, runner.optim_wrapper)
+        finite_check.deferred = not job.sharded  # the norms of shards are not plain tensors
         self._set_stage("loading data")
         for data in self.dataloader:
             self._set_stage("forward pass")
             runner.call_hook("before_train_iter", batch_idx=self.iter, data_batch=data)
             job.set_lr(runner.optim_wrapper.optimizer, self.iter)
-            try:
-                log = run_train_step(runner.model, data, runner.optim_wrapper)
-            except FloatingPointError as error:
-                raise FloatingPointError(f"iteration {self.iter + 1}: {error}") from None
+            finite_check.iteration = self.iter + 1
+            log = run_train_step(runner.model, data, runner.optim_wrapper)
             if job.ema is not None:
                 job.ema.update_parameters(job.module.pipeline)
             self._set_stage("hooks")
-            if job.sharded and self._hooks_need_weights(self.iter + 1):
+            needs_weights = self._is_due(job.settings.panels_every, job.settings.evaluate_every)
+            if needs_weights or self._is_due(job.settings.log_every or FINITE_CHECK_EVERY):
+                finite_check.read()
+            if needs_weights and job.sharded:
                 job.gather()
             runner.call_hook("after_train_iter", batch_idx=self.iter, data_batch=data, outputs=log)
             self._set_stage("end of the iteration")
@@ -125,15 +130,16 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
             stop_signal = self._get_stop_signal()
             if due or stop_signal or self.iter == self.max_iters:
                 self._set_stage("checkpoint", self.iter)
+                finite_check.read()
                 job.save(runner, self.iter)
                 self.saved_iter = self.iter
             if stop_signal:
                 raise Interrupted(job.work_dir / "last.pth", stop_signal)
             self._set_stage("loading data")
 
-    def _hooks_need_weights(self, iteration: int) -> bool:
-        """Return whether a hook draws or scores the model at this iteration."""
-        intervals = (self.job.settings.panels_every, self.job.settings.evaluate_every)
+    def _is_due(self, *intervals: int) -> bool:
+        """Return whether the current iteration is the last, or ends one of the intervals."""
+        iteration = self.iter + 1
         return iteration == self.max_iters or any(
             every and not iteration % every for every in intervals
         )

@@ -32,6 +32,7 @@ class Muon(torch.optim.Adam):
     @torch.no_grad()
     def step(self) -> None:  # type: ignore[override]
         """Update all parameters that have a gradient; the gradients of kernels are cleared."""
+        skip = getattr(self, "found_inf", None)  # as in fused Adam
         for group in self.param_groups:
             beta = group["betas"][0]
             for kernel in group["params"]:
@@ -45,6 +46,8 @@ class Muon(torch.optim.Adam):
                 state["step"] += 1
                 update = grad.lerp(state["momentum"].lerp_(grad, 1 - beta), beta)
                 direction = orthogonalize(update.flatten(1)).view_as(kernel)
+                if skip is not None:
+                    direction = direction.masked_fill(skip > 0, 0)
                 kernel.sub_(direction, alpha=self.factor * group["lr"])
         super().step()
 

@@ -25,7 +25,6 @@ from mmengine.hooks import Hook
 from mmengine.logging import MessageHub, MMLogger
 from mmengine.model import MMDistributedDataParallel
 from mmengine.runner import Runner
-from torch.optim.swa_utils import AveragedModel, get_ema_multi_avg_fn
 
 from registry._compat.former_recipe import OFFLINE_MESSAGE, config_to_resume, config_to_start
 from registry.build import build
@@ -49,6 +48,7 @@ from registry.training.precompute import fill_feature_cache, prepare_training_da
 from registry.training.preflight import check_inputs
 from registry.training.resume_checks import untrained_init_configs
 from registry.training.step import build_optim_wrapper, build_optimizer
+from registry.training.weight_average import WeightAverage
 from registry.training.work_dir import (
     default_work_dir,
     digest_training_data,
@@ -256,8 +256,7 @@ def _train(
     device = select_device()
     job.module.to(device)
     if settings.ema is not None:
-        average = get_ema_multi_avg_fn(settings.ema)  # type: ignore[no-untyped-call]
-        job.ema = AveragedModel(job.module.pipeline, multi_avg_fn=average)
+        job.ema = WeightAverage(job.module.pipeline, settings.ema)
     if settings.checkpointing:
         enable_checkpointing(job.module.pipeline)
     if settings.compile:

@@ -18,6 +18,7 @@ from registry.contract import Batch
 from registry.data.loader import to_batch
 from registry.errors import ConfigError
 from registry.runtime.device import fast_bfloat16 as fast_bfloat16  # also public here
+from registry.training.finite_check import FiniteCheck
 from registry.training.muon import Muon
 from registry.training.rematerialize import Rematerializer
 
@@ -53,6 +54,7 @@ class TrainModule(BaseModel):  # type: ignore[misc]
         self.losses = nn.ModuleDict(losses)
         self.transforms = transforms
         self.rematerializer = Rematerializer() if rematerialize else None
+        self.finite_check = FiniteCheck()
 
     def forward(self, mode: str = "loss", **arrays: Any) -> dict[str, Tensor]:
         """Return the losses of one collated batch, and errors that are logged but not minimised.
@@ -91,13 +93,8 @@ class TrainModule(BaseModel):  # type: ignore[misc]
         Source: lee eq 5
         """
         losses = {name: value for name, value in values.items() if name.startswith("loss_")}
-        finite = torch.stack([value.detach() for value in losses.values()]).isfinite()
-        if not bool(finite.all()):
-            non_finite = [name for name, ok in zip(losses, finite.tolist()) if not ok]
-            raise FloatingPointError(
-                f"{', '.join(non_finite)} is not finite. The last checkpoint is from before "
-                "this step. Lower train.lr, set train.clip, or check the inputs of that loss."
-            )
+        advice = "Lower train.lr, set train.clip, or check the inputs of that loss."
+        self.finite_check.require(losses, advice)
         total = torch.stack(list(losses.values())).sum()
         return total, {**{k: v.detach() for k, v in values.items()}, "loss": total.detach()}
 
@@ -130,6 +127,7 @@ class ClippingOptimWrapper(OptimWrapper):  # type: ignore[misc]
         self.micro_batches = micro_batches
         self.norm_type = math.inf if clip_largest else 2.0
         self.clip, self.amp, self.clip_each = clip, amp, clip_each
+        self.finite_check = FiniteCheck()
 
     def initialize_count_status(self, *_: Any) -> None:
         """Do nothing: every batch has the full number of micro-batches."""
@@ -157,11 +155,12 @@ class ClippingOptimWrapper(OptimWrapper):  # type: ignore[misc]
                 for tensors in clip_groups
                 if tensors
             ]
-            if not math.isfinite(sum(norms)):
-                raise FloatingPointError(
-                    f"the gradient of '{group.get('name', 'the model')}' is not finite. The last "
-                    "checkpoint is from before this step. Lower train.lr or set train.clip."
-                )
+            if norms:
+                name = f"the gradient of '{group.get('name', 'the model')}'"
+                total = sum(norms[1:], norms[0])
+                self.finite_check.require({name: total}, "Lower train.lr or set train.clip.")
+        # as under torch's GradScaler: fused Adam skips the step if this is 1
+        self.optimizer.found_inf = self.finite_check.failed
         self.optimizer.step(**kwargs)
 
 
@@ -169,6 +168,12 @@ def build_optim_wrapper(optimizer: torch.optim.Optimizer, settings: Train) -> Cl
     """Wrap an optimizer with the clipping, precision and accumulation of ``train``."""
     options = (settings.clip, settings.amp, settings.clip_each, settings.clip_largest)
     return ClippingOptimWrapper(optimizer, *options, micro_batches=settings.micro_batches)
+
+
+def defer_finite_check(module: TrainModule, optim_wrapper: ClippingOptimWrapper) -> FiniteCheck:
+    """Keep steps on a GPU from waiting for their check; the caller must ``read`` the result."""
+    module.finite_check = optim_wrapper.finite_check = FiniteCheck(deferred=True)
+    return module.finite_check
 
 
 def run_train_step(

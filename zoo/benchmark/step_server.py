@@ -16,7 +16,13 @@ from registry.data.loader import LazyDatasets, train_loader
 from registry.runtime.allocator import keep_freed_memory
 from registry.runtime.device import fast_bfloat16, select_device, synchronize
 from registry.training.activation_checkpoint import enable_checkpointing
-from registry.training.step import TrainModule, build_optim_wrapper, build_optimizer, run_train_step
+from registry.training.step import (
+    TrainModule,
+    build_optim_wrapper,
+    build_optimizer,
+    defer_finite_check,
+    run_train_step,
+)
 
 MAX_ITERATIONS = 2**31  # the data loader must not run out
 
@@ -42,6 +48,7 @@ class StepServer:
             enable_checkpointing(self.module.pipeline)
         optimizer = build_optimizer(self.module.pipeline, settings)
         self.optim_wrapper = build_optim_wrapper(optimizer, settings)
+        self.finite_check = defer_finite_check(self.module, self.optim_wrapper)
         batch = {"batch_size": settings.batch_size, "seed": settings.seed}
         loader = train_loader(
             LazyDatasets(data), iterations=MAX_ITERATIONS, **batch, rank=0, ranks=1
@@ -72,6 +79,7 @@ class StepServer:
             synchronize(self.device)
             wall_seconds.append(time.perf_counter() - wall_start)
             cpu_seconds.append(time.process_time() - cpu_start)
+            self.finite_check.read()
         return {"seconds": wall_seconds, "processor_seconds": cpu_seconds}
 
     def flops(self) -> dict[str, int]:

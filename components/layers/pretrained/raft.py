@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any, Literal
 
@@ -11,6 +12,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 from torchvision.ops import FrozenBatchNorm2d
 
+from components.ops.backend.transfer import NonBlockingUploads
 from components.ops.flow import to_contract
 from components.ops.grid import at_least_float32
 from registry.errors import ConfigError
@@ -70,7 +72,9 @@ class Raft(nn.Module):
         size = [
             max(-(-side // SIZE_MULTIPLE) * SIZE_MULTIPLE, MIN_SIZE) for side in (height, width)
         ]
-        flow = self.net(*(2 * _resize(x.float(), size) - 1 for x in (image, other)), self.updates)
+        images = [2 * _resize(x.float(), size) - 1 for x in (image, other)]
+        with NonBlockingUploads() if image.is_cuda else nullcontext():  # of torchvision's grids
+            flow = self.net(*images, self.updates)
         resized = _resize(to_contract(flow[-1]), [height, width])
         return resized.to(at_least_float32(image).dtype)
 

@@ -63,7 +63,7 @@ def gaussian_blur(image: Tensor, sigma: float) -> Tensor:
     Shapes:
         (B, C, H, W) -> (B, C, H - 10, W - 10)
     """
-    offset = image.new_tensor(range(-5, 6))
+    offset = torch.arange(-5, 6, dtype=image.dtype, device=image.device)
     window = (-offset.square() / (2 * sigma**2)).softmax(dim=0)
     channels = image.shape[1]
     for shape in ((1, 1, 11, 1), (1, 1, 1, 11)):
