@@ -25,7 +25,7 @@ class Pretrained(nn.Module):
 
     The default is DINOv2-small: its features match parts across objects without any training, it
     is small enough for a CPU, and its licence is Apache-2.0. Frozen, it runs once per image in
-    training and evaluation; see :mod:`registry.data.feature_cache`.
+    training and evaluation, except on CUDA; see :mod:`registry.data.feature_cache`.
 
     Args:
         name: model name in timm, such as ``resnet18`` or ``convnext_tiny``.
@@ -104,7 +104,9 @@ class Pretrained(nn.Module):
     @torch.compiler.disable  # type: ignore[untyped-decorator]
     def _cached_features(self, image: Tensor) -> Tensor:
         cache = active_feature_cache()
-        return self._features(image) if cache is None else cache(self._features, self._key(), image)
+        if cache is None:
+            return self._features(image)
+        return cache(self._features, self._key() if cache.stores(image.device) else "", image)
 
     def _key(self) -> str:
         """Return the hash of weights and settings; it is computed again if a tensor has changed."""

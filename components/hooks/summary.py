@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import torch
+from mmengine.dist import get_dist_info
 from mmengine.hooks import Hook
 
 from components.data.media.video_writer import write_gif
@@ -93,7 +94,9 @@ def describe_setup(job: Any, start: int) -> Iterator[str]:
     num_parameters = sum(p.numel() for p in pipeline.parameters() if p.requires_grad)
     device = next(pipeline.parameters()).device
     device_name = torch.cuda.get_device_name(device) if device.type == "cuda" else str(device)
-    yield (
+    if (num_processes := get_dist_info()[1]) > 1:
+        device_name = f"{num_processes} x {device_name}"
+    yield (  # `publish` reads the hardware from this line
         f"{work_dir}: {num_parameters / 1e6:.2f} M trained parameters on {device_name}, "
         f"{torch.get_num_threads()} thread(s), torch {torch.__version__}, "
         f"{describe_peak_memory()} so far"

@@ -8,7 +8,8 @@ deleted at any time. A checksum follows the array in each file, and an entry tha
 is computed again.
 
 Training and evaluation activate a cache, since they see the same images repeatedly. Prediction does
-not.
+not. Nothing is stored or read if the variable is ``off``, or on a CUDA device, which would idle
+while the host copies and hashes the images and reads their files. The features are the same.
 """
 
 from __future__ import annotations
@@ -67,6 +68,9 @@ class FeatureCache:
         count_images: returns how many different images the caller will pass. It is
             called before the first entry is written, to announce the size of the cache.
         say: prints a line.
+
+    Attributes:
+        enabled: if false, the features are computed at every use.
     """
 
     def __init__(
@@ -75,32 +79,34 @@ class FeatureCache:
         self.folder = cache_folder()
         self.count_images, self.say = count_images, say
         self.announced, self.writable = False, True
+        self.enabled = os.environ.get("KEYPOINT_ZOO_FEATURE_CACHE") != "off"
+
+    def stores(self, device: torch.device) -> bool:
+        """Return whether the features of a network on this device are kept."""
+        return self.enabled and device.type != "cuda"
 
     def __call__(self, network: Callable[[Tensor], Tensor], key: str, images: Tensor) -> Tensor:
         """Return ``network(images)``, rounded to float16 whether it was cached or not.
 
         Args:
             network: frozen and in evaluation mode.
-            key: hexadecimal hash of its weights and settings.
+            key: hexadecimal hash of its weights and settings; unused unless :meth:`stores`.
             images: on the network's device.
 
         Shapes:
             (B, 3, H, W) -> (B, C, h, w), channels last, in the dtype of the images
         """
+        if not self.stores(images.device):
+            return torch.cat(list(_compute(network, images))).to(images.dtype).movedim(-1, 1)
         pixels = images.detach().movedim(1, -1).float().contiguous().cpu().numpy()
         files = [self._file(key, image) for image in pixels]
         features = {file: _read(file) for file in files}
         missing = [files.index(file) for file, value in features.items() if value is None]
-        # on a CPU, single images are as fast, and their results cannot depend on the batch
-        step = 1 if images.is_cpu else len(images)
-        for start in range(0, len(missing), step):
-            indices = missing[start : start + step]
-            with torch.no_grad(), torch.autocast(images.device.type, enabled=False):
-                computed = network(images[indices]).movedim(1, -1)
-            limit = torch.finfo(torch.float16).max
-            for index, value in zip(indices, computed.clamp(-limit, limit).half().cpu()):
+        if missing:
+            computed = (row for part in _compute(network, images[missing]) for row in part.cpu())
+            for index, value in zip(missing, computed):
                 features[files[index]] = value
-                self._write(files[index], value.contiguous())
+                self._write(files[index], value)
         stacked = torch.stack([value for file in files if (value := features[file]) is not None])
         return stacked.to(images.device).to(images.dtype).movedim(-1, 1)
 
@@ -134,6 +140,16 @@ class FeatureCache:
                 f"cannot add to the feature cache {self.folder}: {reason}. "
                 "Continuing more slowly; KEYPOINT_ZOO_FEATURE_CACHE names another folder."
             )
+
+
+def _compute(network: Callable[[Tensor], Tensor], images: Tensor) -> Iterator[Tensor]:
+    """Yield the features (b, h, w, C) of consecutive images, in float16."""
+    limit = torch.finfo(torch.float16).max
+    # on a CPU, single images are as fast, and their results cannot depend on the batch
+    for part in images.split(1 if images.is_cpu else len(images)):
+        with torch.no_grad(), torch.autocast(images.device.type, enabled=False):
+            features = network(part).movedim(1, -1)
+        yield features.clamp(-limit, limit).half().contiguous()
 
 
 def _checksum(file: Path, content: bytes) -> bytes:

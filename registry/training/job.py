@@ -89,6 +89,9 @@ class Job:
             self._keep_global_batch_size(self.state, resume)
         self.datasets = LazyDatasets(self.data)
         self.feature_cache = FeatureCache(self._count_images, log_rank_zero)
+        if self.settings.fsdp and get_dist_info()[1] > 1:
+            # all processes must run a sharded backbone together, whichever images they have cached
+            self.feature_cache.enabled = False
         get_image_size(cfg)  # raises if the config has conflicting sizes
         metrics: dict[str, Any] = {}
         self.left_out: list[str] = []

@@ -46,10 +46,12 @@ def fill_feature_cache(job: Job, rank: int, world_size: int) -> None:
     pipeline: Any = job.module.pipeline
     if job.data.views is None or job.datasets("train") is None or not hasattr(pipeline, "predict"):
         return
+    device, was_training = next(pipeline.parameters()).device, pipeline.training
+    if not job.feature_cache.stores(device):
+        return
     items, batch_size = training_items(job.datasets, job.settings.seed), job.settings.batch_size
     num_used = job.settings.iterations * batch_size * world_size
     indices = range(rank, min(len(items.item_indices) * job.data.views, num_used), world_size)
-    device, was_training = next(pipeline.parameters()).device, pipeline.training
     pipeline.eval()
     with progress_bar(len(indices), "features of data.train", "items") as progress, torch.no_grad():
         for start in range(0, len(indices), batch_size):

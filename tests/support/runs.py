@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import socket
 import struct
@@ -92,6 +93,12 @@ def train_command(config: Path, work_dir: Path, *options: str) -> list[str]:
         str(work_dir),
         *options,
     ]
+
+
+def read_losses(work_dir: Path) -> list[float]:
+    """Return the sum of the losses in each record of a run."""
+    lines = (work_dir / "scalars.jsonl").read_text().splitlines()
+    return [json.loads(line)["loss"] for line in lines]
 
 
 def environment() -> dict[str, str]:

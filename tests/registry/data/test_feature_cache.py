@@ -90,3 +90,16 @@ def test_the_cache_works_without_is_exporting_as_in_torch_2_6(folder, monkeypatc
     with use_feature_cache(FeatureCache(lambda: 3, lambda _: None)):
         build(BACKBONE)(IMAGES)
     assert len(list(folder.rglob("*.npy"))) == 3
+
+
+def test_turned_off_it_gives_the_same_features_and_touches_no_file(folder, tmp_path, monkeypatch):
+    expected = run(IMAGES)[0]
+    shutil.rmtree(folder)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("KEYPOINT_ZOO_FEATURE_CACHE", "off")
+    for _ in range(2):
+        features, computed, lines = run(IMAGES)
+        assert (computed, lines) == (3, [])
+        assert torch.equal(features, expected)
+        assert features.stride() == expected.stride()
+    assert not list(tmp_path.iterdir())

@@ -8,6 +8,7 @@ import sys
 import pytest
 import torch
 
+from registry import load_config
 from registry.evaluation.evaluator import evaluate
 from registry.io import checkpoint
 from registry.training.work_dir import load_pipeline
@@ -16,10 +17,12 @@ from tests.support.runs import (
     CONFIG,
     ROOT,
     environment,
+    read_losses,
     start_two_ranks,
     train_command,
     write_config,
 )
+from tests.support.tiny import discovery
 
 pytestmark = pytest.mark.slow
 
@@ -62,6 +65,17 @@ def config_text() -> str:
     return text + '\nplugins = ["two_ranks_plugin"]\n'
 
 
+def run_two_ranks(words, **variables):
+    ranks = start_two_ranks([*words, "--launcher", "pytorch"], **variables)
+    try:
+        for process in ranks:
+            _, said = process.communicate(timeout=300)
+            assert process.returncode == 0, said
+    finally:
+        for process in ranks:
+            process.kill()
+
+
 def trainer(tmp_path, text):
     """Return a function that trains a config in one process or two, and returns what they did."""
     config = write_config(tmp_path, text=text)
@@ -74,15 +88,7 @@ def trainer(tmp_path, text):
         words = train_command(config, tmp_path / name, "--resume", "--cfg-options", *options)
         words = [sys.executable, *start, *words[1:]]
         if two_ranks:  # without torchrun, whose processes would each import torch
-            ranks = start_two_ranks([*words, "--launcher", "pytorch"], PYTHONPATH=str(tmp_path))
-            try:
-                for process in ranks:
-                    _, said = process.communicate(timeout=300)
-                    assert process.returncode == 0, said
-            finally:
-                for process in ranks:
-                    process.kill()
-            return None
+            return run_two_ranks(words, PYTHONPATH=str(tmp_path))
         done = processes.run(words, env=env, cwd=ROOT)
         assert done.returncode == 0, done.stdout + done.stderr
         return done
@@ -135,3 +141,21 @@ def test_one_process_then_two_with_shares_then_one_equal_one(tmp_path):
     run("shared", 6, 4, "train.fsdp=true")  # nothing to share alone
     run("one", 6, 4)
     assert_same_weights(tmp_path / "shared", tmp_path / "one")
+
+
+def test_a_frozen_backbone_is_sharded_whatever_the_feature_cache_holds(tmp_path):
+    options = discovery.options(discovery.write_photographs(tmp_path / "photos", range(8)))
+    options |= {"train.iterations": 3, "train.batch_size": 2, "train.log_every": 1}
+    options["train.measure_images"] = False
+    cfg = load_config("discovery_frames", options)
+    del cfg["evaluate"]
+    (config := tmp_path / "config.json").write_text(json.dumps(cfg))
+    for name, fsdp in ("plain", False), ("sharded", True):
+        words = train_command(config, tmp_path / name, "--cfg-options", f"train.fsdp={fsdp}")
+        run_two_ranks(words, KEYPOINT_ZOO_FEATURE_CACHE=str(tmp_path / "cache"))
+        for file in sorted(tmp_path.glob("cache/**/*.npy"))[::2]:
+            file.unlink()
+    plain, sharded = (read_losses(tmp_path / name) for name in ("plain", "sharded"))
+    assert len(plain) == 3
+    assert sharded == pytest.approx(plain, rel=1e-4)
+    assert "parameters on 2 x cpu, " in (tmp_path / "sharded/log.txt").read_text()
