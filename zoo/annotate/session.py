@@ -13,6 +13,7 @@ import numpy as np
 
 from components.data.store.reader import FrameStore
 from components.data.store.suspect_labels import SuspectLabel, locate_suspects, read_suspects
+from registry.runtime.threads import take_turns
 from zoo.annotate.frame_selection import select_frames
 from zoo.annotate.instances import track_instances
 from zoo.annotate.project import PREVIEW_SIZE_PX, LabelProject
@@ -212,7 +213,8 @@ class AnnotationSession(LabelProject):
         if self.model is not None and not self.discovered and not self._model_needs_crops:
             if uses_detector(self.model, self.data):
                 store = FrameStore(self.data.root, PREVIEW_SIZE_PX)  # with its own connection
-                return detect_instances(self.model, store, (clip, t))[0]
+                with take_turns(self.model):
+                    return detect_instances(self.model, store, (clip, t))[0]
             return self._predict(clip, t)[None]
         labels = self.instances
         nearby = [i for c, i in labels if c == clip and abs(i - t) <= MAX_TRACKING_FRAMES]
@@ -259,7 +261,9 @@ class AnnotationSession(LabelProject):
     def _predict(self, clip: int, t: int) -> Array:
         with self._store_lock:
             image = self.data.image(clip, t)
-        xy: Array = predict_keypoints(self.model, [image])[0][0]
+        assert self.model is not None
+        with take_turns(self.model):  # each request has a thread of its own
+            xy: Array = predict_keypoints(self.model, [image])[0][0]
         return xy
 
 

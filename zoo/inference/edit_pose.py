@@ -21,6 +21,7 @@ from components.visualization.images import to_uint8, write_png
 from registry._compat.signatures import accepts_old_names
 from registry.contract import Landmarks
 from registry.errors import ConfigError
+from registry.runtime.threads import take_turns
 from zoo.inference.display_aspect import display_size, resize
 from zoo.models.load import best_device, load
 
@@ -123,14 +124,16 @@ class Editor:
             raise LookupError(path)
         route, number = match[1], int(match[2])
         if route == "points":
-            return ((self.landmarks(number).xy[0] + 1) / 2).tolist()
+            with take_turns(self.model):  # each request has a thread of its own
+                return ((self.landmarks(number).xy[0] + 1) / 2).tolist()
         image = self.frames[number]
         if route == "redraw":
             xy = 2 * np.array(body["points"], np.float32) - 1
             appearance, layer = int(body["appearance"]), str(body["layer"])
             if not 0 <= appearance < len(self.frames):
                 raise ValueError(f"there is no frame {appearance}.")
-            image = to_uint8(self.reconstruct(number, xy, appearance=appearance, layer=layer))
+            with take_turns(self.model):
+                image = to_uint8(self.reconstruct(number, xy, appearance=appearance, layer=layer))
         image = self.restore_aspect_ratio(image, number)
         return cv2.imencode(".png", image[..., ::-1])[1].tobytes()
 

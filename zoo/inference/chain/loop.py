@@ -10,6 +10,7 @@ from typing import NamedTuple
 import numpy as np
 
 from registry.instances import Detections
+from registry.runtime.threads import is_thread_safe
 from zoo.inference.chain.backend import thread_map
 from zoo.inference.chain.detection import Detection
 from zoo.inference.chain.estimates import Estimates, Frame
@@ -49,13 +50,13 @@ class Chain:
     zoom: float = 1.0
 
     def stream(self, frames: Iterable[Frame]) -> Iterator[Step]:
-        """Yield the steps of any number of frames in order, computed ahead by several threads."""
+        """Yield the steps of any number of frames in order; except on MPS, threads work ahead."""
         frames = iter(frames)
         tasks = (
             [first, *islice(frames, self.detection.frames_per_task(first.image.shape[:2]) - 1)]
             for first in frames
         )
-        return thread_map(self.step, tasks)
+        return (thread_map if is_thread_safe(self.pose.model) else map)(self.step, tasks)
 
     def iter_estimates(self, frames: Iterable[Frame]) -> Iterator[Estimates]:
         """Yield the instances of each frame."""
