@@ -49,7 +49,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--image", metavar="FILE", help="an image for the model card; it is downscaled"
     )
-    parser.add_argument("--hardware", help="hardware it was trained on; default: this machine")
+    parser.add_argument("--hardware", help="hardware it was trained on; default: from its log")
     visibility = parser.add_mutually_exclusive_group()
     visibility.add_argument(
         "--private", action="store_true", default=None, help="create a private repository (default)"

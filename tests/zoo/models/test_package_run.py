@@ -98,7 +98,7 @@ def finished(tmp_path_factory):
     records = [(1, 2.5), (3, 1.25)]  # 2.5 s + 2 x 1.25 s
     lines = [json.dumps({"iteration": i, "seconds_per_iteration": s}) for i, s in records]
     (work / "scalars.jsonl").write_text("\n".join([*lines, '{"iteration": 3, "val_psnr": 2}']))
-    (work / "log.txt").write_text(f"10:00:00 {work}: 0.1 M trained parameters on cpu, iterations")
+    (work / "log.txt").write_text(f"10:00:00 {work}: 0.1 M trained parameters on cpu, 2 thread(s)")
     write_gif(work / "held_out.gif", np.zeros((4, 160, 480, 3), np.uint8), fps=12)
     return work
 
@@ -157,6 +157,21 @@ def test_scores_become_rows_with_their_protocol(package):
     assert rows[1]["definition"].endswith(".")
 
 
+@pytest.mark.parametrize(
+    ("devices", "expected"),
+    [
+        (["NVIDIA A100-SXM4-40GB"] * 2, "NVIDIA A100-SXM4-40GB"),
+        (["8 x Tesla T4", "cpu"], "8 x Tesla T4, then CPU (4 threads)"),
+        (["mps:0"], "Apple GPU (MPS)"),
+        ([], "not recorded"),
+    ],
+)
+def test_the_hardware_is_that_of_the_log(tmp_path, devices, expected):
+    line = "10:00:00 run: 1 M trained parameters on {}, 4 thread(s), torch 2.6.0, 2 GB so far\n"
+    (tmp_path / "log.txt").write_text("".join(map(line.format, devices)))
+    assert package_run._describe_hardware(tmp_path / "log.txt") == expected
+
+
 def test_the_history_of_the_run(package):
     training = open_package(package).config["training"]
     commit = training.pop("commit", "")
@@ -166,7 +181,7 @@ def test_the_history_of_the_run(package):
         "steps": 3,
         "selection": "last",
         "seed": 7,
-        "hardware": f"{os.cpu_count()} CPU cores ({platform.machine()})",
+        "hardware": "CPU (2 threads)",
         "seconds": 5,
         "config": "factorized_puppets.py",
         "overrides": training["overrides"],

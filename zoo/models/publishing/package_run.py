@@ -5,8 +5,7 @@ from __future__ import annotations
 import io
 import json
 import math
-import os
-import platform
+import re
 import shlex
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
@@ -71,8 +70,8 @@ def package_run(
         metrics: scores of these weights, as written by keypoint-zoo evaluate --json.
         image: PNG for the card; default: an image from the run if its test data are generated,
             since photographs may not be free to publish.
-        hardware, commit: what it was trained on, and the library's commit; default: the current
-            ones.
+        hardware, commit: what it was trained on, and the library's commit; default: what the
+            run's log names, and the current commit.
         embed_backbone, repo_id, overwrite, **save_options: as for ``zoo.save``.
 
     Raises:
@@ -340,12 +339,13 @@ def _describe_dataset(
 
 
 def _describe_hardware(log: Path) -> str:
-    """Return the training device named in the log, without naming the machine."""
+    """Return the devices that the log names, in order; this machine may be another one."""
     text = log.read_text("utf-8", "replace") if log.is_file() else ""
-    cuda = "parameters on cuda" in text
-    if cuda and torch.cuda.is_available():
-        return f"{torch.cuda.get_device_name()}"
-    return "GPU" if cuda else f"{os.cpu_count()} CPU cores ({platform.machine()})"
+    devices = []
+    for device, threads in re.findall(r"parameters on (.+), (\d+) thread\(s\)", text):
+        cpu = f"CPU ({threads} thread{'' if threads == '1' else 's'})"
+        devices.append(re.sub(r"\bmps(:0)?$", "Apple GPU (MPS)", re.sub(r"\bcpu$", cpu, device)))
+    return ", then ".join(dict.fromkeys(devices)) or "not recorded"
 
 
 def _training_seconds(scalars: Path) -> int | None:
