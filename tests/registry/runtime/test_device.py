@@ -1,27 +1,21 @@
 """Device and precision on simulated machines: Apple silicon, Slurm, older GPUs, Windows."""
 
 import sys
-from contextlib import nullcontext
-from contextvars import ContextVar
 from types import SimpleNamespace
 
 import pytest
 import torch
 from torch import nn
-from torch.overrides import TorchFunctionMode
 from torch.utils._pytree import tree_leaves
-from torch.utils.weak import WeakTensorKeyDictionary
 
 from components.hooks import summary
 from components.metrics._base import to_numpy
 from components.ops.image.quality import psnr, ssim
-from registry import load_config
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.runtime import device, distributed
 from registry.runtime.device import fast_bfloat16, select_device, use_device
 from registry.training import runner
-from tests.support.runs import write_config
 from zoo.benchmark.step_server import StepServer
 from zoo.experiments.process_pool import worker_environments
 
@@ -56,71 +50,6 @@ class FakeMPSTensor(torch.Tensor):
             if any(isinstance(x, cls) and x.dtype == torch.float64 for x in tree_leaves(result)):
                 raise TypeError("MPS does not support float64")
         return result
-
-
-class FakeAccelerator(TorchFunctionMode):
-    """Treats ``cpu:0`` as a device that, like MPS, has no float64 and no ``numpy()``.
-
-    A tensor is on it if it was created or moved there, or computed from one that is.
-    """
-
-    DEVICE = torch.device("cpu", 0)
-
-    def __init__(self):
-        super().__init__()
-        self.tensors = WeakTensorKeyDictionary()
-
-    def holds(self, value):
-        if isinstance(value, torch.Tensor):
-            return value in self.tensors
-        return isinstance(value, torch.device) and value == self.DEVICE
-
-    def __torch_function__(self, func, types, args=(), kwargs=None):
-        kwargs = kwargs or {}
-        inputs = tree_leaves((args, kwargs))
-        on_device = any(map(self.holds, inputs))
-        if on_device and func == torch.Tensor.device.__get__:
-            return self.DEVICE
-        if on_device and func == torch.Tensor.is_mps.__get__:
-            return True
-        if on_device and func in (torch.Tensor.numpy, torch.Tensor.__array__):
-            raise TypeError("the device does not support numpy()")
-        result = func(*args, **kwargs)
-        if func is torch.Tensor.copy_:
-            return result
-        if func in (torch.Tensor.to, torch.Tensor.cpu):
-            targets = [x for x in inputs[1:] if isinstance(x, (str, torch.device, torch.Tensor))]
-            if targets or func is torch.Tensor.cpu:
-                on_device = any(map(self.holds, targets))
-            if result is args[0] and on_device != self.holds(result):
-                result = result.clone()  # a real transfer leaves the original where it is
-        outputs = args[0] if func == torch.Tensor.data.__set__ else result  # Module.to sets it
-        for tensor in tree_leaves(outputs) if on_device else ():
-            if isinstance(tensor, torch.Tensor):
-                if tensor.dtype == torch.float64:
-                    raise TypeError("the device does not support float64")
-                self.tensors[tensor] = True
-        return result
-
-
-@pytest.mark.slow
-def test_training_and_evaluation_make_no_float64_on_the_device(tmp_path, monkeypatch):
-    monkeypatch.setattr(device, "_requested", ContextVar("device", default=FakeAccelerator.DEVICE))
-    monkeypatch.setattr(torch.cuda, "device", nullcontext)
-    annotated = {"type": "datasets/puppets", "image_size": 32, "clips": 2, "frames_per_clip": 6}
-    cfg = load_config(write_config(tmp_path), {"train.iterations": 2, "train.ema": None})
-    cfg["data"] |= {"fit": annotated, "test": {**annotated, "split": "test"}}
-    for name in ("regression", "psnr", "ssim"):
-        cfg["evaluate"]["metrics"][name] = {"type": f"metrics/{name}"}
-    with FakeAccelerator() as accelerator:
-        job = runner.train_and_evaluate(cfg, tmp_path / "work")
-        assert all(map(accelerator.holds, job.module.parameters()))
-        images = torch.zeros(1, 3, 32, 32, device=select_device())
-        landmarks = job.evaluated().predict(images).landmarks.xy
-        assert landmarks.cpu().double().isfinite().all()
-        with pytest.raises(TypeError, match="float64"):
-            landmarks.double()
-    assert [row["protocol"] for row in job.rows] == ["direct", "regression", "psnr", "ssim"]
 
 
 def test_summary_reports_the_memory_of_the_selected_device(one_gpu, monkeypatch):

@@ -1,0 +1,459 @@
+"""Training and the commands that compute, on the simulated GPUs of tests/support/simulated_gpu.
+
+Functions that take ``patch`` run in the simulation's process.
+"""
+
+import io
+import json
+import math
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
+from functools import partial
+
+import numpy as np
+import pytest
+import torch
+
+import zoo
+from components.data.media.video_writer import write_video
+from components.encoders.pretrained import Pretrained
+from components.hooks import progress, summary
+from components.losses.redraw import Redraw
+from registry import load_config
+from registry.build import build
+from registry.data import out_of_distribution
+from registry.data.feature_cache import FeatureCache, use_feature_cache
+from registry.io import checkpoint
+from registry.training.job import Job
+from registry.training.runner import train, train_and_evaluate
+from tests.project.test_configs import QUICK, data, small  # noqa: F401  data is a fixture
+from tests.support.paths import ROOT
+from tests.support.runs import read_losses, write_config
+from tests.support.simulated_gpu import Refused, SimulatedGpus, tensors
+from tests.support.simulated_gpu.machine import GPU_NAME
+from tests.support.tiny import flow
+from tests.support.tiny.discovery import BACKBONE, write_photographs
+from tests.support.tiny.recordings import animal, floor, walk
+from tests.support.tiny.walking_animal import NAMES, annotated, page_points, prepare_walk
+from tests.zoo.fewshot import test_detection, test_fit
+from zoo.annotate import AnnotationSession
+from zoo.cli import main
+
+pytestmark = pytest.mark.slow
+
+# one of each pipeline, and those of the main methods and of `fit` with their own losses and warps
+CONFIGS = [*QUICK.values(), "factorized_puppets", "fomm_vox_flow", "named_frames"]
+# The second of two GPUs, with the limits of MPS besides: one run finds both kinds of mistakes.
+STRICT = {"gpus": 2, "like_mps": True}
+
+
+@pytest.fixture(scope="module")
+def gpus(tmp_path_factory):
+    with SimulatedGpus(tmp_path_factory.mktemp("driver")) as simulation:
+        yield simulation
+
+
+@pytest.fixture(scope="module")
+def inputs(tmp_path_factory):
+    """A folder with a labelled ``set`` of one animal, ``clips/short.mp4`` and ``photos``."""
+    folder = tmp_path_factory.mktemp("inputs")
+    annotated(prepare_walk(folder))
+    (folder / "clips").mkdir()
+    write_video(folder / "clips/short.mp4", [animal(floor(), *walk(t)) for t in range(6)], 25)
+    write_photographs(folder / "photos", range(8))
+    return folder
+
+
+def shorten_summaries(patch):
+    for module, name, size in (
+        (out_of_distribution, "fit_ood_detector", {"images": 4}),
+        (summary, "draw_dataset_frames", {"frames": 2}),
+    ):
+        patch.setattr(module, name, partial(getattr(module, name), **size))
+
+
+def command(patch, folder, *words):
+    patch.chdir(folder)
+    shorten_summaries(patch)
+    assert main([str(word) for word in words]) == 0
+
+
+def on_second_gpu(gpus, folder, *words, function=command):
+    record = gpus.run(function, folder, *words, "--device", "cuda:1", **STRICT)
+    assert list(record.operations) == [1]
+    return record
+
+
+# Training
+
+
+class TwoStepsDone(Exception):
+    pass
+
+
+def waits_in_second_step(patch, folder, cfg, work_dir, device):
+    """Return the synchronizations of one turn of the training loop, by place."""
+    counts, set_lr = [], Job.set_lr
+
+    def start_step(*args):
+        counts.append(tensors.record.synchronizations.copy())
+        if len(counts) == 3:
+            raise TwoStepsDone
+        set_lr(*args)
+
+    patch.chdir(folder)
+    patch.setattr(Job, "set_lr", start_step)
+    patch.setattr("registry.training.job.dry_run", lambda *_: None)
+    patch.setattr(progress, "REPORT_INTERVAL_S", math.inf)  # a slow machine would log
+    with suppress(TwoStepsDone):
+        train(cfg, work_dir, device=device)
+    return dict(counts[2] - counts[1])
+
+
+def small_config(name, **settings):
+    cfg = small(ROOT / f"configs/{name}.py")
+    cfg["train"] |= settings
+    if "num_views" in cfg["model"]:
+        cfg["model"]["num_views"] = 2
+    return cfg
+
+
+@pytest.mark.parametrize(("amp", "device", "index"), [(True, None, 0), (False, "cuda:1", 1)])
+@pytest.mark.parametrize("name", CONFIGS)
+def test_a_training_step_never_waits_for_the_gpu(gpus, data, tmp_path, name, amp, device, index):  # noqa: F811
+    folder, cfg = data(ROOT / f"configs/{name}.py"), small_config(name, iterations=9, amp=amp)
+    record = gpus.run(waits_in_second_step, folder, cfg, tmp_path, device, gpus=2)
+    assert record.result == {}
+    assert list(record.operations) == [index]
+    assert (torch.bfloat16 in record.dtypes) == amp
+
+
+def train_config(patch, folder, cfg, work_dir):
+    patch.chdir(folder)
+    shorten_summaries(patch)
+    train_and_evaluate(cfg, work_dir, device="cuda:1")
+
+
+@pytest.mark.parametrize("name", CONFIGS)
+def test_a_whole_run_keeps_to_the_limits_of_mps(gpus, data, tmp_path, name):  # noqa: F811
+    folder, cfg = data(ROOT / f"configs/{name}.py"), small_config(name)
+    for section in ("fit", "test") if not cfg.get("evaluate") else ():
+        cfg["data"].pop(section, None)
+    record = gpus.run(train_config, folder, cfg, tmp_path, **STRICT)
+    assert list(record.operations) == [1]
+    assert checkpoint.load(tmp_path / "last.pth")["iteration"] == 1
+
+
+def test_a_run_moves_between_devices_and_its_card_names_them(gpus, tmp_path, short_summaries):
+    config = write_config(tmp_path)
+    options = ["--resume", "--cfg-options", "train.lr_factors=()", "train.lr=1e-5"]
+    for name, iterations in ("cpu", 4), ("moved", 1):
+        words = ["train", str(config), "--work-dir", str(tmp_path / name), *options]
+        assert main([*words, f"train.iterations={iterations}"]) == 0
+    on_second_gpu(gpus, tmp_path, *words, "train.iterations=4", "data.workers=1")
+    assert read_losses(tmp_path / "moved") == pytest.approx(read_losses(tmp_path / "cpu"), rel=1e-3)
+    on_second_gpu(gpus, tmp_path, "publish", "moved", "--license", "mit", "--half")
+    package = tmp_path / "moved/package"
+    hardware = json.loads((package / "config.json").read_text())["training"]["hardware"]
+    assert hardware == f"CPU (1 thread), then {GPU_NAME}"
+    assert hardware in (package / "README.md").read_text()
+
+
+def diverge_in_fifth_step(patch, cfg, work_dir, in_gradient):
+    """Return the error, and the weights at the start of each step."""
+    weights, set_lr, forward = [], Job.set_lr, Redraw.forward
+
+    def start_step(job, *args):
+        weights.append(torch.cat([p.detach().flatten().cpu() for p in job.module.parameters()]))
+        set_lr(job, *args)
+
+    def loss(self, outputs, batch):
+        value = forward(self, outputs, batch)
+        if len(weights) != 5:
+            return value
+        return (0 * value).sqrt() if in_gradient else value * math.nan
+
+    patch.setattr(Job, "set_lr", start_step)
+    patch.setattr(Redraw, "forward", loss)
+    with pytest.raises(FloatingPointError) as error:
+        train(cfg, work_dir)
+    return str(error.value), [each.numpy() for each in weights]
+
+
+@pytest.mark.parametrize(
+    ("options", "culprit"),
+    [
+        ({"train.checkpoint_every": 4, "train.log_every": 6}, "loss_redraw"),
+        ({"train.log_every": 0, "train.muon": 1.0}, "the gradient of 'bottleneck'"),
+    ],
+)
+def test_a_run_that_diverges_stops_before_it_logs_or_saves(gpus, tmp_path, options, culprit):
+    cfg = load_config(write_config(tmp_path), {"train.batch_size": 2, **options})
+    record = gpus.run(diverge_in_fifth_step, cfg, tmp_path / "run", "gradient" in culprit)
+    error, weights = record.result
+    assert error.startswith(f"iteration 5: {culprit} is not finite. The last checkpoint is from")
+    assert len(weights) == 6  # the next line of the log, or the next checkpoint
+    assert not np.array_equal(weights[3], weights[4])
+    assert np.array_equal(weights[4], weights[5])
+    state = checkpoint.load(tmp_path / "run/last.pth")
+    assert state["iteration"] == cfg["train"]["checkpoint_every"]
+    assert all(value.isfinite().all() for value in state["model"].values())
+
+
+def frozen_features(patch, folder):
+    patch.setenv("KEYPOINT_ZOO_FEATURE_CACHE", str(folder))
+    torch.manual_seed(0)
+    encoder, images = build(BACKBONE), torch.rand(2, 3, 8, 8)
+    with use_feature_cache(FeatureCache(lambda: 2)):
+        on_gpu = encoder.cuda()(images.cuda()).maps.cpu()
+        assert not list(folder.iterdir())
+        torch.testing.assert_close(on_gpu, encoder.cpu()(images).maps, atol=2e-3, rtol=2e-3)
+    assert len(list(folder.rglob("*.npy"))) == 2
+
+
+def test_a_gpu_computes_the_features_that_a_cpu_caches(gpus, tmp_path):
+    gpus.run(frozen_features, tmp_path)
+
+
+# Commands
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "predict named-mouse clips/short.mp4 photos/000.png --out OUT",
+        "predict keypointgan-puppets clips/short.mp4 --out OUT --amp",
+        "evaluate factorized-puppets --cfg-options evaluate.max_items=4 evaluate.fit_items=8",
+        "evaluate factorized-puppets --without-labels --cfg-options evaluate.max_items=4",
+        "distill factorized-puppets photos --out OUT --cfg-options train.iterations=1 width=4",
+        "forecast forecast-puppets clip.mp4 --out OUT.mp4 --frames 2",
+        "animate fomm-puppets photos/000.png clips/short.mp4 --out OUT.mp4 --best-frame",
+        "animate factorized-puppets photos/000.png clips/short.mp4 --out OUT.mp4",
+        "swap keypointgan-puppets photos/000.png photos/001.png --out OUT.png",
+        "edit factorized-puppets photos/000.png --move 0:3,-2 --out OUT.png",
+    ],
+    ids=lambda line: "-".join(line.split()[:2]),
+)
+def test_commands_on_the_second_gpu(gpus, inputs, tmp_path, line):
+    on_second_gpu(gpus, inputs, *line.replace("OUT", str(tmp_path / "out")).split())
+    assert "OUT" not in line or list(tmp_path.iterdir())
+
+
+def test_report(gpus, tmp_path, short_summaries):
+    train_and_evaluate(load_config(write_config(tmp_path), {"train.iterations": 1}), tmp_path / "a")
+    on_second_gpu(gpus, tmp_path, "report", "a")
+    assert (tmp_path / "a/report.html").is_file()
+
+
+def test_prepare_flow(gpus, inputs):
+    config = write_config(inputs, text=flow.CONFIG.replace("gaps=(1, 3)", "gaps=(3,)"))
+    words = ["prepare", "flow", config, "--estimator", "raft_small", "--weights", "random"]
+    on_second_gpu(gpus, inputs, *words)
+
+
+def serve_steps(patch, *args):
+    patch.setattr("sys.stdin", io.StringIO("info\ntime 2\npeak\nquit\n"))
+    command(patch, *args)
+
+
+def test_benchmark_serves_steps(gpus, tmp_path):
+    words = ["benchmark", "serve", write_config(tmp_path)]
+    on_second_gpu(gpus, tmp_path, *words, function=serve_steps)
+
+
+def without_the_hub(patch, *args):
+    patch.setattr("zoo.benchmark.machine_check._check_hub", lambda: ("note", "not asked"))
+    patch.setattr("zoo.benchmark.machine_check.BACKBONES", {})
+    command(patch, *args)
+
+
+def test_doctor_finds_that_the_gpu_agrees_with_the_cpu(gpus, tmp_path):
+    on_second_gpu(gpus, tmp_path, "doctor", function=without_the_hub)
+
+
+def test_compare_uses_both_gpus(gpus, tmp_path):
+    words = ["compare", write_config(tmp_path), "--seeds", 2, "--minutes", 0.01, "--out", "out"]
+    gpus.run(command, tmp_path, *words, gpus=2)
+    logs = [file.read_text() for file in tmp_path.glob("out/**/log.txt")]
+    assert len(logs) == 2
+    assert all(f"parameters on {GPU_NAME}" in log for log in logs)
+
+
+def test_fit_with_one_animal_and_a_backbone(gpus, inputs, tmp_path):
+    on_second_gpu(gpus, inputs, "fit", "set", "--out", tmp_path / "run", *test_fit.TINY_ARGS)
+    assert zoo.load(tmp_path / "run").keypoints["names"] == list(NAMES)
+
+
+def test_fit_with_two_animals_and_their_prediction(gpus, tmp_path):
+    test_detection.prepare(tmp_path, 2, "autocrop=false")
+    options = [*test_fit.SMALL_ARGS, "model.feature_encoder=none"]
+    on_second_gpu(gpus, tmp_path, "fit", "set", "--out", "run", *options)
+    on_second_gpu(gpus, tmp_path, "predict", "run", "clip.mp4", "--out", "results")
+
+
+def predict_with_four_threads(patch, *args):
+    torch.set_num_threads(4)
+    try:
+        command(patch, *args)
+    finally:
+        torch.set_num_threads(1)
+
+
+@pytest.mark.parametrize("like_mps", [False, True])
+def test_predict_uses_threads_except_on_mps(gpus, inputs, tmp_path, like_mps):
+    words = ["predict", "distilled-mouse", "clip.mp4", "--out", tmp_path, "--device", "cuda:1"]
+    record = gpus.run(predict_with_four_threads, inputs, *words, gpus=2, like_mps=like_mps)
+    assert list(record.operations) == [1]  # in a new thread, the current GPU is the first
+    assert (record.threads == {"MainThread"}) == like_mps
+
+
+def live_points(patch, device):
+    return zoo.LivePredictor("distilled-mouse", device=device)(animal(floor(), *walk(0))).xy
+
+
+def test_live_prediction_equals_that_of_a_cpu(gpus):
+    record = gpus.run(live_points, "cuda:1", **STRICT)
+    assert list(record.operations) == [1]
+    np.testing.assert_allclose(record.result, live_points(None, "cpu"), atol=0.01)
+
+
+def export_from_gpu(patch, file):
+    model = zoo.load("distilled-mouse", device="cuda:1")
+    zoo.export(model, file, format="torch_export")
+    assert next(model.parameters()).is_cuda
+
+
+def test_a_model_on_a_gpu_is_exported_for_the_cpu(gpus, tmp_path):
+    gpus.run(export_from_gpu, tmp_path / "model.pt2", **STRICT)
+    assert all(x.is_cpu for x in torch.export.load(tmp_path / "model.pt2").state_dict.values())
+
+
+def serve_page(patch, folder, requests, *words):
+    """Run a command whose page sends requests at the same time, until none is pending."""
+    answers = []
+
+    def send(handler, request):
+        while isinstance(answer := handler(*request), dict) and answer.get("pending"):
+            time.sleep(0.1)
+        return answer
+
+    def browse(handler, browser):
+        with ThreadPoolExecutor(len(requests)) as pool:
+            answers.extend(pool.map(partial(send, handler), requests))
+
+    patch.setattr("zoo.cli.web_server.create_server", lambda page, handler, port: handler)
+    patch.setattr("zoo.cli.web_server.run_server", browse)
+    tiny = partial(Pretrained, name="test_vit", weights="random", layers=(0,))
+    patch.setattr("zoo.annotate.suggestions.Pretrained", tiny)
+    command(patch, folder, *words)
+    return answers
+
+
+def test_the_page_of_edit(gpus, inputs):
+    requests = [(f"/points/{number}", None) for number in range(4)]
+    requests += [("/redraw/0", {"points": [[0.5, 0.5]] * 16, "appearance": 1, "layer": "render"})]
+    words = ["edit", "factorized-puppets", "photos"]
+    *points, image = on_second_gpu(gpus, inputs, requests, *words, function=serve_page).result
+    assert np.shape(points) == (4, 16, 2)
+    assert image.startswith(b"\x89PNG")
+
+
+def test_annotate_with_a_model(gpus, inputs):
+    requests = [(f"/points/0/{t}", None) for t in range(4)]
+    words = ["annotate", "set", "--model", "factorized-puppets"]
+    answers = on_second_gpu(gpus, inputs, requests, *words, function=serve_page).result
+    assert [len(answer["landmarks"]) for answer in answers] == [16] * 4
+
+
+def test_annotate_suggests_points(gpus, tmp_path):
+    with closing(AnnotationSession(prepare_walk(tmp_path), NAMES, 2)) as session:
+        session.set_points(0, 0, page_points(session, 0, 0))
+    requests, words = [("/suggestions/0/59", None)], ["annotate", "set"]
+    [answer] = on_second_gpu(gpus, tmp_path, requests, *words, function=serve_page).result
+    assert (len(answer["points"]), answer["note"]) == (len(NAMES), "")
+
+
+# The simulation notices mistakes
+
+
+def left_on_the_cpu(values, like):
+    return torch.as_tensor(values)
+
+
+def read_without_a_copy(tensor):
+    return tensor.detach().numpy()
+
+
+def with_mistake(patch, folder, target, mistake, *words):
+    patch.setattr(target, mistake)
+    command(patch, folder, *words)
+
+
+@pytest.mark.parametrize(
+    ("line", "target", "mistake", "message"),
+    [
+        (
+            "train tiny.py --work-dir",
+            "components.ops.per_item_random.upload",
+            left_on_the_cpu,
+            "mixes the CPU and a GPU",
+        ),
+        (
+            "fit set --out",
+            "components.ops.tps.to_float64",
+            torch.Tensor.double,
+            r"components.ops.tps:\d+: .* makes float64",
+        ),
+        (
+            "predict distilled-mouse photos --out",
+            "zoo.inference.chain.pose._to_numpy",
+            read_without_a_copy,
+            "needs a tensor on the CPU",
+        ),
+    ],
+    ids=["train", "fit", "predict"],
+)
+def test_a_planted_mistake_is_refused(gpus, inputs, tmp_path, line, target, mistake, message):
+    write_config(inputs)
+    words = [*line.split(), tmp_path / "out", *(test_fit.TINY_ARGS if "fit" in line else ())]
+    with pytest.raises(Refused, match=message):
+        on_second_gpu(gpus, inputs, target, mistake, *words, function=with_mistake)
+
+
+def with_blocking_copy(patch, *args):
+    patch.setattr("components.ops.per_item_random.upload", torch.Tensor.to)
+    return waits_in_second_step(patch, *args)
+
+
+def test_a_planted_synchronization_is_counted(gpus, tmp_path):
+    cfg = load_config(write_config(tmp_path), {"train.log_every": 0})
+    [place] = gpus.run(with_blocking_copy, tmp_path, cfg, tmp_path / "run", "cuda").result
+    assert place.startswith("components.ops.per_item_random:")
+
+
+def break_rules(patch):
+    first, second = (torch.ones(2, device=f"cuda:{index}") for index in range(2))
+    for mistake in (
+        lambda: first + second,
+        lambda: torch.ones(2)[first.long()],
+        lambda: torch.stack([first.sum(), torch.tensor(1.0)]),
+        lambda: torch.rand(2, device="cuda", generator=torch.Generator()),
+        lambda: first.long() @ first.long(),
+        lambda: first.to("cuda:2"),
+    ):
+        with suppress(RuntimeError):
+            mistake()
+
+
+def test_errors_count_even_if_they_are_caught(gpus):
+    with pytest.raises(Refused) as error:
+        gpus.run(break_rules, gpus=2)
+    assert [line.partition(": ")[2] for line in str(error.value).splitlines()] == [
+        "add mixes two GPUs",
+        "index mixes the CPU and a GPU",
+        "stack mixes the CPU and a GPU",
+        "rand has a generator of the CPU",
+        "dot multiplies integers",
+        "there is no cuda:2",
+    ]
