@@ -146,7 +146,7 @@ def _compute(network: Callable[[Tensor], Tensor], images: Tensor) -> Iterator[Te
     """Yield the features (b, h, w, C) of consecutive images, in float16."""
     limit = torch.finfo(torch.float16).max
     # on a CPU, single images are as fast, and their results cannot depend on the batch
-    for part in images.split(1 if images.is_cpu else len(images)):
+    for part in torch.split(images, 1 if images.is_cpu else len(images)):
         with torch.no_grad(), torch.autocast(images.device.type, enabled=False):
             features = network(part).movedim(1, -1)
         yield features.clamp(-limit, limit).half().contiguous()
