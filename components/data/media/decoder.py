@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import gc
 import itertools
 import os
 from collections.abc import Iterator, Sequence
@@ -41,6 +42,9 @@ _HDR_TRANSFERS = (16, 18)  # PQ and HLG
 # What was open at a fork. FFmpeg's threads do not survive it, and freeing their owner in the child
 # would wait for them forever, so the child keeps it here.
 _inherited: list[Any] = []
+# PyAV's reference cycles keep closed decoders too, which the child must not collect either.
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=gc.freeze)
 
 # PyAV allocates each image anew, and glibc would fetch fresh pages for it, which takes a third
 # longer. Freeing one large block raises its thresholds; see M_MMAP_THRESHOLD in mallopt(3).
@@ -67,7 +71,7 @@ class VideoDecoder:
         self.path, self._pid = path, os.getpid()
         self._reformatter = VideoReformatter()
         self._open()
-        self._size = self._stream.width, self._stream.height
+        self._size = self._stream.codec_context.width, self._stream.codec_context.height
         check_pixel_count(path, self._size, MAX_FRAME_PIXELS)
         self.fps, self.has_times = frame_rate(self._stream), has_timestamps(self._container)
         self.stated_length = count_stated_frames(self._container)
@@ -171,7 +175,7 @@ class VideoDecoder:
         self._close()
         self._container = open_container(self.path)
         self._stream = self._container.streams.video[0]
-        self._stream.thread_type = self._thread_type
+        self._stream.codec_context.thread_type = self._thread_type
         # The frames may grow beyond the size in the header.
         self._stream.codec_context.options = {"max_pixels": str(2 * MAX_FRAME_PIXELS)}
         self._origin = self._stream.start_time or 0
@@ -255,7 +259,7 @@ class VideoDecoder:
     @functools.cached_property
     def _white_level(self) -> float:
         """The value that maps to white; below 2**16 if 12 to 16 bits are only partly used."""
-        pixel_format = self._stream.format
+        pixel_format = self._stream.codec_context.format
         if pixel_format is None or not 12 <= pixel_format.components[0].bits <= 16:
             return 2**16
         return _estimate_white_level(self.path.absolute(), self.path.stat().st_mtime_ns)

@@ -67,7 +67,7 @@ def _encode_video(stream: Any, frames: Iterable[Frame]) -> Iterator[Any]:
     for index, image in enumerate(frames):
         height, width = (side // 2 * 2 for side in image.shape[:2])
         if not index:
-            stream.width, stream.height = width, height
+            stream.codec_context.width, stream.codec_context.height = width, height
         frame = av.VideoFrame.from_numpy_buffer(_to_yuv420(image[:height, :width]), "yuv420p")
         frame.pts = index
         yield from stream.encode(frame)
@@ -89,7 +89,7 @@ def _to_yuv420(image: Frame) -> Any:
 
 def _encode_audio(output: OutputContainer, source: Any) -> Iterator[Any]:
     """Yield the packets of an audio track, in mono or stereo, up to its first damaged part."""
-    layout = "mono" if source.channels == 1 else "stereo"
+    layout = "mono" if source.codec_context.channels == 1 else "stereo"
     stream = output.add_stream("aac", _SAMPLE_RATE, layout=layout)
     start_s = Fraction(source.container.start_time or 0, av.time_base)
     with contextlib.suppress(*DEMUX_ERRORS, ValueError):  # the latter if its format changes

@@ -11,7 +11,7 @@ import contextlib
 import io
 from collections.abc import Sequence
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import av
 import numpy as np
@@ -27,6 +27,10 @@ MAX_HEADER_BYTES = 256  # between two packets of an intact Matroska or FLV file
 DEMUX_ERRORS = (av.FFmpegError, IndexError)  # the latter if damage looks like a further stream
 _NO_TIMESTAMPS = 0x80  # a flag of formats. Source: libavformat/avformat.h
 _MP4, _MATROSKA = "mov,mp4,m4a,3gp,3g2,mj2", "matroska,webm"  # FFmpeg's names
+# Before version 19, PyAV refuses a file whose metadata is not UTF-8, unless it is given this.
+_ANY_METADATA: dict[str, Any] = (
+    {"metadata_errors": "replace"} if int(av.__version__.partition(".")[0]) < 19 else {}
+)
 
 
 def open_container(path: Path) -> InputContainer:
@@ -43,7 +47,7 @@ def open_container(path: Path) -> InputContainer:
         if (completed := gif.add_control_blocks(data)) != data:
             source = io.BytesIO(completed)
     with contextlib.suppress(av.FFmpegError):
-        container = av.open(source, "r", container_options=options, metadata_errors="replace")
+        container = av.open(source, "r", container_options=options, **_ANY_METADATA)
         if container.streams.video and container.streams.video[0].codec_context is not None:
             return container
         container.close()

@@ -1,6 +1,7 @@
 """Images, videos and resizing: what is read is what was written, and points follow the pixels."""
 
 import functools
+import gc
 import os
 import pickle
 import signal
@@ -8,6 +9,7 @@ import subprocess
 import sys
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 
+import av
 import cv2
 import numpy as np
 import pytest
@@ -169,6 +171,25 @@ def test_reader_in_other_processes(tmp_path):
     if pid:
         assert os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == 20
     assert number(reader.read(6)) == 6
+
+
+@pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork")
+def test_a_fork_does_not_free_the_decoders_in_its_parents_garbage(tmp_path):
+    """Freeing one waits for its threads, which the child does not have."""
+    write_video(tmp_path / "clip.mp4", clip(), fps=25)
+    with av.open(str(tmp_path / "clip.mp4")) as container:
+        stream = container.streams.video[0]
+        stream.codec_context.thread_type, stream.codec_context.thread_count = "AUTO", 2
+        list(container.decode(stream))
+    cycle = [container, stream]
+    cycle.append(cycle)
+    del container, stream
+    if (pid := os.fork()) == 0:
+        signal.alarm(20)
+        del cycle
+        gc.collect()
+        os._exit(0)
+    assert os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == 0
 
 
 def test_gif_round_trip(tmp_path):
