@@ -24,6 +24,7 @@ from numpy.typing import NDArray
 
 from components.data.formats.coco import write_coco
 from components.data.formats.csv_tables import escape_cell, write_csv
+from components.data.formats.deeplabcut import HDF5_VERSION
 from components.data.formats.text import portable_name
 from components.data.media.images import convert_exif_points
 from registry.errors import ConfigError
@@ -131,7 +132,7 @@ def _write_deeplabcut_csv(path: Path, tracks: Tracks, scorer: str = SCORER) -> N
 
 
 def _write_deeplabcut_h5(path: Path, tracks: Tracks, scorer: str = SCORER) -> None:
-    from tables import HDF5ExtError
+    from tables import HDF5ExtError, open_file
 
     table = _deeplabcut_table(tracks, tracks.names, scorer)
     try:
@@ -139,6 +140,8 @@ def _write_deeplabcut_h5(path: Path, tracks: Tracks, scorer: str = SCORER) -> No
     except HDF5ExtError:
         # That layout keeps the titles in an attribute of at most 64 KiB, too little for a crowd.
         table.to_hdf(path, key="df_with_missing", format="fixed", mode="w")
+    with open_file(path, "a") as file:
+        file.root.df_with_missing._v_attrs.pandas_version = HDF5_VERSION
 
 
 def _absolute_paths(tracks: Tracks) -> list[str]:

@@ -49,6 +49,8 @@ PathLike = str | os.PathLike[str]
 Column = tuple[str, ...]  # scorer, [individual,] body part, coordinate
 
 UNIQUE = "single"  # the pseudo-individual that holds the unique body parts
+# Of pandas' layout. pandas 3.1 no longer notes it in the file, but older versions need it.
+HDF5_VERSION = "0.15.2"
 _KEYS = ("/df_with_missing", "/keypoints", "/tracks")  # under which DeepLabCut stores its tables
 _ROW_NODES = ("table", "axis1", "axis1_label0")  # have one entry per row, in pandas' two formats
 
@@ -166,6 +168,8 @@ def load_hdf5_table(path: PathLike) -> tuple[list[Column], list[str], Array]:
             keys = [key for key in _KEYS if key in keys][:1] or keys
             if len(keys) != 1:
                 raise ValueError(f"it has {len(keys)} tables")
+            # in memory only, since the file is read-only
+            vars(store.get_node(keys[0])._v_attrs).setdefault("pandas_version", HDF5_VERSION)
             columns = store.select(keys[0], stop=0).columns
             rows = max(len(node) for node in store.get_node(keys[0]) if node._v_name in _ROW_NODES)
             check_shape(path, rows, len({column[-2] for column in columns if column[-1] == "x"}))

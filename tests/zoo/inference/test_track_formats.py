@@ -37,6 +37,8 @@ def test_deeplabcut(name, individuals, tmp_path):
         table = pandas.read_csv(file, header=levels, index_col=0)
     else:
         table = pandas.read_hdf(file)
+        with pandas.HDFStore(file, "r") as store:  # older pandas cannot read a table without it
+            assert store.get_storer("df_with_missing").attrs.pandas_version == "0.15.2"
     wanted = ["scorer", "individuals", "bodyparts", "coords"]
     assert list(table.columns.names) == [n for n in wanted if individuals > 1 or n != "individuals"]
     loaded = table.to_numpy().reshape(12, individuals, 2, 3)
