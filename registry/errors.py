@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import difflib
-import os
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -115,7 +114,9 @@ def did_you_mean(word: str, options: Iterable[str]) -> str:
     """
     known = sorted(set(options))
     # a shared role or folder does not make two names similar
-    prefix_length = os.path.commonprefix([word, *known]).rfind("/") + 1  # noqa: RUF071
+    prefixes = [word[: slash.end()] for slash in re.finditer("/", word)]
+    shared = [prefix for prefix in prefixes if all(name.startswith(prefix) for name in known)]
+    prefix_length = max(map(len, shared), default=0)
     suffixes = [name[prefix_length:] for name in known]
     matches = difflib.get_close_matches(word[prefix_length:], suffixes, n=1, cutoff=0.6)
     if matches:

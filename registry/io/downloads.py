@@ -86,7 +86,8 @@ def hub_file(repo_id: str, revision: str | None, filename: str) -> Path:
         command = f"hf download {repo_id} {filename}{f' --revision {revision}' if revision else ''}"
         raise MissingWeightsError(
             f"{filename} of the Hub repository '{repo_id}' is not cached and cannot be downloaded: "
-            f"{reason}. Connect once, or run `{command}` elsewhere and copy that Hub cache here."
+            f"{reason}. Connect once, or run `{command}` elsewhere and copy that Hub cache here. "
+            "A config also takes the file as weights=."
         ) from error
 
 

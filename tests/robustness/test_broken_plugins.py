@@ -154,7 +154,10 @@ def test_a_plugin_that_breaks_when_imported_or_built_is_one_line(case, install, 
 @pytest.mark.parametrize("value", VALUES)
 def test_a_wrong_entry_point_is_one_line(value, install, capsys):
     install("class Net: pass", value)
-    if VALUES[value] is None:
+    if VALUES[value] is None and sys.version_info >= (3, 15):  # which then lists no entry point
+        with pytest.warns(UserWarning, match="plugins cannot be listed.*Invalid object reference"):
+            assert "losses/critic" in registry.LOSSES.names()
+    elif VALUES[value] is None:
         try:
             line = line_of(capsys)
         except AssertionError:  # Python itself does not list it

@@ -119,8 +119,9 @@ def test_a_last_frame_that_cannot_be_decoded_is_noticed(tmp_path, clips):
     content[start : start + 4] = b"\xff" * 4
     path.write_bytes(content)
     length, missing, (said,) = read(path)
-    assert (length, missing) == (LENGTH - 1, 1)
-    assert f"{LENGTH - 1} of {LENGTH} frames" in said
+    # PyAV 17.0 also loses the frame that arrives together with the error
+    assert (length, missing) in [(LENGTH - 1, 1), (LENGTH - 2, 2)]
+    assert f"{length} of {LENGTH} frames" in said
 
 
 @pytest.mark.parametrize("suffix", [*SUFFIXES, ".mp4"])

@@ -23,6 +23,7 @@ from tests.support.zoo_packages import (
     tiny_model,
     training_config,
     write_config,
+    write_weights,
 )
 from zoo.errors import FormatTooNewError, IncompleteEntryError, IntegrityError, WeightsMismatchError
 from zoo.package import reader as package_reader
@@ -206,7 +207,10 @@ def rewrite(folder: Path, change) -> None:
     config = read_config(folder)
     stated = config["weights"]["model.safetensors"]
     stated |= {"tensors": len(state), "parameters": sum(v.numel() for v in state.values())}
-    safetensors.torch.save_file(state, folder / "model.safetensors", {"format": "pt"})
+    if state:
+        safetensors.torch.save_file(state, folder / "model.safetensors", {"format": "pt"})
+    else:  # safetensors 0.4 would write a header that is not JSON
+        write_weights(folder, {"__metadata__": {"format": "pt"}}, b"")
     write_config(folder, config)
 
 

@@ -41,6 +41,15 @@ class Parser(argparse.ArgumentParser):
         Raises:
             UsageError: an option is unknown, or there is another mistake.
         """
+        return super().parse_known_args(self._check_options(args), namespace)
+
+    def parse_known_intermixed_args(  # type: ignore[override]
+        self, args: Sequence[str] | None = None, namespace: Any = None
+    ) -> tuple[Any, list[str]]:
+        """Check the options here too, since recent Pythons bypass ``parse_known_args``."""
+        return super().parse_known_intermixed_args(self._check_options(args), namespace)
+
+    def _check_options(self, args: Sequence[str] | None) -> list[str]:
         tokens = sys.argv[1:] if args is None else list(args)
         actions = self._option_string_actions
         for token in tokens:
@@ -54,7 +63,7 @@ class Parser(argparse.ArgumentParser):
                     flag for flag, action in actions.items() if action.help != argparse.SUPPRESS
                 ]
                 self.error(f"there is no option {name}.{suggest(name, visible)}")
-        return super().parse_known_args(tokens, namespace)
+        return tokens
 
     def _check_value(self, action: argparse.Action, value: Any) -> None:
         # argparse's own message differs between versions of Python

@@ -104,7 +104,7 @@ def test_the_detector_sees_every_other_pixel():
     whole = part("encoders/monkeynet", num_landmarks=3, **SIZES).eval()
     small = part("encoders/monkeynet", num_landmarks=3, stride=2, **SIZES).eval()
     small.load_state_dict(whole.state_dict())
-    torch.testing.assert_close(small(image), whole(image[:, :, ::2, ::2]))
+    torch.testing.assert_close(small(image).maps, whole(image[:, :, ::2, ::2]).maps)
 
 
 # motion
