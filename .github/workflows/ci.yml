@@ -15,11 +15,15 @@ concurrency:
 
 jobs:
   wheel:
-    name: README commands (${{ matrix.os }})
+    name: README commands (${{ matrix.os }}, Python ${{ matrix.python }})
     strategy:
       fail-fast: false
       matrix:
-        os: [ubuntu-latest, macos-latest, windows-latest]
+        include:
+          - { os: ubuntu-latest, python: "3.11" }
+          - { os: ubuntu-latest, python: "3.15" }
+          - { os: macos-latest, python: "3.11" }
+          - { os: windows-latest, python: "3.11" }
     runs-on: ${{ matrix.os }}
     timeout-minutes: 45
     defaults:
@@ -29,7 +33,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.11"
+          python-version: ${{ matrix.python }}
       - name: Build and install the wheel
         run: |
           python -m pip wheel --no-deps --wheel-dir dist .
@@ -49,3 +53,27 @@ jobs:
         with:
           python-version: "3.11"
       - run: .ci/run
+
+  versions:
+    name: Quick tier (Python ${{ matrix.python }}, ${{ matrix.resolution }})
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { python: "3.10", resolution: lowest-direct }
+          # the newest Python for which h5py, PyTables and ONNX Runtime have wheels
+          - { python: "3.14", resolution: highest }
+    runs-on: ubuntu-latest
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-python@v6
+        with:
+          python-version: ${{ matrix.python }}
+      - name: Install
+        run: |
+          python -m pip install uv
+          uv venv --python ${{ matrix.python }} "$RUNNER_TEMP/venv"
+          echo "$RUNNER_TEMP/venv/bin" >> "$GITHUB_PATH"
+          uv pip install --python "$RUNNER_TEMP/venv" --resolution ${{ matrix.resolution }} -e '.[test]'
+      - run: pytest

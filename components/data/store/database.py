@@ -19,6 +19,7 @@ scene's image shows the whole original frame, downscaled from this width and hei
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import sqlite3
@@ -75,6 +76,14 @@ def prepare_hint(root: str | os.PathLike[str]) -> str:
     )
 
 
+class Connection(sqlite3.Connection):
+    """A connection that closes with its last user; from Python 3.13 on, sqlite3's own warns."""
+
+    def __del__(self) -> None:
+        with contextlib.suppress(sqlite3.ProgrammingError):  # it failed to open
+            self.close()
+
+
 def connect(root: str | os.PathLike[str]) -> sqlite3.Connection:
     """Open a prepared set for reading; one connection per process.
 
@@ -86,7 +95,7 @@ def connect(root: str | os.PathLike[str]) -> sqlite3.Connection:
     try:
         # read-only; a server's threads share the connection
         uri = f"{path.as_uri()}?mode=ro"
-        database = sqlite3.connect(uri, uri=True, check_same_thread=False)
+        database = sqlite3.connect(uri, uri=True, check_same_thread=False, factory=Connection)
         row = database.execute("SELECT value FROM about WHERE key = 'format'").fetchone()
     except sqlite3.OperationalError as error:
         if path.with_name(f"{STORE_FILE}-journal").exists():

@@ -22,7 +22,13 @@ import numpy as np
 
 from components.data.media.resize import FIT_MODES
 from components.data.motion.frame_cache import CachedVideoFrames
-from components.data.store.database import FORMAT_VERSION, OPTIONAL_TABLES, STORE_FILE, TABLES
+from components.data.store.database import (
+    FORMAT_VERSION,
+    OPTIONAL_TABLES,
+    STORE_FILE,
+    TABLES,
+    Connection,
+)
 from components.data.store.encode import EncodedClip, encode_clip
 from components.data.store.repeat import Comparison
 from registry._compat.configs import translate_component
@@ -203,7 +209,8 @@ def _set_up_worker() -> None:
 
 def _open_for_writing(out: Path, about: dict[str, Any]) -> sqlite3.Connection:
     """Create the set, or reopen it for writing after checking that `about` matches."""
-    database = sqlite3.connect(out / STORE_FILE)  # rolls back the transaction of a killed writer
+    # rolls back the transaction of a killed writer
+    database = sqlite3.connect(out / STORE_FILE, factory=Connection)
     # survives a kill at any time; only a power failure could cost the last clips
     database.execute("PRAGMA synchronous = NORMAL")
     if not database.execute("SELECT count(*) FROM sqlite_master").fetchone()[0]:

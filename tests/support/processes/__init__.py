@@ -7,6 +7,7 @@ packages and imports, or a variable that a library reads when it is imported.
 
 from __future__ import annotations
 
+import atexit
 import ctypes
 import multiprocessing
 import os
@@ -15,6 +16,7 @@ import signal
 import subprocess
 import sys
 import types
+import weakref
 from concurrent.futures import ThreadPoolExecutor
 from multiprocessing import forkserver
 from multiprocessing.connection import Connection
@@ -125,6 +127,7 @@ def _interpret(words, env, cwd, out, err):
     os.chdir(cwd or ".")
     multiprocessing.set_start_method(None, force=True)  # loaders start as they do for users
     sys.path[:0] = [os.getcwd(), *filter(None, env.get("PYTHONPATH", "").split(os.pathsep))]
+    atexit.register(weakref.finalize._exitfunc)  # which recent Pythons drop in a fork
     main = sys.modules["__main__"] = types.ModuleType("__main__")
     code = 0
     try:

@@ -3,6 +3,7 @@
 import json
 import shutil
 import sqlite3
+from contextlib import closing
 from pathlib import Path
 
 import cv2
@@ -42,7 +43,7 @@ def test_a_dataset_is_prepared_and_checked(release, tmp_path, monkeypatch, capsy
 
 def test_check_finds_damage_and_points_outside(prepared, tmp_path, capsys):
     shutil.copytree(prepared("penn_action"), tmp_path / "set")
-    with sqlite3.connect(tmp_path / "set" / STORE_FILE) as database:
+    with closing(sqlite3.connect(tmp_path / "set" / STORE_FILE)) as database, database:
         [image] = database.execute("SELECT image FROM frames WHERE number = 5").fetchone()
         broken = image[:200] + b"\0" + image[201:]
         database.execute("UPDATE frames SET image = ? WHERE number = 5", (broken,))
@@ -56,7 +57,7 @@ def test_check_finds_damage_and_points_outside(prepared, tmp_path, capsys):
 
 def test_an_interrupted_set_is_called_incomplete(prepared, tmp_path, capsys):
     shutil.copytree(prepared("mgif"), tmp_path / "set")
-    with sqlite3.connect(tmp_path / "set" / STORE_FILE) as database:
+    with closing(sqlite3.connect(tmp_path / "set" / STORE_FILE)) as database, database:
         database.execute("DELETE FROM about WHERE key = 'complete'")
     code, out, _ = run_cli(capsys, "check-data", tmp_path / "set")
     assert code == 1

@@ -4,6 +4,7 @@ import csv
 import sqlite3
 import struct
 import tracemalloc
+from contextlib import closing
 from pathlib import Path
 
 import cv2
@@ -273,7 +274,7 @@ def test_a_recording_is_cropped_as_the_training_images_were(tmp_path, monkeypatc
     assert main(arguments) == 0
     sides = [FrameStore(folder).window(0, 7)[2] for folder in ("set", "found/clip_cropped")]
     assert sides[0] == sides[1]
-    with sqlite3.connect("found/clip_cropped/frames.sqlite") as database:  # as after a kill
+    with closing(sqlite3.connect("found/clip_cropped/frames.sqlite")) as database, database:
         database.execute("DELETE FROM about WHERE key = 'complete'")
     assert main(arguments) == 0
     write_video("grey.mp4", [np.full((64, 64, 3), 128, np.uint8)] * 9, 25)

@@ -6,6 +6,7 @@ import signal
 import sqlite3
 import sys
 import time
+from contextlib import closing
 from functools import partial
 
 import cv2
@@ -179,14 +180,14 @@ def test_frames_of_a_video_by_number(tmp_path):
 
 
 def test_an_incomplete_set_is_refused(made):
-    with sqlite3.connect(made / STORE_FILE) as database:
+    with closing(sqlite3.connect(made / STORE_FILE)) as database, database:
         database.execute("DELETE FROM about WHERE key = 'complete'")
     with pytest.raises(ValueError, match="is not complete: its preparation was interrupted"):
         FrameStore(made, 16)
 
 
 def test_every_format_is_readable_by_others(made):
-    with sqlite3.connect(made / STORE_FILE) as database:
+    with closing(sqlite3.connect(made / STORE_FILE)) as database, database:
         [[points, image]] = database.execute(
             "SELECT points, image FROM frames WHERE name = '000001' AND number < 3"
         )
