@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from functools import partial
 from importlib import metadata
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 from registry.errors import as_library_error, format_error
 from zoo.package.backbones import file_sha256
@@ -190,7 +190,6 @@ def _check_prediction(name: str | None) -> Outcome:
     from registry.data.loader import sample_fixed
     from registry.runtime.device import select_device
     from zoo.models.load import load
-    from zoo.models.model import Model
     from zoo.models.verify import verify
 
     device = select_device(name)
@@ -201,8 +200,8 @@ def _check_prediction(name: str | None) -> Outcome:
         return "ok", text
     puppets = build({"type": "datasets/puppets", "split": "test", "image_size": 64}, "doctor")
     images, points = [sample_fixed(puppets, index)["target"] for index in range(4)], []
-    for model in (load(MODEL, device=each) for each in ("cpu", str(device))):
-        assert isinstance(model, Model)
+    for each in ("cpu", str(device)):
+        model: Any = load(MODEL, device=each)
         batch = model.preprocess(images)
         points.append(batch.to_original(model.predict(batch).landmarks.xy))
     pixels = np.linalg.norm(points[0] - points[1], axis=-1).max()
