@@ -5,10 +5,10 @@ from __future__ import annotations
 import torch
 from torch import Tensor, nn
 
-from components.bottlenecks.peak import mean_around_peak
 from components.ops.confidence import MIN_SCORE
 from components.ops.gaussians import spatial_softmax
 from components.ops.grid import axis
+from components.ops.local_mean import mean_around_peak
 from registry.contract import Landmarks
 from registry.roles import BOTTLENECKS
 

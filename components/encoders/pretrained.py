@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import nullcontext
 from typing import Any
 
 import torch
@@ -15,6 +16,7 @@ from components.ops.backend.tracing import is_exporting
 from registry.contract import Encoding
 from registry.data.feature_cache import active_feature_cache
 from registry.roles import ENCODERS
+from registry.runtime.device import fast_bfloat16
 
 DINOV2_SMALL = "hf:facebook/dinov2-small@ed25f3a31f01632728cabb09d1542f84ab7b0056"
 
@@ -33,6 +35,8 @@ class Pretrained(nn.Module):
         layers: indices of a transformer's blocks, or of a ConvNet's stages.
         input_size: side to which images are resized; a multiple of the patch size or stride.
         frozen: never train the backbone or update its batch statistics.
+        amp: compute in bfloat16 on a device that is faster with it. The features then differ by
+            about 1 % between devices, so it is meant for training.
 
     Shapes:
         (B, 3, H, W) -> Encoding with maps (B, C, h, w); (B, 1152, 16, 16) by default
@@ -56,6 +60,7 @@ class Pretrained(nn.Module):
         layers: Sequence[int] = (7, 9, 11),
         input_size: int = 224,
         frozen: bool = True,
+        amp: bool = False,
     ) -> None:
         import timm  # slow to import
 
@@ -66,12 +71,14 @@ class Pretrained(nn.Module):
         fixed_size = getattr(timm.models.get_pretrained_cfg(name), "fixed_input_size", False)
         backbone: Any = load_backbone(name, weights, input_size if fixed_size else None, layers)
         self.backbone = backbone.requires_grad_(not frozen)
-        self.input_size, self.frozen = input_size, frozen
+        self.input_size, self.frozen, self.amp = input_size, frozen, amp
         for key in ("mean", "std"):
             value = torch.tensor(backbone.pretrained_cfg[key]).view(1, 3, 1, 1)
             self.register_buffer(key, value, persistent=False)
         self.out_channels = backbone.out_channels
         self._settings = f"{name} {backbone.layers} {input_size} {self.mean} {self.std}"
+        if amp and fast_bfloat16("cpu"):  # only the host's features are cached
+            self._settings += " bfloat16"
         self._key_memo: tuple[Any, str] = (None, "")
         self.train()
 
@@ -97,7 +104,10 @@ class Pretrained(nn.Module):
         if image.shape[-2:] != size:
             shrinks = min(image.shape[-2:]) > self.input_size
             image = F.interpolate(image, size, mode="bilinear", antialias=shrinks)
-        first, *others = self.backbone((image - self.mean) / self.std)
+        device, image = image.device.type, (image - self.mean) / self.std
+        is_mixed = self.amp and fast_bfloat16(device)
+        with torch.autocast(device, torch.bfloat16) if is_mixed else nullcontext():
+            first, *others = self.backbone(image)
         resized = (F.interpolate(maps, first.shape[-2:], mode="bilinear") for maps in others)
         return torch.cat((first, *resized), dim=1)
 

@@ -7,6 +7,9 @@ import sys
 import threading
 import weakref
 from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
+from contextvars import ContextVar
+from pathlib import Path
 from typing import Any, TypeVar
 
 from tqdm import tqdm
@@ -15,17 +18,41 @@ T = TypeVar("T")
 REFRESH_INTERVAL_S = 1.0  # between two updates of a bar on a terminal
 LOG_INTERVAL_S = 10.0  # between two plain lines elsewhere
 
+_log_file: ContextVar[Path | None] = ContextVar("log_file", default=None)
+
+
+@contextmanager
+def log_to(file: Path | None) -> Iterator[None]:
+    """Append the lines and bars of the block to a file, instead of showing them.
+
+    With None, they are shown again. Other threads are not affected.
+    """
+    token = _log_file.set(file)
+    try:
+        yield
+    finally:
+        _log_file.reset(token)
+
+
+def _write_plain(text: str, file: Path | None) -> None:
+    if file is None:
+        sys.stderr.write(f"{text}\n")
+        return
+    # On a full disk, the file that matters reports the error.
+    with suppress(OSError), file.open("a", encoding="utf-8", errors="backslashreplace") as log:
+        log.write(f"{text}\n")
+
 
 class _LineWriter:
     """What a bar writes to if stderr is not a terminal: each new state becomes a line."""
 
     def __init__(self) -> None:
-        self.last = ""
+        self.last, self.file = "", _log_file.get()
 
     def write(self, text: str) -> None:
         text = text.replace("\x1b[A", "").strip()
         if text and text != self.last:
-            sys.stderr.write(f"{text}\n")
+            _write_plain(text, self.file)
             self.last = text
 
     def flush(self) -> None:
@@ -47,7 +74,7 @@ class ProgressBar(tqdm):  # type: ignore[misc]
         total = items if is_count else None
         if hasattr(items, "__len__"):
             total = len(items)
-        is_terminal = sys.stderr.isatty()
+        is_terminal = sys.stderr.isatty() and _log_file.get() is None
         has_width = is_terminal and _terminal_width() > 0
         total_format, remaining_format = (
             ("", "") if total is None else ("/{total_fmt}", ", {remaining} left")
@@ -162,9 +189,9 @@ def track_progress(
 
 
 def write_line(text: str) -> None:
-    """Write a line to stderr, above the bars."""
-    if sys.stderr.isatty():
+    """Write a line to stderr, above the bars; or to the file of :func:`log_to`."""
+    if sys.stderr.isatty() and _log_file.get() is None:
         tqdm.write(f"\r\x1b[K{text}", file=sys.stderr)  # clears a temporary line, if any
     else:
-        sys.stderr.write(f"{text}\n")
+        _write_plain(text, _log_file.get())
     sys.stderr.flush()

@@ -1,0 +1,56 @@
+"""Train a keypoint head together with the later layers of its pretrained backbone."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from torch import nn
+
+from components.pipelines.detector import Detector
+from components.pipelines.frozen_features import FrozenFeatures
+from registry.protocols import Bottleneck, Encoder
+from registry.roles import PIPELINES
+
+
+@PIPELINES.register_module("pipelines/finetuning")
+class Finetuning(FrozenFeatures):
+    """As ``pipelines/frozen_features``, but the backbone runs in every step, and learns too.
+
+    The parameter groups are ``head`` and ``backbone``. The backbone stays in evaluation mode, since
+    a few images would spoil its batch statistics.
+
+    Args:
+        encoder: ``encoders/fusion``, as it is built with a frozen backbone.
+        bottleneck: maps logits to landmarks.
+        frozen_share: of the backbone's parameters, from its input on, that are not trained. The
+            backward pass ends there.
+
+    Raises:
+        ValueError: ``frozen_share`` leaves nothing to train, or the encoder has no backbone.
+
+    Source: none
+    """
+
+    training_only = ()  # type: ignore[assignment]
+
+    def __init__(
+        self, *, encoder: Encoder, bottleneck: Bottleneck, frozen_share: float = 0.5
+    ) -> None:
+        super().__init__(encoder=encoder, bottleneck=bottleneck)
+        if not 0 <= frozen_share < 1:
+            raise ValueError(f"frozen_share={frozen_share} must be from 0 to below 1.")
+        parameters = list(self.encoder.backbone.parameters())
+        remaining = frozen_share * sum(parameter.numel() for parameter in parameters)
+        for parameter in parameters:
+            parameter.requires_grad_(remaining <= 0)
+            remaining -= parameter.numel()
+        self.encoder.backbone.frozen = False  # its features must not come from the cache
+
+    def prepare(self, dataset: Any, cache: Any) -> Any:
+        """Return the dataset itself: ``data.transforms`` make new views in every step."""
+        return Detector.prepare(self, dataset, cache)
+
+    def parameter_groups(self) -> dict[str, list[nn.Parameter]]:
+        """Return the parameters of the heads, and the trained ones of the backbone."""
+        backbone = [p for p in self.encoder.backbone.parameters() if p.requires_grad]
+        return {"head": list(self.encoder.heads.parameters()), "backbone": backbone}
