@@ -70,7 +70,8 @@ class Diagnostics:
                 "the frames that `keypoint-zoo annotate DATA --model MODEL` proposes, then run "
                 "`keypoint-zoo fit DATA --init MODEL`."
             )
-        if hint or not needs_labels:
+        # Calibrated scores predict the error; brightness and contrast do not.
+        if hint or not expected:
             warn_out_of_distribution(self.ood_remarks, str(self._path), hint)
         return needs_labels
 

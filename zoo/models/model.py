@@ -89,7 +89,8 @@ class Model(nn.Module):
         """Find the landmarks of images. Only models whose pipeline takes images have this method.
 
         Unless the input is a tensor, up to 16 of the images are compared with the training images,
-        and there is a warning if they are out of distribution.
+        and there is a warning if they are out of distribution. A model from ``fit`` gives no such
+        warning: its calibrated scores say how far its points can be trusted.
 
         Args:
             images: one image or a list of images of any size (paths, PIL images, (H, W, 3) uint8
@@ -108,7 +109,8 @@ class Model(nn.Module):
         batch = images
         if self.preprocess is not None:
             batch = to_model_input(self, images)
-            if self.ood_detector is not None and not isinstance(images, Tensor):
+            is_calibrated = getattr(self, "min_mean_score", 0) > 0
+            if self.ood_detector is not None and not (is_calibrated or isinstance(images, Tensor)):
                 sample = batch[evenly_spaced(len(batch), NUM_CHECKED_IMAGES)]
                 warn_out_of_distribution(self.ood_detector.remarks(self, sample))
         outputs: Outputs = super().predict(batch, **options)  # type: ignore[misc]  # the pipeline's

@@ -240,12 +240,15 @@ def test_a_low_mean_score_is_said_once(
 
 def test_the_generic_warning_stays_only_where_it_adds_something(model, folder, capsys):
     quantiles = {"score": [0.9, 0.9, 0.95, 0.99, 0.99]}
-    model.ood_detector, model.min_mean_score = OodDetector(9, quantiles), 0.5
+    model.ood_detector, model.min_mean_score = OodDetector(9, quantiles), 0.0
     with pytest.warns(UserWarning, match=r"16 of 16 images .*\(score 0\.6,"):
         predict(model, folder / "clip.avi")
     assert model.seen == LENGTH  # the check predicts nothing again
-    model.min_mean_score = 0.7
+    model.min_mean_score = 0.5  # calibrated scores vouch for the points, whatever the images
     predict(model, folder / "clip.avi")  # a warning would be an error
+    assert "needs labels" not in capsys.readouterr().err
+    model.min_mean_score = 0.7
+    predict(model, folder / "clip.avi")
     assert "needs labels" in capsys.readouterr().err
     model.ood_detector = OodDetector(9, quantiles, room=1.25)
     with pytest.warns(UserWarning, match="Add --crop"):
