@@ -3,7 +3,7 @@
 No paper. A network on the pixels and a head on pretrained features find the keypoints in crops, a
 pose prior decides between their peaks, and a detector and a tracker find the crops in whole frames.
 A recipe has no data and no training of its own, so it is run by keypoint-zoo fit --config, not by
-keypoint-zoo train. About eight minutes on 2 CPU cores.
+keypoint-zoo train. Ten labels take about five minutes on 2 CPU cores.
 
 Cross-validation may leave out feature_encoder and prior, and the frames decide whether a detector
 is needed. A part that you have changed is always kept, and one that is None is left out.
@@ -18,14 +18,31 @@ crop_sides = (48.0, 48.0, 48.0)
 input_side = 48.0
 single = False
 
-image_size = 128  # of the network on the pixels; the backbone gets images of twice this side
+# The network on the pixels. With many labels or much time, fit raises these unless you change them.
+image_size = 128  # the head on the backbone gets images of twice this side
 width = 16
+levels = 4
+
+# Validation. With fewer labels than this, three further runs are each tested on a third of them.
+min_labels_for_split = 100
+fold_ratio = 0.5  # of the iterations of such a run to those of the run on all labels
+
+# The configs' lengths suit ten labels; fit scales them with the labels, the device and --minutes.
+max_views = 4000  # whose features a head keeps in memory: 0.6 MB each with this backbone
+# With a validation split and enough time, a last stage trains the backbone too.
+finetuning_lr = 0.0001  # of the backbone; 0 for no such stage
+finetuning_head_lr = 0.0005
+finetuning_frozen_share = 0.5  # of the backbone's parameters, from its input on
 
 # Self-training: both networks go on learning from the confident points in unlabelled frames.
 num_unlabelled = 200  # frames; twice as many without a backbone, which is what takes the time
 self_training_ratio = 0.4  # of its iterations to those on the labels, for the network on the pixels
 feature_self_training_ratio = 0.75  # the same for the head
 self_training_deviation = 0.03  # of the target heatmaps: wide ones find a point, narrow ones refine
+
+# With a validation split, the labels are enough to refine both networks after the first stage.
+refinement_deviation = 0.02  # of the target heatmaps
+refinement_weight = 50.0  # of losses/local_distance
 
 # Model selection.
 feature_weights = (0.3, 0.5, 0.75, 1.0)  # the shares of the head in the mean that are tried
@@ -36,7 +53,9 @@ neighbour_transforms = [dict(type="transforms/paste_neighbour", rotation=rotatio
 
 model = dict(
     type="pipelines/ensemble",
-    encoder=dict(type="encoders/light_unet", num_landmarks=num_landmarks, width=width, levels=4),
+    encoder=dict(
+        type="encoders/light_unet", num_landmarks=num_landmarks, width=width, levels=levels
+    ),
     feature_encoder=dict(
         type="encoders/fusion",
         backbone=dict(type="encoders/pretrained", layers=(5, 8, 11)),

@@ -67,6 +67,7 @@ train = dict(
     lr=0.004,
     muon=4.0,
     betas=(0.9, 0.99),
+    amp=True,
     lr_factors=((0, 0.04), (32, 1.0), (120, 1.0), (400, 0.01)),
     log_every=200,
     panels_every=0,

@@ -14,12 +14,15 @@ image_size = 128
 num_landmarks = 4
 keypoint_names = ()  # keypoint-zoo fit writes them here; by default, those of the dataset
 width = 16
+levels = 4
 rotation = 180  # degrees by which images are rotated to either side in training
 flip_pairs = ()  # left and right keypoints, such as ((1, 2),): half of the images are mirrored
 
 model = dict(
     type="pipelines/detector",
-    encoder=dict(type="encoders/light_unet", num_landmarks=num_landmarks, width=width, levels=4),
+    encoder=dict(
+        type="encoders/light_unet", num_landmarks=num_landmarks, width=width, levels=levels
+    ),
     bottleneck=dict(
         type="bottlenecks/pictorial",
         num_landmarks=num_landmarks,

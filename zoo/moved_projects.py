@@ -48,7 +48,7 @@ def relocated_paths(cfg: Mapping[str, Any], run_dir: str | Path) -> dict[str, st
 def _original_dir(cfg: Mapping[str, Any], run_dir: Path) -> PurePath | None:
     """Return where a run was trained, which the path of its pseudo-labels reveals."""
     parent_config = run_dir.parent / "config.json"
-    if run_dir.name in ("ridge", "small") and parent_config.is_file():
+    if run_dir.name in ("ridge", "small", "large") and parent_config.is_file():
         parent = _original_dir(json.loads(parent_config.read_text("utf-8")), run_dir.parent)
         return None if parent is None else parent / run_dir.name
     annotations = (cfg.get("data", {}).get("train") or {}).get("annotations")

@@ -70,8 +70,8 @@ def resume(
     """Finish the ``fit`` in a folder; the other arguments and the errors are those of ``fit``."""
     if has_newer_arguments:
         raise ConfigError(
-            f"'{out}' began with an earlier recipe, without --init and --config. Repeat that "
-            "command, or give another --out."
+            f"'{out}' began with an earlier recipe, without --init, --config, --minutes and "
+            "--plan. Repeat that command, or give another --out."
         )
     labels, store = open_labelled(data, labels)
     options, points = default_options(data, labels, options), labelled_points(store)

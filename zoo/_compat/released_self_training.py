@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+import warnings
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -10,17 +12,19 @@ import numpy as np
 
 from components.data.store.reader import FrameStore
 from registry.build import build
+from registry.config.loader import load_config
 from registry.data.loader import evenly_spaced
 from registry.runtime.device import select_device
 from registry.runtime.progress import write_line
+from registry.training.runner import train_and_evaluate
 from zoo.fewshot.batch_predict import predict_keypoints
 from zoo.fewshot.labels import format_label_table, labelled_points, locate_frames, write_label_table
 from zoo.fewshot.self_training import (
     PSEUDO_LABELS_FILE,
     TRIALS_DIR,
     track_labels,
-    train_first_stage,
-    train_second_stage,
+    train_stage_folder,
+    update_checkpoint_paths,
 )
 from zoo.models.load import load
 
@@ -51,10 +55,45 @@ def self_train(cfg: dict[str, Any], run_dir: Path, first_stage: Path | None = No
     """
     first_stage = first_stage or run_dir / FIRST_STAGE_DIR
     if not (first_stage / PSEUDO_LABELS_FILE).is_file():
-        train_first_stage(cfg, first_stage)
+        train_stage_folder(load_config(cfg, {"train.measure_images": False}), first_stage)
         _write_pseudo_labels(cfg["data"]["train"], first_stage, first_stage / PSEUDO_LABELS_FILE)
     options = {"losses.annotated.deviation": SECOND_STAGE_SIGMA}
-    train_second_stage(cfg, run_dir, first_stage, SECOND_STAGE_ITERATION_RATIO, options)
+    _train_second_stage(cfg, run_dir, first_stage, SECOND_STAGE_ITERATION_RATIO, options)
+
+
+def _train_second_stage(
+    cfg: dict[str, Any],
+    run_dir: Path,
+    first_stage: Path,
+    iteration_ratio: float,
+    options: Mapping[str, Any],
+) -> None:
+    """Fine-tune a first stage on the pseudo-labels in its folder, or resume that.
+
+    Args:
+        cfg: resolved config of the first stage.
+        run_dir, first_stage: the folders of the second and of the first stage.
+        iteration_ratio: of the second stage's iterations to the first one's.
+        options: further overrides of the config.
+    """
+    pseudo_labels = first_stage / PSEUDO_LABELS_FILE
+    trained_iterations = load_config(first_stage / "config.json")["train"]["iterations"]
+    if trained_iterations != cfg["train"]["iterations"]:
+        warnings.warn(
+            f"'{first_stage}' stays at its {trained_iterations} iterations, since the second stage "
+            f"has begun. For a fit of {cfg['train']['iterations']} iterations, give another --out.",
+            stacklevel=2,
+        )
+    options = {
+        **options,
+        "data.train.annotations": str(pseudo_labels.absolute()),
+        "data.train.exclude_fold": None,
+        "train.init": {"encoder": first_stage.name},
+        "train.iterations": math.ceil(iteration_ratio * cfg["train"]["iterations"]),
+    }
+    second_cfg = load_config(cfg, options)
+    update_checkpoint_paths(run_dir, second_cfg)
+    train_and_evaluate(second_cfg, run_dir, resume="auto", init_root=first_stage.parent)
 
 
 def _write_pseudo_labels(dataset_cfg: Mapping[str, Any], run_dir: Path, out: Path) -> None:

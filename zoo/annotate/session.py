@@ -274,7 +274,7 @@ def _encode_jpeg(image: Array) -> bytes:
 def _read_suspects(model: str) -> list[SuspectLabel]:
     """Return what ``fit`` has listed, if ``model`` is its folder or a model in it."""
     path = Path(str(model).removeprefix("dir:"))
-    is_inside = path.name in ("small", "ridge") or path.suffix == ".pth"
+    is_inside = path.name in ("small", "large", "ridge") or path.suffix == ".pth"
     return read_suspects(path) or (read_suspects(path.parent) if is_inside else [])
 
 

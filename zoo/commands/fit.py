@@ -5,17 +5,21 @@
   keypoint-zoo fit data/mouse --out work_dirs/mouse
   keypoint-zoo predict work_dirs/mouse clip.mp4 --out results
 
-Learns to find the animals in whole frames, unless one fills them. Then
-trains the config named_frames and a head on DINOv2-small (88 MB, downloaded
-once; without it, from scratch), on the labels and then on the unlabelled
-frames. Cross-validation chooses how to combine them, calibrates the scores and
-estimates the error. Labels that it contradicts are listed, for `annotate
---model` to open. Images are augmented with any rotation unless the labels
-show an upright subject; --cfg-options rotation=180, or 15, overrides this.
-The recipe named_ensemble lists the parts. Replace one in a copy of that file
-(--config), or with an option such as model.prior=none.
-Repeat the command to resume after an interruption, also after moving DATA and
---out.
+Learns to find the animals in whole frames, unless that is no gain. Then trains
+a small network and a head on DINOv2-small (88 MB, downloaded once; without it,
+the small network alone), on the labels and then on the unlabelled frames too.
+Held-out labels choose how to combine them, calibrate the scores and estimate
+the error. Labels that they contradict are listed, for `annotate --model`.
+
+--out holds a usable model after the first minutes, and then the best so far.
+Ctrl-C keeps it. Repeat the command to resume, also after moving DATA and
+--out, or repeat it with more --minutes to train further. It runs a process on
+each core or visible GPU, up to four cores; --device cuda:N uses one GPU.
+
+Images are augmented with any rotation unless the labels show an upright
+subject; --cfg-options rotation=180, or 15, overrides this. The recipe
+named_ensemble lists the parts. Replace one in a copy of that file (--config),
+or with an option such as model.prior=none.
 """
 
 from __future__ import annotations
@@ -24,10 +28,18 @@ import argparse
 import math
 import os
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from zoo.cli.output import CFG_OPTIONS, DEVICE_OPTION, CommandResult, format_table, notice
 
+if TYPE_CHECKING:
+    from zoo.fewshot.report import FitResult
+
 MAX_LISTED_SUSPECTS = 5
+ADDED_FIELDS = (
+    *("held_out", "has_detector", "suspect_labels", "num_held_out", "num_missed"),
+    *("crops_per_second", "learning_curve", "error_with_twice_the_labels", "limited_by"),
+)
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -56,6 +68,15 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         help="output folder (default: %(default)s)",
     )
     parser.add_argument(
+        "--minutes",
+        type=float,
+        metavar="N",
+        help="train for this long in all; default: by the number of labels and the device",
+    )
+    parser.add_argument(
+        "--plan", metavar="FILE", help="repeat the steps in the plan.json of another run"
+    )
+    parser.add_argument(
         "--config",
         metavar="FILE",
         help="the recipe, which names every part and its training (default: named_ensemble)",
@@ -73,12 +94,12 @@ def run(
     device: str | None = None,
     init: str | None = None,
     config: str | None = None,
+    minutes: float | None = None,
+    plan: str | None = None,
 ) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
-    from components.data.store.suspect_labels import SUSPECTS_FILE
     from registry.data.out_of_distribution import predict_command
-    from registry.runtime import shell
     from registry.training.runner import Interrupted
     from zoo._compat.fit_outputs import released_fields
     from zoo.fewshot.fit import fit
@@ -93,11 +114,30 @@ def run(
             options=cfg_options,
             device=device,
             config=config,
+            minutes=minutes,
+            plan=plan,
         )
-    except Interrupted as stop:
-        message = "Stopped. The same command continues."
+    except (Interrupted, KeyboardInterrupt) as stop:
+        has_model = os.path.isfile(os.path.join(out, "last.pth"))
+        kept = f" The best model so far is in {out}." if has_model else ""
+        if not isinstance(stop, Interrupted):
+            raise KeyboardInterrupt(f"interrupted; the same command continues.{kept}") from None
         document = {"checkpoint": os.path.normpath(stop.checkpoint)}
+        message = f"Stopped. The same command continues.{kept}"
         return CommandResult(document, [message], 128 + stop.signal)
+    statistics = None if result.has_detector else result.folder / "usual.json"
+    lines = [
+        *_describe_errors(result),
+        *_describe_models(result, out),
+        *_describe_suspects(result, [data, *(["--labels", labels] if labels else [])], out),
+        *_advise(result, out),
+        f"next: {predict_command(result.folder, statistics)}",
+    ]
+    added = {key: getattr(result, key) for key in ADDED_FIELDS}
+    return CommandResult({**released_fields(result), **added}, lines)
+
+
+def _describe_errors(result: FitResult) -> list[str]:
     rows = [["keypoint", "expected error, pixels"]]
     for name, error in zip(result.keypoint_names.tolist(), result.keypoint_errors_px):
         rows.append(
@@ -107,32 +147,18 @@ def run(
     if result.best_baseline is not None:
         method, error = result.best_baseline
         baseline = f"; without a network, by {method.replace('_', ' ')}: {error:.1f} %"
-    errors = dict(result.method_errors)
-    small = []
-    if "small" in errors:
-        small = [
-            "the model uses pretrained features and is slow on a CPU; for long videos there is "
-            f"{os.path.join(out, 'small')}, with {errors.pop('small'):.1f} %"
-        ]
-    methods = ", ".join(f"{method} {error:.1f} %" for method, error in errors.items())
     scope = (
         "this is for new recordings: whole recordings were held out"
         if result.held_out == "recordings"
         else "this is for the labelled recordings, and new ones will be worse; to estimate how "
         "much, label several recordings about equally"
     )
-    suspects = [f"  {suspect}" for suspect in result.suspect_labels[:MAX_LISTED_SUSPECTS]]
-    if suspects:
-        words = [data, *(["--labels", labels] if labels else []), "--model", out]
-        suspects = [
-            f"labels that the held-out predictions contradict ({len(result.suspect_labels)}, all "
-            f"in {os.path.join(out, SUSPECTS_FILE)}):",
-            *suspects,
-            f"check them: keypoint-zoo annotate {shell.join(words)}",
-        ]
-    statistics = None if result.has_detector else result.folder / "usual.json"
+    missed = (
+        f"a detector that had learned half of the labels missed {result.num_missed} of "
+        f"{result.num_held_out} animals; if the model's own does that too, label more frames"
+    )
     low, high = result.confidence_interval
-    lines = [
+    return [
         *format_table(rows),
         "",
         f"{result.expected_error:.1f} % of the crop's side on average (95 % interval {low:.1f} to "
@@ -140,10 +166,48 @@ def run(
         f"{result.error_with_more_labels:.1f} %",
         scope,
         f"measured with part of the labels: {result.cross_validation_error:.1f} %{baseline}",
-        *([f"the better of two methods: {methods}"] if model else []),
-        *small,
-        *suspects,
-        f"next: {predict_command(result.folder, statistics)}",
+        *([missed] if result.num_missed else []),
     ]
-    added = {key: getattr(result, key) for key in ("held_out", "has_detector", "suspect_labels")}
-    return CommandResult({**released_fields(result), **added}, lines)
+
+
+def _describe_models(result: FitResult, out: str) -> list[str]:
+    errors, lines = result.method_errors, []
+    if "ridge" in errors:
+        methods = ", ".join(f"{name} {errors[name]:.1f} %" for name in ("heatmaps", "ridge"))
+        lines.append(f"the better of two methods: {methods}")
+    if len(result.crops_per_second) > 1:
+        rows = [["model", "expected error, %", "crops per second here"]]
+        for method, speed in result.crops_per_second.items():
+            folder = out if method == "heatmaps" else os.path.join(out, method)
+            rows.append([folder, f"{errors[method]:.2f}", f"{speed:.{1 if speed < 10 else 0}f}"])
+        lines += ["", *format_table(rows), ""]
+    return lines
+
+
+def _describe_suspects(result: FitResult, data: Sequence[str], out: str) -> list[str]:
+    from components.data.store.suspect_labels import SUSPECTS_FILE
+    from registry.runtime import shell
+
+    if not result.suspect_labels:
+        return []
+    return [
+        f"labels that the held-out predictions contradict ({len(result.suspect_labels)}, all "
+        f"in {os.path.join(out, SUSPECTS_FILE)}):",
+        *(f"  {suspect}" for suspect in result.suspect_labels[:MAX_LISTED_SUSPECTS]),
+        f"check them: keypoint-zoo annotate {shell.join([*data, '--model', out])}",
+    ]
+
+
+def _advise(result: FitResult, out: str) -> list[str]:
+    from zoo.fewshot.advice import CURVE_FILE
+
+    if not result.learning_curve:
+        return []
+    advice = "more labels should help more than more minutes"
+    if result.limited_by == "minutes":
+        minutes = math.ceil(3 * result.learning_curve[-1].minutes)
+        advice = f"more training should help: repeat the command with --minutes {minutes}"
+    return [
+        f"{advice}; twice the labels would give about {result.error_with_twice_the_labels:.1f} % "
+        f"(see {os.path.join(out, CURVE_FILE)})"
+    ]

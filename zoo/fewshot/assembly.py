@@ -13,6 +13,7 @@ from typing import Any
 
 import numpy as np
 import torch
+from filelock import FileLock
 from torch import nn
 
 from components.ops.flips import flip_order
@@ -27,12 +28,13 @@ from registry.io.atomic import atomic_write
 from registry.runtime.device import select_device
 from zoo.fewshot.batch_norm import correct_batch_norm
 from zoo.fewshot.config_options import mirrored_pairs
-from zoo.fewshot.head_training import HEAD_FILE, build_feature_encoder
+from zoo.fewshot.head_training import HEAD_FILE, build_feature_encoder, load_head
 from zoo.fewshot.plan import Plan, Run
 from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, TRAINED_PARTS
 
 NUM_BATCH_NORM_FRAMES = 24
 RUN_LOGS = ("log.txt", "scalars.jsonl", "curve.png", "training.png")
+FIRST_FEATURE_WEIGHT, FIRST_MODEL_LOCK = 0.75, ".first_model.lock"
 ASSEMBLED_KEY = "assembled"  # marks a checkpoint as written by `fit`, and not trained since
 
 
@@ -57,11 +59,11 @@ class EnsembleConfig:
 class Assembler:
     """Builds the models of a plan from its recipe and its trained runs; they share one backbone."""
 
-    def __init__(self, plan: Plan) -> None:
-        self.plan = plan
+    def __init__(self, plan: Plan, out: Path) -> None:
+        self.plan, self.out = plan, out
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return Assembler, (self.plan,)  # another process loads the backbone itself
+        return Assembler, (self.plan, self.out)  # another process loads the backbone itself
 
     def assemble(
         self, run: Run, choice: EnsembleConfig, stage: Path, heads: Sequence[Path]
@@ -90,15 +92,40 @@ class Assembler:
         ensemble: Ensemble = model.eval().to(select_device(), memory_format=torch.channels_last)
         return ensemble
 
-    def save(self, choice: EnsembleConfig, folder: Path) -> None:
-        """Save the final run's second stage, with the heads of all runs, as a finished run."""
+    def save_first_model(self) -> None:
+        """Save the final run as far as its first stage is finished, with the recipe's defaults.
+
+        Validation has not yet chosen or calibrated anything. A better model is never replaced.
+        """
+        plan, folder = self.plan, self.plan.final.folder(0)
+        # the two networks finish in different processes
+        with FileLock(folder.with_name(FIRST_MODEL_LOCK)):
+            state = checkpoint.load(file) if (file := folder / "last.pth").is_file() else {}
+            is_trained = state.get("iteration") == plan.schedule.stages[0].iterations
+            is_better = plan.schedule.history or (self.out / "metrics.json").is_file()
+            if is_trained and not is_better:
+                weight = plan.recipe.model.get("feature_weight", FIRST_FEATURE_WEIGHT)
+                choice = EnsembleConfig(
+                    weight if (folder / HEAD_FILE).is_file() else 0,
+                    prior=bool(plan.recipe.model.get("prior")),
+                )
+                self.save(choice, self.out, 0, [plan.final])
+
+    def save(
+        self, choice: EnsembleConfig, folder: Path, index: int, runs: Sequence[Run] = ()
+    ) -> None:
+        """Save the final run's stage with this index as a finished run.
+
+        It gets the heads of ``runs``, by default of all. Any scores in the folder are removed.
+        """
         plan = self.plan
-        stage, heads = plan.final.second_stage, [run.second_stage for run in plan.runs]
+        stage, heads = plan.final.folder(index), [run.folder(index) for run in runs or plan.runs]
         model = self.assemble(plan.final, choice, stage, heads).cpu()
         if not choice.feature_weight:  # beside a backbone, it sees resampled images as in training
             correct_batch_norm(model, *_labelled_batch(plan))
         cfg = load_config(stage / "config.json")
         cfg["model"] = self._model_section(choice, len(heads))
+        cfg["data"] |= {"fit": None, "test": None}
         if plan.detector is not None:
             cfg["model"][DETECTOR] = plan.detector.config
             detector = build(plan.detector.config, f"model.{DETECTOR}", "detectors")
@@ -115,7 +142,10 @@ class Assembler:
         text = json.dumps(cfg, indent=2)
         folder.mkdir(parents=True, exist_ok=True)
         state = {**checkpoint.load(stage / "last.pth"), "config": text, "model": weights}
-        checkpoint.save(_adapt_training_state(state, model), folder / "last.pth")
+        (folder / "metrics.json").unlink(missing_ok=True)
+        with atomic_write(folder / "config.json") as temporary:  # both are replaced at one moment
+            temporary.write_text(text + "\n", encoding="utf-8")
+            checkpoint.save(_adapt_training_state(state, model), folder / "last.pth")
         for name in RUN_LOGS:
             if (stage / name).is_file():
                 with atomic_write(folder / name) as temporary:
@@ -123,8 +153,6 @@ class Assembler:
         if usual := out_of_distribution.load_ood_detector(stage / "usual.json"):
             quantiles = {k: v for k, v in usual.quantiles.items() if k not in unreliable}
             out_of_distribution.save_ood_detector(replace(usual, quantiles=quantiles), folder)
-        with atomic_write(folder / "config.json") as temporary:
-            temporary.write_text(text + "\n", encoding="utf-8")
 
     def _model_section(self, choice: EnsembleConfig, num_heads: int) -> dict[str, Any]:
         """Return the config of the model without detector and tracker."""
@@ -153,10 +181,13 @@ class Assembler:
 
     def _load_heads(self, folders: Sequence[Path]) -> nn.Module:
         untrained = self._untrained_encoder
-        encoder = copy.deepcopy(untrained, {id(untrained.backbone): untrained.backbone})
+        states = [checkpoint.load(folder / HEAD_FILE) for folder in folders]
+        is_shared = not any("backbone" in state for state in states)
+        memo = {id(untrained.backbone): untrained.backbone} if is_shared else {}
+        encoder = copy.deepcopy(untrained, memo)
         encoder.heads = nn.ModuleList(encoder.new_head() for _ in folders)
-        for head, folder in zip(encoder.heads, folders):
-            head.load_state_dict(checkpoint.load(folder / HEAD_FILE)["model"])
+        for index, state in enumerate(states):
+            load_head(encoder, index, state)
         loaded: nn.Module = encoder
         return loaded
 

@@ -52,6 +52,17 @@ def default_options(
     return {**resolved, "rotation": UPRIGHT_ROTATION_DEG}
 
 
+def label_options(
+    data: str | Path, labels: str | Path | None, options: Mapping[str, Any]
+) -> dict[str, Any]:
+    """Return :func:`default_options`, and the mirroring unless ``options`` decide that."""
+    derived = default_options(data, labels, options)
+    if not any("flip_pairs" in key or key == "data.transforms" for key in options):
+        store = FrameStore(data, annotations=derived["data.train.annotations"])
+        derived |= mirroring_options(derived, np.stack(list(labelled_points(store).values())))
+    return derived
+
+
 def is_upright(poses: Array) -> bool:
     """Return whether poses (F, J, 2) all point in about one direction, or in its mirror image."""
     return rotation_spread(_face_one_way(poses)) < MAX_UPRIGHT_SPREAD_DEG

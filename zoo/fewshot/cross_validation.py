@@ -18,6 +18,8 @@ from zoo.fewshot.labels import Array
 
 NUM_FOLDS = 3  # with the final model, four runs: they share two or four cores evenly
 MAX_HELD_OUT_SHARE = 0.7  # of the labelled frames
+# A validation split has a seventh of the labels up to a limit, in stretches of neighbouring frames.
+SPLIT_DIVISOR, MAX_SPLIT_SIZE, NUM_STRETCHES, MIN_RECORDINGS_FOR_SPLIT = 7, 50, 7, 10
 LEARNING_CURVE_EXPONENT = 0.3  # error ~ labelled frames ** -exponent; measured from 5 to 20 frames
 
 
@@ -60,6 +62,33 @@ def folds_by_recording(recordings: Sequence[str]) -> Array | None:
     if max(sizes) > MAX_HELD_OUT_SHARE * len(recordings):
         return None
     return np.array([fold_of[recording] for recording in recordings])
+
+
+def choose_split(recordings: Sequence[str], candidates: Array) -> tuple[Array, bool]:
+    """Return folds (F,) in which the validation split is 0, and whether it has whole recordings.
+
+    Whole recordings are taken only from many, since the model never learns from this split.
+
+    Args:
+        recordings: the name of each labelled frame's.
+        candidates: (F,) bool, the frames that may be held out.
+    """
+    indices = np.flatnonzero(candidates)
+    size = max(min(len(recordings) // SPLIT_DIVISOR, MAX_SPLIT_SIZE, len(indices) // 2), 1)
+    folds, counts = np.ones(len(recordings), int), Counter(recordings)
+    if len(counts) >= MIN_RECORDINGS_FOR_SPLIT and candidates.all():
+        names, chosen = list(counts), set[str]()
+        for index in np.random.default_rng(0).permutation(len(names)):
+            if sum(counts[name] for name in (*chosen, names[index])) <= 1.25 * size:
+                chosen.add(names[index])
+        if sum(counts[name] for name in chosen) >= 0.75 * size:
+            return np.array([int(name not in chosen) for name in recordings]), True
+    for part, length in zip(
+        np.array_split(indices, NUM_STRETCHES), map(len, np.array_split(range(size), NUM_STRETCHES))
+    ):
+        start = (len(part) - length) // 2
+        folds[part[start : start + length]] = 0
+    return folds, False
 
 
 def mask_unlearnable(points: Array, folds: Array | None = None) -> Array:

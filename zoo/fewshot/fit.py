@@ -2,25 +2,28 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from functools import cache, partial
 from pathlib import Path
 from typing import Any
-
-import numpy as np
 
 from components.data.store.label_checks import check_crops
 from components.data.store.reader import FrameStore
 from registry.config.options import parse_options
-from registry.io import provenance
 from registry.runtime.device import use_device
-from registry.runtime.progress import write_line
+from registry.runtime.progress import log_to, write_line
 from registry.training.work_dir import lock_work_dir
 from zoo._compat import released_fit
 from zoo.fewshot import settings, warm_start
 from zoo.fewshot.assembly import Assembler
-from zoo.fewshot.config_options import default_options, mirroring_options
+from zoo.fewshot.budget import Request, check_request, describe, open_budget
+from zoo.fewshot.conclusion import conclude
+from zoo.fewshot.config_options import label_options
+from zoo.fewshot.detection.frames import RecordingError
+from zoo.fewshot.detection.held_out import DetectedCrops, detect_held_out
 from zoo.fewshot.detection.stage import learn_detector, other_labels_error
+from zoo.fewshot.detection.training import build_detector
 from zoo.fewshot.labels import (
     LABELS_FILE,
     format_label_table,
@@ -30,14 +33,16 @@ from zoo.fewshot.labels import (
     write_label_table,
 )
 from zoo.fewshot.linear_probe import LinearProbe, load_landmark_model
-from zoo.fewshot.model_selection import calibrate, choose_models
-from zoo.fewshot.plan import make_plan
+from zoo.fewshot.plan import Plan, make_plan
 from zoo.fewshot.recipe import PIXELS, Recipe, load_recipe
 from zoo.fewshot.report import FitResult as FitResult
-from zoo.fewshot.report import method_folder, remove_other_models, summarize
 from zoo.fewshot.self_training import TRIALS_DIR
-from zoo.fewshot.stages import train_stages
+from zoo.fewshot.sizes import sizes_of
+from zoo.fewshot.status import Status
+from zoo.fewshot.training import train_stages
 from zoo.models.load import load
+
+LOG_FILE = "fit.log"
 
 
 def fit(
@@ -50,27 +55,32 @@ def fit(
     options: Sequence[str] | Mapping[str, Any] = (),
     device: str | None = None,
     config: str | Path | None = None,
+    minutes: float | None = None,
+    plan: str | Path | None = None,
 ) -> FitResult:
     """Train a keypoint detector on a few labelled frames, and estimate its error.
 
     What follows describes the recipe ``named_ensemble``, of which every part can be replaced.
 
     Two networks learn from the labels: ``named_frames`` on the pixels, and a head on the frozen
-    features of DINOv2-small. Both then also learn from what they find together, under a pose prior,
-    in unlabelled frames. This is repeated without each of up to three folds, which are whole
-    recordings if several have labels, and else stretches of frames. The held-out frames decide how
-    the networks are combined, and calibrate the scores. The pixel network alone is the result if it
-    is as good, or in videos nearly so. If DINOv2 cannot be loaded, a line says so and only the
-    pixel network is trained.
+    features of DINOv2-small. In later stages, both also learn from the pseudo-labels of the stage
+    before. If DINOv2 cannot be loaded, a line says so and only the pixel network is trained.
+    ``out`` holds a usable model as soon as the first network is trained, and then the best so far.
 
-    Unless the subject fills its frames, a detector first learns where the instances are in whole
-    frames, for which the recordings must be in place. Label all instances of a frame.
+    With fewer than 100 labels, the training is repeated without each of up to three folds, which
+    are whole recordings if several have labels, and else stretches of frames. With more, up to 50
+    are held out instead, and a long budget also fine-tunes the backbone. The held-out frames decide
+    how the networks are combined, and calibrate the scores. The pixel network alone is the result
+    if it is as good, or in videos nearly so.
+
+    Unless whole frames are better, a detector first learns where the instances are in them, for
+    which the recordings must be in place. Label all instances of a frame.
 
     Images are augmented with any rotation, unless eight or more labelled frames show an upright
     subject, and are mirrored if the names or the poses allow it. A keypoint that is left empty in a
     labelled frame is learned as hidden.
 
-    The expected error is the cross-validation error, less what the held-out labels usually gain
+    With folds, the expected error is the measured one, less what the held-out labels usually gain
     (11 % for a third). It leaves out a keypoint in a fold that holds most of its labels, and scores
     at most 50 evenly spaced crops of a fold.
 
@@ -95,6 +105,10 @@ def fit(
             all.
         device: cpu, cuda, cuda:N or mps. Default: cuda if available, else cpu.
         config: name or path of the recipe. Default: ``named_ensemble``.
+        minutes: the time that all calls for ``out`` may take together, on this device. A larger
+            number continues a finished run. Default: a number of steps that follows from the
+            labels and the kind of device.
+        plan: the ``plan.json`` of another run, whose steps are repeated.
 
     Returns:
         The model's folder and its expected errors. Continue with ``result.load()`` or
@@ -105,17 +119,18 @@ def fit(
             effect, ``out`` holds another model or was trained on other data, labels or settings,
             or ``init`` has another network.
     """
-    out = Path(out)
+    start, out = time.monotonic(), Path(out)
     given = options if isinstance(options, Mapping) else parse_options(options)
     with use_device(device):
         if released_fit.has_begun(out):
-            is_newer = init is not None or config is not None
+            is_newer = any(each is not None for each in (init, config, minutes, plan))
             return released_fit.resume(
                 data, out, labels, model, given, has_newer_arguments=is_newer
             )
         recipe = load_recipe(config, given)
+        check_request(recipe, minutes, plan)
         with lock_work_dir(out, "--out"):
-            return _fit(recipe, data, out, labels, model, init)
+            return _fit(recipe, data, out, labels, model, init, Request(minutes, plan, start))
 
 
 def _fit(
@@ -125,6 +140,7 @@ def _fit(
     labels: str | Path | None,
     model: str | Path | None,
     init: str | Path | None,
+    request: Request,
 ) -> FitResult:
     settings.check_folder(out)
     labels, store = open_labelled(data, labels)
@@ -132,39 +148,65 @@ def _fit(
     initial = None
     if init is not None:
         initial = load(init)
-        warm_start.check_compatible(initial, init, recipe.configs[PIXELS])
+        warm_start.check_compatible(initial, init, recipe.derive(sizes_of(initial)).configs[PIXELS])
     if model is not None:
         load_landmark_model(model)  # a wrong one is refused before anything is trained
+    has_begun = settings.has_begun(out)
     has_backbone = settings.begin(recipe, out, store, initial)
+    known = set() if init is None else warm_start.learned_frames(init)
+    budget = open_budget(
+        out,
+        recipe.derive({"num_landmarks": len(store.keypoint_names)}),
+        store,
+        request,
+        has_backbone=has_backbone,
+        has_begun=has_begun,
+        num_known=len(known),
+        initial=initial,
+    )
+    schedule, recipe, log = budget.schedule, budget.maker.recipe, (out / LOG_FILE).absolute()
+    with Status() as status, budget.counting():
+        status.show("looking at the frames", budget.seconds_left())
+        with log_to(log):
+            old, keep_frames = getattr(initial, "instance_detector", None), model is not None
+            detector = learn_detector(store, recipe, out / TRIALS_DIR, old, schedule, keep_frames)
+        whole = store
+        if detector is not None and detector.crops is not None:
+            data, labels, store = detector.crops, None, FrameStore(detector.crops)
+            for finding in check_crops(store):
+                write_line(str(finding))
+        saved_labels = out / TRIALS_DIR / LABELS_FILE
+        table = format_label_table(store, store.keypoint_names, labelled_points(store))
+        if saved_labels.is_file() and not matches_label_table(saved_labels, table):
+            raise other_labels_error(out)
+        recipe = recipe.derive(label_options(data, labels, recipe.options))
+        dataset = recipe.configs[PIXELS]["data"]["train"]
+        probe = None if model is None else LinearProbe(model, dataset)
+        write_label_table(saved_labels, table)
 
-    old_detector = getattr(initial, "instance_detector", None)
-    detector = learn_detector(store, recipe, out / TRIALS_DIR, old_detector, model is not None)
-    if detector is not None and detector.crops is not None:
-        data, labels, store = detector.crops, None, FrameStore(detector.crops)
-        for finding in check_crops(store):
-            write_line(str(finding))
-    points, saved_labels = labelled_points(store), out / TRIALS_DIR / LABELS_FILE
-    table = format_label_table(store, store.keypoint_names, points)
-    if saved_labels.is_file() and not matches_label_table(saved_labels, table):
-        raise other_labels_error(out)
-    derived = default_options(data, labels, recipe.options)
-    if not any("flip_pairs" in key or key == "data.transforms" for key in recipe.options):
-        derived |= mirroring_options(derived, np.stack(list(points.values())))
-    recipe = recipe.derive(derived)
-    probe = None if model is None else LinearProbe(model, recipe.configs[PIXELS]["data"]["train"])
-    write_label_table(saved_labels, table)
+        plan = make_plan(store, recipe, schedule, out, has_backbone, detector, known)
+        if init is not None and initial is not None:
+            plan = warm_start.start_from(plan, initial, init)
+        if not plan.final.folder(0).exists():
+            budget.plan_first_stage()
+        write_line(describe(budget, log))
+        detected = cache(partial(_detect_held_out, plan, whole))
+        with log_to(log):
+            validation = train_stages(Assembler(plan, out), budget, detected, status, log)
+            status.show("scoring", 0)
+            return conclude(plan, validation, detected(), probe, out)
 
-    plan = make_plan(store, recipe, out, has_backbone, detector)
-    if init is not None and initial is not None:
-        plan = warm_start.start_from(plan, initial, init)
-    assembler = Assembler(plan)
-    train_stages(assembler)
-    predictions = {}
-    for method, candidate in choose_models(assembler).items():
-        assembler.save(calibrate(plan, candidate), method_folder(out, method))
-        predictions[method] = candidate.held_out
-    fold_runs = [run.second_stage for run in plan.fold_runs]
-    result = summarize(store, predictions, fold_runs, plan.folds, plan.by_recording, probe, out)
-    remove_other_models(out, result.method_errors)
-    provenance.record_scores(out)
-    return replace(result, has_detector=detector is not None and result.folder == out)
+
+def _detect_held_out(plan: Plan, whole: FrameStore) -> DetectedCrops:
+    """Return the held-out frames as a detector cuts them, if the model has one."""
+    if plan.detector is None or not plan.schedule.validate_detector:
+        return DetectedCrops()
+    frames = [frame for run in plan.tested_runs for frame in run.held_out]
+    detector = build_detector(plan.detector.config, plan.detector.weights)
+    size, folder = len(plan.images(frames[:1])[0]), plan.final.path.parent
+    try:
+        return detect_held_out(whole, plan.store, frames, detector, size, folder)
+    except RecordingError as error:
+        with log_to(None):
+            write_line(f"the errors are those in crops around the labels: {error}")
+        return DetectedCrops()

@@ -15,16 +15,19 @@ from components.data.media.files import is_video
 from components.ops.stats.calibration import TOLERANCE, calibrated_logits, fit_calibration
 from components.pipelines.ensemble import Members
 from registry.data.feature_cache import use_feature_cache
+from registry.data.loader import evenly_spaced
 from registry.runtime.device import select_device
 from zoo.fewshot.assembly import Assembler, EnsembleConfig
 from zoo.fewshot.batch_predict import BATCH_SIZE
 from zoo.fewshot.cross_validation import HeldOutPredictions
+from zoo.fewshot.detection.held_out import DetectedCrops
 from zoo.fewshot.head_training import feature_cache
-from zoo.fewshot.labels import Array, FrameId
-from zoo.fewshot.plan import Plan
+from zoo.fewshot.labels import Array
+from zoo.fewshot.plan import Plan, frame_name
 from zoo.fewshot.recipe import FEATURES
 
 PRIOR_BONUS = 0.95  # on its error: it guards against gross errors, which few frames may not show
+NUM_TRAINING_FRAMES = 16
 MIN_RELATIVE_SCORE = 0.8  # of the held-out frames' mean; a recording below it needs labels
 
 
@@ -42,48 +45,70 @@ class Candidate(NamedTuple):
         return float(np.nanmean(errors[np.isfinite(errors).any(axis=1)], axis=1).mean())
 
 
-def iter_batches(plan: Plan, frames: Sequence[FrameId]) -> Iterator[Tensor]:
-    """Yield the images of frames as batches (B, 3, S, S) in [0, 1], on the selected device."""
-    for start in range(0, len(frames), BATCH_SIZE):
-        pixels = np.stack([plan.images[frame] for frame in frames[start : start + BATCH_SIZE]])
+class Validation(NamedTuple):
+    """The best models of a stage.
+
+    Attributes:
+        stage: its index.
+        small, large: without and with the backbone; the latter is None if the plan has none.
+    """
+
+    stage: int
+    small: Candidate
+    large: Candidate | None
+
+    @property
+    def best(self) -> Candidate:
+        """The more accurate one."""
+        return self.small if self.large is None else min(self.small, self.large, key=_error)
+
+
+def iter_batches(images: Sequence[Array]) -> Iterator[Tensor]:
+    """Yield images (S, S, 3) uint8 as batches (B, 3, S, S) in [0, 1], on the selected device."""
+    for start in range(0, len(images), BATCH_SIZE):
+        pixels = np.stack(images[start : start + BATCH_SIZE])
         yield torch.from_numpy(pixels).to(select_device()).movedim(-1, 1) / 255
 
 
-def choose_models(assembler: Assembler) -> dict[str, Candidate]:
-    """Return the result as "heatmaps"; if that has the backbone, also the "small" model."""
-    plan, recipe = assembler.plan, assembler.plan.recipe
-    small, large = best_candidates(assembler, second_stage=True)
-    files = {plan.store.file(clip) for clip, _ in plan.final.labels}
+def choose_models(plan: Plan, validation: Validation) -> dict[str, Candidate]:
+    """Return the result as "heatmaps", and beside it a faster "small" or a better "large" model."""
+    recipe, (_, small, large) = plan.recipe, validation
+    if large is None:
+        return {"heatmaps": small}
+    files = {plan.store.file(clip) for clip, _ in plan.labels}
     is_filmed = any(is_video(Path(file)) for file in files)
     tolerance = recipe.cfg["video_tolerance"] if is_filmed else 1.0
     is_chosen = recipe.chosen & {FEATURES, "feature_weight", "tta_flip_pairs"}
-    if large is None or (small.error <= tolerance * large.error and not is_chosen):
-        return {"heatmaps": small}
-    return {"heatmaps": large, "small": small}
+    if small.error > tolerance * large.error or is_chosen:
+        return {"heatmaps": large, "small": small}
+    return {"heatmaps": small, **({"large": large} if large.error < small.error else {})}
 
 
 @torch.no_grad()
-def best_candidates(
-    assembler: Assembler, *, second_stage: bool
-) -> tuple[Candidate, Candidate | None]:
-    """Return the best model without the backbone, and the best with it if the plan has one."""
+def validate(assembler: Assembler, stage: int, detected: DetectedCrops) -> Validation:
+    """Score all ways of combining the networks of a stage on the held-out frames.
+
+    A frame is cut as in ``detected``, if it is there, so that the errors are those of the whole
+    chain.
+    """
     plan, recipe = assembler.plan, assembler.plan.recipe
     given = recipe.model.get("feature_weight")
     weights = recipe.cfg["feature_weights"] if given is None else [given]
     weights = dict.fromkeys((0.0, *weights) if plan.head_cfg else (0.0,))
     has_prior = bool(recipe.model.get("prior"))
     priors = (True, False) if has_prior and "prior" not in recipe.chosen else (has_prior,)
-    choices = [EnsembleConfig(w, prior, second_stage) for w in weights for prior in priors]
+    choices = [EnsembleConfig(weight, prior) for weight in weights for prior in priors]
     landmarks: dict[EnsembleConfig, list[Tensor]] = {choice: [] for choice in choices}
-    for run in plan.fold_runs:
-        stage = run.second_stage if second_stage else run.first_stage
-        both = EnsembleConfig(0.5 if len(weights) > 1 else 0.0, False, second_stage)
-        model = assembler.assemble(run, both, stage, [stage])
+    for run in plan.tested_runs:
+        folder, frames = run.folder(stage), list(run.held_out)
+        both = EnsembleConfig(0.5 if len(weights) > 1 else 0.0, False)
+        model = assembler.assemble(run, both, folder, [folder])
         # models that differ only in a positive weight decode alike
         kinds = {(each.feature_weight > 0, each.prior): each for each in choices}
-        built = {kind: assembler.assemble(run, each, stage, []) for kind, each in kinds.items()}
+        built = {kind: assembler.assemble(run, each, folder, []) for kind, each in kinds.items()}
         decoders = {choice: built[choice.feature_weight > 0, choice.prior] for choice in choices}
-        for images in iter_batches(plan, list(run.held_out)):
+        crops = [detected.images.get(f, image) for f, image in zip(frames, plan.images(frames))]
+        for images in iter_batches(crops):
             with use_feature_cache(feature_cache(plan)):
                 members = model.members(images)
             for choice, decoder in decoders.items():
@@ -91,18 +116,33 @@ def best_candidates(
                 assert found.score is not None
                 landmarks[choice].append(torch.cat((found.xy, found.score[..., None]), dim=-1))
     candidates = [
-        _candidate(plan, choice, torch.cat(rows).cpu().double().numpy())
+        _candidate(plan, choice, torch.cat(rows).cpu().double().numpy(), detected)
         for choice, rows in landmarks.items()
     ]
     candidates.sort(key=lambda each: each.error * (PRIOR_BONUS if each.choice.prior else 1))
     small = next(each for each in candidates if not each.choice.feature_weight)
-    return small, next((each for each in candidates if each.choice.feature_weight), None)
+    large = next((each for each in candidates if each.choice.feature_weight), None)
+    return Validation(stage, small, large)
+
+
+@torch.no_grad()
+def training_error(assembler: Assembler, validation: Validation) -> float:
+    """Return the error of the best model on frames that it has learned from, in % of the side."""
+    plan, run = assembler.plan, assembler.plan.tested_runs[0]
+    folder, labelled = run.folder(validation.stage), list(run.labels)
+    frames = [labelled[i] for i in evenly_spaced(len(labelled), NUM_TRAINING_FRAMES)]
+    model = assembler.assemble(run, validation.best.choice, folder, [folder])
+    with use_feature_cache(feature_cache(plan)):
+        found = [model.decode(model.members(each)).xy for each in iter_batches(plan.images(frames))]
+    labels = np.stack([run.labels[frame] for frame in frames])
+    distances = np.linalg.norm(torch.cat(found).cpu().numpy() - labels, axis=-1)
+    return 50 * float(distances[(np.abs(labels) <= 1).all(axis=-1)].mean())
 
 
 def calibrate(plan: Plan, candidate: Candidate) -> EnsembleConfig:
     """Return the model's config with the calibration that its held-out predictions give."""
-    frames = [frame for run in plan.fold_runs for frame in run.held_out]
-    labels = np.stack([plan.final.labels[frame] for frame in frames])
+    frames = [frame for run in plan.tested_runs for frame in run.held_out]
+    labels = np.stack([plan.labels[frame] for frame in frames])
     is_shown = (np.abs(labels) <= 1).all(axis=-1)
     errors = candidate.held_out.errors()  # NaN also where a fold run is not tested
     is_right = np.where(is_shown & np.isnan(errors), np.nan, errors < 50 * TOLERANCE)
@@ -116,19 +156,25 @@ def calibrate(plan: Plan, candidate: Candidate) -> EnsembleConfig:
     )
 
 
+def _error(candidate: Candidate) -> float:
+    return candidate.error
+
+
 def _reweight(members: Members, feature_weight: float) -> Members:
     (_, pixels), *views = members
     return [(1 - feature_weight, pixels), *((feature_weight / len(views), v) for _, v in views)]
 
 
-def _candidate(plan: Plan, choice: EnsembleConfig, landmarks: Array) -> Candidate:
+def _candidate(
+    plan: Plan, choice: EnsembleConfig, landmarks: Array, detected: DetectedCrops
+) -> Candidate:
     store = plan.store
-    points = {frame: xy for run in plan.fold_runs for frame, xy in run.held_out.items()}
+    points = {frame: xy for run in plan.tested_runs for frame, xy in run.held_out.items()}
     labels = np.stack(list(points.values()))
     held_out = HeldOutPredictions(
-        predicted=landmarks[..., :2],
+        predicted=np.stack([detected.restore(f, xy) for f, xy in zip(points, landmarks[..., :2])]),
         labels=np.where((np.abs(labels) <= 1).all(axis=-1, keepdims=True), labels, np.nan),
         sizes=np.stack([store.size(*frame) for frame in points]),
-        frame_names=np.array([f"{store.name(c)}/{store.frame_name(c, t)}" for c, t in points]),
+        frame_names=np.array([frame_name(store, frame) for frame in points]),
     )
     return Candidate(choice, held_out, landmarks[..., 2])

@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+import math
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 from torch import Tensor
 
+from components.data.formats.annotations import VISIBLE, make_annotations
+from components.data.formats.csv_tables import write_csv
 from registry.config.loader import load_config
 from registry.io import checkpoint
 from registry.training.resume_checks import config_difference
 from registry.training.runner import train
+from zoo.fewshot.labels import Array
 
 Weights = Mapping[str, Tensor]
 
@@ -47,6 +52,38 @@ def train_part(cfg: Mapping[str, Any], folder: Path, part: str, initial: Weights
             last.unlink()
     module = train(cfg, folder, resume="auto").evaluated().get_submodule(part)
     return {key: value.cpu() for key, value in module.state_dict().items()}
+
+
+def length_options(
+    cfg: Mapping[str, Any], iterations: float, batch_factor: int = 1
+) -> dict[str, Any]:
+    """Return the options that give a config so many steps, and a multiple of its batch size."""
+    settings = cfg["train"]
+    wanted = {
+        "iterations": max(math.ceil(iterations), 1),
+        "batch_size": batch_factor * settings["batch_size"],
+    }
+    return {f"train.{key}": value for key, value in wanted.items() if value != settings[key]}
+
+
+def write_image_dataset(
+    dataset: Mapping[str, Any],
+    root: Path,
+    file: Path,
+    names: Sequence[str],
+    points: Mapping[str, Array],
+) -> dict[str, Any]:
+    """Write the keypoints of image files as a table; return the dataset that reads both.
+
+    Args:
+        dataset: the config of a ``datasets/frames``, whose ``image_size`` the images have.
+        root, file: the folder of the images, and the table.
+        names: of the J keypoints.
+        points: file name -> (J, 2) in [-1, 1], NaN where a keypoint is missing.
+    """
+    xy = (np.stack(list(points.values())) + 1) * dataset["image_size"] / 2 - 0.5
+    write_csv(file, make_annotations(names, points, xy, np.full(xy.shape[:2], VISIBLE)))
+    return {**dataset, "root": str(root), "annotations": str(file)}
 
 
 def discard_checkpoint(folder: Path) -> None:

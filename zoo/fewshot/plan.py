@@ -1,9 +1,9 @@
-"""What a ``fit`` trains: one run on all labels, and one without each fold of them."""
+"""The runs of a ``fit``: one without each fold and one on all labels, or one with a split."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -25,33 +25,39 @@ from zoo.fewshot.labels import (
     write_label_table,
 )
 from zoo.fewshot.recipe import FEATURES, PIXELS, Recipe
+from zoo.fewshot.schedule import Schedule
 from zoo.fewshot.self_training import TRIALS_DIR
 from zoo.fewshot.unchecked import read_unchecked
 
-MAX_HELD_OUT = 50  # crops that a fold run is tested on; the backbone takes 0.2 s for each
+MAX_HELD_OUT = 50  # crops that a run is tested on; the backbone takes 0.2 s for each
 INIT_DIR = "init"  # beside the runs: the weights that they start from
+FINAL_RUN = "all"
 
 Points = dict[FrameId, Array]  # (J, 2) in [-1, 1], NaN where a keypoint is missing
 
 
 @dataclass(frozen=True)
 class Run:
-    """Two stages of training on some of the labels.
+    """Both networks, trained on some of the labels through all stages.
 
     Attributes:
-        cfg: resolved config of the first stage of the network on the pixels.
-        first_stage, second_stage: folders.
+        cfg: resolved config of the network on the pixels.
+        path: the folder of its second stage.
         labels: what it learns from.
-        held_out: what it is tested on; empty for the final run.
-        unlabelled: the frames that may get pseudo-labels.
+        held_out: what it is tested on; empty for a run on all labels.
+        fold: the fold that it must not see at all; None for the run that becomes the model.
     """
 
     cfg: dict[str, Any]
-    first_stage: Path
-    second_stage: Path
+    path: Path
     labels: Points
     held_out: Points
-    unlabelled: list[FrameId]
+    fold: int | None = None
+
+    def folder(self, stage: int) -> Path:
+        """Return the folder of the stage with this index."""
+        prefix = ("first_", "", f"stage_{stage + 1}_")[min(stage, 2)]
+        return self.path.with_name(prefix + self.path.name)
 
 
 @dataclass(frozen=True)
@@ -60,41 +66,91 @@ class Plan:
 
     Attributes:
         store: the dataset, at the image size of the network on the pixels.
-        fold_runs, final: the runs.
-        folds: (F,) the fold run that each labelled frame is held out from.
+        labels: of all its labelled frames.
+        runs: the run that becomes the model is the last.
+        folds: (F,) the fold of each labelled frame; a validation split is fold 0.
         by_recording: whether whole recordings are held out, rather than stretches of frames.
         recipe: the parts of the model.
+        schedule: its stages.
         head_cfg: resolved config of the head on pretrained features; None to do without.
-        images: (S, S, 3) uint8 of every labelled and unlabelled frame, as the model takes them.
         detector: the detector that the model gets, if any.
     """
 
     store: FrameStore
-    fold_runs: list[Run]
-    final: Run
+    labels: Points
+    runs: list[Run]
     folds: Array
     by_recording: bool
     recipe: Recipe
+    schedule: Schedule
     head_cfg: dict[str, Any] | None
-    images: dict[FrameId, Array]
     detector: TrainedDetector | None = None
+    _images: dict[FrameId, Array] = field(default_factory=dict)
+
+    def __getstate__(self) -> dict[str, Any]:
+        return {**self.__dict__, "_images": {}}  # a worker reads files
 
     @property
-    def runs(self) -> list[Run]:
-        """The fold runs, then the final run."""
-        return [*self.fold_runs, self.final]
+    def final(self) -> Run:
+        """The run that becomes the model."""
+        return self.runs[-1]
+
+    @property
+    def tested_runs(self) -> list[Run]:
+        """The runs that have held-out frames."""
+        return [run for run in self.runs if run.held_out]
+
+    def unlabelled(self, run: Run, count: int) -> list[FrameId]:
+        """Return those of ``count`` evenly spaced frames that may get pseudo-labels in a run.
+
+        A fold run takes none from the recordings or stretches that it is tested on.
+        """
+        store = self.store
+        sampled = np.array(evenly_spaced(int(store.lengths.sum()), count), int)
+        frames = locate_frames(store, sampled)
+        if self.by_recording:
+            fold_of = dict(zip(_recordings(store, self.labels), self.folds))
+            folds = np.array([fold_of.get(name, -1) for name in _recordings(store, frames)])
+        else:
+            folds = self.folds[np.abs(sampled[:, None] - store.labelled).argmin(axis=1)]
+        return [f for f, fold in zip(frames, folds) if fold != run.fold and f not in self.labels]
+
+    def refine(self, cfg: dict[str, Any], stage: int) -> dict[str, Any]:
+        """Return a network's config with sharper losses, if the stage and the labels allow it."""
+        if not (stage and self.schedule.split and cfg["losses"].get("annotated")):
+            return cfg
+        variables = self.recipe.cfg
+        annotated = {**cfg["losses"]["annotated"], "deviation": variables["refinement_deviation"]}
+        distance = {"type": "losses/local_distance", "weight": variables["refinement_weight"]}
+        return {**cfg, "losses": {"distance": distance, **cfg["losses"], "annotated": annotated}}
+
+    def images(self, frames: Sequence[FrameId]) -> list[Array]:
+        """Return frames (S, S, 3) uint8 at the size that the model takes."""
+        store, size = self.store, self.store.image_size * (2 if self.head_cfg else 1)
+        if missing := sorted(set(frames) - self._images.keys()):
+            is_stored = not self.head_cfg or store.about["image_size"] >= size
+            resized = FrameStore(store.root, size, cache=False)
+            for frame in track_progress(missing, len(missing), "reading frames"):
+                self._images[frame] = (
+                    resized.image(*frame)
+                    if is_stored
+                    else fit_image(store.detailed(*frame), size)[0]
+                )
+        return [self._images[frame] for frame in frames]
 
 
 def make_plan(
     labelled: FrameStore,
     recipe: Recipe,
+    schedule: Schedule,
     out: Path,
     has_backbone: bool,
     detector: TrainedDetector | None = None,
+    known: Collection[str] = (),
 ) -> Plan:
-    """Divide the labels into folds, and write the labels of each fold run into ``out``.
+    """Divide the labels, and write those of each tested run into ``out``.
 
-    A fold run takes no pseudo-labels from the recordings or stretches that it is tested on.
+    ``known`` names frames that must not be in a validation split, as :func:`frame_name` does.
     """
     base, head_cfg = recipe.configs[PIXELS], recipe.configs[FEATURES] if has_backbone else None
     shares = _checked_share(labelled)
@@ -104,29 +160,22 @@ def make_plan(
         added = recipe.cfg["neighbour_transforms"]
         base = _insert_transforms(base, "data", "transforms", added)
         head_cfg = head_cfg and _insert_transforms(head_cfg, "model", "augmentation", added)
-    cfg = load_config(base, {"data.fit": None, "data.test": None})
-    dataset, settings = cfg["data"]["train"], cfg["train"]
+    dataset = base["data"]["train"]
     store = FrameStore(labelled.root, dataset["image_size"], annotations=dataset["annotations"])
     points = labelled_points(store)
-    recordings = [store.file(clip) or store.name(clip) for clip in range(len(store.lengths))]
-    folds = cv.folds_by_recording([recordings[clip] for clip, _ in points])
-    by_recording = folds is not None
-    folds = cv.assign_folds(len(points)) if folds is None else folds
+    recordings = _recordings(store, points)
+    if schedule.split:
+        is_new = np.array([frame_name(store, frame) not in known for frame in points])
+        folds, by_recording = cv.choose_split(recordings, is_new)
+    else:
+        whole = cv.folds_by_recording(recordings)
+        folds = cv.assign_folds(len(points)) if whole is None else whole
+        by_recording = whole is not None
     testable = dict(zip(points, cv.mask_unlearnable(np.stack(list(points.values())), folds)))
 
-    count = round(recipe.cfg["num_unlabelled"]) * (1 if has_backbone else 2)
-    count = min(count, settings["iterations"] * settings["batch_size"])
-    sampled = np.array(evenly_spaced(int(store.lengths.sum()), count), int)
-    frames = locate_frames(store, sampled)
-    if by_recording:
-        fold_of = {recordings[clip]: fold for (clip, _), fold in zip(points, folds)}
-        frame_folds = np.array([fold_of.get(recordings[clip], -1) for clip, _ in frames])
-    else:
-        frame_folds = folds[np.abs(sampled[:, None] - store.labelled).argmin(axis=1)]
-
     folder, runs = (out / TRIALS_DIR).absolute(), []
-    for fold in np.unique(folds):
-        name = f"without_{fold + 1}"
+    for fold in [0] if schedule.split else np.unique(folds).tolist():
+        name = FINAL_RUN if schedule.split else f"without_{fold + 1}"
         labels = {frame: xy for (frame, xy), k in zip(points.items(), folds) if k != fold}
         others = [frame for frame in testable if frame not in labels]
         held_out = {
@@ -136,16 +185,21 @@ def make_plan(
         for file, table in zip(files.values(), (labels, held_out)):
             write_label_table(file, format_label_table(store, store.keypoint_names, table))
         files["fit"] = files["train"]
-        paths = {f"data.{split}.annotations": str(file) for split, file in files.items()}
-        unlabelled = [f for f, k in zip(frames, frame_folds) if k != fold and f not in points]
-        run_cfg = load_config(base, paths)
-        runs.append(
-            Run(run_cfg, folder / f"first_{name}", folder / name, labels, held_out, unlabelled)
-        )
-    unlabelled = [frame for frame in frames if frame not in points]
-    final = Run(cfg, folder / "first_all", folder / "all", points, {}, unlabelled)
-    images = _read_images(store, sorted({*points, *frames}), detailed=has_backbone)
-    return Plan(store, runs, final, folds, by_recording, recipe, head_cfg, images, detector)
+        cfg = load_config(base, {f"data.{key}.annotations": str(v) for key, v in files.items()})
+        runs.append(Run(cfg, folder / name, labels, held_out, None if schedule.split else fold))
+    if not schedule.split:
+        cfg = load_config(base, {"data.fit": None, "data.test": None})
+        runs.append(Run(cfg, folder / FINAL_RUN, points, {}))
+    return Plan(store, points, runs, folds, by_recording, recipe, schedule, head_cfg, detector)
+
+
+def frame_name(store: FrameStore, frame: FrameId) -> str:
+    """Return the name of a frame in a table of labels."""
+    return f"{store.name(frame[0])}/{store.frame_name(*frame)}"
+
+
+def _recordings(store: FrameStore, frames: Iterable[FrameId]) -> list[str]:
+    return [store.file(clip) or store.name(clip) for clip, _ in frames]
 
 
 def _checked_share(store: FrameStore) -> list[float]:
@@ -169,13 +223,3 @@ def _insert_transforms(
     """Insert transforms before the last one of a list, which changes the colours of the result."""
     transforms = cfg[section].get(key) or []
     return load_config(cfg, {f"{section}.{key}": [*transforms[:-1], *added, *transforms[-1:]]})
-
-
-def _read_images(store: FrameStore, frames: list[FrameId], detailed: bool) -> dict[FrameId, Array]:
-    if not detailed:
-        return {frame: store.image(*frame) for frame in frames}
-    if store.about["image_size"] >= 2 * store.image_size:
-        large = FrameStore(store.root, 2 * store.image_size, cache=False)
-        return {frame: large.image(*frame) for frame in frames}
-    shown = track_progress(frames, len(frames), "reading frames")
-    return {frame: fit_image(store.detailed(*frame), 2 * store.image_size)[0] for frame in shown}

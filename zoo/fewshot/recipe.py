@@ -278,6 +278,10 @@ def _check_values(recipe: Recipe) -> None:
     ranges = dict.fromkeys(("self_training_ratio", "feature_self_training_ratio"), (1e-6, 1e6))
     ranges |= {"num_unlabelled": (0, 1e9), "video_tolerance": (0, 1e9)}
     ranges |= {"self_training_deviation": (1e-4, 2), "feature_weights": (1e-6, 1)}
+    ranges |= {"min_labels_for_split": (8, math.inf), "fold_ratio": (0.01, 1)}
+    ranges |= {"max_views": (1, 1e9), "finetuning_frozen_share": (0, 0.99)}
+    ranges |= {"refinement_deviation": (1e-4, 2), "refinement_weight": (0, 1e9)}
+    ranges |= {"finetuning_lr": (0, 1), "finetuning_head_lr": (1e-9, 1)}
     for key, (low, high) in ranges.items():
         values = cfg[key] if key == "feature_weights" and isinstance(cfg[key], list) else [cfg[key]]
         if not values or not all(isinstance(v, int | float) and low <= v <= high for v in values):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Literal
 
@@ -18,13 +18,16 @@ from zoo.fewshot import cross_validation as cv
 from zoo.fewshot.assembly import RUN_LOGS
 from zoo.fewshot.labels import Array, labelled_points
 from zoo.fewshot.linear_probe import LinearProbe
+from zoo.fewshot.schedule import Checkpoint
 from zoo.models.load import load
 from zoo.models.model import Model
 
 NUM_EXTRA_FRAMES = 10  # for the forecast of the error with more labels
+ALTERNATIVES = ("small", "large")  # models beside the result
 METHOD_DESCRIPTIONS = {
     "heatmaps": "a network of heatmaps",
     "small": "a small network of heatmaps, without the backbone",
+    "large": "a network of heatmaps, with the backbone",
     "ridge": "ridge regression on discovered landmarks",
 }
 
@@ -39,24 +42,34 @@ class FitResult(ReleasedFitFields):
     Attributes:
         folder: the run of the best method, for ``zoo.load``, ``zoo.predict`` and ``publish``.
         method_errors: expected error of ``heatmaps``; if that has a backbone, of the ``small``
-            model without it, in ``folder/small``; and of ``ridge`` if a model was given.
+            model without it, in ``folder/small``; else of a more accurate ``large`` one, if any, in
+            ``folder/large``; and of ``ridge`` if a model was given.
         keypoint_names: (J,) strings.
         num_labelled_frames: the frames that the model learned from.
         keypoint_errors_px: (J,) expected error of each keypoint, in pixels of the recording; NaN
             for one that no crop holds, which is not learned.
         expected_error: expected error over all keypoints.
-        cross_validation_error: measured with fewer labels; also in metrics.json.
+        cross_validation_error: measured on the held-out frames, in folds with fewer labels and
+            steps than the model has; also in metrics.json.
         confidence_interval: 95 % interval of ``expected_error``; wide if there are few labels.
         error_with_more_labels: expected error with ten more labelled frames.
         best_baseline: name and cross-validation error of the best method without a network; None
             if a keypoint is labelled too rarely for any of them to predict it.
         held_out: "recordings" if the errors are those of new recordings; "frames" if they are those
             of other frames of the labelled recordings.
-        has_detector: whether the model finds its instances in whole frames. The errors are those of
-            the keypoints in correct crops.
+        has_detector: whether the model finds its instances in whole frames. The errors are then
+            those in the crops of a detector that has not seen these frames.
         suspect_labels: the labels that the held-out predictions contradict, the worst first; also
             in suspect_labels.csv. Each has ``recording``, ``frame``, ``keypoint``,
             ``exchanged_with``, and in pixels ``x``, ``y``, ``predicted_x`` and ``predicted_y``.
+        num_held_out, num_missed: the animals that the errors were measured on, and how many of
+            them that detector did not find. These count with a crop around their labels.
+        crops_per_second: of each method with heatmaps, on this device and without the detector.
+        learning_curve: an entry for each stage, with ``minutes``, and with ``error``,
+            ``small_error`` and ``training_error`` as measured; also in learning_curve.png.
+        error_with_twice_the_labels: a forecast from the gap between held-out and training error.
+        limited_by: "minutes" if longer training should help more than further labels, else
+            "labels".
     """
 
     folder: Path
@@ -72,6 +85,12 @@ class FitResult(ReleasedFitFields):
     held_out: Literal["recordings", "frames"] = "frames"
     has_detector: bool = False
     suspect_labels: Sequence[SuspectLabel] = ()
+    num_held_out: int = 0
+    num_missed: int = 0
+    crops_per_second: Mapping[str, float] = field(default_factory=dict)
+    learning_curve: Sequence[Checkpoint] = ()
+    error_with_twice_the_labels: float | None = None
+    limited_by: Literal["labels", "minutes"] = "labels"
 
     def load(self, device: str = "cpu") -> Model:
         """Return the trained model in evaluation mode; see ``zoo.load``."""
@@ -84,12 +103,13 @@ def method_folder(out: Path, method: str) -> Path:
 
 
 def remove_other_models(out: Path, methods: Collection[str]) -> None:
-    """Delete the small model of an earlier call if this call has none, since it would be stale."""
-    if "small" not in methods and (folder := method_folder(out, "small")).is_dir():
-        for name in ("config.json", "last.pth", "metrics.json", "usual.json", *RUN_LOGS):
-            (folder / name).unlink(missing_ok=True)
-        if not any(folder.iterdir()):  # a package in it is the user's
-            folder.rmdir()
+    """Delete a small or large model that is not among the methods, since it would be stale."""
+    for method in ALTERNATIVES:
+        if method not in methods and (folder := method_folder(out, method)).is_dir():
+            for name in ("config.json", "last.pth", "metrics.json", "usual.json", *RUN_LOGS):
+                (folder / name).unlink(missing_ok=True)
+            if not any(folder.iterdir()):  # a package in it is the user's
+                folder.rmdir()
 
 
 def summarize(
@@ -100,10 +120,12 @@ def summarize(
     by_recording: bool,
     probe: LinearProbe | None,
     out: Path,
+    split: bool = False,
 ) -> FitResult:
     """Write each method's cross-validation error to its metrics.json; describe the best one.
 
-    The labels that the held-out predictions contradict are written to ``out`` too.
+    The labels that the held-out predictions contradict are written to ``out`` too. With
+    ``split``, the tested run is the model itself.
     """
     names, held_out = store.keypoint_names, predictions["heatmaps"]
     points = labelled_points(store)
@@ -122,16 +144,18 @@ def summarize(
         rows["ridge"] = cv.error_row(
             held_out._replace(predicted=predicted), names, {**baselines, "untrained": None}
         )
+    validation = "a validation split of" if split else "cross-validation over"
     for method, row in rows.items():
         row["definition"] = (
             f"Predicted by {METHOD_DESCRIPTIONS[method]}, from {num_frames} labelled frames. Mean "
-            "distance from the labels in cross-validation over "
+            f"distance from the labels in {validation} "
             f"{'whole recordings' if by_recording else 'stretches of frames'}."
         )
         write_metrics([row], method_folder(out, method) / "metrics.json")
 
-    best_method = min((m for m in rows if m != "small"), key=lambda m: rows[m]["value"])
-    best, ratio = rows[best_method], (1 - 1 / len(set(folds))) ** cv.LEARNING_CURVE_EXPONENT
+    best_method = min((m for m in rows if m not in ALTERNATIVES), key=lambda m: rows[m]["value"])
+    best = rows[best_method]
+    ratio = 1.0 if split else (1 - 1 / len(set(folds))) ** cv.LEARNING_CURVE_EXPONENT
     # shrink towards the mean: the keypoints' ranking is more reliable than their differences
     keypoint_errors = ratio * np.sqrt([best["value"] * best["extra"][name] for name in names])
     is_in_a_crop = (np.abs(np.stack(list(points.values()))) <= 1).all(axis=-1).any(axis=0)
@@ -155,4 +179,5 @@ def summarize(
         best_baseline=min(usable_baselines, key=lambda item: item[1], default=None),
         held_out="recordings" if by_recording else "frames",
         suspect_labels=tuple(suspects),
+        num_held_out=len(frames),
     )

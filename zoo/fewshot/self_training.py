@@ -1,11 +1,9 @@
-"""Two-stage training: on the labels, then also on pseudo-labels from the model and tracking."""
+"""The folders of the stages of a ``fit``, and pseudo-labels from tracking."""
 
 from __future__ import annotations
 
 import filecmp
 import json
-import math
-import warnings
 from collections.abc import Mapping
 from itertools import product
 from pathlib import Path
@@ -13,9 +11,8 @@ from typing import Any
 
 from components.data.motion.point_tracking import track_forward_backward
 from components.data.store.reader import STORE_FILE, FrameStore, is_prepared
-from registry.config.loader import load_config
 from registry.io import checkpoint
-from registry.training.runner import train, train_and_evaluate
+from registry.training.runner import train
 from registry.training.work_dir import lock_work_dir
 from zoo.fewshot.labels import (
     Array,
@@ -24,52 +21,17 @@ from zoo.fewshot.labels import (
 from zoo.moved_projects import PATH_KEYS, SPLITS
 
 TRIALS_DIR = "trials"  # in a run's folder: every training but the final one
-PSEUDO_LABELS_FILE = "learned.csv"  # in the first stage's folder; written when it has finished
+PSEUDO_LABELS_FILE = "learned.csv"  # in a stage's folder; written when it has finished
 TRACKING_RADIUS_FRAMES = 3  # longer tracks are no more accurate than the model
 
 
-def train_first_stage(cfg: dict[str, Any], first_stage: Path) -> None:
-    """Train on the labels, or resume that."""
-    _update_checkpoint_paths(first_stage, cfg)
-    train(load_config(cfg, {"train.measure_images": False}), first_stage, resume="auto")
+def train_stage_folder(cfg: dict[str, Any], folder: Path) -> None:
+    """Train the resolved config of a stage, or resume that, also if its project has moved."""
+    update_checkpoint_paths(folder, cfg)
+    train(cfg, folder, resume="auto")
 
 
-def train_second_stage(
-    cfg: dict[str, Any],
-    run_dir: Path,
-    first_stage: Path,
-    iteration_ratio: float,
-    options: Mapping[str, Any],
-) -> None:
-    """Fine-tune a first stage on the pseudo-labels in its folder, or resume that.
-
-    Args:
-        cfg: resolved config of the first stage.
-        run_dir, first_stage: the folders of the second and of the first stage.
-        iteration_ratio: of the second stage's iterations to the first one's.
-        options: further overrides of the config.
-    """
-    pseudo_labels = first_stage / PSEUDO_LABELS_FILE
-    trained_iterations = load_config(first_stage / "config.json")["train"]["iterations"]
-    if trained_iterations != cfg["train"]["iterations"]:
-        warnings.warn(
-            f"'{first_stage}' stays at its {trained_iterations} iterations, since the second stage "
-            f"has begun. For a fit of {cfg['train']['iterations']} iterations, give another --out.",
-            stacklevel=2,
-        )
-    options = {
-        **options,
-        "data.train.annotations": str(pseudo_labels.absolute()),
-        "data.train.exclude_fold": None,
-        "train.init": {"encoder": first_stage.name},
-        "train.iterations": math.ceil(iteration_ratio * cfg["train"]["iterations"]),
-    }
-    second_cfg = load_config(cfg, options)
-    _update_checkpoint_paths(run_dir, second_cfg)
-    train_and_evaluate(second_cfg, run_dir, resume="auto", init_root=first_stage.parent)
-
-
-def _update_checkpoint_paths(run_dir: Path, cfg: Mapping[str, Any]) -> None:
+def update_checkpoint_paths(run_dir: Path, cfg: Mapping[str, Any]) -> None:
     """Write the current data paths into the checkpoint of a moved run, so that it can resume.
 
     The checkpoint is left as it is, and so refuses to resume, if its dataset still exists and

@@ -19,6 +19,7 @@ from registry.runtime import shell
 from registry.runtime.progress import write_line
 from registry.training.resume_checks import config_difference
 from zoo.fewshot.assembly import ASSEMBLED_KEY
+from zoo.fewshot.detection.held_out import BOXES_FILE
 from zoo.fewshot.detection.stage import DETECTOR_FILE
 from zoo.fewshot.head_training import HEAD_FILE, build_feature_encoder
 from zoo.fewshot.labels import LABELS_FILE
@@ -30,18 +31,21 @@ SETTINGS_FILE = Path(TRIALS_DIR, "settings.json")
 FINISHED = {
     PIXELS: (f"*/{PSEUDO_LABELS_FILE}",),
     FEATURES: (f"first_*/{HEAD_FILE}", f"*/{PSEUDO_LABELS_FILE}"),
-    DETECTOR: (DETECTOR_FILE, LABELS_FILE),
+    DETECTOR: (DETECTOR_FILE, LABELS_FILE, BOXES_FILE),
 }
 SELF_TRAINING_VARIABLES = (
     *("num_unlabelled", "self_training_deviation"),
     *("feature_self_training_ratio", "neighbour_transforms"),
+    *("min_labels_for_split", "fold_ratio", "max_views"),
+    *("refinement_deviation", "refinement_weight"),
+    *("finetuning_lr", "finetuning_head_lr", "finetuning_frozen_share"),
 )
 
 
 def check_folder(out: Path) -> None:
     """Raise ConfigError if ``fit`` would overwrite a model that it has not made."""
     provenance.check_owner(out, "fit")
-    for file in (out / "last.pth", out / "small" / "last.pth"):
+    for file in (out / name / "last.pth" for name in ("", "small", "large")):
         with contextlib.suppress(ConfigError):  # one that is missing or damaged is written again
             state = checkpoint.load(file)
             if "optimizer" in state and not state.get(ASSEMBLED_KEY):
@@ -77,12 +81,8 @@ def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | Non
     file, backbone = out / SETTINGS_FILE, (recipe.model.get(FEATURES) or {}).get("backbone")
     settings = {"backbone": backbone, "init": has_init, **_describe(recipe)}
     stored = json.loads(file.read_text(encoding="utf-8")) if file.is_file() else None
-    finished = {
-        part
-        for part, patterns in FINISHED.items()
-        if any(any((out / TRIALS_DIR).glob(pattern)) for pattern in patterns)
-    }
-    if stored is not None and (finished or any((out / TRIALS_DIR).glob("**/last.pth"))):
+    finished = _finished_parts(out)
+    if stored is not None and has_begun(out):
         if stored["init"] != has_init:
             raise ConfigError(
                 f"'{out}' began {'with' if stored['init'] else 'without'} --init. Repeat that "
@@ -111,6 +111,19 @@ def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | Non
     with atomic_write(file) as temporary:
         temporary.write_text(json.dumps(settings, indent=2) + "\n", encoding="utf-8")
     return has_backbone
+
+
+def has_begun(out: Path) -> bool:
+    """Return whether a ``fit`` has trained anything in a folder."""
+    return bool(_finished_parts(out)) or any((out / TRIALS_DIR).glob("**/last.pth"))
+
+
+def _finished_parts(out: Path) -> set[str]:
+    return {
+        part
+        for part, patterns in FINISHED.items()
+        if any(any((out / TRIALS_DIR).glob(pattern)) for pattern in patterns)
+    }
 
 
 def _describe(recipe: Recipe) -> dict[str, Any]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import csv
+import io
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -9,13 +11,15 @@ from typing import Any
 import torch
 from torch import nn
 
+from components.data.formats.csv_tables import unescape_cell
 from registry.build import build
 from registry.config.loader import load_config
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.runtime.progress import write_line
 from zoo.fewshot.head_training import HEAD_FILE, build_feature_encoder
-from zoo.fewshot.plan import INIT_DIR, Plan, Run
+from zoo.fewshot.labels import LABELS_FILE
+from zoo.fewshot.plan import FINAL_RUN, INIT_DIR, Plan, Run
 from zoo.fewshot.self_training import TRIALS_DIR
 from zoo.models.model import Model
 
@@ -46,7 +50,7 @@ def start_from(plan: Plan, model: Model, ref: str | Path) -> Plan:
     old_names, names = model.keypoints["names"], plan.store.keypoint_names
     rows = {k: old_names.index(name) for k, name in enumerate(names) if name in old_names}
     write_line(f"starting from {ref}, which has {len(rows)} of the {len(names)} keypoints")
-    folder = plan.final.first_stage.with_name(INIT_DIR)
+    folder = plan.final.path.with_name(INIT_DIR)
     if not (folder / "last.pth").is_file():
         folder.mkdir(parents=True, exist_ok=True)
         torch.manual_seed(0)
@@ -67,19 +71,21 @@ def start_from(plan: Plan, model: Model, ref: str | Path) -> Plan:
     def warm(run: Run) -> Run:
         return replace(run, cfg=load_config(run.cfg, {"train.init": {"encoder": INIT_DIR}}))
 
-    fold_runs = plan.fold_runs if _may_know_labels(plan, ref) else list(map(warm, plan.fold_runs))
-    return replace(plan, fold_runs=fold_runs, final=warm(plan.final))
+    clips = {plan.store.name(clip) for clip, _ in plan.labels}
+    knows_labels = any(name.rpartition("/")[0] in clips for name in learned_frames(ref))
+    runs = [run if knows_labels and run.fold is not None else warm(run) for run in plan.runs]
+    return replace(plan, runs=runs)
 
 
-def _may_know_labels(plan: Plan, ref: str | Path) -> bool:
-    """Return whether a model is from a ``fit`` with labels of one of the same clips."""
+def learned_frames(ref: str | Path) -> set[str]:
+    """Return the names of the frames whose labels a model has learned, if it is from a ``fit``."""
     path = Path(str(ref).removeprefix("dir:")).absolute()
-    clips = {plan.store.name(clip) for clip, _ in plan.final.labels}
     for folder in (path, *path.parents[:2]):
-        if (file := folder / TRIALS_DIR / "points.csv").is_file():
-            text = file.read_text("utf-8", "surrogateescape")
-            return any(f"{clip}/" in text for clip in clips)
-    return False
+        for name in (f"{FINAL_RUN}_train.csv", LABELS_FILE):
+            if (file := folder / TRIALS_DIR / name).is_file():
+                rows = csv.reader(io.StringIO(file.read_text("utf-8", "surrogateescape")))
+                return {unescape_cell(row[0]) for row in rows if row and "/" in row[0]}
+    return set()
 
 
 def _shapes(module: nn.Module, output_layers: tuple[str, ...] = ()) -> dict[str, torch.Size]:

@@ -18,10 +18,12 @@ from registry.contract import Batch
 from registry.errors import ConfigError
 from tests.support.tiny.recordings import animal, floor, walk
 from zoo.cli import main
+from zoo.fewshot.detection import stage
 from zoo.fewshot.detection.frames import crops_around
-from zoo.fewshot.detection.stage import learn_detector
+from zoo.fewshot.detection.held_out import detect_held_out
 from zoo.fewshot.labels import labelled_points, open_labelled
 from zoo.fewshot.recipe import load_recipe
+from zoo.fewshot.schedule import Schedule
 
 pytestmark = pytest.mark.usefixtures("short_summaries")
 
@@ -65,6 +67,12 @@ def pair(tmp_path_factory):
     return prepare(tmp_path_factory.mktemp("pair"), 2, "autocrop=false")
 
 
+def learn_detector(store, recipe, folder, initial, validate=False):
+    iterations = recipe.configs.get("instance_detector", {}).get("train", {}).get("iterations")
+    schedule = Schedule([], detector_iterations=iterations, validate_detector=validate)
+    return stage.learn_detector(store, recipe, folder, initial, schedule)
+
+
 def recipe(**options):
     return load_recipe(None, {**TINY, **options})
 
@@ -78,7 +86,7 @@ def test_the_detector_finds_animals_in_frames_without_labels(pair, tmp_path):
         "origins.instance_detector.image_size": 64,
         "origins.instance_detector.train.iterations": 150,
     }
-    detection = learn_detector(pair, recipe(**options), tmp_path, None)
+    detection = learn_detector(pair, recipe(**options), tmp_path, None, validate=True)
     detector = build(detection.config, "detector", "detectors").eval()
     detector.load_state_dict(detection.weights)
     assert not detector.single
@@ -96,6 +104,14 @@ def test_the_detector_finds_animals_in_frames_without_labels(pair, tmp_path):
     expected = [pose(*centre) for t in LABELLED for centre in centres(t, 2)]
     np.testing.assert_allclose(labels, expected, atol=0.01)
     assert len(crops.lengths) > 2 * 25  # the other frames' animals, for self-training
+
+    # Validation cuts each labelled animal as a detector of the other frames finds it.
+    held_out = detect_held_out(pair, crops, labelled_points(crops), None, 32, tmp_path)
+    assert len(held_out.images) + held_out.num_missed == 10
+    assert held_out.num_missed < 5
+    for key, ((left, top, side, _), _) in held_out.windows.items():
+        centre = np.mean(expected[list(labelled_points(crops)).index(key)], axis=0)
+        np.testing.assert_allclose((left + side / 2, top + side / 2), centre, atol=12)
 
 
 @pytest.mark.slow

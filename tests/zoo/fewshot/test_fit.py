@@ -51,12 +51,6 @@ SMALL_ARGS, TINY_ARGS = (
 )
 
 
-@pytest.fixture(autouse=True)
-def one_thread():
-    """With more threads, fit starts a process for each, which no monkeypatch reaches."""
-    torch.set_num_threads(1)
-
-
 @pytest.fixture(scope="module")
 def prepared(tmp_path_factory):
     return prepare_walk(tmp_path_factory.mktemp("walk"))
@@ -70,12 +64,14 @@ def data(prepared, tmp_path):
 @pytest.mark.slow
 def test_a_named_model_comes_with_its_error(data, tmp_path, capsys, monkeypatch):
     # two processes, as without a GPU on two cores
-    monkeypatch.setattr("zoo.experiments.process_pool.torch.get_num_threads", lambda: 2)
+    environments = [{"OMP_NUM_THREADS": "1"}] * 2
+    monkeypatch.setattr("zoo.experiments.process_pool.worker_environments", lambda: environments)
     annotated(data)
     out = tmp_path / "named"
     monkeypatch.chdir(data.parent)
     args = ["fit", data.name, "--out", str(out), *SMALL_ARGS, "rotation=180"]
     args += ["model.feature_encoder=none", "model.prior=none"]  # as the fold runs' own networks are
+    args += ["model.instance_detector=none"]  # and so are their crops
     assert main([*args, "--json"]) == 0
     monkeypatch.chdir("/")  # a model keeps its names wherever it is used
     result = json.loads(capsys.readouterr().out)
@@ -347,15 +343,15 @@ def test_the_result_of_fit_has_arrays_and_leads_to_the_model(fitted):
 def test_a_moved_project_is_used_and_resumed(fitted, tmp_path, monkeypatch, capsys):
     old, new = tmp_path / "old", tmp_path / "new"
     shutil.copytree(fitted.folder.with_name("set"), old / "set")
-    train_and_evaluate = self_training.train_and_evaluate
+    train = self_training.train
 
     def stop_before_the_last_stage(cfg, work_dir, **options):
-        if cfg["data"]["test"] is None:
+        if work_dir.name == "all":
             raise KeyboardInterrupt
-        return train_and_evaluate(cfg, work_dir, **options)
+        return train(cfg, work_dir, **options)
 
     with monkeypatch.context() as patch:
-        patch.setattr(self_training, "train_and_evaluate", stop_before_the_last_stage)
+        patch.setattr(self_training, "train", stop_before_the_last_stage)
         with pytest.raises(KeyboardInterrupt):
             zoo.fit(old / "set", old / "named", options=TINY)
     (old / "named/trials/first_all/learned.csv").unlink()  # as if the first stage had been stopped
@@ -416,7 +412,7 @@ def test_a_finished_first_stage_is_not_passed_off_as_a_longer_one(fitted, tmp_pa
     run = shutil.copytree(fitted.folder, tmp_path / "named")
     cfg = load_config(run / "trials/first_all/config.json")
     trained = cfg["train"]["iterations"]
-    monkeypatch.setattr(self_training, "train_and_evaluate", lambda *_, **__: None)
+    monkeypatch.setattr(released_self_training, "train_and_evaluate", lambda *_, **__: None)
     with pytest.warns(UserWarning, match=f"stays at its {trained} iterations.*another --out"):
         released_self_training.self_train(load_config(cfg, {"train.iterations": trained + 50}), run)
 
@@ -489,7 +485,7 @@ def test_whole_recordings_are_held_out_and_no_network_is_needed(
     session = AnnotationSession(data, NAMES)
     for clip, t in ((0, 5), (0, 25), (0, 45), (1, 10), (1, 50)):
         session.set_points(clip, t, page_points(session, clip, t))
-    monkeypatch.setattr("zoo.fewshot.stages.MIN_MASS", 0.0)
+    monkeypatch.setattr("zoo.fewshot.pseudo_labels.MIN_MASS", 0.0)
     monkeypatch.setattr("zoo.fewshot.detection.crops.MIN_DETECTION_SCORE", 0.0)
     # a backbone that the user has asked for is never left out
     assert main(["fit", str(data), "--out", str(out), *TINY_ARGS]) == 2

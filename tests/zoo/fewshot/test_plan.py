@@ -5,12 +5,14 @@ import numpy as np
 
 from zoo.cli import main
 from zoo.fewshot.config_options import default_options
+from zoo.fewshot.cross_validation import choose_split
 from zoo.fewshot.labels import open_labelled
 from zoo.fewshot.plan import make_plan
 from zoo.fewshot.recipe import load_recipe
+from zoo.fewshot.schedule import Schedule
 
 
-def test_a_large_fold_is_scored_on_a_sample_and_left_out_whole(tmp_path):
+def test_held_out_frames_are_limited_and_never_learned(tmp_path):
     (tmp_path / "clip").mkdir()
     rng, rows = np.random.default_rng(0), ["file,nose_x,nose_y,tail_x,tail_y"]
     for t in range(180):
@@ -23,8 +25,30 @@ def test_a_large_fold_is_scored_on_a_sample_and_left_out_whole(tmp_path):
     arguments = [str(tmp_path / "clip"), "--out", str(data), "--size", "16", "--workers", "0"]
     assert main(["prepare", "video", *arguments, "--set", *settings]) == 0
     labels, store = open_labelled(data, None)
-    plan = make_plan(store, load_recipe(None, default_options(data, labels)), tmp_path, False)
+    recipe = load_recipe(None, default_options(data, labels))
+    plan = make_plan(store, recipe, Schedule([]), tmp_path, False)
     assert len(plan.final.labels) == 180
-    assert [(len(run.labels), len(run.held_out)) for run in plan.fold_runs] == [(120, 50)] * 3
-    for run in plan.fold_runs:
+    assert [(len(run.labels), len(run.held_out)) for run in plan.tested_runs] == [(120, 50)] * 3
+    for run in plan.tested_runs:
         assert not run.labels.keys() & run.held_out.keys()
+
+    known = {f"clip/{t:03d}.png" for t in range(120)}
+    [run] = make_plan(store, recipe, Schedule([], split=True), tmp_path, False, None, known).runs
+    assert (len(run.labels), len(run.held_out)) == (155, 25)
+    assert min(run.held_out) >= (0, 120)
+    assert not run.labels.keys() & run.held_out.keys()
+
+
+def test_a_split_takes_stretches_of_few_recordings_and_whole_ones_of_many():
+    folds, by_recording = choose_split(["a"] * 700 + ["b"] * 700, np.ones(1400, bool))
+    assert not by_recording
+    assert ((folds[:700] == 0).sum() + (folds[700:] == 0).sum(), (np.diff(folds) < 0).sum()) == (
+        50,
+        7,
+    )
+    assert 20 <= (folds[:700] == 0).sum() <= 30
+    names = np.repeat(list("abcdefghijklmn"), 10)
+    folds, by_recording = choose_split(names.tolist(), np.ones(140, bool))
+    assert by_recording
+    assert (folds == 0).sum() == 20
+    assert not {*names[folds == 0]} & {*names[folds == 1]}

@@ -16,12 +16,18 @@ from zoo.fewshot.detection.frames import (
     CROP_SCALE,
     FrameKey,
     Frames,
+    WholeFrame,
     iter_whole_frames,
 )
 from zoo.fewshot.labels import Array
 
 MIN_DETECTION_SCORE = 0.4
 MAX_CROPS_PER_FRAME = 4  # of an unlabelled frame
+
+
+def crop_prefix(store: FrameStore, key: FrameKey, frame: WholeFrame) -> str:
+    """Return what the names of all crops of a whole frame begin with."""
+    return f"{store.name(frame.views[0][0])}/{Path(key.name).stem}"
 
 
 class InstanceCrops:
@@ -62,7 +68,7 @@ class InstanceCrops:
             crops = self.crops[key] if frame.poses else self._detect(image)
             for index, (x, y, side) in enumerate(crops):
                 yield RawClip(
-                    name=f"{self.store.name(frame.views[0][0])}/{Path(key.name).stem}/{index + 1}",
+                    name=f"{crop_prefix(self.store, key, frame)}/{index + 1}",
                     images=[image].copy,
                     file=key.recording,
                     frames=[key.name],

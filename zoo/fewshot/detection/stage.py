@@ -14,12 +14,10 @@ from torch import nn
 from components.data.media.images import image_size
 from components.data.media.resize import source_window
 from components.data.store.reader import FrameStore
-from registry.build import build
 from registry.errors import ConfigError, format_error
 from registry.io import checkpoint
 from registry.runtime import shell
-from registry.runtime.device import select_device
-from registry.runtime.progress import write_line
+from registry.runtime.progress import log_to, write_line
 from zoo.fewshot.config_options import MIN_FRAMES_FOR_UPRIGHT, UPRIGHT_ROTATION_DEG, is_upright
 from zoo.fewshot.detection.crops import InstanceCrops
 from zoo.fewshot.detection.frames import (
@@ -31,14 +29,19 @@ from zoo.fewshot.detection.frames import (
     crops_around,
     window_crops,
 )
-from zoo.fewshot.detection.training import RUN_DIR, Targets, train_detector
+from zoo.fewshot.detection.held_out import held_out_boxes
+from zoo.fewshot.detection.training import RUN_DIR, Targets, build_detector, train_detector
+from zoo.fewshot.detection.trial import crops_are_better
 from zoo.fewshot.labels import LABELS_FILE, Array
 from zoo.fewshot.part_training import Weights, discard_checkpoint
 from zoo.fewshot.recipe import DETECTOR, PIXELS, Recipe
+from zoo.fewshot.schedule import Schedule
 
 DETECTOR_FILE, CROPS_DIR = "detector.pth", "crops"  # in the folder of the trials
 NUM_UNLABELLED_FRAMES = 200
 MAX_CROP_SHARE = 0.9  # of a stored frame's longer side, for a new crop to be of use
+MIN_SHARE_FOR_TRIAL = 0.3  # a smaller animal has too few pixels in a whole frame
+TRIAL_SHARE = 0.4  # of the detector's steps, for each training of that trial
 MIN_MOTION = 0.2  # standard deviation of an animal's place in its frames, in sides of its crop
 MAX_ASPECT = 1.25  # of frames that may be squeezed into a square
 
@@ -63,23 +66,27 @@ def learn_detector(
     recipe: Recipe,
     folder: Path,
     initial: nn.Module | None,
+    schedule: Schedule,
     keep_frames: bool = False,
 ) -> TrainedDetector | None:
     """Train the recipe's detector in ``folder``, or take the one that is there.
 
     If the set's crops follow a single animal, the detector learns these. If a frame has several
-    animals, or one that is small and moves about, new crops are cut around the keypoints.
+    animals, or one that is small and moves about, new crops are cut around the keypoints. If such
+    an animal takes up much of the frame, a short trial on held-out frames first decides whether
+    crops are better than whole frames.
 
     Args:
         store: the labelled set.
         recipe: names the detector and its config.
         folder: for `DETECTOR_FILE` and `CROPS_DIR`.
         initial: a detector to start from.
+        schedule: has the detector's length.
         keep_frames: cut no new crops of a single animal, since another model knows the stored ones.
 
     Returns:
-        None if the subject fills its frames, or if these are gone and the stored crops can serve;
-        never if the user has changed the detector or the tracker.
+        None if whole frames are better, or if they are gone and the stored crops can serve; never
+        if the user has changed the detector or the tracker.
 
     Raises:
         ConfigError: the folder's detector has learned from other labels, or whole frames are needed
@@ -110,8 +117,19 @@ def learn_detector(
     try:
         if not file.is_file():
             targets = _targets(frames, crops if needs_crops else None, is_cropped)
-            recipe = recipe.derive(derived)
-            config, weights = train_detector(recipe, store, frames, targets, folder, initial)
+            recipe, iterations = recipe.derive(derived), schedule.detector_iterations
+            is_open = single and not (is_cropped or is_required)
+            is_open = is_open and _crop_share(frames, crops) > MIN_SHARE_FOR_TRIAL
+            if schedule.validate_detector and needs_crops:
+                boxes = held_out_boxes(recipe, store, frames, targets, folder, iterations, digest)
+                steps = TRIAL_SHARE * iterations
+                if is_open and not crops_are_better(
+                    recipe, store, frames, crops, boxes, folder, steps
+                ):
+                    return None
+            config, weights = train_detector(
+                recipe, store, frames, targets, folder, initial, iterations
+            )
             about = {"detector": config, "new_crops": needs_crops, "labels": digest}
             folder.mkdir(parents=True, exist_ok=True)
             checkpoint.save({"config": json.dumps(about), "model": weights}, file)
@@ -121,9 +139,8 @@ def learn_detector(
         if about["labels"] != digest:
             raise other_labels_error(folder.parent)
         if about["new_crops"] and not _is_complete(folder / CROPS_DIR):
-            detector = build(about["detector"], f"model.{DETECTOR}", "detectors")
-            detector.load_state_dict(state["model"])
-            reader = InstanceCrops(store, frames, crops, detector.eval().to(select_device()))
+            detector = build_detector(about["detector"], state["model"])
+            reader = InstanceCrops(store, frames, crops, detector)
             size = recipe.configs[PIXELS]["data"]["train"]["image_size"]
             reader.write(folder / CROPS_DIR, 2 * size)
     except RecordingError as error:
@@ -132,7 +149,8 @@ def learn_detector(
                 f"fit needs whole frames to train the detector, but {str(error).rstrip('.')}. "
                 "Put the recording back, or prepare it again."
             ) from error
-        write_line(f"the model gets no detector: {error}")
+        with log_to(None):
+            write_line(f"the model gets no detector: {error}")
         return None
     except OSError as error:
         raise OSError(
@@ -177,11 +195,17 @@ def _unlabelled_crops(frame: WholeFrame) -> Array:
     return others
 
 
+def _crop_share(frames: Frames, crops: Mapping[FrameKey, Array]) -> float:
+    """Return the usual side of a single animal's crop, relative to that of its stored frame."""
+    stored = window_crops(window for key in crops for window in frames[key].windows)
+    return float(np.median(np.concatenate(list(crops.values()))[:, 2] / stored[:, 2]))
+
+
 def _gains_from_crops(frames: Frames, crops: Mapping[FrameKey, Array], is_cropped: bool) -> bool:
     """Return whether a single animal is small in its stored frames, moves or is squeezed."""
     windows = np.array([window for key in crops for window in frames[key].windows])
     stored, own = window_crops(windows), np.concatenate(list(crops.values()))
-    share = np.median(own[:, 2] / stored[:, 2])
+    share = _crop_share(frames, crops)
     motion = np.hypot(*((own[:, :2] - stored[:, :2]) / own[:, 2:]).std(axis=0))
     if is_cropped:  # crops that follow a body with a long tail are off its centre too
         return bool(share < MAX_CROP_SHARE and motion > 2 * MIN_MOTION)

@@ -18,10 +18,11 @@ from components.visualization.images import write_png
 from registry.build import build
 from registry.config.loader import load_config
 from registry.io.atomic import atomic_write
+from registry.runtime.device import select_device
 from registry.runtime.progress import track_progress
 from zoo.fewshot.detection.frames import FrameKey, Frames, iter_whole_frames
 from zoo.fewshot.labels import Array
-from zoo.fewshot.part_training import Weights, train_part
+from zoo.fewshot.part_training import Weights, length_options, train_part
 from zoo.fewshot.recipe import DETECTOR, Recipe, is_trainable
 
 RUN_DIR, FRAMES_DIR = "detector", "whole_frames"  # in the folder of the trials
@@ -41,6 +42,7 @@ def train_detector(
     targets: Targets,
     folder: Path,
     initial: nn.Module | None,
+    iterations: float,
 ) -> tuple[dict[str, Any], Weights]:
     """Return the config and the weights of the recipe's detector, trained in ``folder``.
 
@@ -67,9 +69,18 @@ def train_detector(
     scale = min(OVERSAMPLING * input_side / crop_sides[1], 1.0)
     selected = {key: frames[key] for key in keys}
     file = _write_coco(store, selected, targets, scale, folder / FRAMES_DIR)
-    cfg = load_config(recipe.configs[DETECTOR], {"data.train.annotations": str(file.absolute())})
+    cfg = recipe.configs[DETECTOR]
+    options = {"data.train.annotations": str(file.absolute()), **length_options(cfg, iterations)}
+    cfg = load_config(cfg, options)
     weights = None if initial is None else initial.state_dict()
     return config, train_part(cfg, folder / RUN_DIR, recipe.source(DETECTOR), weights)
+
+
+def build_detector(config: dict[str, Any], weights: Weights) -> Any:
+    """Return a trained detector in evaluation mode, on the selected device."""
+    detector = build(config, f"model.{DETECTOR}", "detectors")
+    detector.load_state_dict(weights)
+    return detector.eval().to(select_device())
 
 
 def _write_coco(
