@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
@@ -27,6 +27,9 @@ from zoo.fewshot.plan import Plan, frame_name
 from zoo.fewshot.recipe import FEATURES
 
 PRIOR_BONUS = 0.95  # on its error: it guards against gross errors, which few frames may not show
+# A few frames cannot tell similar mixes apart, and the short fold runs understate the network on
+# the pixels. Two networks usually err less together, so near ties go to an even mix.
+MIX_TOLERANCE = 1.05
 NUM_TRAINING_FRAMES = 16
 MIN_RELATIVE_SCORE = 0.8  # of the held-out frames' mean; a recording below it needs labels
 
@@ -119,10 +122,26 @@ def validate(assembler: Assembler, stage: int, detected: DetectedCrops) -> Valid
         _candidate(plan, choice, torch.cat(rows).cpu().double().numpy(), detected)
         for choice, rows in landmarks.items()
     ]
-    candidates.sort(key=lambda each: each.error * (PRIOR_BONUS if each.choice.prior else 1))
-    small = next(each for each in candidates if not each.choice.feature_weight)
-    large = next((each for each in candidates if each.choice.feature_weight), None)
-    return Validation(stage, small, large)
+    is_noisy = not plan.schedule.split and plan.schedule.fold_ratio < 1
+    errors = {each.choice: each.error for each in candidates}
+    small, large = select(errors, MIX_TOLERANCE if is_noisy else 1.0)
+    by_choice = {each.choice: each for each in candidates}
+    return Validation(stage, by_choice[small], large and by_choice[large])
+
+
+def select(
+    errors: Mapping[EnsembleConfig, float], tolerance: float
+) -> tuple[EnsembleConfig, EnsembleConfig | None]:
+    """Return the best choice without the backbone, and that with it if there is one.
+
+    Of those with it whose error is at most ``tolerance`` times the least, the most even mix wins.
+    """
+    costs = {each: error * (PRIOR_BONUS if each.prior else 1) for each, error in errors.items()}
+    ranked = sorted(costs, key=costs.__getitem__)
+    mixes = [each for each in ranked if each.feature_weight]
+    close = [each for each in mixes if not costs[each] > tolerance * costs[mixes[0]]]
+    large = min(close, key=lambda each: abs(each.feature_weight - 0.5), default=None)
+    return next(each for each in ranked if not each.feature_weight), large
 
 
 @torch.no_grad()

@@ -17,7 +17,9 @@ from zoo.annotate import AnnotationSession
 from zoo.cli import main
 from zoo.fewshot import self_training, sizes
 from zoo.fewshot.advice import limiting_factor, share_with_twice_the_labels
+from zoo.fewshot.assembly import EnsembleConfig
 from zoo.fewshot.budget import Budget, check_request
+from zoo.fewshot.model_selection import select
 from zoo.fewshot.recipe import load_recipe
 from zoo.fewshot.schedule import Checkpoint, Schedule, Stage, StageMaker
 from zoo.fewshot.timing import StepTime, Timing
@@ -125,6 +127,17 @@ def test_a_later_stage_is_kept_unless_it_is_clearly_worse():
         1,
         3,
     ]
+
+
+def test_a_near_tie_goes_to_the_even_mix_of_both_networks():
+    def weight(tolerance, *errors):
+        choices = [EnsembleConfig(share, prior=False) for share in (0, 0.5, 0.75, 1)]
+        small, large = select(dict(zip(choices, errors)), tolerance)
+        assert small.feature_weight == 0
+        return large and large.feature_weight
+
+    assert (weight(1.05, 3, 2.08, 2.01, 2), weight(1.0, 3, 2.08, 2.01, 2)) == (0.5, 1)
+    assert (weight(1.05, 3, 2.5, 2.2, 2), weight(1.05, 3)) == (1, None)
 
 
 def test_labels_help_as_far_as_training_frames_are_found_better():
