@@ -123,7 +123,7 @@ class Schedule:
         for each in records:
             for item in fields(each):
                 value, allowed = getattr(each, item.name), kinds.get(str(item.type))
-                if allowed and not (type(value) in allowed and value >= 0):
+                if allowed and not (type(value) in allowed and 0 <= value < math.inf):
                     raise ValueError(f"{item.name} is {value!r}")
         if not self.stages or not all(s.iterations and s.batch_factor for s in self.stages):
             raise ValueError("it needs stages, each with iterations and a batch_factor")
