@@ -3,7 +3,7 @@
 No paper. A network on the pixels and a head on pretrained features find the keypoints in crops, a
 pose prior decides between their peaks, and a detector and a tracker find the crops in whole frames.
 A recipe has no data and no training of its own, so it is run by keypoint-zoo fit --config, not by
-keypoint-zoo train. Ten labels take about five minutes on 2 CPU cores.
+keypoint-zoo train. Ten labels take about nine minutes on one core.
 
 Cross-validation may leave out feature_encoder and prior, and the frames decide whether a detector
 is needed. A part that you have changed is always kept, and one that is None is left out.
