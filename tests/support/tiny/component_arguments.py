@@ -158,6 +158,7 @@ EXAMPLES = {
     "losses/alignment": {},
     "losses/annotated": {},
     "losses/hidden": {},
+    "losses/local_distance": {},
     "losses/center_focal": {},
     "losses/concentration": {},
     "losses/background_cycle": {},
@@ -228,6 +229,9 @@ EXAMPLES = {
     ),
     "detectors/centernet": CENTERNET,
     "pipelines/ensemble": ENSEMBLE,
+    "pipelines/finetuning": dict(
+        encoder=dict(type="encoders/fusion", **FUSION), bottleneck=dict(type="bottlenecks/peak")
+    ),
     "pipelines/frozen_features": dict(
         encoder=dict(type="encoders/fusion", **FUSION), bottleneck=dict(type="bottlenecks/peak")
     ),

@@ -19,6 +19,8 @@ from tests.support.platforms import posix_only
 from tests.support.tiny.component_arguments import CENTERNET, ENSEMBLE
 from tests.support.tiny.discovery import BACKBONE
 from zoo.errors import IntegrityError, PublishRefusedError, UnknownEntryError, WeightsMismatchError
+from zoo.fewshot.head_training import finetuning_config
+from zoo.fewshot.recipe import load_recipe
 from zoo.models import load as load_module
 from zoo.models import preprocess
 from zoo.models.architecture import build_architecture, get_architecture
@@ -31,6 +33,7 @@ SMALL = ("keypointgan", "factorized", "fomm", "monkeynet", "imm", "lorenz", "for
 SMALL += ("zhang", "thewlis", "svg")
 SAVED = [f"{name}_puppets" for name in SMALL] + ["keypointgan_puppets_regressor", "ridge"]
 SAVED += ["discovery_frames", "distilled_frames", "ensemble", "named_features", "instance_detector"]
+SAVED += ["finetuning"]
 
 
 def config(name):
@@ -52,6 +55,8 @@ def config(name):
         return {**cfg, "origins": {}}
     if name == "instance_detector":
         return load_config(name, {"image_size": 64})
+    if name == "finetuning":  # keypoint-zoo fit derives it
+        return finetuning_config(config("named_features"), load_recipe(None, {}))
     if name == "named_features":
         return load_config(name, {"image_size": 64, "model.encoder.backbone": BACKBONE})
     return load_config(CONFIGS / f"{name}.py")
