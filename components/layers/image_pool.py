@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import torch
 from torch import Tensor, nn
 
@@ -33,16 +31,20 @@ class ImagePool(nn.Module):
         super().__init__()
         self.register_buffer("pool", torch.zeros(size, *shape))
         self.register_buffer("filled", torch.zeros((), dtype=torch.long))
-        self._filled: int | None = None  # the host's copy: reading the buffer waits for a GPU
+        self._host_copy: tuple[Tensor | None, int, int] = None, 0, 0  # buffer, version, value
 
-    def _load_from_state_dict(self, *args: Any, **kwargs: Any) -> None:
-        super()._load_from_state_dict(*args, **kwargs)
-        self._filled = None
+    def _num_filled(self) -> int:
+        """Return ``filled`` without waiting for a GPU, unless others have changed the buffer.
+
+        Loading a checkpoint writes to it, and activation checkpointing swaps in an earlier one.
+        """
+        buffer, version, value = self._host_copy
+        return value if buffer is self.filled and version == buffer._version else int(self.filled)
 
     @torch.no_grad()
     def forward(self, fake: Tensor) -> Tensor:
         batch, size = len(fake), len(self.pool)
-        filled = int(self.filled) if self._filled is None else self._filled
+        filled = self._num_filled()
         if batch > size:
             raise ValueError(
                 f"a history of {size} images needs batches of at most {size}, got {batch}."
@@ -50,7 +52,7 @@ class ImagePool(nn.Module):
         num_new = min(batch, size - filled)
         self.pool[filled : filled + num_new] = fake[:num_new].to(self.pool.dtype)
         self.filled += num_new
-        self._filled = filled + num_new
+        self._host_copy = self.filled, self.filled._version, filled + num_new
         # drawn on the CPU: the checkpoint restores that generator on every device
         slots = torch.randperm(filled or 1)[: batch - num_new]
         swap = torch.rand(batch - num_new) < 0.5
