@@ -126,7 +126,7 @@ def validate(assembler: Assembler, stage: int, detected: DetectedCrops) -> Valid
     errors = {each.choice: each.error for each in candidates}
     small, large = select(errors, MIX_TOLERANCE if is_noisy else 1.0)
     by_choice = {each.choice: each for each in candidates}
-    return Validation(stage, by_choice[small], large and by_choice[large])
+    return Validation(stage, by_choice[small], None if large is None else by_choice[large])
 
 
 def select(

@@ -6,6 +6,7 @@ import sys
 import threading
 import warnings
 from multiprocessing import spawn
+from pathlib import Path
 from types import SimpleNamespace
 
 import torch
@@ -141,6 +142,9 @@ def _follow_threads_and_processes(driver_file):
         def __reduce__(self):
             return install, (driver_file,)
 
+    # A child unpickles that before it gets our sys.path, and a library may install its own `tests`.
+    paths = [str(Path(__file__).parents[3]), os.environ.get("PYTHONPATH")]
+    os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, paths))
     threading.Thread._bootstrap_inner = bootstrap_on_gpu
     spawn.get_preparation_data = lambda name: {**prepare(name), "gpus": InstallWhenUnpickled()}
     os.register_at_fork(after_in_child=lambda: setattr(tensors.record, "forked", True))

@@ -241,7 +241,7 @@ def test_more_minutes_and_more_labels_continue_from_the_model(data, tmp_path, mo
     monkeypatch.setattr(Timing, "stage_seconds", lambda _, stage, __: 3600.0 * stage.iterations)
     monkeypatch.setattr(Budget, "note_duration", lambda *_: None)
     monkeypatch.setattr("zoo.fewshot.budget.MIN_SCALE", 1e-3)
-    monkeypatch.setattr("zoo.fewshot.budget.MIN_LATER_SCALE", 4e-3)
+    monkeypatch.setattr("zoo.fewshot.budget.MIN_LATER_SCALE", 6e-3)
     options = {**TINY, "finetuning_lr": 0}
     words = ["fit", str(data), "--out", str(out), "--cfg-options"]
     words += [f"{key}={value}" for key, value in options.items()]
