@@ -46,12 +46,11 @@ from zoo.models.listing import list_entries as list  # noqa: E402
 from zoo.models.listing import names as names  # noqa: E402
 
 if TYPE_CHECKING:
-    from zoo.experiments.distill import distill as distill
+    from zoo.distillation.distill import distill as distill
     from zoo.fewshot.fit import fit as fit
     from zoo.hub.upload import push as push
     from zoo.inference.live import LivePredictor as LivePredictor
     from zoo.inference.predict import predict as predict
-    from zoo.inference.tracks import Tracks as Tracks
     from zoo.models.architecture import architectures as architectures
     from zoo.models.doctor import doctor as doctor
     from zoo.models.export import export as export
@@ -63,15 +62,16 @@ if TYPE_CHECKING:
     from zoo.models.publishing.save import save as save
     from zoo.models.pull import pull as pull
     from zoo.models.verify import verify as verify
+    from zoo.results.tracks import Tracks as Tracks
 
 # public name -> the module that defines it, imported on first use
 _LAZY_IMPORTS = {
     "LivePredictor": "zoo.inference.live",
     "Model": "zoo.models.model",
-    "Tracks": "zoo.inference.tracks",
+    "Tracks": "zoo.results.tracks",
     "architectures": "zoo.models.architecture",
     "build": "zoo.models.load",
-    "distill": "zoo.experiments.distill",
+    "distill": "zoo.distillation.distill",
     "doctor": "zoo.models.doctor",
     "export": "zoo.models.export",
     "features": "zoo.models.features",

@@ -69,7 +69,8 @@ ROWS = {
     "registry": ["", "runtime", "io", "config", "data", "evaluation", "training", "testing"],
     "components/data": ["media", "binary", "formats", "motion", "sources", "store", "rodents", ""],
     "zoo": [
-        *("", "package", "catalog", "hub", "models", "convert", "inference", "experiments"),
+        *("", "package", "catalog", "hub", "models", "convert", "recordings", "results"),
+        *("inference", "rendering", "evaluation", "reports", "training", "distillation"),
         *("fewshot", "annotate", "benchmark", "cli", "commands"),
     ],
 }

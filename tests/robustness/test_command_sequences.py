@@ -22,8 +22,8 @@ from tests.support import processes
 from tests.support.tiny.colour_animals import draw, make_model, truth
 from zoo.annotate import AnnotationSession
 from zoo.cli import main
-from zoo.fewshot.labels import labelled_points
-from zoo.inference.result_files import ResultFiles
+from zoo.fewshot.label_table import labelled_points
+from zoo.results.result_files import ResultFiles
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("short_summaries")]
 

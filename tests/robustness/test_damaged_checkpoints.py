@@ -26,7 +26,7 @@ from registry.training.job import Job
 from registry.training.runner import train
 from tests.support.tiny.checkpointed_run import CONFIG
 from zoo.errors import ZooError
-from zoo.experiments.evaluate import score
+from zoo.evaluation.evaluate import score
 
 
 @pytest.fixture(scope="module")
@@ -297,7 +297,7 @@ def malformed(state):
 def test_150_malformed_checkpoints_load_or_are_refused(run, state, tmp_path, monkeypatch):
     """Nothing but ConfigError or ZooError; most are refused."""
     # the model is not the subject: evaluation ends when everything has been read
-    monkeypatch.setattr("zoo.experiments.evaluate.evaluate", lambda model, *_, **__: [])
+    monkeypatch.setattr("zoo.evaluation.evaluate.evaluate", lambda model, *_, **__: [])
     work = tmp_path / "work"
     shutil.copytree(run, work)
     file = work / "last.pth"

@@ -71,7 +71,7 @@ COMMANDS = {
 }
 # where the signal comes: the first file that would be put in its place, unless said otherwise
 PLACES = {
-    "evaluate": "zoo.experiments.evaluate.evaluate",
+    "evaluate": "zoo.evaluation.evaluate.evaluate",
     "benchmark": "zoo.benchmark.timing.time_variants",
     "pull": "zoo.hub.lookup.resolve_commit",
     "push": "zoo.hub.upload.push",

@@ -49,8 +49,8 @@ API_OBJECTS = (
     "zoo.models.preprocess.Preprocess",
     "zoo.models.preprocess.PreprocessedImages",
     "zoo.catalog.model_refs.Access",
-    "zoo.experiments.evaluate.score",
-    "zoo.experiments.instance_scores.score_instances",
+    "zoo.evaluation.evaluate.score",
+    "zoo.evaluation.instance_scores.score_instances",
     "registry.runtime.device.select_device",
     "registry.runtime.device.use_device",
 )
@@ -233,7 +233,7 @@ def paper_index_page() -> Iterator[str]:
 
     yield "## Tables of the papers"
     yield "`keypoint-zoo evaluate --table keypointgan:1` prints a table with its published scores."
-    tables = json.loads((ROOT / "zoo/experiments/paper_tables.json").read_text("utf-8"))
+    tables = json.loads((ROOT / "zoo/reports/paper_tables.json").read_text("utf-8"))
     rows = []
     for title, content in tables.items():
         trainable = [f"{markdown(row[0])}: `{row[1]}`" for row in content["rows"] if row[1]]

@@ -41,7 +41,7 @@ from zoo.benchmark.step_server import StepServer
 from zoo.fewshot.batch_predict import predict_keypoints
 from zoo.fewshot.config_options import default_options
 from zoo.fewshot.fit import fit
-from zoo.fewshot.labels import format_label_table, locate_frames, write_label_table
+from zoo.fewshot.label_table import format_label_table, locate_frames, write_label_table
 from zoo.fewshot.recipe import PIXEL_CONFIG
 from zoo.models.load import load
 

@@ -16,7 +16,7 @@ from registry import load_config
 from registry.evaluation.evaluator import evaluate, write_metrics
 from registry.training.work_dir import load_pipeline
 from zoo.cli import main as keypoint_zoo
-from zoo.experiments.instance_scores import score_instances
+from zoo.evaluation.instance_scores import score_instances
 from zoo.fewshot.detection.crops import InstanceCrops
 from zoo.fewshot.detection.frames import collect_frames, crops_around
 

@@ -31,8 +31,8 @@ from components.data.rodents.cameras import random_camera, record
 from components.data.rodents.noise import Rng, log_uniform, random_direction, smooth_noise
 from components.data.rodents.scenes import CROP_JITTER
 from registry.data.loader import evenly_spaced
-from zoo.experiments.self_labels import SelfLabeller
-from zoo.inference.chain.estimates import Frame
+from zoo.distillation.self_labels import SelfLabeller
+from zoo.recordings.frame import Frame
 
 TAIL_BASE = KEYPOINT_NAMES.index("tail_base")
 NUM_FRAMES = 250  # of each recording

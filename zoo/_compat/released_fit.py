@@ -20,7 +20,6 @@ from registry.errors import ConfigError
 from registry.runtime.progress import write_line
 from zoo._compat.fit_outputs import adopt_first_stage
 from zoo._compat.released_self_training import FIRST_STAGE_DIR, TrainingJob, train_jobs
-from zoo.experiments.process_pool import run_in_processes
 from zoo.fewshot.batch_predict import predict_keypoints
 from zoo.fewshot.config_options import default_options
 from zoo.fewshot.cross_validation import (
@@ -29,8 +28,8 @@ from zoo.fewshot.cross_validation import (
     assign_folds,
     mask_unlearnable,
 )
-from zoo.fewshot.detection.stage import other_labels_error
-from zoo.fewshot.labels import (
+from zoo.fewshot.detection.decision import other_labels_error
+from zoo.fewshot.label_table import (
     LABELS_FILE,
     Array,
     format_label_table,
@@ -43,9 +42,10 @@ from zoo.fewshot.labels import (
 from zoo.fewshot.linear_probe import LinearProbe
 from zoo.fewshot.recipe import PIXEL_CONFIG
 from zoo.fewshot.report import FitResult, summarize
-from zoo.fewshot.self_training import TRIALS_DIR
 from zoo.fewshot.settings import SETTINGS_FILE
+from zoo.fewshot.stage_folders import TRIALS_DIR
 from zoo.models.load import best_device, load
+from zoo.training.process_pool import run_in_processes
 
 NUM_AGREEMENT_FRAMES = 100  # on which trials are compared with the final model
 # A trial's distance from the final model, over the median of all trials. Measured: 7 for a trial

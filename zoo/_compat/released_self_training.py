@@ -18,8 +18,13 @@ from registry.runtime.device import select_device
 from registry.runtime.progress import write_line
 from registry.training.runner import train_and_evaluate
 from zoo.fewshot.batch_predict import predict_keypoints
-from zoo.fewshot.labels import format_label_table, labelled_points, locate_frames, write_label_table
-from zoo.fewshot.self_training import (
+from zoo.fewshot.label_table import (
+    format_label_table,
+    labelled_points,
+    locate_frames,
+    write_label_table,
+)
+from zoo.fewshot.stage_folders import (
     PSEUDO_LABELS_FILE,
     TRIALS_DIR,
     track_labels,

@@ -12,7 +12,7 @@ from registry.data.loader import evenly_spaced
 from registry.runtime.progress import track_progress, write_line
 from zoo.annotate.whole_frames import iter_estimates, uses_detector
 from zoo.fewshot.batch_predict import predict_keypoints
-from zoo.fewshot.labels import Array, FrameId
+from zoo.fewshot.label_table import Array, FrameId
 from zoo.inference.chain.estimates import Estimates
 from zoo.models.model import Model
 

@@ -21,7 +21,7 @@ from zoo.annotate.skeleton import (
     read_skeleton,
     write_skeleton,
 )
-from zoo.fewshot.labels import (
+from zoo.fewshot.label_table import (
     LABELS_FILE,
     Array,
     FrameId,

@@ -16,9 +16,9 @@ import numpy as np
 from components.data.media.images import Frame, read_frame
 from components.data.media.video import DEFAULT_FPS, MIN_SEEK_FRAMES, VideoReader
 from registry.runtime.progress import track_progress
-from zoo.inference.overlays import TRAIL_FRAMES
-from zoo.inference.result_files import ResultFiles
-from zoo.inference.tracks import Tracks
+from zoo.results.overlays import TRAIL_FRAMES
+from zoo.results.result_files import ResultFiles
+from zoo.results.tracks import Tracks
 
 PAGE = Path(__file__).with_suffix(".html")
 NUM_CACHED_IMAGES = 64  # a moment is stepped through back and forth

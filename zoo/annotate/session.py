@@ -23,7 +23,7 @@ from zoo.annotate.skeleton import named_edges
 from zoo.annotate.suggestions import FeatureFunction, Suggester, Suggestion
 from zoo.annotate.whole_frames import detect_instances, read_window, uses_detector
 from zoo.fewshot.batch_predict import predict_keypoints
-from zoo.fewshot.labels import Array
+from zoo.fewshot.label_table import Array
 from zoo.models.load import best_device, load
 from zoo.models.model import Model
 

@@ -9,10 +9,11 @@ import numpy as np
 
 from components.data.media.resize import fit_affine, fit_image, to_normalized
 from components.data.store.reader import FrameStore
-from zoo.fewshot.labels import Array, FrameId
-from zoo.inference.chain.estimates import Estimates, Frame
+from zoo.fewshot.label_table import Array, FrameId
+from zoo.inference.chain.estimates import Estimates
 from zoo.inference.predictor import Predictor
 from zoo.models.model import Model
+from zoo.recordings.frame import Frame
 
 
 def read_window(data: FrameStore, frame: FrameId) -> Array | None:

@@ -69,7 +69,7 @@ def run(relative: bool, device: str | None = None, **options: Any) -> CommandRes
     notice("importing torch ...", passing=True)
     from components.data.media.files import VIDEO_SUFFIXES, is_image
     from registry.runtime.device import use_device
-    from zoo.inference.animate import animate
+    from zoo.rendering.animate import animate
 
     source, driving = Path(options["source"]), Path(options["driving"])
     if source.suffix.lower() in set(VIDEO_SUFFIXES) - {".gif"} and is_image(driving):

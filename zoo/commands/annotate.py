@@ -99,7 +99,7 @@ def run(
     from zoo.annotate import PAGE, AnnotationSession
     from zoo.annotate.suggestions import load_pretrained_features
     from zoo.cli.web_server import create_server, run_server
-    from zoo.fewshot.labels import check_prepared
+    from zoo.fewshot.label_table import check_prepared
     from zoo.models.load import best_device
 
     check_prepared(data)

@@ -27,7 +27,7 @@ def run(folder: str) -> CommandResult:
     from components.data.store.reader import FrameStore, is_prepared, prepare_hint
     from components.data.store.validate import validate_store
     from zoo.commands.prepare import find_configs_using
-    from zoo.fewshot.labels import LABELS_FILE
+    from zoo.fewshot.label_table import LABELS_FILE
 
     if is_native_dataset(folder):
         parts = check_native_dataset(folder)

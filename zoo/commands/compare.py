@@ -63,8 +63,8 @@ def run(
     from registry.evaluation.results_table import align_columns
     from registry.runtime.device import use_device
     from registry.training.runner import Interrupted
-    from zoo.experiments.result_tables import comparison_tables
-    from zoo.experiments.sweep import compare
+    from zoo.reports.result_tables import comparison_tables
+    from zoo.training.sweep import compare
 
     try:
         with use_device(device):

@@ -46,7 +46,7 @@ def run(
     """Run the command."""
     notice("importing torch ...", passing=True)
     from registry.training.runner import Interrupted
-    from zoo.experiments.distill import distill
+    from zoo.distillation.distill import distill
 
     try:
         job = distill(teacher, data, out, options=cfg_options, device=device)

@@ -71,7 +71,7 @@ def run(
     notice("importing torch ...", passing=True)
     from registry.runtime.device import use_device
     from zoo.cli.web_server import create_server, run_server
-    from zoo.inference.edit_pose import PAGE, Editor, edit
+    from zoo.rendering.edit_pose import PAGE, Editor, edit
 
     if out is None:
         with use_device(device):

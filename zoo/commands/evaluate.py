@@ -38,7 +38,7 @@ from zoo.cli.output import (
     notice,
     terminal_width,
 )
-from zoo.experiments.paper_tables import paper_tables
+from zoo.reports.paper_tables import paper_tables
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -133,14 +133,14 @@ def run(
     notice("importing torch ...", passing=True)
     from registry.evaluation.results_table import format_results
     from registry.runtime.device import use_device
-    from zoo.experiments.evaluate import score
+    from zoo.evaluation.evaluate import score
 
     config, model = (ref, checkpoint) if checkpoint else (None, ref)
     options = parse_options(cfg_options)
     if predictions:
         if checkpoint or data or without_labels or protocol or landmark_cache:
             raise UsageError("--predictions takes a config, with --cfg-options and --table alone.")
-        from zoo.experiments.external_frames import score_frames
+        from zoo.evaluation.external_frames import score_frames
 
         with use_device(device):
             model, rows = predictions, score_frames(ref, Path(predictions), options)
@@ -177,7 +177,7 @@ def _score_keypoints(file: str, labels: str, sigmas: Sequence[float] | None) -> 
             f"'{file}' is not a file of predicted keypoints. With --labels, give the table that "
             "keypoint-zoo predict wrote: NAME_landmarks.csv."
         )
-    from zoo.experiments.instance_scores import score_instances
+    from zoo.evaluation.instance_scores import score_instances
 
     rows = score_instances(file, labels, sigmas=sigmas)
     cells = [["metric", "value", "n", "definition"]]

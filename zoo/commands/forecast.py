@@ -28,7 +28,7 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
     from registry.runtime.device import use_device
-    from zoo.inference.forecast import forecast
+    from zoo.rendering.forecast import forecast
 
     with use_device(device):
         num_context = forecast(**options)

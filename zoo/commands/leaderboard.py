@@ -29,7 +29,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 def run(data: str, refs: Sequence[str], out: str) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
-    from zoo.experiments.leaderboard import leaderboard, leaderboard_tables, leaderboard_warnings
+    from zoo.reports.leaderboard import leaderboard, leaderboard_tables, leaderboard_warnings
 
     scores, failed = leaderboard(data, refs, Path(out))
     lines = []

@@ -24,7 +24,7 @@ def run(ref: str, out: str | None, device: str | None = None) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
     from registry.runtime.device import use_device
-    from zoo.experiments.html_report import report
+    from zoo.reports.html_report import report
 
     with use_device(device):
         file, remarks = report(ref, out)

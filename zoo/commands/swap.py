@@ -34,7 +34,7 @@ def run(
     """Run the command."""
     notice("importing torch ...", passing=True)
     from registry.runtime.device import use_device
-    from zoo.inference.edit_pose import swap
+    from zoo.rendering.edit_pose import swap
 
     with use_device(device):
         count = swap(ref, images, out, box=box)

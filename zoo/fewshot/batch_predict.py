@@ -8,9 +8,10 @@ from typing import Any
 import numpy as np
 
 from zoo.inference.chain.detection import WholeFrames
-from zoo.inference.chain.estimates import Array, Estimates, Frame
+from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.loop import Chain
 from zoo.inference.chain.pose import PoseEstimator
+from zoo.recordings.frame import Array, Frame
 
 BATCH_SIZE = 8
 

@@ -15,7 +15,7 @@ from torch import nn
 from components.data.store.reader import FrameStore
 from registry.errors import ConfigError
 from registry.runtime.device import select_device
-from zoo.fewshot.labels import labelled_instances
+from zoo.fewshot.label_table import labelled_instances
 from zoo.fewshot.recipe import PIXELS, Recipe
 from zoo.fewshot.schedule import MIN_FINETUNING_EPOCHS, PLAN_FILE, Schedule, Stage, StageMaker
 from zoo.fewshot.sizes import choose_sizes, sizes_of

@@ -13,7 +13,7 @@ from components.data.store.reader import FrameStore
 from components.ops.stats.procrustes import align_all, mean_squared_distance, to_complex
 from registry.config.options import parse_options
 from registry.runtime.progress import write_line
-from zoo.fewshot.labels import Array, labelled_points
+from zoo.fewshot.label_table import Array, labelled_points
 from zoo.moved_projects import SPLITS
 
 MAX_UPRIGHT_SPREAD_DEG = 25  # poses that differ less in direction count as upright

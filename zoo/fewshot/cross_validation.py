@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from components.ops.stats.aggregate import aggregate_frames
-from zoo.fewshot.labels import Array
+from zoo.fewshot.label_table import Array
 
 NUM_FOLDS = 3  # with the final model, four runs: they share two or four cores evenly
 MAX_HELD_OUT_SHARE = 0.7  # of the labelled frames

@@ -20,11 +20,11 @@ from zoo.fewshot.assembly import Assembler
 from zoo.fewshot.budget import Request, check_request, describe, open_budget
 from zoo.fewshot.conclusion import conclude
 from zoo.fewshot.config_options import label_options
+from zoo.fewshot.detection.decision import learn_detector, other_labels_error
+from zoo.fewshot.detection.detector_training import build_detector
 from zoo.fewshot.detection.frames import RecordingError
 from zoo.fewshot.detection.held_out import DetectedCrops, detect_held_out
-from zoo.fewshot.detection.stage import learn_detector, other_labels_error
-from zoo.fewshot.detection.training import build_detector
-from zoo.fewshot.labels import (
+from zoo.fewshot.label_table import (
     LABELS_FILE,
     format_label_table,
     labelled_points,
@@ -36,10 +36,10 @@ from zoo.fewshot.linear_probe import LinearProbe, load_landmark_model
 from zoo.fewshot.plan import Plan, make_plan
 from zoo.fewshot.recipe import PIXELS, Recipe, load_recipe
 from zoo.fewshot.report import FitResult as FitResult
-from zoo.fewshot.self_training import TRIALS_DIR
 from zoo.fewshot.sizes import sizes_of
+from zoo.fewshot.stage_folders import TRIALS_DIR
+from zoo.fewshot.stage_loop import train_stages
 from zoo.fewshot.status import Status
-from zoo.fewshot.training import train_stages
 from zoo.models.load import load
 
 LOG_FILE = "fit.log"

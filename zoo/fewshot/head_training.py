@@ -16,15 +16,15 @@ from registry.config.sections import parse_section
 from registry.data.feature_cache import FeatureCache
 from registry.data.loader import evenly_spaced
 from registry.io import checkpoint
-from zoo.experiments.part_training import (
+from zoo.fewshot.label_table import FrameId
+from zoo.fewshot.plan import INIT_DIR, Plan, Points, Run
+from zoo.fewshot.recipe import Recipe
+from zoo.training.part_training import (
     discard_checkpoint,
     length_options,
     train_part,
     write_image_dataset,
 )
-from zoo.fewshot.labels import FrameId
-from zoo.fewshot.plan import INIT_DIR, Plan, Points, Run
-from zoo.fewshot.recipe import Recipe
 
 HEAD_FILE, HEAD_DIR = "head.pth", "head"  # in the folder of a stage: the weights, and their run
 IMAGES_DIR = "images"  # beside the stages

@@ -21,7 +21,7 @@ from registry.data import out_of_distribution
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.io.atomic import atomic_write
-from zoo.fewshot.labels import locate_frames
+from zoo.fewshot.label_table import locate_frames
 from zoo.models.load import best_device, load
 from zoo.models.model import Model
 from zoo.models.publishing.as_part import describe_as_part

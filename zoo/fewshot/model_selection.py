@@ -22,7 +22,7 @@ from zoo.fewshot.batch_predict import BATCH_SIZE
 from zoo.fewshot.cross_validation import HeldOutPredictions
 from zoo.fewshot.detection.held_out import DetectedCrops
 from zoo.fewshot.head_training import feature_cache
-from zoo.fewshot.labels import Array
+from zoo.fewshot.label_table import Array
 from zoo.fewshot.plan import Plan, frame_name
 from zoo.fewshot.recipe import FEATURES
 

@@ -15,8 +15,8 @@ from registry.config.loader import load_config
 from registry.data.loader import evenly_spaced
 from registry.runtime.progress import track_progress, write_line
 from zoo.fewshot import cross_validation as cv
-from zoo.fewshot.detection.stage import TrainedDetector
-from zoo.fewshot.labels import (
+from zoo.fewshot.detection.decision import TrainedDetector
+from zoo.fewshot.label_table import (
     Array,
     FrameId,
     format_label_table,
@@ -26,7 +26,7 @@ from zoo.fewshot.labels import (
 )
 from zoo.fewshot.recipe import FEATURES, PIXELS, Recipe
 from zoo.fewshot.schedule import Schedule
-from zoo.fewshot.self_training import TRIALS_DIR
+from zoo.fewshot.stage_folders import TRIALS_DIR
 from zoo.fewshot.unchecked import read_unchecked
 
 MAX_HELD_OUT = 50  # crops that a run is tested on; the backbone takes 0.2 s for each

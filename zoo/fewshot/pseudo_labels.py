@@ -13,10 +13,10 @@ from registry.runtime.progress import track_progress
 from zoo.fewshot.assembly import Assembler, EnsembleConfig
 from zoo.fewshot.config_options import mirrored_pairs
 from zoo.fewshot.head_training import feature_cache
-from zoo.fewshot.labels import Array, format_label_table, write_label_table
+from zoo.fewshot.label_table import Array, format_label_table, write_label_table
 from zoo.fewshot.model_selection import iter_batches
 from zoo.fewshot.plan import Plan, Points, Run
-from zoo.fewshot.self_training import PSEUDO_LABELS_FILE, track_labels
+from zoo.fewshot.stage_folders import PSEUDO_LABELS_FILE, track_labels
 
 # A keypoint gets no pseudo-label in its least confident frames, unless even there it is confident.
 DROPPED_SHARE, CONFIDENT_MASS, MIN_MASS = 0.25, 0.75, 0.2

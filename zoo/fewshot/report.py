@@ -16,7 +16,7 @@ from registry.evaluation.evaluator import write_metrics
 from zoo._compat.fit_outputs import ReleasedFitFields
 from zoo.fewshot import cross_validation as cv
 from zoo.fewshot.assembly import RUN_LOGS
-from zoo.fewshot.labels import Array, labelled_points
+from zoo.fewshot.label_table import Array, labelled_points
 from zoo.fewshot.linear_probe import LinearProbe
 from zoo.fewshot.schedule import Checkpoint
 from zoo.models.load import load

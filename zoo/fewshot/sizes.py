@@ -10,7 +10,7 @@ from components.data.store.reader import FrameStore
 from components.encoders.light_unet import LightUNet
 from registry.data.loader import evenly_spaced
 from zoo.fewshot.detection.frames import crops_around
-from zoo.fewshot.labels import labelled_instances
+from zoo.fewshot.label_table import labelled_instances
 from zoo.fewshot.schedule import SIZE_VARIABLES, StageMaker
 
 BASE_SIZE, LARGER_SIZES = 128, (192, 256)

@@ -22,11 +22,11 @@ from registry.training.step import (
     build_optimizer,
     run_train_step,
 )
-from zoo.experiments.process_pool import worker_environments
 from zoo.fewshot.head_training import finetuning_config, training_config
 from zoo.fewshot.plan import MAX_HELD_OUT
 from zoo.fewshot.recipe import FEATURES, PIXELS
 from zoo.fewshot.schedule import Stage, StageMaker
+from zoo.training.process_pool import worker_environments
 
 MEASURED_SECONDS = 0.25  # for each figure
 # Seconds that do not depend on the steps: starting a worker process, a training of the network on

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 
 from components.data.store.reader import FrameStore
 from registry.io.atomic import atomic_write
-from zoo.fewshot.labels import FrameId
+from zoo.fewshot.label_table import FrameId
 
 UNCHECKED_FILE = "unchecked.json"  # in the folder of a dataset, while there are such frames
 

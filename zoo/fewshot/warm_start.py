@@ -19,9 +19,9 @@ from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.runtime.progress import write_line
 from zoo.fewshot.head_training import HEAD_FILE, build_feature_encoder
-from zoo.fewshot.labels import LABELS_FILE
+from zoo.fewshot.label_table import LABELS_FILE
 from zoo.fewshot.plan import FINAL_RUN, INIT_DIR, Plan, Run
-from zoo.fewshot.self_training import TRIALS_DIR
+from zoo.fewshot.stage_folders import TRIALS_DIR
 from zoo.models.model import Model
 
 HEAD_OUTPUTS = ("out", "linear")  # the layers of a head that have a channel for each keypoint

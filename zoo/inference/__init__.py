@@ -1,1 +1,1 @@
-"""Running a model on images and videos."""
+"""Finding keypoints in recordings and live frames."""

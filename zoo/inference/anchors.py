@@ -11,9 +11,10 @@ import numpy as np
 from components.data.formats.detect_format import read_annotations
 from components.data.media.files import natural_sort_key
 from registry.assignment import match
-from zoo.inference.chain.estimates import Array, Estimates
-from zoo.inference.recordings import Recording, recording_name
-from zoo.inference.tracks import Tracks
+from zoo.inference.chain.estimates import Estimates
+from zoo.recordings.frame import Array
+from zoo.recordings.recording import Recording, recording_name
+from zoo.results.tracks import Tracks
 
 MAX_DISTANCE = 0.15  # between a given pose and the instance that it means, in sides of a crop
 SEEN_FRAMES = 5  # before and after a swap, the person has seen who is who

@@ -15,11 +15,11 @@ import numpy as np
 from registry.io.atomic import atomic_write
 from registry.runtime.progress import write_line
 from zoo.inference.anchors import Anchors
-from zoo.inference.output_folder import OutputFolder
-from zoo.inference.result_record import DIGESTS_SUFFIX, RECORD_SUFFIX, ResultRecord, read_digests
-from zoo.inference.track_formats import FORMATS
-from zoo.inference.tracks import Tracks
 from zoo.package.backbones import file_sha256
+from zoo.results.output_folder import OutputFolder
+from zoo.results.result_record import DIGESTS_SUFFIX, RECORD_SUFFIX, ResultRecord, read_digests
+from zoo.results.track_formats import FORMATS
+from zoo.results.tracks import Tracks
 
 TOLERANCE_PX = 1e-3
 

@@ -12,10 +12,10 @@ from registry.data.out_of_distribution import warn_out_of_distribution
 from registry.runtime import shell
 from registry.runtime.progress import write_line
 from zoo.inference.chain.detection import HIGH_SCORE
-from zoo.inference.chain.estimates import Array
 from zoo.inference.chain.loop import Chain, Step
 from zoo.inference.chain.pose import ForwardPass
-from zoo.inference.recordings import Recording
+from zoo.recordings.frame import Array
+from zoo.recordings.recording import Recording
 
 MAX_SURPLUS_SHARE = 0.05  # of the frames, which may show more animals than expected without a note
 

@@ -12,10 +12,10 @@ from numpy.typing import NDArray
 
 from registry.runtime.progress import write_line
 from zoo.inference.chain.detection import TopDown, WholeFrames
-from zoo.inference.chain.estimates import Array, Frame
 from zoo.inference.chain.zoom import MIN_ZOOM_GAIN, choose_zoom, score_frames
 from zoo.inference.predict import make_predictor
 from zoo.models.model import Model
+from zoo.recordings.frame import Array, Frame
 
 WARM_UP_SIZE = (640, 480)
 NUM_WARM_UP_CALLS = 2  # ONNX Runtime plans its memory in the first, and allocates it in the second

@@ -18,16 +18,16 @@ from registry.runtime.device import fast_bfloat16, select_device
 from registry.runtime.distributed import init_independent_ranks
 from registry.runtime.progress import write_line
 from zoo.inference.corrections import keep_corrections, read_swaps
-from zoo.inference.cropping import crop_recording, list_croppable
-from zoo.inference.inputs import open_recordings
-from zoo.inference.output_folder import OutputFolder
-from zoo.inference.overlays import write_overlays
 from zoo.inference.predictor import Predictor
-from zoo.inference.recordings import Recording, check_exists, recording_name
-from zoo.inference.track_formats import FORMATS_WITH_TIMES, check_formats
-from zoo.inference.tracks import Tracks
 from zoo.models.load import best_device, load
 from zoo.models.model import Model
+from zoo.recordings.cropping import crop_recording, list_croppable
+from zoo.recordings.inputs import open_recordings
+from zoo.recordings.recording import Recording, check_exists, recording_name
+from zoo.results.output_folder import OutputFolder
+from zoo.results.overlays import write_overlays
+from zoo.results.track_formats import FORMATS_WITH_TIMES, check_formats
+from zoo.results.tracks import Tracks
 
 
 @dataclass(frozen=True, slots=True)
@@ -175,7 +175,7 @@ def predict_to_files(
         out: folder for the results, ``NAME_landmarks.*``. An input, or the result of another one,
             is never overwritten, and corrections of an earlier result are kept.
         batch_size, smooth, min_score, fps, num_individuals, identities: as for :func:`predict`.
-        formats: keys of `zoo.inference.track_formats.FORMATS` to write beside the CSV.
+        formats: keys of `zoo.results.track_formats.FORMATS` to write beside the CSV.
         crop: as for :func:`predict`, but the crops are kept in ``out`` and reused.
         video: also write overlays of videos and prepared sets.
         amp: autocast to bfloat16, unless the device would only emulate it.

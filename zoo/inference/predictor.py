@@ -22,7 +22,7 @@ from zoo.inference.anchors import Anchors, IdentityLabels
 from zoo.inference.chain.appearance import VALUES_PER_KEYPOINT
 from zoo.inference.chain.backend import MIN_PASSES, accelerate
 from zoo.inference.chain.detection import TopDown, WholeFrames
-from zoo.inference.chain.estimates import Array, Estimates, Frame
+from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.loop import Chain
 from zoo.inference.chain.pose import PoseEstimator, video_options
 from zoo.inference.chain.resume_file import ResumeFile
@@ -30,9 +30,10 @@ from zoo.inference.chain.temporal_decoding import NUM_PEAKS, decode
 from zoo.inference.chain.tracking import Tracking, is_continuous
 from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES, choose_zoom
 from zoo.inference.diagnostics import Diagnostics
-from zoo.inference.recordings import Recording
-from zoo.inference.tracks import Tracks
 from zoo.models.model import Model
+from zoo.recordings.frame import Array, Frame
+from zoo.recordings.recording import Recording
+from zoo.results.tracks import Tracks
 
 DEFAULT_TRACKER = "trackers/appearance"
 
@@ -191,7 +192,7 @@ class Predictor:
         """Find the landmarks in all frames of a recording.
 
         Args:
-            recording: from :func:`zoo.inference.inputs.open_recordings`.
+            recording: from :func:`zoo.recordings.inputs.open_recordings`.
             name: begins the names of its frames.
             resume_files: by clip, a file to which points are appended as they are found, and from
                 which an interrupted call resumes. The caller deletes them.

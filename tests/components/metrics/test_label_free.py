@@ -11,7 +11,7 @@ from registry import build
 from registry.build import build_model
 from registry.config.loader import load_config
 from registry.contract import Batch, Landmarks, Outputs
-from zoo.experiments.label_free_scores import score_without_labels
+from zoo.evaluation.label_free_scores import score_without_labels
 
 CLIP = tuple(f"clip/{i}" for i in range(8))
 

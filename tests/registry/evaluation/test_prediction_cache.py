@@ -7,7 +7,7 @@ import pytest
 
 from components.pipelines.reconstruction import Reconstruction
 from registry.errors import ConfigError
-from zoo.experiments.evaluate import score
+from zoo.evaluation.evaluate import score
 
 MODEL = "keypointgan-puppets"
 OPTIONS = {"evaluate.max_items": 10, "evaluate.fit_items": 30, "evaluate.batch_size": 8}

@@ -17,7 +17,7 @@ from registry.runtime import device, distributed
 from registry.runtime.device import fast_bfloat16, select_device, use_device
 from registry.training import runner
 from zoo.benchmark.step_server import StepServer
-from zoo.experiments.process_pool import worker_environments
+from zoo.training.process_pool import worker_environments
 
 
 @pytest.fixture

@@ -368,12 +368,12 @@ def warm(*modules: str) -> None:
         "zoo.models.load",
         "zoo.hub.lookup",
         "zoo.inference.predict",
-        "zoo.inference.animate",
+        "zoo.rendering.animate",
         "zoo.models.verify",
     )
     more = (
         "zoo.models.publishing.package_run",
-        "zoo.experiments.evaluate",
+        "zoo.evaluation.evaluate",
         "registry.training.runner",
         "components.hooks.panels",
     )

@@ -2,7 +2,7 @@
 
 import numpy as np
 
-from zoo.inference.tracks import Tracks
+from zoo.results.tracks import Tracks
 
 
 def make_tracks(individuals=1):

@@ -16,10 +16,10 @@ from registry.instances import PossibleIdSwitch
 from tests.support.browser import opened
 from zoo.annotate.proofreading import ProofreadingSession
 from zoo.cli import main, web_server
-from zoo.inference import track_formats
-from zoo.inference.frame_names import FrameNames
-from zoo.inference.output_folder import OutputFolder
-from zoo.inference.tracks import Tracks
+from zoo.recordings.frame_names import FrameNames
+from zoo.results import track_formats
+from zoo.results.output_folder import OutputFolder
+from zoo.results.tracks import Tracks
 
 T, SWITCH = 130, 70
 TABLE = Path("out/clip_landmarks.csv")

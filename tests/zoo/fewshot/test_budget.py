@@ -15,15 +15,15 @@ from tests.support.tiny.discovery import BACKBONE
 from tests.support.tiny.walking_animal import annotated, prepare_walk
 from zoo.annotate import AnnotationSession
 from zoo.cli import main
-from zoo.fewshot import self_training, sizes
+from zoo.fewshot import sizes, stage_folders
 from zoo.fewshot.advice import limiting_factor, share_with_twice_the_labels
 from zoo.fewshot.assembly import EnsembleConfig
 from zoo.fewshot.budget import Budget, check_request
 from zoo.fewshot.model_selection import select
 from zoo.fewshot.recipe import load_recipe
 from zoo.fewshot.schedule import Checkpoint, Schedule, Stage, StageMaker
+from zoo.fewshot.stage_loop import best_stage
 from zoo.fewshot.timing import StepTime, Timing
-from zoo.fewshot.training import best_stage
 
 TINY = {
     "image_size": 32,
@@ -197,7 +197,7 @@ def weights(run):
 def test_a_plan_is_repeated_exactly_and_every_interruption_leaves_a_model(
     data, tmp_path, monkeypatch, capsys
 ):
-    monkeypatch.setattr("zoo.fewshot.training.MAX_ERROR_RATIO", 1e9)
+    monkeypatch.setattr("zoo.fewshot.stage_loop.MAX_ERROR_RATIO", 1e9)
     stages = [Stage(3, 2, 14), Stage(2, 2, 28, 6, 2), Stage(2, 2, 0, 6, finetune=True)]
     Schedule(stages, split=True, config_iterations=800).save(tmp_path)
     whole, stopped = tmp_path / "whole", tmp_path / "stopped"
@@ -209,7 +209,7 @@ def test_a_plan_is_repeated_exactly_and_every_interruption_leaves_a_model(
     assert result.crops_per_second.keys() == {"heatmaps", "small"}
     assert not list((whole / "trials").glob("*without*"))
 
-    train = self_training.train
+    train = stage_folders.train
     for name, has_backbone in (("head", False), ("all", True), ("stage_3_all", True)):
 
         def stop(cfg, work_dir, name=name, **options):
@@ -218,8 +218,8 @@ def test_a_plan_is_repeated_exactly_and_every_interruption_leaves_a_model(
             return train(cfg, work_dir, **options)
 
         with monkeypatch.context() as patch:
-            patch.setattr(self_training, "train", stop)
-            patch.setattr("zoo.experiments.part_training.train", stop)
+            patch.setattr(stage_folders, "train", stop)
+            patch.setattr("zoo.training.part_training.train", stop)
             with pytest.raises(KeyboardInterrupt):
                 zoo.fit(data, stopped, options=TINY, plan=whole / "plan.json")
         assert (zoo.load(stopped).feature_encoder is not None) == has_backbone

@@ -18,10 +18,10 @@ from registry.contract import Batch
 from registry.errors import ConfigError
 from tests.support.tiny.recordings import animal, floor, walk
 from zoo.cli import main
-from zoo.fewshot.detection import stage
+from zoo.fewshot.detection import decision
 from zoo.fewshot.detection.frames import crops_around, crops_on_trunks
 from zoo.fewshot.detection.held_out import detect_held_out
-from zoo.fewshot.labels import labelled_points, open_labelled
+from zoo.fewshot.label_table import labelled_points, open_labelled
 from zoo.fewshot.recipe import load_recipe
 from zoo.fewshot.schedule import Schedule
 
@@ -70,7 +70,7 @@ def pair(tmp_path_factory):
 def learn_detector(store, recipe, folder, initial, validate=False):
     iterations = recipe.configs.get("instance_detector", {}).get("train", {}).get("iterations")
     schedule = Schedule([], detector_iterations=iterations, validate_detector=validate)
-    return stage.learn_detector(store, recipe, folder, initial, schedule)
+    return decision.learn_detector(store, recipe, folder, initial, schedule)
 
 
 def recipe(**options):

@@ -31,14 +31,14 @@ from zoo._compat import released_self_training
 from zoo._compat.released_fit import find_failed_trials
 from zoo.annotate import AnnotationSession
 from zoo.cli import main
-from zoo.experiments.label_free_scores import score_without_labels
-from zoo.fewshot import self_training
+from zoo.evaluation.label_free_scores import score_without_labels
+from zoo.fewshot import stage_folders
 from zoo.fewshot.batch_predict import predict_keypoints
 from zoo.fewshot.config_options import default_options, rotation_spread
 from zoo.fewshot.cross_validation import mask_unlearnable, mean_baseline_errors
-from zoo.fewshot.labels import open_labelled
+from zoo.fewshot.label_table import open_labelled
 from zoo.fewshot.linear_probe import LinearProbe
-from zoo.fewshot.self_training import track_labels
+from zoo.fewshot.stage_folders import track_labels
 
 pytestmark = pytest.mark.usefixtures("short_summaries")
 
@@ -65,7 +65,7 @@ def data(prepared, tmp_path):
 def test_a_named_model_comes_with_its_error(data, tmp_path, capsys, monkeypatch):
     # two processes, as without a GPU on two cores
     environments = [{"OMP_NUM_THREADS": "1"}] * 2
-    monkeypatch.setattr("zoo.experiments.process_pool.worker_environments", lambda: environments)
+    monkeypatch.setattr("zoo.training.process_pool.worker_environments", lambda: environments)
     annotated(data)
     out = tmp_path / "named"
     monkeypatch.chdir(data.parent)
@@ -343,7 +343,7 @@ def test_the_result_of_fit_has_arrays_and_leads_to_the_model(fitted):
 def test_a_moved_project_is_used_and_resumed(fitted, tmp_path, monkeypatch, capsys):
     old, new = tmp_path / "old", tmp_path / "new"
     shutil.copytree(fitted.folder.with_name("set"), old / "set")
-    train = self_training.train
+    train = stage_folders.train
 
     def stop_before_the_last_stage(cfg, work_dir, **options):
         if work_dir.name == "all":
@@ -351,7 +351,7 @@ def test_a_moved_project_is_used_and_resumed(fitted, tmp_path, monkeypatch, caps
         return train(cfg, work_dir, **options)
 
     with monkeypatch.context() as patch:
-        patch.setattr(self_training, "train", stop_before_the_last_stage)
+        patch.setattr(stage_folders, "train", stop_before_the_last_stage)
         with pytest.raises(KeyboardInterrupt):
             zoo.fit(old / "set", old / "named", options=TINY)
     (old / "named/trials/first_all/learned.csv").unlink()  # as if the first stage had been stopped
@@ -391,7 +391,7 @@ def test_a_project_with_the_first_stage_beside_the_run_continues(fitted, tmp_pat
     state = checkpoint.load(run / "last.pth")
     checkpoint.save({**state, "config": json.dumps(cfg)}, run / "last.pth")
     assert main(["evaluate", str(run), "--without-labels"]) == 0
-    monkeypatch.setattr(self_training, "train", lambda *_, **__: pytest.fail("trained again"))
+    monkeypatch.setattr(stage_folders, "train", lambda *_, **__: pytest.fail("trained again"))
     result = zoo.fit(project / "set", run, options=SMALL)
     assert result.expected_error == before.expected_error
     torch.testing.assert_close(zoo.load(run).state_dict(), weights, atol=0, rtol=0)

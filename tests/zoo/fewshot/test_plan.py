@@ -6,7 +6,7 @@ import numpy as np
 from zoo.cli import main
 from zoo.fewshot.config_options import default_options
 from zoo.fewshot.cross_validation import choose_split
-from zoo.fewshot.labels import open_labelled
+from zoo.fewshot.label_table import open_labelled
 from zoo.fewshot.plan import make_plan
 from zoo.fewshot.recipe import load_recipe
 from zoo.fewshot.schedule import Schedule

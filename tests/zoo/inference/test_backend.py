@@ -15,7 +15,7 @@ from components.layers.networks.light_unet import LightUNet
 from zoo.inference.chain import backend
 from zoo.inference.chain.backend import OnnxUNet, accelerate
 from zoo.inference.predictor import Predictor
-from zoo.inference.recordings import VideoRecording
+from zoo.recordings.recording import VideoRecording
 
 onnxruntime = pytest.importorskip("onnxruntime")
 

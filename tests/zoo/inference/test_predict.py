@@ -25,9 +25,9 @@ from tests.support.zoo_packages import loadable_package
 from zoo.cli import main
 from zoo.inference import predict as predict_module
 from zoo.inference.chain.pose import PoseEstimator
-from zoo.inference.overlays import draw_tracks, marker_reference_size
 from zoo.inference.predict import predict_to_files
-from zoo.inference.prepared_recordings import assign_individuals
+from zoo.recordings.prepared import assign_individuals
+from zoo.results.overlays import draw_tracks, marker_reference_size
 
 LENGTH, SIDE = 40, 32
 

@@ -14,7 +14,7 @@ from components.data.media.images import convert_exif_points
 from components.data.media.video_writer import write_video
 from tests.support.tiny.colour_animals import draw, make_model, truth
 from zoo.cli import main
-from zoo.inference.result_files import ResultFiles
+from zoo.results.result_files import ResultFiles
 
 POSE = [(60, 40), (32, 40)]
 

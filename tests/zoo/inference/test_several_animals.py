@@ -22,7 +22,7 @@ from zoo.inference.chain import zoom as zoom_module
 from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.resume_file import ResumeFile
-from zoo.inference.result_files import ResultFiles
+from zoo.results.result_files import ResultFiles
 
 
 def make_model(*args, **options):

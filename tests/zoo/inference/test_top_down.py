@@ -12,10 +12,11 @@ from components.data.media.video_writer import write_video
 from registry.errors import ConfigError
 from registry.instances import Detections, Identities
 from tests.support.tiny.colour_animals import NUM_FRAMES, SIDE, draw, make_model, truth
-from zoo.inference.chain.estimates import Estimates, Frame
+from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.resume_file import ResumeFile
 from zoo.inference.predictor import Predictor
-from zoo.inference.recordings import VideoRecording
+from zoo.recordings.frame import Frame
+from zoo.recordings.recording import VideoRecording
 
 
 @pytest.fixture(scope="module")

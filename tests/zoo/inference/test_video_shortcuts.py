@@ -10,9 +10,9 @@ from components.data.media.video_writer import write_video
 from components.detectors.centernet import CenterNet
 from tests.support.tiny.colour_animals import draw, make_model
 from zoo.inference import predict as predict_module
-from zoo.inference.chain.estimates import Frame
 from zoo.inference.predictor import Predictor
-from zoo.inference.recordings import VideoRecording
+from zoo.recordings.frame import Frame
+from zoo.recordings.recording import VideoRecording
 
 LENGTH, SIZE = 72, (128, 96)
 
@@ -107,7 +107,7 @@ def test_the_overlay_has_the_rate_of_the_timestamps(predict_to_files, monkeypatc
     ("target", "error"),
     [
         ("zoo.inference.predictor.decode", KeyboardInterrupt),
-        ("zoo.inference.overlays.draw_tracks", OSError),
+        ("zoo.results.overlays.draw_tracks", OSError),
     ],
 )
 def test_a_failure_leaves_only_the_file_to_resume_from(

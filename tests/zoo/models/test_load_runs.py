@@ -18,7 +18,7 @@ from registry.io import checkpoint
 from tests.support.runs import write_config
 from zoo.catalog.index_file import ZOO_DIR
 from zoo.errors import NotAPackageError, WeightsMismatchError
-from zoo.experiments.evaluate import score
+from zoo.evaluation.evaluate import score
 from zoo.models.publishing import save as save_module
 from zoo.package.reader import is_run
 

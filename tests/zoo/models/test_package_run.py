@@ -28,7 +28,7 @@ from tests.support.paths import ROOT
 from zoo.catalog import index
 from zoo.cli.output import format_size
 from zoo.errors import PublishRefusedError
-from zoo.experiments.evaluate import score
+from zoo.evaluation.evaluate import score
 from zoo.models.load import load
 from zoo.models.publishing import package_run
 from zoo.package import schema

@@ -19,7 +19,7 @@ from zoo.fewshot.detection.frames import (
     WholeFrame,
     iter_whole_frames,
 )
-from zoo.fewshot.labels import Array
+from zoo.fewshot.label_table import Array
 
 MIN_DETECTION_SCORE = 0.4
 MAX_CROPS_PER_FRAME = 4  # of an unlabelled frame

@@ -19,7 +19,7 @@ from components.data.media.video import VideoReader
 from components.data.sources.instance_crops import POINT_BOX
 from components.data.store.reader import FrameStore
 from registry.data.loader import evenly_spaced
-from zoo.fewshot.labels import Array, FrameId, labelled_instances, locate_frames
+from zoo.fewshot.label_table import Array, FrameId, labelled_instances, locate_frames
 
 CROP_SCALE = 1.4  # side of a crop, in diameters of the circle around the keypoints
 MIN_SIZE_RATIO = 1.6  # instances that differ less in size get crops of one size

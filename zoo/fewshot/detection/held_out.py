@@ -19,6 +19,7 @@ from registry.io import checkpoint
 from registry.io.atomic import atomic_write
 from registry.runtime.progress import track_progress
 from zoo.fewshot.detection.crops import crop_prefix
+from zoo.fewshot.detection.detector_training import Targets, build_detector, train_detector
 from zoo.fewshot.detection.frames import (
     FrameKey,
     Frames,
@@ -26,8 +27,7 @@ from zoo.fewshot.detection.frames import (
     iter_whole_frames,
     window_crops,
 )
-from zoo.fewshot.detection.training import Targets, build_detector, train_detector
-from zoo.fewshot.labels import Array, FrameId
+from zoo.fewshot.label_table import Array, FrameId
 from zoo.fewshot.recipe import Recipe
 from zoo.inference.chain.detection import MIN_SCORE
 

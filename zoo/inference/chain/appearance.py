@@ -7,7 +7,8 @@ import numpy as np
 
 from components.data.media.grayscale import expand_gray
 from components.data.media.resize import fit_image
-from zoo.inference.chain.estimates import Array, Estimates, Frame
+from zoo.inference.chain.estimates import Estimates
+from zoo.recordings.frame import Array, Frame
 
 PATCH_SIZE = 48  # pixels; each is the mean of its part of a crop, which forgives a small error
 VALUES_PER_KEYPOINT = 4

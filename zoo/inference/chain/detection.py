@@ -14,8 +14,9 @@ from components.data.media.grayscale import expand_gray
 from components.data.media.resize import fit_image
 from registry.instances import Detections
 from registry.protocols import InstanceDetector
-from zoo.inference.chain.estimates import Array, Estimates, Frame
+from zoo.inference.chain.estimates import Estimates
 from zoo.models.preprocess import Preprocess
+from zoo.recordings.frame import Array, Frame
 
 MIN_SCORE = 0.25  # of an instance
 MIN_SCORE_IF_EXPECTED = 0.15  # while fewer than the known number of animals have been found

@@ -1,30 +1,14 @@
-"""What the stages of prediction pass on: frames, and the instances that were found in them."""
+"""What the stages of prediction pass on: the instances that were found in frames."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import Any, NamedTuple
 
 import numpy as np
-from numpy.typing import NDArray
 
 from registry.instances import Instances
-
-Array = NDArray[Any]
-
-
-class Frame(NamedTuple):
-    """A frame of a recording, or a crop of one.
-
-    Attributes:
-        image: uint8, (H, W, 3) RGB or (H, W) gray.
-        affine: (2, 3), from pixels of the recording to [-1, 1] of an image that already has the
-            model's size; None for a frame at its own size.
-    """
-
-    image: NDArray[np.uint8]
-    affine: Array | None = None
+from zoo.recordings.frame import Array
 
 
 @dataclass(frozen=True, slots=True, eq=False)

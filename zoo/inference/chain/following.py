@@ -15,8 +15,9 @@ import numpy as np
 from registry.assignment import match
 from registry.instances import Detections
 from zoo.inference.chain.detection import MIN_SCORE, TopDown, lies_on
-from zoo.inference.chain.estimates import Array, Estimates, Frame
+from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.pose import ForwardPass, PoseEstimator
+from zoo.recordings.frame import Array, Frame
 
 DETECTION_INTERVAL = 4  # frames, while all animals are followed without doubt
 CHECK_INTERVAL = 8  # frames, after which a pose is found without guidance too, lest an error last

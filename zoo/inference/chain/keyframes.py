@@ -7,7 +7,7 @@ from collections.abc import Callable
 import numpy as np
 
 from registry.instances import Detections
-from zoo.inference.chain.estimates import Array
+from zoo.recordings.frame import Array
 
 MIN_SCORE = 0.4  # of a detection to interpolate from
 MAX_SHIFT = 0.3  # between two keyframes, in sides of a crop

@@ -14,11 +14,12 @@ from registry.runtime.threads import is_thread_safe
 from zoo.inference.chain.appearance import describe
 from zoo.inference.chain.backend import thread_map
 from zoo.inference.chain.detection import Detection, TopDown
-from zoo.inference.chain.estimates import Estimates, Frame
+from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.following import Follower
 from zoo.inference.chain.keyframes import detect_in_keyframes, find_missed_frames
 from zoo.inference.chain.pose import ForwardPass, PoseEstimator
 from zoo.inference.chain.zoom import choose_zoom, score_estimates
+from zoo.recordings.frame import Frame
 
 
 class Step(NamedTuple):

@@ -15,9 +15,9 @@ from torch import Tensor
 from components.data.media.grayscale import expand_gray
 from components.data.media.resize import to_normalized, to_pixels
 from registry.contract import Landmarks
-from zoo.inference.chain.estimates import Array, Frame
 from zoo.inference.chain.temporal_decoding import find_peaks
 from zoo.models.model import Model
+from zoo.recordings.frame import Array, Frame
 
 # Above it, rotations and the prior refine a peak, but pick no other.
 VIDEO_TTA_SKIP_CONFIDENCE = 0.8

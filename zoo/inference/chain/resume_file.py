@@ -19,7 +19,8 @@ import numpy as np
 
 from registry.io.atomic import atomic_write, translate_disk_errors
 from registry.io.locks import exclusive_lock
-from zoo.inference.chain.estimates import Array, Estimates
+from zoo.inference.chain.estimates import Estimates
+from zoo.recordings.frame import Array
 
 ENDS_FRAME, SCORE, SIDE, PEAKS = 0, 1, 2, 3  # the columns of a row with a detector
 CHUNK_ROWS = 4096

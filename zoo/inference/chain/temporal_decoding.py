@@ -11,7 +11,8 @@ import cv2
 import numpy as np
 from numpy.lib.stride_tricks import sliding_window_view
 
-from zoo.inference.chain.estimates import Array, Estimates
+from zoo.inference.chain.estimates import Estimates
+from zoo.recordings.frame import Array
 
 NUM_PEAKS = 3
 PEAK_RADIUS = 0.05  # of the map's side; what lies within it is one mode

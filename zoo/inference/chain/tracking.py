@@ -13,7 +13,8 @@ from registry.data.loader import evenly_spaced
 from registry.instances import Identities
 from registry.protocols import OnlineTracker, Tracker
 from registry.tracking import start_online, track_recording
-from zoo.inference.chain.estimates import Array, Estimates
+from zoo.inference.chain.estimates import Estimates
+from zoo.recordings.frame import Array
 
 MAX_SEQUENCE_STEP = 0.4  # of an animal from one image to the next, in sides of its crop
 NUM_COMPARED_FRAMES, MIN_STEPS = 200, 3

@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING, cast
 import numpy as np
 
 from zoo.inference.chain.detection import HIGH_SCORE, TopDown
-from zoo.inference.chain.estimates import Estimates, Frame
+from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.pose import PoseEstimator
+from zoo.recordings.frame import Frame
 
 if TYPE_CHECKING:
     from components.detectors.centernet import CenterNet

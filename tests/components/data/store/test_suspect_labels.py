@@ -16,7 +16,7 @@ from tests.support.readers.walking_mouse import NAMES, POINTS, write_coco, write
 from zoo.annotate import PAGE, AnnotationSession
 from zoo.cli.web_server import create_server
 from zoo.fewshot.cross_validation import HeldOutPredictions, assign_folds
-from zoo.fewshot.labels import labelled_instances, labelled_points
+from zoo.fewshot.label_table import labelled_instances, labelled_points
 from zoo.fewshot.report import summarize
 
 LABELS = POINTS.copy()

@@ -1,0 +1,1 @@
+"""Teaching a small network with the predictions of a trained model."""

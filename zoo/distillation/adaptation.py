@@ -1,0 +1,211 @@
+"""Adapt a model with a detector to a recording, by learning from its own sure predictions."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+
+from components.data.media.resize import resize_by_halving, to_normalized
+from components.data.store.reader import FrameStore, is_prepared
+from components.detectors.centernet import CenterNet
+from components.visualization.images import write_png
+from registry.config.loader import load_config
+from registry.data.loader import evenly_spaced
+from registry.errors import ConfigError
+from registry.instances import Detections
+from registry.io import checkpoint, provenance
+from registry.io.atomic import atomic_write
+from registry.runtime.progress import track_progress, write_line
+from zoo.distillation.self_labels import SelfLabeller, SelfLabels
+from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES
+from zoo.recordings.frame import Frame
+from zoo.recordings.inputs import open_recordings
+from zoo.recordings.recording import Recording
+from zoo.training.part_training import discard_checkpoint, train_part, write_image_dataset
+
+NUM_FRAMES = 200  # that are labelled, from all over the recordings
+MIN_ANIMALS = 10  # in all of them together
+MAX_CROP_SHARE = 0.9  # of a frame's longer side; a larger crop shows that the frame is one already
+SINGLE_SHARE = 0.95  # of the frames have at most one animal, if the recording is of one
+OVERSAMPLING = 1.4  # frames are written this much larger than the detector sees them
+SUMMARY_FILE = "found.json"  # written last, so that its folder is complete
+# The configs are made for new networks, and would erase what these ones know.
+KEYPOINT_OPTIONS = {"train.iterations": 500, "train.batch_size": 8, "train.lr": 0.002}
+DETECTOR_OPTIONS = {"train.iterations": 300, "train.lr": 0.002}
+
+
+def open_whole_frames(model: Any, data: Path) -> list[Recording]:
+    """Return the recordings of a video, folder or prepared set; none if it holds crops.
+
+    Args:
+        model: a loaded model; only one with a ``detectors/centernet`` can be adapted.
+        data: the input.
+    """
+    detector = getattr(model, "instance_detector", None)
+    if not isinstance(detector, CenterNet) or not hasattr(model, "min_mean_score"):
+        return []
+    if is_prepared(data) and FrameStore(data, cache=False).crop_scale:
+        return []
+    if data.is_dir() and not is_prepared(data) and any(path.is_dir() for path in data.iterdir()):
+        return []  # clips in subfolders, which only datasets read
+    recordings = open_recordings(data, model.preprocess, full_size=True)
+    if any(recording.is_prepared for recording in recordings):
+        return []
+    frames = recordings[0].sample(NUM_ZOOM_FRAMES)
+    labeller = SelfLabeller(model, frames)
+    shares = [
+        side / max(frame.image.shape[:2])
+        for frame, found in zip(frames, labeller.detection.detect(frames, labeller.zoom))
+        for side in found.sides[:1]
+    ]
+    return [] if shares and np.median(shares) > MAX_CROP_SHARE else recordings
+
+
+def prepare_adaptation(
+    model: Any,
+    node: Mapping[str, Any],
+    recordings: Sequence[Recording],
+    folder: Path,
+    options: Mapping[str, Any],
+) -> dict[str, Any]:
+    """Label the recordings and adapt the detector; return the config that adapts the keypoints.
+
+    Args:
+        model, node: a loaded ``pipelines/ensemble``, and its config.
+        recordings: from :func:`open_whole_frames`.
+        folder: for the labelled images. The weights that the config starts from go beside it.
+        options: overrides of that config.
+
+    Raises:
+        ConfigError: the model finds too few animals, or the folder is of other recordings.
+    """
+    node = {**node, "feature_encoder": None, "tta_flip_pairs": None}
+    size = model.preprocess.image_size // (1 if model.feature_encoder is None else 2)
+    keypoints, rotation = model.keypoints, 180 if model.tta_rotations > 1 else 15
+    variables = {"image_size": size, "num_landmarks": keypoints["count"], "rotation": rotation}
+    variables |= {"keypoint_names": keypoints["names"], "flip_pairs": keypoints["flip_pairs"]}
+    load_config("named_frames", {**variables, **options})  # a mistake shows before the long part
+
+    files = [file for each in recordings for file in each.images or [each.path]]
+    inputs = {"DATA": provenance.digest_files(files)}
+    provenance.check_unchanged(folder, inputs, "Give another --out.")
+    provenance.write_record(folder, "distill", inputs)
+    if not (folder / SUMMARY_FILE).is_file():
+        _write_labelled_images(model, recordings, folder, size)
+    found = json.loads((folder / SUMMARY_FILE).read_bytes())
+
+    node["instance_detector"] = {**node["instance_detector"], **found, "any_size": False}
+    if not (file := folder.with_name(f"{folder.name}_init") / "last.pth").is_file():
+        weights = {k: v for k, v in model.state_dict().items() if not k.startswith("feature_")}
+        adapted = _adapt_detector(model, node["instance_detector"], folder, rotation)
+        weights |= {f"instance_detector.{key}": value for key, value in adapted.items()}
+        file.parent.mkdir(exist_ok=True)
+        weights = {f"pipeline.{key}": value for key, value in weights.items()}
+        checkpoint.save({"iteration": 0, "model": weights}, file)
+        discard_checkpoint(folder / "detector")
+
+    parts = [name for name, _ in model.named_children() if node.get(name)]
+    own = {
+        "model": node,
+        "data.train.root": str((folder / "crops").absolute()),
+        "data.train.annotations": str((folder / "crops.csv").absolute()),
+        "data.fit": None,
+        "data.test": None,
+        "data.optional": (),
+        "losses.annotated.deviation": 0.03,
+        "train.init": dict.fromkeys(parts, file.parent.name),
+    }
+    return load_config("named_frames", {**variables, **KEYPOINT_OPTIONS, **own, **options})
+
+
+def _adapt_detector(
+    model: Any, node: Mapping[str, Any], folder: Path, rotation: int
+) -> Mapping[str, Any]:
+    options = {
+        "input_side": model.instance_detector.input_side,
+        "rotation": rotation,
+        "single": node["single"],
+        "model.detector": node,
+        "data.train.annotations": str((folder / "frames/instances.json").absolute()),
+    }
+    cfg = load_config("instance_detector", {**options, **DETECTOR_OPTIONS})
+    return train_part(cfg, folder / "detector", "detector", model.instance_detector.state_dict())
+
+
+def _label_frames(
+    model: Any, recordings: Sequence[Recording]
+) -> Iterator[tuple[SelfLabeller, Frame, SelfLabels]]:
+    for recording in recordings:
+        labeller = SelfLabeller(model, recording.sample(NUM_ZOOM_FRAMES))
+        count = max(NUM_FRAMES // len(recordings), 1)
+        if (reader := recording.reader) is not None:
+            indices = evenly_spaced(len(reader), count)
+            images = reader.pick(indices)
+        else:
+            indices = evenly_spaced(len(recording.images), count)
+            images = map(recording.read_image, indices)
+        for image in track_progress(images, len(indices), f"labelling {recording.path}"):
+            yield labeller, Frame(image), labeller(Frame(image))
+
+
+def _write_labelled_images(
+    model: Any, recordings: Sequence[Recording], folder: Path, size: int
+) -> None:
+    """Write crops with their sure points, reduced frames with their boxes, and the summary."""
+    for name in ("crops", "frames"):  # of an interrupted call
+        shutil.rmtree(folder / name, ignore_errors=True)
+    points, frames, detector = {}, list[tuple[SelfLabels, float]](), model.instance_detector
+    for labeller, frame, labels in _label_frames(model, recordings):
+        rows = np.flatnonzero(labels.is_animal)
+        centers, sides = labels.crops[rows, :2], labels.crops[rows, 2]
+        crops = labeller.detection.crop(frame, Detections(centers, sides, np.ones_like(sides)))
+        for row, crop in zip(rows, crops):
+            assert crop.affine is not None
+            name, xy = f"{len(frames):04d}_{row}.png", to_normalized(labels.xy[row], crop.affine)
+            write_png(folder / "crops" / name, resize_by_halving(crop.image, size, size))
+            points[name] = np.where(labels.is_sure[row, :, None], xy, np.nan)
+        typical = labeller.zoom * detector.crop_sides[1]
+        scale = min(OVERSAMPLING * detector.input_side / typical, 1.0)
+        width, height = (max(round(scale * side), 1) for side in frame.image.shape[1::-1])
+        reduced = resize_by_halving(frame.image, width, height)
+        write_png(folder / f"frames/{len(frames):04d}.png", reduced)
+        frames.append((labels, scale))
+    if len(points) < MIN_ANIMALS:
+        raise ConfigError(
+            f"the model is sure of only {len(points)} animals in {len(frames)} frames, too few to "
+            "learn from. Give a longer recording, or label some frames and use fit --init."
+        )
+    write_line(f"the model is sure of {len(points)} animals in {len(frames)} frames")
+    names = model.keypoints["names"]
+    write_image_dataset({"image_size": size}, folder / "crops", folder / "crops.csv", names, points)
+    counts = np.array([labels.is_animal.sum() for labels, _ in frames])
+    usual = int(np.quantile(counts[counts > 0], 0.75))
+    _write_boxes(folder / "frames/instances.json", frames, usual)
+    sides = np.concatenate([labels.crops[labels.is_animal, 2] for labels, _ in frames])
+    summary = {
+        "crop_sides": np.percentile(sides, (2, 50, 98)).astype(float).round(1).tolist(),
+        "single": bool(np.mean(counts <= 1) >= SINGLE_SHARE),
+    }
+    with atomic_write(folder / SUMMARY_FILE) as temporary:
+        temporary.write_text(json.dumps(summary), encoding="utf-8")
+
+
+def _write_boxes(file: Path, frames: Sequence[tuple[SelfLabels, float]], usual: int) -> None:
+    """Write a COCO file of the frames that have the usual number of animals, or more.
+
+    In such a frame, any other detection is taken to be false. Another frame may hide an animal,
+    which the detector must not learn as background.
+    """
+    coco: dict[str, list[dict[str, Any]]] = {"images": [], "annotations": []}
+    for number, (labels, scale) in enumerate(frames):
+        if labels.is_animal.sum() >= usual:
+            coco["images"].append({"id": number, "file_name": f"{number:04d}.png"})
+            for x, y, side in (scale * (labels.crops[labels.is_animal] + (0.5, 0.5, 0))).tolist():
+                box = [x - side / 2, y - side / 2, side, side]
+                coco["annotations"].append({"image_id": number, "bbox": box})
+    file.write_text(json.dumps(coco), encoding="utf-8")

@@ -1,0 +1,89 @@
+"""Let a model with a detector label whole frames, as far as several views of an animal agree."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Any, NamedTuple
+
+import numpy as np
+
+from components.ops.flips import flip_order
+from registry.instances import Detections
+from zoo.inference.chain.detection import TopDown
+from zoo.inference.chain.estimates import Estimates
+from zoo.inference.chain.pose import PoseEstimator
+from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES, choose_zoom
+from zoo.recordings.frame import Array, Frame
+
+SCALES = (1.0, 0.85, 1.18)  # of the crops that are compared
+MAX_DISAGREEMENT = 0.02  # between two thirds of the views and their median, in sides of the crop
+MIN_POINT_SCORE = 0.5
+MIN_SURE_SHARE = 0.5  # of the points, for an instance to count as an animal
+MAX_INSTANCES = 32  # of one frame
+
+
+class SelfLabels(NamedTuple):
+    """The M instances that a model finds in one frame, the clearest first.
+
+    Attributes:
+        crops: centre x, centre y and side (M, 3), in pixels.
+        xy: (M, K, 2) in pixels, the median over the views.
+        is_sure: (M, K) bool, whether the views agree on a point and it has a high score.
+    """
+
+    crops: Array
+    xy: Array
+    is_sure: Array
+
+    @property
+    def is_animal(self) -> Array:
+        """(M,) bool, whether most points of an instance are sure."""
+        enough: Array = self.is_sure.mean(axis=1) >= MIN_SURE_SHARE
+        return enough
+
+
+class SelfLabeller:
+    """Labels the frames of one recording.
+
+    Args:
+        model: a loaded ``pipelines/ensemble`` with a detector.
+        frames: of the recording; the size of the animals is measured on the first few.
+    """
+
+    def __init__(self, model: Any, frames: Sequence[Frame]) -> None:
+        size, self.pose = model.preprocess.image_size, PoseEstimator(model)
+        self.detection = TopDown(model.instance_detector, size, None, model.min_mean_score)
+        self.zoom = choose_zoom(self.detection, self.pose, frames[:NUM_ZOOM_FRAMES])
+        pairs = model.keypoints["flip_pairs"]
+        self._mirrored_order = flip_order(model.keypoints["count"], pairs) if pairs else None
+
+    def __call__(self, frame: Frame) -> SelfLabels:
+        """Return the instances of a frame."""
+        [found] = self.detection.detect([frame], self.zoom)
+        found = self.detection.shortlist(found)[:MAX_INSTANCES]
+        rows = [self._label(frame, found[index : index + 1]) for index in range(len(found))]
+        count = self.pose.shape[0]
+        peaks = np.reshape([points for points, _ in rows], (-1, count, 1, 3)).astype(np.float32)
+        is_sure = np.reshape([sure for _, sure in rows], (-1, count)).astype(bool)
+        order = self.detection.choose(Estimates.of_frame(found.scores, found.sides, peaks))
+        crops = np.column_stack((found.centers, found.sides))
+        return SelfLabels(crops[order], peaks[order, :, 0, :2], is_sure[order])
+
+    def _label(self, frame: Frame, found: Detections) -> tuple[Array, Array]:
+        """Return x, y and score (K, 3) of one detection, and which points (K,) are sure."""
+        scaled = (replace(found, sides=scale * found.sides) for scale in SCALES)
+        crops = [self.detection.crop(frame, each)[0] for each in scaled]
+        views = self.pose.estimate(crops)[0][:, :, 0]
+        if self._mirrored_order is not None:
+            mirrored = self.pose.estimate([_mirror(crop) for crop in crops])[0][:, :, 0]
+            views = np.concatenate((views, mirrored[:, self._mirrored_order]))
+        points = np.median(views, axis=0)
+        distances = np.linalg.norm(views[..., :2] - points[:, :2], axis=-1) / found.sides[0]
+        agree = np.quantile(distances, 2 / 3, axis=0) < MAX_DISAGREEMENT
+        return points, agree & (points[:, 2] >= MIN_POINT_SCORE)
+
+
+def _mirror(crop: Frame) -> Frame:
+    assert crop.affine is not None
+    return Frame(crop.image[:, ::-1], crop.affine * np.array([[-1], [1]]))

@@ -1,0 +1,1 @@
+"""Scoring a model, or its predictions, against labels and baselines."""

@@ -1,0 +1,234 @@
+"""Evaluating any model, on its own data or on the data of a config."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from runpy import run_path
+from typing import Any
+
+from registry.config.files import SHIPPED_CONFIG_DIR
+from registry.config.loader import load_config
+from registry.config.sections import SECTION_NAMES, parse_section
+from registry.errors import ConfigError, did_you_mean
+from registry.evaluation.evaluator import evaluate
+from registry.runtime import shell
+from registry.runtime.work_sharing import init_work_sharing
+from zoo.catalog import index
+from zoo.catalog.model_refs import parse_reference
+from zoo.evaluation.label_free_scores import score_without_labels
+from zoo.models.architecture import get_architecture
+from zoo.models.load import best_device, load
+from zoo.models.model import Model
+from zoo.models.runs import open_run
+
+Config = str | Path | Mapping[str, Any]
+KEYPOINT_METRICS = ("metrics/regression", "metrics/keypoint_error")
+# configs with these words in their name use data that no paper has
+NON_PAPER_DATA = ("bees", "mouse", "treadmill", "worm", "frames", "puppets", "video")
+# metric arguments that refer to the keypoints or activities of one particular dataset
+DATASET_SPECIFIC_ARGUMENTS = ("eyes", "activities", "flip_pairs", "landmarks", "keypoints")
+
+
+def score(
+    ref: str | Path,
+    config: str | Path | None = None,
+    *,
+    data: str | Path | None = None,
+    options: Mapping[str, Any] | None = None,
+    device: str | None = None,
+    without_labels: bool = False,
+    protocols: Sequence[str] = (),
+    landmarks: str | Path | None = None,
+    launcher: str = "none",
+) -> list[dict[str, Any]]:
+    """Evaluate a model beside its baselines.
+
+    Args:
+        ref: any reference that :func:`zoo.load` accepts.
+        config: whose data and metrics to use; None for the model's own: the config of the run, or
+            the one that the package was trained with.
+        data: another config, whose data are used instead; see ``registry.load_config``.
+        options: dotted key -> value, applied to the config.
+        device: where the model runs; None for a GPU if available.
+        without_labels: use :func:`score_without_labels` instead of the config's metrics.
+        protocols: use these metrics instead of the config's; see :func:`get_protocol_metrics`.
+        landmarks: folder in which predicted landmarks are cached, see :func:`evaluate`.
+        launcher: none, pytorch (torchrun), slurm or mpi; its processes share the batches, and
+            only the first one returns rows.
+
+    Returns:
+        The rows of a metrics.json, see :func:`evaluate`. Their ``selection`` is ``last`` or
+        ``best`` for a run, otherwise the reference.
+
+    Raises:
+        ConfigError: the config is of another model, or its data are missing.
+        ZooError: the model does not exist.
+    """
+    rank, world_size = init_work_sharing(launcher)
+    model = load(ref, device=device or best_device())
+    reference = parse_reference(ref)
+    run = open_run(reference.value) if reference.kind == "run" else None
+    source: Config
+    overrides = dict(options or {})
+    if config is not None:
+        source = config
+    elif run is not None:
+        source = run.config
+    else:
+        source, training_overrides = _find_training_config(model, ref, bool(data), overrides)
+        overrides = {**training_overrides, **overrides}
+    cfg = load_config(source, overrides, data=data)
+    model_cfg = run.config if run is not None else _model_section(model)
+    _check_same_architecture(get_architecture(model_cfg), get_architecture(cfg), ref, config)
+    if without_labels:
+        return [] if rank else score_without_labels(model, cfg)
+    if protocols:
+        cfg["evaluate"] = {
+            **cfg.get("evaluate", {}),
+            "metrics": get_protocol_metrics(protocols, cfg),
+        }
+    selection = run.checkpoint.stem if run is not None else str(ref)
+    cache_dir = None if landmarks is None else Path(landmarks)
+    return evaluate(model, cfg, selection=selection, landmarks=cache_dir, together=world_size > 1)
+
+
+def get_protocol_metrics(protocols: Sequence[str], cfg: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the metrics of other configs, by protocol name.
+
+    Args:
+        protocols: ``imm_bbc:accuracy`` is a metric of that config, ``imm_bbc`` all of them, and
+            ``all`` every distinct keypoint metric of the shipped configs: those for the same test
+            data, and those for other data that do not refer to particular keypoints.
+        cfg: resolved config of the model.
+
+    Raises:
+        ConfigError: there is no such config or metric.
+    """
+    metrics: dict[str, Any] = {}
+    for name in protocols:
+        if name == "all":
+            metrics |= _find_all_protocols(cfg)
+            continue
+        config, _, metric = name.partition(":")
+        available = parse_section(load_config(config), "evaluate").metrics
+        if metric and metric not in available:
+            hint = did_you_mean(metric, available)
+            raise ConfigError(f"{config} has no metric '{metric}'.{hint}")
+        metrics |= {
+            f"{config}:{key}": available[key] for key in ([metric] if metric else available)
+        }
+    return metrics
+
+
+def _find_all_protocols(cfg: Mapping[str, Any]) -> dict[str, Any]:
+    """Return every distinct keypoint metric of the shipped configs that applies to ``cfg``."""
+    cfg_metrics = parse_section(cfg, "evaluate").metrics.values()
+    predicts_keypoints = any(metric["type"] == "metrics/keypoint_error" for metric in cfg_metrics)
+    test_data = _identify_test_data(cfg["data"])
+    metrics: dict[str, Any] = {}
+    # a metric is named after the first config that has it, preferably one for a paper's dataset
+    for file in sorted(SHIPPED_CONFIG_DIR.glob("*.py"), key=_papers_first):
+        sections = {
+            key: value for key, value in run_path(str(file)).items() if key in SECTION_NAMES
+        }
+        other_cfg = json.loads(json.dumps(sections))  # tuples become lists
+        same_data = _identify_test_data(other_cfg.get("data", {})) == test_data
+        for name, metric in other_cfg.get("evaluate", {}).get("metrics", {}).items():
+            if metric["type"] == "metrics/keypoint_error":
+                applies = same_data and predicts_keypoints
+            else:
+                applies = same_data or not any(key in metric for key in DATASET_SPECIFIC_ARGUMENTS)
+            if metric["type"] in KEYPOINT_METRICS and applies and metric not in metrics.values():
+                metrics[f"{file.stem}:{name}"] = metric
+    return metrics
+
+
+def _papers_first(file: Path) -> tuple[bool, str]:
+    return any(word in file.stem for word in NON_PAPER_DATA), file.stem
+
+
+def _identify_test_data(data: Mapping[str, Any]) -> tuple[Any, Any]:
+    """Return the type and root of the test dataset."""
+    test = data.get("test") or {}
+    test = test.get("frame_dataset", test)
+    return test.get("type"), test.get("root")
+
+
+def _find_training_config(
+    model: Model, ref: str | Path, has_data: bool, overrides: Mapping[str, Any]
+) -> tuple[Path, dict[str, Any]]:
+    """Return the shipped config that a package was trained with, and what to override in it."""
+    assert model.package is not None  # only runs have none
+    entry = model.entry
+    training = model.package.config["training"]
+    configs = {
+        row.config.name: row.config
+        for row in index.all_entries().values()
+        if row.config is not None
+    }
+    config_file = entry.config or configs.get(str(training.get("config")))
+    if config_file is None:
+        raise ConfigError(
+            f"{ref} does not name a shipped config. Give the config that it was trained with: "
+            f"keypoint-zoo evaluate CONFIG --checkpoint {shell.quote(str(ref))}"
+        )
+    options = dict(training.get("overrides") or entry.options)
+    redacted = [key for key, value in options.items() if '"PATH"' in json.dumps(value)]
+    required = [key for key in redacted if key.startswith(("data.test", "data.fit"))]
+    if required and not has_data and required[0] not in overrides:
+        raise ConfigError(
+            f"{ref} was measured on files whose path is not published. Give it with --cfg-options "
+            f"{required[0]}=PATH, or give another config with --data."
+        )
+    return config_file, {key: value for key, value in options.items() if key not in redacted}
+
+
+def _model_section(model: Model) -> dict[str, Any]:
+    """Return the architecture of a packaged model as the ``model`` section of a config.
+
+    The stored architecture itself lacks arguments that were added to the library later.
+    """
+    assert model.package is not None  # only runs have none
+    architecture = model.package.config["architecture"]
+    return {"model": {"type": architecture["type"], **architecture["args"]}}
+
+
+def _check_same_architecture(
+    model_architecture: Mapping[str, Any],
+    config_architecture: Mapping[str, Any],
+    ref: str | Path,
+    config: str | Path | None,
+) -> None:
+    """Check that a config is of this model: otherwise its untrained network is not a baseline.
+
+    Raises:
+        ConfigError: they differ; the message names the first difference.
+    """
+    model_values = dict(_iter_leaves(json.loads(json.dumps(model_architecture))))
+    config_values = dict(_iter_leaves(json.loads(json.dumps(config_architecture))))
+    for key in dict.fromkeys((*model_values, *config_values)):
+        model_value, config_value = (
+            model_values.get(key, "nothing"),
+            config_values.get(key, "nothing"),
+        )
+        if model_value != config_value:
+            source = config or "its own config, with these options"
+            advice = (
+                "Leave the config out to use the model's own, or change" if config else "Change"
+            )
+            raise ConfigError(
+                f"{ref} is not the model of {source}: {key.replace('args', 'model', 1)} is "
+                f"{model_value!r} in the model and {config_value!r} in the config. {advice} that "
+                "place with --cfg-options."
+            )
+
+
+def _iter_leaves(node: Any, prefix: str = "") -> Iterator[tuple[str, Any]]:
+    """Yield the leaves of nested mappings with their dotted keys."""
+    if isinstance(node, Mapping) and node:
+        for key, value in node.items():
+            yield from _iter_leaves(value, f"{prefix}.{key}".lstrip("."))
+    else:
+        yield prefix, node

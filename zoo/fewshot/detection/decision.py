@@ -1,0 +1,258 @@
+"""Before the keypoint networks: decide whether a ``fit`` needs a detector, and train it."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any, NamedTuple
+
+import numpy as np
+from torch import nn
+
+from components.data.media.images import image_size
+from components.data.media.resize import source_window
+from components.data.store.reader import FrameStore
+from registry.errors import ConfigError, format_error
+from registry.io import checkpoint
+from registry.runtime import shell
+from registry.runtime.progress import log_to, write_line
+from zoo.fewshot.config_options import MIN_FRAMES_FOR_UPRIGHT, UPRIGHT_ROTATION_DEG, is_upright
+from zoo.fewshot.detection.crops import InstanceCrops
+from zoo.fewshot.detection.detector_training import RUN_DIR, Targets, build_detector, train_detector
+from zoo.fewshot.detection.frames import (
+    FrameKey,
+    Frames,
+    RecordingError,
+    WholeFrame,
+    collect_frames,
+    crops_around,
+    crops_on_trunks,
+    window_crops,
+)
+from zoo.fewshot.detection.held_out import held_out_boxes
+from zoo.fewshot.detection.trial import crops_are_better
+from zoo.fewshot.label_table import LABELS_FILE, Array
+from zoo.fewshot.recipe import DETECTOR, PIXELS, Recipe
+from zoo.fewshot.schedule import Schedule
+from zoo.training.part_training import Weights, discard_checkpoint
+
+DETECTOR_FILE, CROPS_DIR = "detector.pth", "crops"  # in the folder of the trials
+NUM_UNLABELLED_FRAMES = 200
+MAX_CROP_SHARE = 0.9  # of a stored frame's longer side, for a new crop to be of use
+MIN_SHARE_FOR_TRIAL = 0.3  # a smaller animal has too few pixels in a whole frame
+TRIAL_SHARE = 0.4  # of the detector's steps, for each training of that trial
+MIN_MOTION = 0.2  # standard deviation of an animal's place in its frames, in sides of its crop
+MAX_ASPECT = 1.25  # of frames that may be squeezed into a square
+
+
+class TrainedDetector(NamedTuple):
+    """The detector of a ``fit``.
+
+    Attributes:
+        config, weights: of a component of the role ``detectors``.
+        crops: the set that the keypoint networks must learn from; None if the given one serves.
+        single: whether every labelled frame shows one animal.
+    """
+
+    config: dict[str, Any]
+    weights: Weights
+    crops: Path | None
+    single: bool
+
+
+def learn_detector(
+    store: FrameStore,
+    recipe: Recipe,
+    folder: Path,
+    initial: nn.Module | None,
+    schedule: Schedule,
+    keep_frames: bool = False,
+) -> TrainedDetector | None:
+    """Train the recipe's detector in ``folder``, or take the one that is there.
+
+    If the set's crops follow a single animal, the detector learns these. If a frame has several
+    animals, or one that is small and moves about, new crops are cut around the keypoints. If such
+    an animal takes up much of the frame, a short trial on held-out frames first decides whether
+    crops are better than whole frames.
+
+    Args:
+        store: the labelled set.
+        recipe: names the detector and its config.
+        folder: for `DETECTOR_FILE` and `CROPS_DIR`.
+        initial: a detector to start from.
+        schedule: has the detector's length.
+        keep_frames: cut no new crops of a single animal, since another model knows the stored ones.
+
+    Returns:
+        None if whole frames are better, or if they are gone and the stored crops can serve; never
+        if the user has changed the detector or the tracker.
+
+    Raises:
+        ConfigError: the folder's detector has learned from other labels, or whole frames are needed
+            and cannot be read.
+    """
+    file, is_required = folder / DETECTOR_FILE, DETECTOR in recipe.required
+    if (folder / LABELS_FILE).is_file() and not file.is_file():  # it began without a detector
+        if is_required:
+            raise ConfigError(f"'{folder.parent}' began without a detector. Give another --out.")
+        return None
+    frames = collect_frames(store, NUM_UNLABELLED_FRAMES)
+    crops = _labelled_crops(frames)
+    is_cropped = any(_is_cropped(store, frames[key]) for key in crops)
+    single = all(_count_instances(frames[key], is_cropped) == 1 for key in crops)
+    if not recipe.model.get(DETECTOR):
+        if not (single or is_cropped):
+            raise ConfigError(f"a frame has several animals, so model.{DETECTOR} cannot be None.")
+        return None
+    needs_crops = not single or (not keep_frames and _gains_from_crops(frames, crops, is_cropped))
+    needs_crops |= is_required and not is_cropped
+    if not (needs_crops or is_cropped):
+        return None
+    derived: dict[str, Any] = {"single": single}
+    poses = np.stack([xy for frame in frames.values() for xy in frame.poses])
+    if len(poses) >= MIN_FRAMES_FOR_UPRIGHT and is_upright(poses):
+        derived["rotation"] = UPRIGHT_ROTATION_DEG
+    digest = _digest(store, frames)
+    try:
+        if not file.is_file():
+            crops = _labelled_crops(frames, on_trunks=not single)
+            targets = _targets(frames, crops if needs_crops else None, is_cropped)
+            recipe, iterations = recipe.derive(derived), schedule.detector_iterations
+            is_open = single and not (is_cropped or is_required)
+            is_open = is_open and _crop_share(frames, crops) > MIN_SHARE_FOR_TRIAL
+            if schedule.validate_detector and needs_crops:
+                boxes = held_out_boxes(recipe, store, frames, targets, folder, iterations, digest)
+                steps = TRIAL_SHARE * iterations
+                if is_open and not crops_are_better(
+                    recipe, store, frames, crops, boxes, folder, steps
+                ):
+                    return None
+            config, weights = train_detector(
+                recipe, store, frames, targets, folder, initial, iterations
+            )
+            about = {"detector": config, "new_crops": needs_crops, "labels": digest}
+            about["on_trunks"] = not single
+            folder.mkdir(parents=True, exist_ok=True)
+            checkpoint.save({"config": json.dumps(about), "model": weights}, file)
+            discard_checkpoint(folder / RUN_DIR)
+        state = checkpoint.load(file)
+        about = json.loads(state["config"])
+        if about["labels"] != digest:
+            raise other_labels_error(folder.parent)
+        if about["new_crops"] and not _is_complete(folder / CROPS_DIR):
+            detector = build_detector(about["detector"], state["model"])
+            crops = _labelled_crops(frames, about.get("on_trunks", False))
+            reader = InstanceCrops(store, frames, crops, detector)
+            size = recipe.configs[PIXELS]["data"]["train"]["image_size"]
+            reader.write(folder / CROPS_DIR, 2 * size)
+    except RecordingError as error:
+        if file.is_file() or is_required or not (single or is_cropped):
+            raise ConfigError(
+                f"fit needs whole frames to train the detector, but {str(error).rstrip('.')}. "
+                "Put the recording back, or prepare it again."
+            ) from error
+        with log_to(None):
+            write_line(f"the model gets no detector: {error}")
+        return None
+    except OSError as error:
+        raise OSError(
+            f"the detector '{file}' is not finished: {format_error(error).rstrip('.')}. The same "
+            "command continues."
+        ) from error
+    new_crops = folder / CROPS_DIR if about["new_crops"] else None
+    return TrainedDetector(about["detector"], state["model"], new_crops, single)
+
+
+def other_labels_error(out: Path) -> ConfigError:
+    """Return the error for a folder in which a ``fit`` on other labels has begun."""
+    return ConfigError(
+        f"'{out}' has learned from other labels than these. Give another --out; to continue from "
+        f"that model, add --init {shell.quote(str(out))}."
+    )
+
+
+def _labelled_crops(frames: Frames, on_trunks: bool = False) -> dict[FrameKey, Array]:
+    labelled = {key: frame.poses for key, frame in frames.items() if frame.poses}
+    poses = [xy for each in labelled.values() for xy in each]
+    crops = crops_on_trunks(poses) if on_trunks else crops_around(poses)
+    return dict(zip(labelled, np.split(crops, np.cumsum([len(p) for p in labelled.values()])[:-1])))
+
+
+def _is_cropped(store: FrameStore, frame: WholeFrame) -> bool:
+    size = store.recording_size(frame.views[0][0])
+    if size is None and frame.file is None:
+        return store.crop_scale is not None
+    whole = source_window(size or image_size(str(frame.file)), store.about["fit"], None)
+    return any(window != whole for window in frame.windows)
+
+
+def _count_instances(frame: WholeFrame, is_cropped: bool) -> int:
+    return len(frame.poses) + (len(_unlabelled_crops(frame)) if is_cropped else 0)
+
+
+def _unlabelled_crops(frame: WholeFrame) -> Array:
+    """Return the windows (M, 3) without labels, but for those around a labelled animal."""
+    others = window_crops(frame.others)
+    for xy in frame.poses:
+        others = others[np.hypot(*(others[:, :2] - np.nanmean(xy, axis=0)).T) > others[:, 2] / 4]
+    return others
+
+
+def _crop_share(frames: Frames, crops: Mapping[FrameKey, Array]) -> float:
+    """Return the usual side of a single animal's crop, relative to that of its stored frame."""
+    stored = window_crops(window for key in crops for window in frames[key].windows)
+    return float(np.median(np.concatenate(list(crops.values()))[:, 2] / stored[:, 2]))
+
+
+def _gains_from_crops(frames: Frames, crops: Mapping[FrameKey, Array], is_cropped: bool) -> bool:
+    """Return whether a single animal is small in its stored frames, moves or is squeezed."""
+    windows = np.array([window for key in crops for window in frames[key].windows])
+    stored, own = window_crops(windows), np.concatenate(list(crops.values()))
+    share = _crop_share(frames, crops)
+    motion = np.hypot(*((own[:, :2] - stored[:, :2]) / own[:, 2:]).std(axis=0))
+    if is_cropped:  # crops that follow a body with a long tail are off its centre too
+        return bool(share < MAX_CROP_SHARE and motion > 2 * MIN_MOTION)
+    # In photographs of many sizes, a detector from ten labels would lose more than squeezing does.
+    is_filmed = all(frames[key].file is None for key in crops) or not np.ptp(windows, axis=0).any()
+    is_squeezed = is_filmed and np.median(stored[:, 2] / windows[:, 2:].min(axis=1)) > MAX_ASPECT
+    is_small = share < MAX_CROP_SHARE / 2
+    return bool(share < MAX_CROP_SHARE and (is_small or is_squeezed or motion > MIN_MOTION))
+
+
+def _targets(frames: Frames, crops: Mapping[FrameKey, Array] | None, is_cropped: bool) -> Targets:
+    """Return the crops to learn, and those to ignore; without ``crops``, the set's own."""
+    none = np.empty((0, 3))
+    if crops is not None:
+        return {
+            key: (each, _unlabelled_crops(frames[key]) if is_cropped else none)
+            for key, each in crops.items()
+        }
+    recordings = {key.recording for key, frame in frames.items() if frame.poses}
+    targets = {
+        key: (window_crops(frame.windows or frame.others), none)
+        for key, frame in frames.items()
+        if frame.poses or len(frame.others) == 1
+    }
+    # Other recordings may be seen from another distance, or have crops that did not follow.
+    low, high = np.percentile(
+        [each[0, 2] for key, (each, _) in targets.items() if key.recording in recordings], (0, 100)
+    )
+    return {key: pair for key, pair in targets.items() if low / 1.3 <= pair[0][0, 2] <= 1.3 * high}
+
+
+def _digest(store: FrameStore, frames: Frames) -> str:
+    """Return a digest of the labels, which does not change if the recordings are moved."""
+    rows = sorted(
+        f"{key.name} {np.rint(xy).tolist()}" for key, frame in frames.items() for xy in frame.poses
+    )
+    return hashlib.sha256(ascii((store.keypoint_names, rows)).encode()).hexdigest()
+
+
+def _is_complete(root: Path) -> bool:
+    try:
+        FrameStore(root)
+    except (OSError, ValueError):
+        return False
+    return True

@@ -1,0 +1,102 @@
+"""``predict --crop``: cut the moving subjects out of a recording, or reuse earlier crops."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+from collections.abc import Iterable, Sequence
+from itertools import chain
+from pathlib import Path
+
+from components.data.media.resize import DEFAULT_CROP_SCALE
+from components.data.sources.find_clips import Clip, find_clips
+from components.data.store.reader import STORE_FILE, FrameStore
+from registry.io.atomic import atomic_write
+from registry.io.provenance import digest_files
+from registry.runtime.progress import write_line
+from zoo.recordings.recording import VideoRecording, is_single_image
+
+FINGERPRINT_FILE = "recordings.sha256"  # beside the crops: identifies the files they were made of
+
+
+def crop_recording(path: Path, folder: Path, size: int, crop_scale: float | None) -> None:
+    """Crop a recording to its moving subjects, as ``keypoint-zoo prepare video`` does.
+
+    Args:
+        path: a video, a folder of frames, or a folder of either.
+        folder: of the prepared set. One that was made with the same options is used as it is,
+            unless a recording has changed since.
+        size: side of the stored crops.
+        crop_scale: side of a crop in lengths of its subject; None for the default.
+    """
+    from components.data.store.writer import prepare
+    from registry.build import build
+
+    options = {"raw": str(path.absolute()), "crop_scale": crop_scale or DEFAULT_CROP_SCALE}
+    reader = build({"type": "readers/video", **options}, "readers/video", "readers")
+    # --out may lie inside the input folder
+    reader.recordings = [c for c in reader.recordings if not _is_overlay(c, path, folder.parent)]
+    _discard_outdated_crops(folder, path, reader.recordings)
+    with contextlib.suppress(OSError, ValueError):  # missing, or interrupted
+        store = FrameStore(folder)
+        if (store.about["options"].get("raw"), store.crop_scale) == tuple(options.values()):
+            return
+    prepare(reader, folder, origin={"reader": "video", "options": options}, image_size=size)
+    for note in reader.notes:
+        write_line(note)
+
+
+def list_croppable(path: Path) -> list[Path]:
+    """Return the recordings that cropping an input will give results for, without reading them.
+
+    Raises:
+        ValueError: the path is a single image.
+        OSError: it is a file that cannot be opened as a video.
+    """
+    if is_single_image(path):
+        raise ValueError(f"--crop finds what moves, and '{path}' is one image. Leave it out.")
+    if not path.is_dir():
+        return [VideoRecording(path).path]
+    return [clip.paths[0] if clip.one_file else clip.paths[0].parent for clip in find_clips(path)]
+
+
+def _is_overlay(clip: Clip, input_path: Path, out: Path) -> bool:
+    """Return whether a clip that was found in an input folder is a result of an earlier call."""
+    file = clip.paths[0] if clip.one_file else clip.paths[0].parent
+    is_result = file.stem.endswith("_landmarks") and file.resolve().parent == out.resolve()
+    return is_result and file.resolve() != input_path.resolve()
+
+
+def _discard_outdated_crops(folder: Path, input_path: Path, recordings: Sequence[Clip]) -> None:
+    """Delete the crops of an input whose files were changed, added or removed; record its state."""
+    clips = [clip.paths[:1] if clip.one_file else clip.paths for clip in recordings]
+    # The paths count too, because they name the clips and the frames.
+    content = ascii([([str(file) for file in files], _digest(files)) for files in clips])
+    prefix = f"{str(input_path.absolute())!a} "
+    fingerprint = prefix + hashlib.sha256(content.encode()).hexdigest()
+    fingerprint_file = folder / FINGERPRINT_FILE
+    if fingerprint_file.is_file() and (folder / STORE_FILE).is_file():
+        stored = fingerprint_file.read_text(encoding="ascii", errors="replace")
+        if stored == fingerprint or not stored.startswith(prefix):  # `prepare` refuses the latter
+            return
+        if stored != prefix + _former_digest(chain.from_iterable(clips)):
+            write_line(f"{input_path} has changed since it was cropped, so it is cropped again.")
+            for file in folder.glob(f"{STORE_FILE}*"):  # with the journal of an interrupted write
+                file.unlink()
+    with atomic_write(fingerprint_file) as temporary:
+        temporary.write_text(fingerprint, encoding="ascii")
+
+
+def _digest(files: Sequence[Path]) -> str | None:
+    with contextlib.suppress(OSError):  # reading its frames reports that
+        return digest_files(files)
+    return None
+
+
+def _former_digest(files: Iterable[Path]) -> str:
+    """Return the digest that earlier releases stored beside the crops of these files."""
+    digest = hashlib.sha256()
+    for file in files:
+        status = file.stat()
+        digest.update(repr((str(file), status.st_size, status.st_mtime_ns)).encode())
+    return digest.hexdigest()

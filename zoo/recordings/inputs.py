@@ -1,0 +1,44 @@
+"""Open any input of ``predict`` as recordings."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from components.data.media.files import is_image
+from components.data.store.reader import AUTOCROP_READERS, FrameStore, is_prepared
+from zoo.models.preprocess import Preprocess
+from zoo.recordings.prepared import PreparedRecording
+from zoo.recordings.recording import ImageRecording, Recording, VideoRecording
+
+
+def open_recordings(path: Path, preprocess: Preprocess, full_size: bool) -> list[Recording]:
+    """Open a video, an image, a folder of images or a prepared set; only a set can hold several.
+
+    Args:
+        path: the input.
+        preprocess: that of the model.
+        full_size: whether the frames are for a detector. Then none is shrunk, and a set of small
+            copies of whole frames stands for the recordings that it was made of.
+
+    Raises:
+        OSError: the input is none of these, or such a recording is gone.
+    """
+    if not is_prepared(path):
+        if path.is_dir() or is_image(path):
+            return [ImageRecording(path)]
+        return [VideoRecording(path, None if full_size else preprocess)]
+    # each frame is read once, so a cache would only take memory
+    store = FrameStore(path, preprocess.image_size, cache=False)
+    clips_by_file: dict[str, list[int]] = {}
+    for clip in range(len(store.lengths)):
+        clips_by_file.setdefault(store.file(clip), []).append(clip)
+    if not full_size or store.about["reader"] not in AUTOCROP_READERS or store.crop_scale:
+        return [PreparedRecording(store, file, clips) for file, clips in clips_by_file.items()]
+    originals = [Path(file) for file in clips_by_file]
+    for original in originals:
+        if not original.exists():
+            raise FileNotFoundError(
+                f"'{path}' holds only small copies of '{original}', which is gone. Give the "
+                "recording itself."
+            )
+    return [each for file in originals for each in open_recordings(file, preprocess, full_size)]

@@ -1,0 +1,163 @@
+"""The clips of a prepared set, as the recordings that they were cut from."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+import numpy as np
+
+from components.data.media.files import VIDEO_SUFFIXES, is_video, natural_sort_key
+from components.data.media.images import image_size
+from components.data.media.resize import fit_affine
+from components.data.media.video import VideoReader
+from components.data.store.reader import STORE_FILE, FrameStore
+from registry.assignment import match
+from registry.runtime.progress import track_progress
+from zoo.recordings.frame import Array, Frame
+from zoo.recordings.frame_names import FrameNames
+from zoo.recordings.recording import Recording, list_images, video_size
+
+
+class PreparedRecording(Recording):
+    """The clips that a prepared set holds of one recording.
+
+    Clips that overlap in time are different individuals; one that starts after another has ended
+    may continue it. Frames that no clip covers stay on the time axis, without points.
+    """
+
+    is_prepared = True
+
+    def __init__(self, store: FrameStore, file: str, clips: Sequence[int]) -> None:
+        self.store, self.path, self.clips = store, Path(file), clips
+        if self.path.is_file() and is_video(self.path):
+            self.reader = VideoReader(self.path)
+        self._times: Array | None = None
+        self._indices: Array | None = None
+        self._file_names: list[str] = []  # empty if frames are numbered, as those of a video
+        self._rows: list[Array] = []  # of each clip, the positions of its frames on the time axis
+
+    @property
+    def data_file(self) -> Path:
+        """The database of the set."""
+        return self.store.root / STORE_FILE
+
+    def frames_to_check(self) -> set[int]:
+        """Return no frames, since a set is often the training data itself."""
+        return set()
+
+    def iter_frames(self, clip: int, start: int) -> Iterator[Frame]:
+        """Yield the stored crops, each with its place in the recording."""
+        indices = range(start, int(self.store.lengths[clip]))
+        for t in track_progress(indices, len(indices), self.store.name(clip)):
+            affine = fit_affine((0, 0), crop=self.store.window(clip, t))
+            yield Frame(self.store.image(clip, t), affine)
+
+    def stated_length(self) -> int:
+        """Return the number of stored crops."""
+        return sum(int(self.store.lengths[clip]) for clip in self.clips)
+
+    def is_from_video(self) -> bool:
+        """Return whether the set was made of a video, which may be gone."""
+        if self.path.suffix.lower() in VIDEO_SUFFIXES and not self.path.is_dir():
+            return True
+        return super().is_from_video() or self.store.recording_timestamps(self.clips[0]) is not None
+
+    def merge_clips(self, points: Sequence[Array]) -> Array:
+        """Assign the clips to individuals; NaN where an individual is absent."""
+        stored_names = (name for clip in self.clips for name in self._stored_names(clip))
+        is_numbered = all(name.isdecimal() and name == f"{int(name):06d}" for name in stored_names)
+        num_frames = self._index_video() if is_numbered else self._index_images()
+        spans = [(int(rows[0]), int(rows[-1]) + 1) for rows in self._rows]
+        order = sorted(range(len(spans)), key=spans.__getitem__)
+        centres = [self._first_and_last_centre(self.clips[i]) for i in order]
+        individuals = list(assign_individuals([spans[i] for i in order], centres))
+        shape = num_frames, max(individuals) + 1, *points[0].shape[2:]
+        merged = np.full(shape, np.nan, np.float32)
+        for i, individual in zip(order, individuals):
+            merged[self._rows[i], individual] = points[i][:, 0]
+        return merged
+
+    def frame_names(self, name: str, num_frames: int) -> Sequence[str]:
+        """Return ``name/000000``, ... or ``name/FILE``."""
+        return [f"{name}/{file}" for file in self._file_names] or FrameNames(name, num_frames)
+
+    def frame_sizes(self, num_frames: int) -> Array | None:
+        """Return the sizes of the recording's frames, not those of the crops."""
+        if self.images and all(image.is_file() for image in self.images):
+            return np.array([image_size(image) for image in self.images])
+        size = self.store.recording_size(self.clips[0])
+        if size is None and self.reader is not None:
+            size = video_size(self.reader)
+        return None if size is None else np.broadcast_to(size, (num_frames, 2))
+
+    def timestamps(self) -> Array | None:
+        """Return the times that were stored with the set, or else those of its video."""
+        return self._times
+
+    def frame_indices(self, num_frames: int) -> Array | None:
+        """Return the positions, which have gaps if the set holds only some images of a folder."""
+        return self._indices
+
+    def _stored_names(self, clip: int) -> Iterator[str]:
+        return (self.store.frame_name(clip, t) for t in range(self.store.lengths[clip]))
+
+    def _first_and_last_centre(self, clip: int) -> Array:
+        last = int(self.store.lengths[clip]) - 1
+        windows = np.array([self.store.window(clip, t) for t in (0, last)], np.float64)
+        return windows[:, :2] + windows[:, 2:] / 2
+
+    def _index_video(self) -> int:
+        """Make the time axis from frame numbers; return its length."""
+        self._rows = [np.fromiter(map(int, self._stored_names(c)), np.int64) for c in self.clips]
+        num_frames = max(int(rows.max()) for rows in self._rows) + 1
+        times = self.store.recording_timestamps(self.clips[0])
+        if times is None and self.reader is not None:
+            times = self.reader.timestamps()
+        if times is not None and len(times) >= num_frames:  # a shorter video is another one
+            self._times, num_frames = times, len(times)
+        elif self.reader is not None:
+            num_frames = max(num_frames, len(self.reader))
+        self._indices = np.arange(num_frames)
+        return num_frames
+
+    def _index_images(self) -> int:
+        """Make the time axis from file names; return its length."""
+        names = {name for clip in self.clips for name in self._stored_names(clip)}
+        on_disk = [image.name for image in list_images(self.path)] if self.path.is_dir() else []
+        is_cropped = self.store.crop_scale is not None
+        if is_cropped:  # the set lacks the frames in which nothing was seen
+            names.update(on_disk)
+        self._file_names = sorted(names, key=natural_sort_key)
+        self.images = [self.path / name for name in self._file_names]
+        row_by_name = {name: row for row, name in enumerate(self._file_names)}
+        for clip in self.clips:
+            self._rows.append(np.array([row_by_name[name] for name in self._stored_names(clip)]))
+        index_by_name = {name: index for index, name in enumerate(on_disk)}
+        if names <= index_by_name.keys():
+            self._indices = np.array([index_by_name[name] for name in self._file_names])
+        elif len(self.clips) == 1:  # between several clips, an unknown number of frames is missing
+            self._indices = np.arange(len(names))
+        return len(names)
+
+
+def assign_individuals(spans: Sequence[tuple[int, int]], places: Sequence[Array]) -> Iterator[int]:
+    """Yield the index of the individual that each clip of a prepared set continues.
+
+    Among the individuals that are absent when a clip starts, it is the one last seen nearest to
+    the clip's start. If none is absent, the clip is a new individual.
+
+    Args:
+        spans: the (start, end) frame of each clip, sorted by start.
+        places: the first and last position of each clip, (2, 2) in pixels.
+    """
+    last_seen: dict[int, tuple[int, Array]] = {}  # the end frame and position of each individual
+    for (start, end), (first_xy, last_xy) in zip(spans, places):
+        distances = [
+            np.hypot(*(xy - first_xy)) if absent_since <= start else np.inf
+            for absent_since, xy in last_seen.values()
+        ]
+        _, nearest = match(np.array([distances]))
+        individual = int(nearest[0]) if len(nearest) else len(last_seen)
+        last_seen[individual] = end, last_xy
+        yield individual

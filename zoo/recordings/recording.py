@@ -1,0 +1,314 @@
+"""Recordings as the chain sees them: a video, or image files."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from abc import ABC, abstractmethod
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from pathlib import Path
+from typing import ClassVar
+
+import numpy as np
+from numpy.typing import NDArray
+
+from components.data.media.downscale import MIN_PIXELS, iter_downscaled
+from components.data.media.files import VIDEO_SUFFIXES, is_image, is_video, natural_sort_key
+from components.data.media.images import read_frame, read_image
+from components.data.media.resize import fit_affine
+from components.data.media.video import VideoReader
+from components.data.sources.find_clips import describe_skipped
+from registry.data.loader import evenly_spaced
+from registry.data.out_of_distribution import NUM_CHECKED_IMAGES
+from registry.runtime.progress import track_progress, write_line
+from zoo.models.preprocess import Preprocess
+from zoo.recordings.frame import Array, Frame
+from zoo.recordings.frame_names import FrameNames
+
+TIMESTAMP_RESOLUTION_S = 1e-3  # of the coarsest common container, Matroska
+
+
+class Recording(ABC):
+    """One recording. Its frames come in clips, which `merge_clips` puts on one time axis.
+
+    Attributes:
+        path: the video, image or folder that the results are named after.
+        clips: ids of its clips; only a prepared set has more than one.
+        reader: the video, if the recording is one and still exists.
+        images: the file of each frame, if the recording is made of image files.
+        size: the width and height of its frames, if that is known before they are read.
+        is_images: whether it was given as image files, which may be unrelated photographs.
+        is_prepared: whether its frames come from a prepared set, each cropped to one individual.
+    """
+
+    path: Path
+    clips: Sequence[int] = (0,)
+    reader: VideoReader | None = None
+    images: Sequence[Path] = ()
+    size: tuple[int, int] | None = None
+    is_images: ClassVar[bool] = False
+    is_prepared: ClassVar[bool] = False
+
+    @property
+    def is_single_image(self) -> bool:
+        """Whether it is one image, unlike a folder, a video or a multi-page TIFF."""
+        return is_single_image(self.path)
+
+    @property
+    def data_file(self) -> Path:
+        """The file that the frames are read from."""
+        return self.path
+
+    @abstractmethod
+    def iter_frames(self, clip: int, start: int) -> Iterator[Frame]:
+        """Yield the frames of a clip from index ``start`` on, with a progress bar."""
+
+    @abstractmethod
+    def frame_names(self, name: str, num_frames: int) -> Sequence[str]:
+        """Return the name of each frame, for a recording whose results are called ``name``."""
+
+    @abstractmethod
+    def frame_sizes(self, num_frames: int) -> Array | None:
+        """Return width and height (T, 2) once all frames have been read; None if unknown."""
+
+    def stated_length(self) -> int | None:
+        """Return the number of frames in all clips without reading any; None if unknown."""
+        return len(self.images) if self.reader is None else self.reader.stated_length or None
+
+    def stated_fps(self) -> float | None:
+        """Return the frame rate that its video declares; None if there is none."""
+        return None if self.reader is None else self.reader.native_fps
+
+    def num_unreadable(self) -> int:
+        """Return how many of the declared frames a pass could not decode."""
+        return 0
+
+    def sample(self, count: int) -> list[Frame]:
+        """Return up to ``count`` frames from all over the recording, at their own size."""
+        if self.reader is not None:
+            return [Frame(image) for image in self.reader.sample(count)]
+        frames = []
+        for t in evenly_spaced(len(self.images), count):
+            with contextlib.suppress(OSError):  # the pass over all frames reports it
+                frames.append(Frame(self.read_image(t)))
+        return frames
+
+    def frames_to_check(self) -> set[int]:
+        """Return the indices of the frames to compare with the training images."""
+        length = self.stated_length() or 10 * NUM_CHECKED_IMAGES
+        return set(evenly_spaced(length, NUM_CHECKED_IMAGES))
+
+    def is_from_video(self) -> bool:
+        """Return whether the frames come from a video; images may be unrelated photographs."""
+        return self.reader is not None
+
+    def is_numbered(self) -> bool:
+        """Return whether it is a folder of images whose names differ only in a number."""
+        patterns = {re.sub(r"\d+", "0", image.name) for image in self.images}
+        return self.is_images and len(self.images) > 1 and len(patterns) == 1
+
+    def merge_clips(self, points: Sequence[Array]) -> Array:
+        """Merge the points of each clip, (length, n, K, 3), into (T, N, K, 3)."""
+        return points[0]
+
+    def timing(self, num_frames: int, fps: float | None) -> tuple[float | None, Array | None]:
+        """Return the frame rate and the times (T,) in seconds, once the clips are merged.
+
+        Args:
+            num_frames: T.
+            fps: the user's rate, for a recording without timestamps. A line on stderr says if it
+                is ignored.
+        """
+        if (times := self.timestamps()) is not None:
+            if fps is not None:
+                write_line(f"{self.path}: --fps is ignored, since it has its own timestamps.")
+            return _frame_rate(times, self.stated_fps()), times
+        if fps is None:
+            return None, None
+        if (indices := self.frame_indices(num_frames)) is None:
+            write_line(f"{self.path}: --fps is ignored, since the folder's frames are gone.")
+            return None, None
+        return fps, indices / fps
+
+    def timestamps(self) -> Array | None:
+        """Return the recording's own times (T,) in seconds; None if it has none."""
+        return None
+
+    def frame_indices(self, num_frames: int) -> Array | None:
+        """Return each frame's position (T,) in the recording; None if unknown."""
+        return np.arange(num_frames)
+
+    def read_image(self, t: int) -> NDArray[np.uint8]:
+        """Read ``images[t]``; those of a folder share one scale if they have over 8 bits."""
+        file = self.images[t]
+        return read_image(file) if file == self.path else read_frame(file)
+
+    def media(self) -> str | list[str]:
+        """Return the absolute path of the video, or those of the images."""
+        return [str(image.absolute()) for image in self.images] or str(self.path.absolute())
+
+
+class VideoRecording(Recording):
+    """A video file or multi-page TIFF, decoded in one pass.
+
+    Args:
+        path: the file.
+        preprocess: if frames go whole to a model with it, the decoder may shrink large ones.
+
+    Raises:
+        OSError: the file is not a video.
+    """
+
+    reader: VideoReader
+    size: tuple[int, int]
+
+    def __init__(self, path: Path, preprocess: Preprocess | None = None) -> None:
+        self.path, self.reader = path, VideoReader(path)
+        self.size = width, height = video_size(self.reader)
+        self._downscaled_size = None
+        if preprocess and preprocess.fit == "stretch" and preprocess.crop is None:
+            self._downscaled_size = preprocess.image_size if width * height >= MIN_PIXELS else None
+
+    def iter_frames(self, clip: int, start: int) -> Iterator[Frame]:
+        """Yield the frames; those before ``start`` are decoded too, for their timestamps."""
+        if self._downscaled_size is None:
+            self.reader.skip_color_if_gray()
+            images, affine = self.reader.iter_gray_or_rgb(), None
+        else:
+            images = iter_downscaled(self.reader, self._downscaled_size)
+            affine = fit_affine(self.size)
+        images = track_progress(images, self.reader.stated_length, str(self.path))
+        return (Frame(image, affine) for image in islice(images, start, None))
+
+    def num_unreadable(self) -> int:
+        """Return how many of the declared frames a pass could not decode."""
+        return self.reader.missing
+
+    def frame_names(self, name: str, num_frames: int) -> Sequence[str]:
+        """Return ``name/000000``, ..."""
+        return FrameNames(name, num_frames)
+
+    def frame_sizes(self, num_frames: int) -> Array:
+        """Return the video's size for each frame."""
+        return np.broadcast_to(self.size, (num_frames, 2))
+
+    def timestamps(self) -> Array | None:
+        """Return the times that the container states."""
+        return self.reader.timestamps()
+
+
+class ImageRecording(Recording):
+    """One image, or the images of a folder in natural order.
+
+    Raises:
+        FileNotFoundError: the folder has no images.
+    """
+
+    is_images = True
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        self.images = list_images(path) if path.is_dir() else [path]
+        if path.is_dir():
+            _report_skipped_files(path, self.images)
+        if not self.images:
+            raise FileNotFoundError(f"the folder '{path}' has no images. Give images or a video.")
+        self._sizes = np.zeros((len(self.images), 2), int)
+        self._indices = np.arange(len(self.images))  # in the folder, of the images that are kept
+        self._num_unreadable = 0
+
+    def iter_frames(self, clip: int, start: int) -> Iterator[Frame]:
+        """Yield the images at their own sizes; unreadable ones are named, and leave ``images``.
+
+        Raises:
+            OSError: no image can be read.
+        """
+        indices, errors = range(start, len(self.images)), {}
+        for t in track_progress(indices, len(indices), str(self.path)):
+            try:
+                image = self.read_image(t)
+            except OSError as error:
+                errors[t] = error
+                continue
+            self._sizes[t] = image.shape[1], image.shape[0]
+            yield Frame(image)
+        if len(errors) == len(self.images):
+            raise errors[0]
+        for problem in errors.values():
+            write_line(f"left out: {problem}")
+        kept = [t for t in range(len(self.images)) if t not in errors]
+        self.images = [self.images[t] for t in kept]
+        self._sizes, self._indices = self._sizes[kept], self._indices[kept]
+        self._num_unreadable += len(errors)
+
+    def num_unreadable(self) -> int:
+        """Return how many images could not be read."""
+        return self._num_unreadable
+
+    def frame_indices(self, num_frames: int) -> Array:
+        """Return the positions in the folder, which have gaps where an image is unreadable."""
+        return self._indices
+
+    def frame_names(self, name: str, num_frames: int) -> Sequence[str]:
+        """Return the file names."""
+        return [image.name for image in self.images]
+
+    def frame_sizes(self, num_frames: int) -> Array:
+        """Return the size of each image."""
+        return self._sizes
+
+
+def is_single_image(path: Path) -> bool:
+    """Return whether a path is one image, unlike a folder, a video or a multi-page TIFF."""
+    return not path.is_dir() and is_image(path)
+
+
+def check_exists(path: Path) -> None:
+    """Raise FileNotFoundError if there is no such input, before a model is loaded for it."""
+    if not path.exists():
+        raise FileNotFoundError(
+            f"there is no input '{path}'. Give an image, a folder of images, or a video."
+        )
+
+
+def recording_name(path: Path) -> str:
+    """Return a file's name without its suffix, or the whole name of a folder, which may be gone."""
+    return (
+        path.stem
+        if path.is_file() or (path.suffix.lower() in VIDEO_SUFFIXES and not path.is_dir())
+        else path.name
+    )
+
+
+def _report_skipped_files(folder: Path, images: Sequence[Path]) -> None:
+    """Name the files of a folder that are not among its images, except hidden ones."""
+    others = []
+    for file in sorted(set(folder.iterdir()).difference(images)):
+        if is_video(file):
+            write_line(f"{file} is skipped: it is no image. Add it as an input.")
+        elif file.is_file() and not file.name.startswith("."):
+            others.append(file)
+    for note in describe_skipped(others):
+        write_line(note)
+
+
+def list_images(folder: Path) -> list[Path]:
+    """Return the image files of a folder, in natural order."""
+    return sorted(filter(is_image, folder.iterdir()), key=natural_sort_key)
+
+
+def video_size(reader: VideoReader) -> tuple[int, int]:
+    """Return the width and height of a video's first frame."""
+    height, width = next(iter(reader)).shape[:2]
+    return width, height
+
+
+def _frame_rate(times: Array, declared_fps: float | None) -> float | None:
+    """Return the declared rate if the timestamps agree with it, else their mean rate."""
+    duration = float(times[-1] - times[0])
+    if declared_fps is not None:
+        tolerance = min(TIMESTAMP_RESOLUTION_S, 0.5 / declared_fps)
+        if abs(duration - (len(times) - 1) / declared_fps) <= tolerance:
+            return declared_fps
+    return float(f"{(len(times) - 1) / duration:.9g}") if duration > 0 else None

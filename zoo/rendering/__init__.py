@@ -1,0 +1,1 @@
+"""Rendering new images with a model: animation, pose editing and forecasts."""

@@ -1,0 +1,277 @@
+"""Reconstruct images in another pose: with moved landmarks, or in each other's poses."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+from functools import lru_cache
+from itertools import islice
+from pathlib import Path
+from typing import Any
+
+import cv2
+import numpy as np
+import torch
+from numpy.typing import NDArray
+
+from components.data.media.resize import to_normalized, to_pixels
+from components.data.media.video import iter_frames
+from components.visualization.images import to_uint8, write_png
+from registry._compat.signatures import accepts_old_names
+from registry.contract import Landmarks, Outputs, need
+from registry.errors import ConfigError
+from registry.runtime.threads import take_turns
+from zoo.models.load import best_device, load
+from zoo.rendering.canvas import LAYERS, Canvas, renders_any_size, require_any_size, with_box
+from zoo.rendering.display_aspect import display_size, resize
+
+PAGE = Path(__file__).with_name("edit_pose.html")
+MAX_FRAMES = 600  # that an editor holds in memory
+CELL_SIZE = 256  # pixels; smaller images of a grid are enlarged by a whole factor, up to this size
+
+Frame = NDArray[np.uint8]  # (H, W, 3) RGB
+
+
+@accepts_old_names
+class Editor:
+    """Frames that a model reconstructs in poses of one's choice.
+
+    Args:
+        ref: as for ``zoo.load``.
+        inputs: images, folders of images and videos; their first `MAX_FRAMES` frames are used.
+        box: (left, top, width, height) in pixels: the part of each frame to work on, for a model
+            with a ``working_size``. Such a model renders frames at their own size.
+
+    Attributes:
+        frames: as the model sees them, (S, S, 3) uint8 RGB.
+        affines: from pixels of the originals to [-1, 1], (2, 3) each.
+        layers: those of `LAYERS` that the model has.
+        landmarks: a function from a frame's index to its landmarks.
+
+    Raises:
+        ZooError, ConfigError: the model does not exist, or does not reconstruct images.
+        OSError, ValueError: an input cannot be read.
+    """
+
+    def __init__(
+        self, ref: str | Path, inputs: Iterable[str | Path], box: Sequence[int] | None = None
+    ) -> None:
+        self.model: Any = load(ref, device=best_device())
+        preprocess = self.model.preprocess
+        if not hasattr(self.model, "edit") or preprocess is None:
+            raise ConfigError(
+                f"{ref} does not reconstruct images. Give a model that has a decoder."
+            )
+        if box is not None:
+            require_any_size(self.model, ref, "--box")
+        self._preprocess, self._any_size = with_box(preprocess, box), renders_any_size(self.model)
+        fitted = (
+            (*self._preprocess.fitted(frame), (path, position))
+            for path in inputs
+            for position, frame in enumerate(iter_frames(path))
+        )
+        self.frames, self.affines, self._origins = zip(*islice(fitted, MAX_FRAMES))
+        self._canvas = lru_cache(maxsize=8)(self._read_canvas)
+        compositor = getattr(self.model, "compositor", None)
+        available = () if compositor is None else compositor.fills
+        if compositor is not None and self._any_size:
+            available = (*available, "foreground", "background")
+        self.layers = [name for name in LAYERS if name in available]
+        self.landmarks = lru_cache(maxsize=64)(self._predict_landmarks)
+
+    def _predict_landmarks(self, number: int) -> Landmarks:
+        if self._any_size:
+            return self._canvas(number).find_landmarks(self.model)
+        landmarks: Landmarks = self.model.predict(self._to_tensor(number)).landmarks
+        return landmarks
+
+    def _read_canvas(self, number: int) -> Canvas:
+        """Read a frame again, at its own size: all of them might not fit into memory."""
+        path, position = self._origins[number]
+        return Canvas.fitted(next(islice(iter_frames(path), position, None)), self._preprocess)
+
+    def _to_tensor(self, number: int) -> torch.Tensor:
+        parameter = next(self.model.parameters())
+        image = torch.from_numpy(self.frames[number]).to(parameter.device)
+        return image.permute(2, 0, 1)[None].to(parameter.dtype) / 255
+
+    @torch.no_grad()
+    def reconstruct(
+        self, number: int, xy: Any = None, *, appearance: int | None = None, layer: str = "render"
+    ) -> torch.Tensor:
+        """Render a frame from its landmarks.
+
+        Args:
+            number: index of the frame that gives the pose.
+            xy: new positions of its landmarks, in [-1, 1]; None leaves them where they are.
+            appearance: index of the frame that gives the appearance; None for the same frame.
+            layer: ``render``, or one of ``self.layers``.
+
+        Shapes: xy (K, 2) -> (3 or 1, S, S) in [0, 1]; with a ``working_size``, the size of
+            the part that the model sees of the frame that gives the appearance
+
+        Raises:
+            ValueError: ``xy`` has the wrong shape, or the model has no such layer.
+        """
+        appearance = number if appearance is None else appearance
+        outputs = self._render(number, xy, appearance, layer)
+        images: torch.Tensor = need(outputs if layer == "render" else outputs.layers, layer)
+        return images[0].clamp(0, 1)
+
+    def draw(
+        self, number: int, xy: Any = None, *, appearance: int | None = None, layer: str = "render"
+    ) -> Frame:
+        """Return :meth:`reconstruct` as an undistorted picture, (H, W, 3) uint8 RGB.
+
+        With a ``working_size``, it is the whole frame that gives the appearance.
+        """
+        appearance = number if appearance is None else appearance
+        if self._any_size:
+            outputs = self._render(number, xy, appearance, layer)
+            return self._canvas(appearance).compose(outputs, layer=layer)
+        image = to_uint8(self.reconstruct(number, xy, appearance=appearance, layer=layer))
+        return self.restore_aspect_ratio(image, appearance)
+
+    def original(self, number: int) -> Frame:
+        """Return a frame itself, at the size at which :meth:`draw` renders it."""
+        if self._any_size:
+            return self._canvas(number).picture
+        return self.restore_aspect_ratio(self.frames[number], number)
+
+    @torch.no_grad()
+    def _render(self, number: int, xy: Any, appearance: int, layer: str) -> Outputs:
+        pose = self.landmarks(number)
+        if xy is not None:
+            new_xy = torch.as_tensor(xy, dtype=pose.xy.dtype, device=pose.xy.device)[None]
+            if new_xy.shape != pose.xy.shape or not new_xy.isfinite().all():
+                raise ValueError(f"a frame has {pose.xy.shape[1]} landmarks, each with x and y.")
+            pose = replace(pose, xy=new_xy)
+        if layer != "render" and layer not in self.layers:
+            raise ValueError(f"this model has no layer '{layer}'.")
+        if self._any_size:
+            source = self._canvas(appearance).to_tensor(self.model)
+        else:
+            source = self._to_tensor(appearance)
+        if hasattr(self.model, "renderer"):
+            outputs: Outputs = self.model.renderer(source)(pose)
+        elif layer == "render":
+            outputs = Outputs(render=self.model.edit(source, pose))
+        else:
+            outputs = self.model.compose(source, self.model.rasterizer(pose))
+        return outputs
+
+    def restore_aspect_ratio(self, image: Frame, number: int) -> Frame:
+        """Resize a square image to the aspect ratio of frame ``number``."""
+        return resize(image, display_size(self.affines[number], len(image)))
+
+    def handle_request(self, path: str, body: Any) -> Any:
+        """Serve the page's ``/state``, ``/image/N``, ``/points/N`` and ``/redraw/N``.
+
+        See zoo/cli/web_server.py. The body of ``/redraw`` has ``points`` in [0, 1], ``appearance``
+        and ``layer``.
+        """
+        if path == "/state":
+            return {"frames": len(self.frames), "layers": self.layers}
+        match = re.fullmatch(r"/(image|points|redraw)/(\d+)", path)
+        if not match or int(match[2]) >= len(self.frames):
+            raise LookupError(path)
+        route, number = match[1], int(match[2])
+        if route == "points":
+            with take_turns(self.model):  # each request has a thread of its own
+                return ((self.landmarks(number).xy[0] + 1) / 2).tolist()
+        image = self._canvas(number).region if self._any_size else self.frames[number]
+        if route == "redraw":
+            xy = 2 * np.array(body["points"], np.float32) - 1
+            appearance, layer = int(body["appearance"]), str(body["layer"])
+            if not 0 <= appearance < len(self.frames):
+                raise ValueError(f"there is no frame {appearance}.")
+            with take_turns(self.model):
+                image = to_uint8(self.reconstruct(number, xy, appearance=appearance, layer=layer))
+        if not self._any_size:
+            image = self.restore_aspect_ratio(image, number)
+        return cv2.imencode(".png", image[..., ::-1])[1].tobytes()
+
+
+@accepts_old_names
+def edit(
+    ref: str | Path,
+    image: str | Path,
+    moves: Mapping[int, Sequence[float]],
+    out: str | Path,
+    *,
+    box: Sequence[int] | None = None,
+    layer: str = "render",
+) -> list[list[float]]:
+    """Write an image reconstructed with moved landmarks.
+
+    Args:
+        ref, image, box: see :class:`Editor`.
+        moves: landmark index -> (x, y) by which it moves, in pixels of the image.
+        out: the PNG file; it has the size of the image if the model has a ``working_size``, and
+            else the model's resolution and the aspect ratio of what it sees of the image.
+        layer: ``render``, or the ``mask``, ``foreground`` or ``background`` of a model with layers.
+
+    Returns:
+        The new landmarks in pixels of the image, (K, 2).
+
+    Raises:
+        ValueError: there is no such landmark or layer.
+    """
+    editor = Editor(ref, [image], box)
+    affine = editor.affines[0]
+    pixels = to_pixels(editor.landmarks(0).xy[0].cpu().numpy(), affine)
+    for landmark, offset in moves.items():
+        if not 0 <= landmark < len(pixels):
+            raise ValueError(f"--move: landmarks are 0 to {len(pixels) - 1}, not {landmark}.")
+        pixels[landmark] += offset
+    write_png(Path(out), editor.draw(0, to_normalized(pixels, affine), layer=layer))
+    landmarks: list[list[float]] = pixels.tolist()
+    return landmarks
+
+
+@accepts_old_names
+def swap(
+    ref: str | Path,
+    images: Sequence[str | Path],
+    out: str | Path,
+    *,
+    box: Sequence[int] | None = None,
+) -> int:
+    """Write a PNG grid in which each image is rendered in the pose of every other.
+
+    The first row shows the poses, the first column the appearances. A rendering has the aspect
+    ratio of its appearance, and is centred on white if the images differ in shape. A model with a
+    ``working_size`` renders each image at its own size.
+
+    Args:
+        ref, images, box: see :class:`Editor`.
+        out: the file.
+
+    Returns:
+        The number of images.
+
+    Source: factorized fig 5; keypointgan fig 11
+    """
+    editor = Editor(ref, images, box)
+    indices, side = range(len(editor.frames)), len(editor.frames[0])
+    scale = 1 if renders_any_size(editor.model) else max(1, CELL_SIZE // side)
+    pictures = [editor.original(i) for i in indices]
+    cell_height, cell_width = scale * np.max([picture.shape[:2] for picture in pictures], 0)
+    blank = np.full((cell_height, cell_width, 3), 255, np.uint8)
+
+    def make_cell(image: Frame) -> Frame:
+        image = image.repeat(scale, 0).repeat(scale, 1)
+        height, width = image.shape[:2]
+        top, left = (cell_height - height) // 2, (cell_width - width) // 2
+        cell: Frame = blank.copy()
+        cell[top : top + height, left : left + width] = image
+        return cell
+
+    originals = [make_cell(picture) for picture in pictures]
+    rows = [np.hstack([blank, *originals])]
+    for appearance in indices:
+        cells = [make_cell(editor.draw(pose, appearance=appearance)) for pose in indices]
+        rows.append(np.hstack([originals[appearance], *cells]))
+    write_png(Path(out), np.vstack(rows))
+    return len(indices)

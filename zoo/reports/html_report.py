@@ -1,0 +1,161 @@
+"""An HTML report on a run or a zoo entry: what it learned, its scores, and what to change."""
+
+from __future__ import annotations
+
+import html
+import json
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from registry.data.out_of_distribution import predict_command
+from registry.errors import ConfigError
+from registry.evaluation.results_table import RIDGE_KEY
+from zoo.catalog.model_refs import parse_reference
+from zoo.evaluation.evaluate import score
+from zoo.formatting import format_number
+from zoo.models import locate as locate_module
+from zoo.models.runs import open_run
+from zoo.reports.html_pages import Table, html_image, html_page, html_table, write_text
+
+Row = Mapping[str, Any]
+
+# failure counts of metrics/health -> advice
+HEALTH_ADVICE = {
+    "dead": "that hardly move: {}. Train longer, or with fewer landmarks.",
+    "duplicates": "that always lie on another one: {}. Use fewer landmarks.",
+    "on the background": "on the background: {}. Crop to the moving subject: keypoint-zoo "
+    "prepare video.",
+}
+MAX_RELATIVE_JITTER = 1.0  # jitter per movement; landmarks that jump at random have 1.7
+MAX_EQUIVARIANCE_ERROR = 20.0  # of metrics/equivariance, in % of the chance level
+IMAGE_CAPTIONS = {
+    "held_out.gif": "Landmarks on held-out frames",
+    "training_frames.gif": "Landmarks on training frames",
+    "keypoints.png": "Annotated keypoints (rings) and predictions, in the best, middle and worst "
+    "test frames",
+    "curve.png": "Errors and losses over the iterations",
+}
+
+
+def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[str]]:
+    """Write a self-contained HTML report on a model.
+
+    Args:
+        ref: as for ``zoo.load``.
+        out: the file; None for ``report.html`` in the folder of the run, or else in the
+            working directory.
+
+    Returns:
+        The file, and the findings of :func:`diagnose`.
+
+    Raises:
+        ZooError, ConfigError: the model does not exist.
+        OSError: the page cannot be written.
+    """
+    reference = parse_reference(ref)
+    if reference.kind == "run":
+        run = open_run(reference.value)
+        folder = run.checkpoint.parent
+        title = folder.resolve().name
+        summary = _describe_training(run.config)
+        command = predict_command(ref, folder / "usual.json")
+        metrics_file = folder / "metrics.json"
+        scores = (
+            json.loads(metrics_file.read_text(encoding="utf-8")) if metrics_file.is_file() else []
+        )
+        images = {folder / name: caption for name, caption in IMAGE_CAPTIONS.items()}
+        for panel in sorted((folder / "panels").glob("*.png"))[-1:]:
+            images[panel] = "Intermediate outputs of the model"
+    else:
+        package = locate_module.locate(ref).package
+        folder = Path()
+        title = package.config["name"]
+        summary = _describe_training(package.config["training"])
+        command = predict_command(ref, package.config.get("usual"))
+        scores = [row for row in package.evaluation["results"] if row["origin"] == "ours"]
+        images = dict.fromkeys(sorted((package.root / "assets").glob("*.png")), "The model")
+    try:
+        label_free = score(ref, without_labels=True)
+    except ConfigError:  # its dataset is not on this machine
+        label_free = []
+    findings = [*diagnose(scores, label_free)]
+    page = [f"<p>{html.escape(summary)}</p>", "<h2>Findings</h2>"]
+    page += [f"<ul>{''.join(f'<li>{html.escape(line)}</li>' for line in findings)}</ul>"]
+    for name, rows in {"Scores": scores, "Label-free scores": label_free}.items():
+        if rows:
+            page += [f"<h2>{name}</h2>", html_table(_score_table(rows))]
+    for image, caption in images.items():
+        if image.is_file():
+            page += [f"<h2>{caption}</h2>", html_image(image, caption)]
+    page += ["<h2>Usage</h2>", f"<pre>{html.escape(command)}</pre>"]
+    path = Path(out) if out is not None else folder / "report.html"
+    write_text(path, html_page(title, page))
+    return path, findings
+
+
+def diagnose(scores: Sequence[Row], label_free: Sequence[Row]) -> Iterator[str]:
+    """Yield sentences that interpret the scores and say what to change.
+
+    Args:
+        scores: rows with baselines, as in metrics.json.
+        label_free: rows of ``score_without_labels``.
+    """
+    for row in scores:
+        sign = 1 if row["higher_is_better"] else -1
+        baselines = {
+            k: v for k, v in row["baselines"].items() if v is not None and k != "untrained"
+        }
+        if not baselines or row["higher_is_better"] is None:
+            continue
+        ridge_value = row.get("extra", {}).get(RIDGE_KEY, row["value"])
+        value = max(row["value"], ridge_value, key=lambda v: sign * v)
+        best = max(baselines, key=lambda name: sign * baselines[name])
+        model_text = f"{row['protocol']}: {format_number(value)} {row['unit']}"
+        baseline_text = f"{best.replace('_', ' ')} ({format_number(baselines[best])})"
+        if sign * value > sign * baselines[best]:
+            yield f"{model_text}, better than {baseline_text}, the best baseline."
+        else:
+            yield f"{model_text}, no better than {baseline_text}. Do not rely on it."
+    by_protocol = {row["protocol"]: row for row in label_free}
+    extra = by_protocol.get("health", {}).get("extra", {})
+    for failure, advice in HEALTH_ADVICE.items():
+        if count := round(extra.get(failure, 0)):
+            yield f"Landmarks {advice.format(count)}"
+    if (
+        by_protocol.get("jitter", {}).get("extra", {}).get("jitter per movement", 0)
+        > MAX_RELATIVE_JITTER
+    ):
+        yield "Landmarks jitter from frame to frame. Smooth them: keypoint-zoo predict --smooth 5."
+    if by_protocol.get("equivariance", {}).get("value", 0) > MAX_EQUIVARIANCE_ERROR:
+        yield "Landmarks do not follow when the image is rotated or shifted. Train longer."
+    if extra and not any(extra.values()):
+        yield "Every landmark moves with the foreground."
+
+
+def _describe_training(cfg: Mapping[str, Any]) -> str:
+    """Describe the model and its training data, from a run's config or a package's ``training``."""
+    if "train" not in cfg:
+        data, steps = cfg.get("dataset") or "unknown data", cfg.get("steps")
+        return f"Trained on {data}" + (f" for {steps} iterations." if steps else ".")
+    data = cfg["data"]["train"]
+    data = data.get("frame_dataset", data)
+    root = f" ({data['root']})" if "root" in data else ""
+    train = cfg["train"]
+    init_configs = ", ".join(dict.fromkeys((train.get("init") or {}).values()))
+    init = f", starting from {init_configs}" if init_configs else ""
+    return (
+        f"{cfg['model']['type']}, trained on {data['type']}{root} for {train['iterations']} "
+        f"iterations of {train['batch_size']} items{init}."
+    )
+
+
+def _score_table(rows: Sequence[Row]) -> Table:
+    """Return scores, each beside its baselines."""
+    names = list(dict.fromkeys(name for row in rows for name in row["baselines"]))
+    table = [["score", "unit", "value", "95 % interval", *(n.replace("_", " ") for n in names)]]
+    for row in rows:
+        interval = " to ".join(map(format_number, row["interval"] or ()))
+        values = [format_number(row["baselines"].get(name)) for name in names]
+        table.append([row["protocol"], row["unit"], format_number(row["value"]), interval, *values])
+    return table

@@ -1,0 +1,125 @@
+"""A leaderboard: several models scored on the same data."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from components.visualization.curves import plot_curves
+from components.visualization.images import write_png
+from registry.config.files import find_config
+from registry.errors import ConfigError
+from registry.runtime.progress import write_line
+from zoo.errors import ZooError
+from zoo.evaluation.evaluate import score
+from zoo.formatting import to_json
+from zoo.reports.html_pages import Table, write_tables, write_text
+from zoo.reports.result_tables import ranking_table
+
+Rows = list[dict[str, Any]]
+Points = list[tuple[int, float]]
+
+
+def leaderboard(
+    data: str, refs: Sequence[str], out: Path
+) -> tuple[dict[str, Rows], dict[str, str]]:
+    """Score models, add them to those in ``out``, and write ``leaderboard`` .json, .md and .html.
+
+    Args:
+        data: a config, whose data and metrics are used for all.
+        refs: any references that :func:`zoo.load` accepts.
+        out: folder; models already listed in it are kept if they were scored on the same data.
+
+    Returns:
+        The score rows of each model, and the error message of each model that failed.
+
+    Raises:
+        ConfigError: there is no such config.
+    """
+    file = out / "leaderboard.json"
+    config_text = find_config(data).read_text("utf-8")
+    scores: dict[str, Rows] = {}
+    if file.is_file() and (previous := json.loads(file.read_text("utf-8")))["of"] == config_text:
+        scores = previous["scores"]
+    failed = {}
+    for number, ref in enumerate(refs, 1):
+        write_line(f"model {number} of {len(refs)}: {ref}")
+        try:
+            scores[ref] = score(ref, data=data)
+        except (ConfigError, ZooError) as error:
+            failed[ref] = str(error)
+            continue
+        out.mkdir(parents=True, exist_ok=True)
+        write_text(file, json.dumps(to_json({"of": config_text, "scores": scores}), indent=2))
+        plots = {}
+        for title, plot in plot_protocols(scores).items():
+            plots[title] = out / f"{title.partition(' ')[0].replace(':', '.')}.png"
+            write_png(plots[title], plot)
+        title = f"Models on {data}"
+        write_tables(
+            out / "leaderboard",
+            title,
+            leaderboard_tables(scores),
+            leaderboard_warnings(scores),
+            plots,
+        )
+    return scores, failed
+
+
+def plot_protocols(scores: Mapping[str, Rows]) -> dict[str, Any]:
+    """Plot each protocol that has values per predicted frame, landmark or number of labels.
+
+    Landmarks are sorted by their value, as in figure 2b of the factorized paper. For forecasts, the
+    baselines of the first model are plotted too.
+    """
+    lines: dict[tuple[str, str], dict[str, Points]] = {}
+    for ref, rows in scores.items():
+        for row in rows:
+            title = f"{row['protocol']} ({row['unit']})"
+            for name, extra in {ref: row["extra"], **row.get("baseline_extra", {})}.items():
+                for x_label, points in _extract_curves(extra).items():
+                    curves = lines.setdefault((title, x_label), {})
+                    curves.setdefault(name.replace("_", " ") if name != ref else ref, points)
+    return {
+        title: plot_curves(curves, title, across=x_label)
+        for (title, x_label), curves in lines.items()
+    }
+
+
+def _extract_curves(extra: Mapping[str, float]) -> dict[str, Points]:
+    """Return curves from values such as ``frame 3`` (x = 3) and ``landmark 3`` (x = its rank)."""
+    series: dict[str, dict[int, float]] = {"frame": {}, "labels": {}, "landmark": {}}
+    for key, value in extra.items():
+        x_label, _, number = key.partition(" ")
+        if x_label in series and number.isdecimal():
+            series[x_label][int(number)] = value
+    points = {x_label: sorted(values.items()) for x_label, values in series.items() if values}
+    if "landmark" in points:
+        points["landmark"] = list(enumerate(sorted(series["landmark"].values()), 1))
+    return points
+
+
+def leaderboard_tables(scores: Mapping[str, Rows]) -> dict[str, Table]:
+    """Return a table for each protocol, the best model first."""
+    by_title: dict[str, list[tuple[str, dict[str, Any]]]] = {}
+    for ref, rows in scores.items():
+        for row in rows:
+            by_title.setdefault(f"{row['protocol']} ({row['unit']})", []).append((ref, row))
+    return {title: ranking_table(rows) for title, rows in by_title.items()}
+
+
+def leaderboard_warnings(scores: Mapping[str, Rows]) -> list[str]:
+    """Return warnings about test data leakage, and about models scored on different frames."""
+    lines = [f"{ref}: {text}" for ref, rows in scores.items() for text in _unique_warnings(rows)]
+    digests: dict[str, str] = {}
+    for ref, rows in scores.items():
+        for row in rows:
+            if digests.setdefault(row["protocol"], row["of"]["digest"]) != row["of"]["digest"]:
+                lines.append(f"{ref}: {row['protocol']} was scored on other frames or sources")
+    return lines
+
+
+def _unique_warnings(rows: Rows) -> list[str]:
+    return list(dict.fromkeys(text for row in rows for text in row.get("warnings", ())))

@@ -1,0 +1,77 @@
+"""The result tables of the papers, as printed, to show beside a model's own scores.
+
+``paper_tables.json`` holds each table by name. ``columns`` maps a heading to the score that belongs
+under it: a metric, or ``metric/activity`` for the mean of one activity. A row has the method, the
+config that trains it with its options (empty if there is none), and each column's printed text.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from registry.errors import ConfigError
+from zoo.formatting import format_number
+
+Table = list[list[str]]  # the first row is the header
+
+
+def read_tables() -> dict[str, Any]:
+    """Return ``paper_tables.json``."""
+    file = Path(__file__).with_name("paper_tables.json")
+    tables: dict[str, Any] = json.loads(file.read_text("utf-8"))
+    return tables
+
+
+def paper_tables(name: str, scores: Mapping[str, Sequence[Mapping[str, Any]]]) -> dict[str, Table]:
+    """Return the tables of that name by title, with a row for each model.
+
+    Args:
+        name: ``keypointgan:1``; several tables may have a number in common.
+        scores: model -> its rows, from :func:`zoo.evaluation.evaluate.score`.
+
+    Raises:
+        ConfigError: there is no such table.
+    """
+    query = name.replace(":", " ").split()
+    all_tables = read_tables()
+    tables = {}
+    for key, table in all_tables.items():
+        paper, number, *_ = key.split()
+        if query == [paper] or query in ([paper, number], [paper, number.rstrip("ab")]):
+            columns = table["columns"]
+            lines = [["method", *columns, "config"]]
+            for method, config, *values in table["rows"]:
+                lines.append([method, *values, config])
+            for ref, rows in scores.items():
+                model_scores = _scores_by_column(rows)
+                lines.append(
+                    [
+                        f"here: {ref}",
+                        *(format_number(model_scores.get(column)) for column in columns.values()),
+                        "",
+                    ]
+                )
+            tables[f"{key}: {table['about']}"] = lines
+    if not tables:
+        names = dict.fromkeys(":".join(key.split()[:2]) for key in all_tables)
+        raise ConfigError(f"there is no table '{name}'. Known: {', '.join(names)}.")
+    return tables
+
+
+def _scores_by_column(rows: Sequence[Mapping[str, Any]]) -> dict[str, float]:
+    """Return the scores under the names that ``columns`` uses: ``direct``, ``direct/waiting``.
+
+    A protocol of another config, ``imm_celeba:mafl``, counts as ``mafl`` if it is the only one.
+    """
+    metrics = [row["protocol"].rpartition(":")[2] for row in rows]
+    counts, scores = Counter(metrics), {}
+    for metric, row in zip(metrics, rows):
+        column = metric if counts[metric] == 1 else row["protocol"]
+        scores[column] = row["value"]
+        means = row.get("activities", {})
+        scores |= {f"{column}/{name.rstrip('_')}": mean for name, mean in means.items()}
+    return scores

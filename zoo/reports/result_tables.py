@@ -1,0 +1,213 @@
+"""The tables and plots of a comparison, and how well label-free scores predict the best run."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+from scipy.stats import spearmanr
+
+from components.visualization.curves import plot_curves
+from components.visualization.images import write_png
+from registry.evaluation.results_table import RIDGE_KEY
+from zoo.formatting import format_number, to_json
+from zoo.reports.html_pages import Table, write_tables, write_text
+
+Result = Mapping[str, Any]
+
+MIN_RUNS = 4  # needed to compute a correlation
+
+
+def values_by_protocol(rows: Sequence[Mapping[str, Any]]) -> dict[str, float]:
+    """Return each row's value by protocol, plus its ridge-regression variant if it has one."""
+    values = {}
+    for row in rows:
+        values[row["protocol"]] = row["value"]
+        if RIDGE_KEY in row["extra"]:
+            values[f"{row['protocol']} {RIDGE_KEY}"] = row["extra"][RIDGE_KEY]
+    return values
+
+
+def label_free_agreement(results: Sequence[Result]) -> list[dict[str, Any]]:
+    """Measure how well label-free scores rank runs, compared with their keypoint errors.
+
+    Args:
+        results: runs with ``scores`` and ``label_free``, rows as in ``metrics.json``.
+
+    Returns:
+        A row for each pair of a label-free score (or one of its extra values) and a keypoint error
+        that at least `MIN_RUNS` runs have. It holds Spearman's correlation (1: the score orders the
+        runs as the error does), its p-value, the number of runs, and the error of the run that the
+        score would choose, of the best run, and on average.
+    """
+    signs: dict[str, int] = {}
+    for result in results:
+        for row in result.get("scores", ()):
+            if "predict_mean" in row["baselines"]:  # it compares with annotated keypoints
+                sign = -1 if row["higher_is_better"] else 1
+                signs |= {row["protocol"]: sign, f"{row['protocol']} {RIDGE_KEY}": sign}
+    runs = []
+    for result in results:
+        label_free = result.get("label_free", ())
+        extras = {f"{r['protocol']}: {k}": v for r in label_free for k, v in r["extra"].items()}
+        errors = values_by_protocol(result.get("scores", ()))
+        runs.append((values_by_protocol(label_free) | extras, errors))
+    agreement = []
+    for score in dict.fromkeys(name for label_free, _ in runs for name in label_free):
+        for error, sign in signs.items():
+            pairs = [
+                (label_free[score], errors[error])
+                for label_free, errors in runs
+                if score in label_free and error in errors
+            ]
+            if len(pairs) < MIN_RUNS:
+                continue
+            score_values, error_values = np.array(pairs).T
+            if np.ptp(score_values) == 0 or np.ptp(error_values) == 0:
+                continue
+            correlation, p_value = spearmanr(score_values, sign * error_values)
+            agreement.append(
+                {
+                    "score": score,
+                    "error": error,
+                    "spearman": float(correlation),
+                    "p": float(p_value),
+                    "runs": len(pairs),
+                    "chosen": float(error_values[score_values.argmin()]),
+                    "best": float(sign * (sign * error_values).min()),
+                    "mean": float(error_values.mean()),
+                }
+            )
+    return agreement
+
+
+def comparison_tables(
+    results: Sequence[Result], agreement: Sequence[Mapping[str, Any]]
+) -> dict[str, Table]:
+    """Return the tables of a comparison by title."""
+    finished = [result for result in results if "failed" not in result]
+    values = [values_by_protocol([*result["scores"], *result["label_free"]]) for result in finished]
+    names = list(dict.fromkeys(name for run_values in values for name in run_values))
+    summary = [["config and values", "runs", "iterations", "minutes", *names]]
+    for group in dict.fromkeys(result["group"] for result in finished):
+        members = [i for i, result in enumerate(finished) if result["group"] == group]
+        cells = [
+            _format_mean_and_range([finished[i][key] for i in members])
+            for key in ("iterations", "minutes")
+        ]
+        cells += [
+            _format_mean_and_range([values[i][name] for i in members if name in values[i]])
+            for name in names
+        ]
+        summary.append([group, str(len(members)), *cells])
+    tables = {"All": summary}
+    rows = [(result["name"], row) for result in finished for row in result["scores"]]
+    rows += [(result["name"], row) for result in finished for row in result["label_free"]]
+    by_title: dict[str, list[tuple[str, Mapping[str, Any]]]] = {}
+    for name, row in rows:
+        by_title.setdefault(f"{row['protocol']} ({row['unit']})", []).append((name, row))
+    for title, named_rows in by_title.items():
+        tables[title] = ranking_table(named_rows)
+    if agreement:
+        header = list(agreement[0])
+        tables["Choosing without labels"] = [
+            header,
+            *([format_number(r[k]) for k in header] for r in agreement),
+        ]
+    failed = [[result["name"], result["failed"]] for result in results if "failed" in result]
+    if failed:
+        tables["Failed"] = [["run", "reason"], *failed]
+    return tables
+
+
+def ranking_table(rows: Sequence[tuple[str, Mapping[str, Any]]]) -> Table:
+    """Return the value of one protocol for each named row beside its baselines, the best first."""
+    sign = -1 if rows[0][1]["higher_is_better"] else 1
+    extra = dict.fromkeys(k for _, row in rows for k in row["extra"] if k.endswith(RIDGE_KEY))
+    baselines = dict.fromkeys(name for _, row in rows for name in row["baselines"])
+    header = [
+        "model",
+        "value",
+        "95 % interval",
+        *extra,
+        *(name.replace("_", " ") for name in baselines),
+    ]
+    table = [[*header, "n"]]
+    for name, row in sorted(rows, key=lambda item: sign * item[1]["value"]):
+        interval = " .. ".join(map(format_number, row["interval"]))
+        cells = [row["extra"].get(key) for key in extra]
+        cells += [row["baselines"].get(key) for key in baselines]
+        table.append(
+            [name, format_number(row["value"]), interval, *map(format_number, cells), str(row["n"])]
+        )
+    return table
+
+
+def _format_mean_and_range(values: Sequence[float]) -> str:
+    """Format the mean of values and, if they differ, their range."""
+    if not values:
+        return ""
+    mean = format_number(float(np.mean(values)))
+    all_equal = min(values) == max(values)
+    return (
+        mean
+        if all_equal
+        else f"{mean} ({format_number(min(values))} .. {format_number(max(values))})"
+    )
+
+
+def write_comparison(results: Sequence[Result], out: Path, minutes: float) -> dict[str, Any]:
+    """Write ``compare.json``, ``compare.md`` and ``compare.html``.
+
+    Returns:
+        The content of compare.json: ``minutes``, ``runs`` and, from :func:`label_free_agreement`,
+        ``without_labels``.
+    """
+    agreement = label_free_agreement(results)
+    document = {"minutes": minutes, "runs": list(results), "without_labels": agreement}
+    notes = dict.fromkeys(note for result in results for note in result.get("left_out", ()))
+    images = {}
+    for name, plot in plot_settings(results).items():
+        images[name] = out / f"{name.partition(' ')[0]}.png"
+        write_png(images[name], plot)
+    images |= {r["name"]: out / r["panel"] for r in results if r.get("panel")}
+    title = f"{len(results)} runs of {minutes:g} minutes"
+    write_tables(out / "compare", title, comparison_tables(results, agreement), [*notes], images)
+    write_text(out / "compare.json", json.dumps(to_json(document), indent=2))
+    return document
+
+
+def plot_settings(results: Sequence[Result]) -> dict[str, Any]:
+    """Plot each score against each integer option that takes three or more values.
+
+    Examples are the number of landmarks and the number of prior poses.
+    """
+    finished = [result for result in results if "failed" not in result]
+    plots = {}
+    for key in dict.fromkeys(key for result in finished for key in result["options"]):
+        numbers = [result["options"].get(key) for result in finished]
+        all_integers = all(type(number) is int for number in numbers)
+        if key == "train.seed" or not all_integers or len(set(numbers)) < 3:
+            continue
+        lines: dict[str, dict[str, dict[int, list[float]]]] = {}
+        for result in finished:
+            other_options = {
+                k: v for k, v in result["options"].items() if k not in (key, "train.seed")
+            }
+            name = " ".join(
+                [Path(result["config"]).stem, *(f"{k}={v}" for k, v in other_options.items())]
+            )
+            for row in result["scores"]:
+                curves = lines.setdefault(f"{row['protocol']}_{key} ({row['unit']})", {})
+                values = curves.setdefault(name, {}).setdefault(result["options"][key], [])
+                values.append(row["value"])
+        for title, curves in lines.items():
+            means = {
+                name: [(n, float(np.mean(values))) for n, values in sorted(points.items())]
+                for name, points in curves.items()
+            }
+            plots[title] = plot_curves(means, title, across=key)
+    return plots

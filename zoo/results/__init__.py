@@ -1,0 +1,1 @@
+"""The result of a prediction: ``Tracks``, and the files that hold them."""

@@ -1,0 +1,232 @@
+"""The result of a prediction: landmarks of one recording through time."""
+
+from __future__ import annotations
+
+import os
+import warnings
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+from numpy.typing import NDArray
+
+from components.data.formats.annotations import VISIBLE, Annotations, make_annotations
+from registry.errors import ConfigError
+from registry.instances import PossibleIdSwitch
+from zoo.results import track_formats
+from zoo.results.track_readers import read_fields
+
+Array = NDArray[Any]
+
+MAX_MEDIAN_VALUES = 2**20  # values that the median filter sorts at a time, which bounds its memory
+
+
+@dataclass(frozen=True, eq=False, repr=False)
+class Tracks:
+    """K landmarks of N individuals in the T frames of one recording.
+
+    N is 1 unless several animals were found, so ``xy[:, 0]`` is often all that is needed.
+
+    Attributes:
+        names: the K landmark names.
+        edges: pairs of landmark indices that form limbs.
+        frames: the T frame names: an image's file name, or ``video/000012``.
+        xy: (T, N, K, 2) float32, in pixels of the recording, with pixel centres at integers and y
+            pointing down. NaN where an individual is absent or a point was below ``min_score``.
+        scores: (T, N, K) in [0, 1], or None if the model has no scores. See also `confidence`.
+        source: path of the video, or paths of the images; "" if unknown.
+        sizes: (T, 2) width and height of each frame, or None if unknown.
+        fps: frames per second, the mean if the rate varies; None if unknown.
+        times: (T,) float64, seconds since the first frame; None if unknown. Given only ``fps``,
+            frames are evenly spaced.
+        tracked: whether an individual is the same animal in all frames. If not, as for unrelated
+            images, its number only tells the instances of one frame apart.
+        doubtful: the moments at which identities may be wrong, the most doubtful first.
+        calibrated: whether a score is the probability that its point is right, as for a model from
+            ``fit``.
+    """
+
+    names: Sequence[str]
+    edges: Sequence[tuple[int, int]]
+    frames: Sequence[str]
+    xy: Array
+    scores: Array | None
+    source: str | Sequence[str]
+    sizes: Array | None = None
+    fps: float | None = None
+    times: Array | None = None
+    tracked: bool = True
+    doubtful: Sequence[PossibleIdSwitch] = ()
+    calibrated: bool = False
+
+    def __post_init__(self) -> None:
+        if self.times is None and self.fps is not None:
+            object.__setattr__(self, "times", np.arange(len(self.xy)) / self.fps)
+
+    def __repr__(self) -> str:
+        frames, individuals, landmarks, _ = self.xy.shape
+        return f"Tracks({frames=}, {individuals=}, {landmarks=}, fps={self.fps})"
+
+    @property
+    def confidence(self) -> Array:
+        """(T, N, K) float32 in [0, 1]; NaN for absent individuals, or if the model has none."""
+        if self.scores is None:
+            return np.full(self.xy.shape[:3], np.nan, np.float32)
+        return self.scores
+
+    def save(self, path: str | os.PathLike[str], format: str | None = None) -> None:
+        """Write the tracks to one file, atomically; an existing one is replaced.
+
+        Only ``npz`` keeps everything; :meth:`load` says what the others lose. An NWB file holds all
+        individuals, though some readers expect one: save ``tracks.individual(i)`` for those.
+
+        Args:
+            path: the file; its folder is created if necessary.
+            format: as for ``keypoint-zoo predict --format``. By default, the end of the name tells
+                it: ``csv`` (.csv), ``tidy`` (_tidy.csv), ``coco`` (.json), ``npz`` (.npz), ``dlc``
+                (_dlc.csv), ``dlc-h5`` (_dlc.h5), ``slp`` (.slp), ``sleap-h5`` (.analysis.h5) or
+                ``nwb`` (.nwb).
+
+        Raises:
+            ConfigError: the format is unknown or not told by the name, or its library is missing.
+            ValueError: the format refers to the recording, but ``source`` is unknown.
+            OSError: the file cannot be written.
+        """
+        name = track_formats.infer_format(Path(path)) if format is None else format
+        track_formats.check_formats([name])
+        if name in track_formats.FORMATS_WITH_SOURCE and not self.source:
+            raise ValueError(
+                f"the format '{name}' refers to the recording, which these tracks do not name. "
+                "Save dataclasses.replace(tracks, source='clip.mp4') instead."
+            )
+        track_formats.write_tracks(self, name, Path(path))
+
+    @staticmethod
+    def load(path: str | os.PathLike[str]) -> Tracks:
+        """Read a file of :meth:`save` or of ``keypoint-zoo predict``, in any of their formats.
+
+        ``npz`` and ``NAME_tracks.npz`` keep all fields. The other formats keep ``names``, ``xy``
+        and the scores of the points that are present, and lose ``doubtful``. Beyond that, ``csv``
+        keeps the frames' names and sizes; ``tidy`` their names and times, with points rounded to
+        0.001 pixels; ``coco`` their names and sizes, ``edges`` and ``tracked``, but no individual
+        that never appears; ``slp`` keeps ``edges``, ``source``, ``fps`` and ``tracked``;
+        ``sleap-h5`` ``edges`` and the first path of ``source``; ``nwb`` ``edges``, ``source`` and
+        the times; ``dlc`` and ``dlc-h5`` nothing more. ``csv``, ``tidy`` and ``coco`` round scores
+        to four decimals. All but ``npz``, ``csv`` and ``coco`` store missing scores as 1.
+
+        Predictions of DeepLabCut and of SLEAP for one video can be read too.
+
+        Args:
+            path: a .npz, .csv, .json, .h5, .slp or .nwb file; its content tells the format.
+
+        Raises:
+            FileNotFoundError: there is no such file.
+            ValueError: it is damaged or holds no tracks, or the library of its format is missing.
+        """
+        return Tracks(**read_fields(Path(path)))
+
+    def to_dataframe(self) -> Any:
+        """Return a pandas data frame with a row for each frame, individual and keypoint.
+
+        Its columns are ``frame`` and ``individual``, which count from 0 as the arrays do, ``time``
+        in seconds, ``keypoint``, ``x`` and ``y`` in pixels, and ``score``. What is absent or
+        unknown is NaN.
+
+        Raises:
+            ConfigError: pandas is not installed.
+        """
+        if find_spec("pandas") is None:
+            raise ConfigError("to_dataframe needs a further package: pip install pandas")
+        import pandas
+
+        frame, individual, keypoint = np.indices(self.xy.shape[:3]).reshape(3, -1)
+        columns = {
+            "frame": frame,
+            "time": np.full(len(frame), np.nan) if self.times is None else self.times[frame],
+            "individual": individual,
+            "keypoint": pandas.Categorical.from_codes(keypoint, list(self.names)),
+            "x": self.xy[..., 0].ravel(),
+            "y": self.xy[..., 1].ravel(),
+            "score": self.confidence.ravel(),
+        }
+        return pandas.DataFrame(columns)
+
+    def individual(self, index: int) -> Tracks:
+        """Return the tracks of one individual, counted from 0; their N is 1."""
+        scores = None if self.scores is None else self.scores[:, index, None]
+        return replace(self, xy=self.xy[:, index, None], scores=scores, doubtful=())
+
+    def swapped(self, first: int, second: int, start: int) -> Tracks:
+        """Return the tracks with two individuals exchanged from frame ``start`` onwards.
+
+        All three count from 0. Doubtful moments stay with the animals that they concern. The same
+        swap again restores the tracks.
+
+        Raises:
+            ValueError: the frame or an individual does not exist, or both are the same.
+        """
+        num_frames, num_individuals = self.xy.shape[:2]
+        if first == second or not {first, second} <= set(range(num_individuals)):
+            raise ValueError(
+                f"cannot swap individuals {first} and {second}. Give two different ones from 0 to "
+                f"{num_individuals - 1}."
+            )
+        if not 0 <= start < num_frames:
+            raise ValueError(f"there is no frame {start}. Give one from 0 to {num_frames - 1}.")
+        order = list(range(num_individuals))
+        order[first], order[second] = second, first
+
+        def swap(values: Array) -> Array:
+            values = values.copy()
+            values[start:, [first, second]] = values[start:, [second, first]]
+            return values
+
+        doubtful = tuple(
+            replace(moment, individuals=tuple(sorted(order[i] for i in moment.individuals)))
+            if moment.frame >= start
+            else moment
+            for moment in self.doubtful
+        )
+        scores = None if self.scores is None else swap(self.scores)
+        return replace(self, xy=swap(self.xy), scores=scores, doubtful=doubtful)
+
+    def smoothed(self, length: int) -> tuple[Tracks, float]:
+        """Apply a running median over ``length`` frames; gaps remain gaps.
+
+        This removes jumps that last less than half of the window.
+
+        Returns:
+            The smoothed tracks, and the mean distance in pixels by which a point moved.
+        """
+        before = length // 2
+        padding = [(before, length - 1 - before), (0, 0), (0, 0), (0, 0)]
+        padded = np.pad(self.xy, padding, constant_values=np.nan)
+        windows = np.lib.stride_tricks.sliding_window_view(padded, length, axis=0)
+        xy = np.empty(self.xy.shape, np.float32)
+        step = max(MAX_MEDIAN_VALUES // windows[0].size, 1)
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore", RuntimeWarning)  # a window that is all NaN
+            for start in range(0, len(xy), step):
+                xy[start : start + step] = np.nanmedian(windows[start : start + step], axis=-1)
+        xy[np.isnan(self.xy)] = np.nan
+        distances = np.linalg.norm(xy - self.xy, axis=-1)
+        mean_distance = float(np.nanmean(distances)) if np.isfinite(distances).any() else 0.0
+        return replace(self, xy=xy), mean_distance
+
+    def rows(self) -> tuple[Annotations, list[int]]:
+        """Return one row per frame and individual, and each row's individual, counted from 1."""
+        num_frames, num_individuals, num_landmarks, _ = self.xy.shape
+        shape = num_frames * num_individuals, num_landmarks
+        annotations = make_annotations(
+            self.names,
+            (name for name in self.frames for _ in range(num_individuals)),
+            self.xy.reshape(*shape, 2),
+            np.full(shape, VISIBLE, np.uint8),
+            None if self.sizes is None else np.repeat(self.sizes, num_individuals, axis=0),
+            self.edges,
+            None if self.scores is None else np.nan_to_num(self.scores).round(4).reshape(shape),
+        )
+        return annotations, list(range(1, num_individuals + 1)) * num_frames
