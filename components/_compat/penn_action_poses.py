@@ -9,13 +9,8 @@ from typing import Any
 
 import numpy as np
 
-from components.data.formats.annotations import (
-    MISSING,
-    OCCLUDED,
-    VISIBLE,
-    Annotations,
-    make_annotations,
-)
+from components._compat.annotations import Annotations, make_annotations
+from components.data.formats.labels import MISSING, OCCLUDED, VISIBLE
 from components.data.formats.penn_300w import PENN_ACTION
 from components.data.media.files import natural_sort_key
 from registry.roles import DATASETS
@@ -43,7 +38,7 @@ class PennActionPoses(_Poses):  # type: ignore[misc]
         # an attribute, not an override: ``self`` may be a plain datasets/poses
         self._read = lambda source, split: read_penn_action(
             source, actions=actions, views=views, stride=stride
-        )
+        ).to_labels()
         _Poses.__init__(self, **arguments)
 
 

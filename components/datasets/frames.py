@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import warnings
 from collections import OrderedDict
 from functools import partial
 from pathlib import Path
@@ -51,9 +52,9 @@ class Frames:
         exclude_fold: (k, n), with labelled_only: use all folds except fold k.
         half: use only this half of every clip, so that images (first half) and a pose prior
             (second half) of the same clips never overlap.
-        annotations: COCO (.json) or CSV file of keypoints; its paths may have more or fewer parent
-            folders than those below `root`; frames of a video are named as in
-            `Annotations.files`, those of a prepared set `<clip>/<frame>`.
+        annotations: a label file of any format; its paths may have more or fewer parent folders
+            than those below `root`; frames of a video are named `video/000012`, those of a
+            prepared set `<clip>/<frame>`.
         strip: each image holds the square frames of a clip side by side. This and the following
             arguments apply to files; a prepared set fixes them when it is created.
         fit: "stretch", "pad" or "crop" to a square; `components/data/media/resize.py` maps points
@@ -142,6 +143,8 @@ class Frames:
                 root, image_size, split=split, include=include, exclude=exclude,
                 annotations=annotations,
             )  # fmt: skip
+            for note in self._clips.label_notes or ():
+                warnings.warn(f"datasets/frames: {note}", stacklevel=2)
             long_clips = np.flatnonzero(self._clips.lengths >= min_frames)
             self.skipped_clips: list[str] = []
             if len(long_clips) < len(self._clips.lengths):

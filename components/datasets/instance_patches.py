@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import json
-from collections import defaultdict
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -11,7 +9,8 @@ import cv2
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.formats.text import read_text
+from components.data.formats.coco import read_coco
+from components.data.formats.labels import Labels
 from components.data.media.images import read_image
 from components.data.media.resize import resize_by_halving
 from registry.roles import DATASETS
@@ -84,30 +83,23 @@ class InstancePatches:
         self.image_size, self.instance_side = image_size, instance_side
         self.rotation, self.zoom, self.paste = rotation, zoom, paste
         file = Path(annotations)
-        try:
-            coco = json.loads(read_text(file))
-            instances = defaultdict(list)
-            for instance in coco["annotations"]:
-                instances[instance["image_id"]].append(instance)
-            sides = [max(i["bbox"][2:]) for i in coco["annotations"] if not i.get("iscrowd")]
-            if not sides or min(sides) <= 0:
-                raise ValueError(f"'{file}' needs boxes, and each must have a positive size.")
-            self._scale = instance_side / float(np.median(sides))
-            # a slight reduction would only blur the frames
-            reduction = OVERSAMPLING * self._scale if OVERSAMPLING * self._scale < 0.9 else 1.0
-            self._scale /= reduction
-            self._names = [f"{file.stem}/{image['file_name']}" for image in coco["images"]]
-            files = [file.parent / image["file_name"] for image in coco["images"]]
-            self.source_files = [*files, file]
-            self._scenes = [
-                _read_scene(path, instances[image["id"]], reduction)
-                for path, image in zip(files, coco["images"])
-            ]
-        except (json.JSONDecodeError, LookupError, TypeError, AttributeError) as error:
-            raise ValueError(
-                f"'{file}' is not a COCO file ({type(error).__name__}: {error}). It needs 'images' "
-                "and 'annotations', each with a 'bbox'."
-            ) from error
+        labels = read_coco(file)
+        if labels.boxes is None or labels.is_crowd is None:
+            raise ValueError(f"'{file}' has single points. It needs a 'bbox' for each animal.")
+        sides = labels.boxes[~labels.is_crowd, 2:].max(axis=1)
+        if not len(sides) or not (sides > 0).all():
+            raise ValueError(f"'{file}' needs boxes, and each must have a positive size.")
+        self._scale = instance_side / float(np.median(sides))
+        # a slight reduction would only blur the frames
+        reduction = OVERSAMPLING * self._scale if OVERSAMPLING * self._scale < 0.9 else 1.0
+        self._scale /= reduction
+        self._names = [f"{file.stem}/{name}" for name in labels.frames]
+        files = [file.parent / name for name in labels.frames]
+        self.source_files = [*files, file]
+        self._scenes = [
+            _read_scene(path, labels.select(rows), reduction)
+            for path, rows in zip(files, labels.rows_by_frame())
+        ]
         self._max_boxes = 1 + max(len(scene.boxes) for scene in self._scenes)
         self._max_ignored = 1 + max(len(scene.ignored) for scene in self._scenes)
 
@@ -186,21 +178,23 @@ class InstancePatches:
         return patch._replace(image=image, boxes=np.concatenate((patch.boxes, copy.boxes[[index]])))
 
 
-def _read_scene(file: Path, instances: list[dict[str, Any]], scale: float) -> _Scene:
-    """Read a frame with its COCO annotations, resized by ``scale``."""
+def _read_scene(file: Path, labels: Labels, scale: float) -> _Scene:
+    """Read a frame with its instances, resized by ``scale``."""
     image = read_image(file)
     size = np.maximum(np.rint(scale * np.array(image.shape[1::-1])).astype(int), 1)
     factors = size / image.shape[1::-1]
     mask = np.zeros(size[::-1], np.uint8)
     boxes: list[list[float]] = []
     ignored: list[list[float]] = []
-    for instance in instances:
-        corner, sides = np.reshape(instance["bbox"], (2, 2))
+    assert labels.boxes is not None
+    assert labels.is_crowd is not None
+    for (corner, sides), pose, is_crowd in zip(
+        labels.boxes.reshape(-1, 2, 2), labels.xy, labels.is_crowd
+    ):
         box = [*((corner + sides / 2) * factors - 0.5), scale * sides.max()]
-        (ignored if instance.get("iscrowd") else boxes).append(box)
-        points = np.reshape(instance.get("keypoints") or (), (-1, 3))
-        xy = points[points[:, 2] > 0, :2]
-        if len(xy) and not instance.get("iscrowd") and (number := len(boxes)) <= 255:
+        (ignored if is_crowd else boxes).append(box)
+        xy = pose[np.isfinite(pose[:, 0])]
+        if len(xy) and not is_crowd and (number := len(boxes)) <= 255:
             hull = cv2.convexHull(np.rint(factors * xy).astype(np.int32))
             cv2.fillConvexPoly(mask, hull, (number,))
             cv2.polylines(mask, [hull], True, (number,), max(round(2 * MASK_RADIUS * box[2]), 1))

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import warnings
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.formats.annotations import MISSING, Annotations, keypoint_indices
-from components.data.formats.detect_format import read_annotations
+from components.data.formats.detect_format import read_labels
+from components.data.formats.labels import MISSING, Labels, keypoint_indices
 from components.data.store.reader import is_prepared, prepare_hint, read_prepared
 from components.ops.pixel_coordinates import from_pixel
 from registry.roles import DATASETS
@@ -73,10 +74,10 @@ class Poses:
     ) -> None:
         if fit not in ("image", "box"):
             raise ValueError(f"datasets/poses: fit={fit!r} must be 'image' or 'box'.")
-        annotations = self._read(source, split)
+        labels = self._read(source, split)
         self.source_files = [Path(source)] if Path(source).is_file() else []
 
-        names, xy, annotated = annotations.names, annotations.xy, annotations.visible > MISSING
+        names, xy, annotated = labels.names, labels.xy, labels.visible > MISSING
         for name, *ends in midpoints:
             a, b = keypoint_indices(names, ends)
             names = (*names, name)
@@ -91,7 +92,7 @@ class Poses:
                 "keypoints. Leave some out with select=."
             )
         self.keypoint_names = tuple(names[j] for j in selected)
-        limbs = edges or (() if select else annotations.edges)
+        limbs = edges or (() if select else labels.edges)
         self.edges = tuple(keypoint_indices(self.keypoint_names, edge) for edge in limbs)
         self.flip_pairs = tuple(keypoint_indices(self.keypoint_names, pair) for pair in flip_pairs)
 
@@ -105,7 +106,7 @@ class Poses:
                 xy, reference, box_height, np.array(center), box_shift, rng
             )
             return
-        sizes = annotations.sizes[complete] if size is None else np.array([size])
+        sizes = labels.sizes[labels.frame_ids[complete]] if size is None else np.array([size])
         if not sizes.all():
             raise ValueError(
                 f"datasets/poses: '{source}' does not contain the size of its images. "
@@ -113,14 +114,17 @@ class Poses:
             )
         self._poses = from_pixel(xy, sizes[:, None]).astype(np.float32)
 
-    def _read(self, source: str, split: str | tuple[str, ...] | None) -> Annotations:
+    def _read(self, source: str, split: str | tuple[str, ...] | None) -> Labels:
         if hint := "" if Path(source).exists() else prepare_hint(source):
             raise FileNotFoundError(f"datasets/poses: no '{source}'. {hint}")
         if is_prepared(source):
             return read_prepared(source, split)
         if split:
             raise ValueError(f"datasets/poses: split={split!r} needs a prepared set.")
-        return read_annotations(source)
+        labels = read_labels(source).without_boxes()
+        for note in labels.notes:
+            warnings.warn(f"datasets/poses: {note}", stacklevel=3)
+        return labels
 
     def __len__(self) -> int:
         return len(self._poses)

@@ -10,8 +10,8 @@ from typing import Any
 
 import numpy as np
 
-from components.data.formats.annotations import VISIBLE, keypoint_indices, make_annotations
 from components.data.formats.csv_tables import write_csv
+from components.data.formats.labels import VISIBLE, keypoint_indices, make_labels
 from components.data.media.video_writer import write_video
 from components.data.motion.background import lru_get
 from components.data.rodents.arenas import FLOORS
@@ -238,14 +238,14 @@ def write_clip(
     write_video(video, map(render, range(frames)), FPS)
     if labels is not None:
         chosen = range(0, frames, label_every)
-        annotations = make_annotations(
+        table = make_labels(
             [KEYPOINT_NAMES[j] for j in columns],
             [f"{Path(video).stem}/{t:06d}" for t in chosen for _ in range(animals)],
             np.concatenate(xy[::label_every]).round(2),
             VISIBLE * np.concatenate(visible[::label_every]),
+            individuals=[str(number + 1) for _ in chosen for number in range(animals)],
         )
-        individuals = list(range(1, animals + 1)) * len(chosen) if animals > 1 else []
-        write_csv(labels, annotations, individuals)
+        write_csv(labels, table)
     return xy
 
 

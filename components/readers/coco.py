@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from components.data.formats.detect_format import find_export, read_json_or_xml
+from components.data.formats.detect_format import find_export, read_labels
 from components.data.sources.instance_crops import instance_clips, locate_images
 from registry.raw import About, RawClip
 from registry.roles import READERS
@@ -39,7 +39,7 @@ class COCO:
 
     def __init__(self, *, raw: str, images: str | None = None, scale: float = 1.5) -> None:
         file, self.scale = find_export(raw), scale
-        self.labels, self.folder, self.notes = locate_images(read_json_or_xml(file), file, images)
+        self.labels, self.folder, self.notes = locate_images(read_labels(file), file, images)
         self.keypoint_names, self.edges = self.labels.names, self.labels.edges
 
     def clips(self) -> Iterator[RawClip]:

@@ -13,9 +13,10 @@ from components.data.formats.deeplabcut import (
     read_config,
     read_deeplabcut,
 )
-from components.data.formats.instances import locate_files, select_keypoints
+from components.data.formats.stand_ins import hide_stand_ins
 from components.data.media.files import VIDEO_SUFFIXES, is_video, natural_sort_key
 from components.data.media.resize import DEFAULT_CROP_SCALE
+from components.data.sources.moved_files import locate_files
 from components.readers.video import Video
 from registry.errors import ConfigError
 from registry.raw import About, RawClip
@@ -71,7 +72,7 @@ class DeepLabCut:
             )
         tables = {}
         for file in files:
-            if (labels := read_deeplabcut(file)).visible.any():
+            if (labels := hide_stand_ins(read_deeplabcut(file), file)).has_points.any():
                 tables[file] = labels
             else:
                 self._notes.append(f"'{file.parent}' has no labels yet, and is left out.")
@@ -104,7 +105,7 @@ class DeepLabCut:
                     f"'{file.parent}' is used, although config.yaml does not list it."
                 )
             self.labelled.append(Video(raw=str(file.parent), split="labelled", **options))
-            self.labelled[-1].annotate(select_keypoints(labels, names), str(file))
+            self.labelled[-1].annotate(labels.select_keypoints(names), str(file))
         paths = self._find_videos(project, config, Path(videos) if videos else None)
         self.videos = [Video(raw=tuple(map(str, paths)), **options)] if paths else []
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from components.data.formats.detect_format import read_json_or_xml
+from components.data.formats.detect_format import read_labels
 from components.data.sources.instance_crops import instance_clips, locate_images
 from registry.raw import About, RawClip
 from registry.roles import READERS
@@ -38,7 +38,7 @@ class Imglab:
     flip_pairs = ()
 
     def __init__(self, *, raw: str, images: str | None = None, scale: float = 1.5) -> None:
-        self.labels, self.folder, self.notes = locate_images(read_json_or_xml(raw), raw, images)
+        self.labels, self.folder, self.notes = locate_images(read_labels(raw), raw, images)
         self.scale = scale
         self.keypoint_names, self.edges = self.labels.names, self.labels.edges
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Iterator
+import os
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -11,20 +12,14 @@ from typing import Any
 
 import numpy as np
 
-from components.data.formats.annotations import MISSING, Annotations
-from components.data.formats.detect_format import read_annotations
-from components.data.formats.instances import (
-    Instance,
-    InstanceAnnotations,
-    Source,
-    locate_files,
-    with_instances,
-)
-from components.data.formats.sleap import read_frames, source_names
+from components.data.formats.detect_format import read_labels
+from components.data.formats.labels import Labels, Source
+from components.data.formats.sleap import read_frames
 from components.data.media.files import VIDEO_SUFFIXES, is_video, natural_sort_key
 from components.data.media.frame_iterators import iter_images, iter_video_frames
 from components.data.sources.instance_crops import instance_boxes
 from components.data.sources.label_corrections import correct_labels
+from components.data.sources.moved_files import locate_files, path_parts
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -66,21 +61,24 @@ class SLEAP:
         scale: float = 1.5,
         predictions: bool | None = None,
     ) -> None:
-        labels, self.scale = read_annotations(raw, predictions), scale
+        labels, self.scale = read_labels(raw, predictions), scale
         if videos and not Path(videos).exists():
             raise FileNotFoundError(f"readers/sleap: there is no '{videos}'. Check videos=.")
         search = Path(videos) if videos else None
-        if not isinstance(labels, InstanceAnnotations):
-            labels = _from_table(labels, search or Path(raw).parent)
-        self.labels, corrections = correct_labels(labels, raw)
+        self._tracks = labels.row_individuals
+        if len(labels.individuals) == 1 and Path(raw).suffix.lower() != ".slp":
+            self._tracks = ("",) * len(labels)
+        if labels.format != "sleap":
+            labels = _add_sources(labels, search or Path(raw).parent)
+        self.labels, self.notes = correct_labels(labels, raw)
         self.keypoint_names, self.edges = labels.names, labels.edges
-        self.notes = [*labels.notes, *corrections]
         self._files = self._locate(Path(raw), search)
 
     def _locate(self, raw: Path, search: Path | None) -> dict[int, Path]:
         """Return the file or image folder of each labelled source."""
         sources = self.labels.sources
-        first_frames = {i.source: i.frame for i in reversed(self.labels.instances)}
+        rows = zip(self.labels.row_places[::-1], self.labels.files[::-1])
+        first_frames = {source: name.rpartition("/")[2] for (source, _), name in rows}
         stored = {
             index: s.container or (f"{s.path}/{first_frames[index]}" if s.is_folder else s.path)
             for index, s in enumerate(sources)
@@ -118,17 +116,24 @@ class SLEAP:
     def clips(self) -> Iterator[RawClip]:
         """Yield ``<video>/<track>`` ..."""
         labels, groups = self.labels, defaultdict(list)
-        for row, (row_name, instance) in enumerate(zip(labels.files, labels.instances)):
-            if labels.visible[row].any():
-                groups[instance.source, row_name.rpartition("/")[0]].append(row)
+        videos, counts = _source_names(labels.sources), Counter[tuple[str, str]]()
+        frame_names = [name.rpartition("/")[2] for name in labels.files]
+        for row, ((source, _), file) in enumerate(zip(labels.row_places, labels.files)):
+            counts[file, self._tracks[row]] += 1  # several instances without a track are numbered
+            count, prefix = counts[file, self._tracks[row]], file.rpartition("/")[0]
+            is_path = labels.format == "sleap" or Path(prefix).suffix.lower() in VIDEO_SUFFIXES
+            video = videos[source] if prefix and is_path else prefix
+            if labels.has_points[row]:
+                parts = video, self._tracks[row], str(count) * (count > 1)
+                groups[source, "/".join(filter(None, parts))].append(row)
         for (index, name), rows in groups.items():
             source, file = labels.sources[index], self._files[index]
-            rows.sort(key=lambda row: natural_sort_key(labels.instances[row].frame))
-            frames = [labels.instances[row].frame for row in rows]
-            xy = np.where(labels.visible[rows, :, None] > MISSING, labels.xy[rows], np.nan)
+            rows.sort(key=lambda row: natural_sort_key(frame_names[row]))
+            frames = [frame_names[row] for row in rows]
+            xy = labels.xy[rows]
             images: Any
             if source.container:
-                positions = [labels.instances[row].position for row in rows]
+                positions = [labels.row_places[row][1] for row in rows]
                 images = partial(read_frames, file, source, positions)
             elif source.is_folder:
                 images = partial(iter_images, [file / frame for frame in frames])
@@ -151,26 +156,33 @@ def _list_videos(path: Path) -> list[Path]:
     return [path] if path.is_file() else sorted(filter(is_video, path.iterdir()))
 
 
-def _from_table(labels: Annotations, videos: Path) -> InstanceAnnotations:
-    """Add sources to an exported table, whose rows begin with a video's name or with a track."""
+def _add_sources(labels: Labels, videos: Path) -> Labels:
+    """Give a table or a result its videos, whose names may begin those of its frames."""
     by_stem = {video.stem: video.name for video in _list_videos(videos)}
     sources: dict[Source, int] = {}
-    instances, files = [], []
-    tracks = labels.individuals if len(set(labels.individuals)) > 1 else [""] * len(labels.files)
-    for file, track in zip(labels.files, tracks):
-        prefix, _, frame = file.rpartition("/")
+    places = []
+    for name in labels.frames:
+        prefix, _, frame = name.rpartition("/")
         if not frame.isdecimal():
-            raise ValueError(f"readers/sleap: '{file}' is no frame of a video. Pass a SLEAP file.")
+            raise ValueError(f"readers/sleap: '{name}' is no frame of a video. Pass a SLEAP file.")
         is_path = Path(prefix).suffix.lower() in VIDEO_SUFFIXES
-        source = Source(prefix if is_path else by_stem.get(file.partition("/")[0], ""))
-        instances.append(Instance(sources.setdefault(source, len(sources)), frame, track))
-        files.append((is_path, prefix, track if track != prefix else "", frame))
-    names = source_names(list(sources))
-    renamed = tuple(
-        "/".join(filter(None, (names[instance.source] if is_path else prefix, *rest)))
-        for instance, (is_path, prefix, *rest) in zip(instances, files)
-    )
-    return with_instances(replace(labels, files=renamed), sources, instances)
+        source = Source(prefix if is_path else by_stem.get(name.partition("/")[0], ""))
+        places.append((sources.setdefault(source, len(sources)), int(frame)))
+    return replace(labels, sources=tuple(sources), places=np.array(places))
+
+
+def _source_names(sources: Sequence[Source]) -> list[str]:
+    """Return distinct names: the stems, with as many parent folders as that takes."""
+    paths = [path_parts(s.path if s.is_folder else os.path.splitext(s.path)[0]) for s in sources]
+    names = ["/".join(parts[-1:]) for parts in paths]
+    for depth in range(2, max(map(len, paths)) + 1):
+        counts = Counter(names)
+        names = [
+            "/".join(parts[-depth:]) if counts[name] > 1 and paths.count(parts) == 1 else name
+            for name, parts in zip(names, paths)
+        ]
+    counts = Counter(names)
+    return [f"{name}_{index}" if counts[name] > 1 else name for index, name in enumerate(names)]
 
 
 def _check_size(file: Path, source: Source) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import re
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from functools import partial
@@ -12,9 +11,8 @@ from typing import Any
 
 import numpy as np
 
-from components.data.formats.annotations import MISSING, Annotations
-from components.data.formats.detect_format import read_annotations
-from components.data.formats.instances import InstanceAnnotations
+from components.data.formats.detect_format import read_labels
+from components.data.formats.labels import Labels
 from components.data.media.frame_iterators import iter_images, iter_video_frames
 from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.media.video import DEFAULT_FPS
@@ -45,9 +43,8 @@ class Video:
         raw: a video, a TIFF stack, a folder of frames, a folder of these, or a list.
         autocrop: crop to a square that follows the moving subject.
         crop_scale: side of the square, relative to the subject's length.
-        annotations: keypoints of some frames: CSV, COCO, DeepLabCut, SLEAP, CVAT, Label Studio or
-            imglab. Of several animals, each instance goes to the crop that shows it, or else to a
-            clip of its own.
+        annotations: keypoints of some frames, in any format of labels or results. Of several
+            animals, each instance goes to the crop that shows it, or else to a clip of its own.
         predictions: also use the predicted instances of a SLEAP project; if None, only when it has
             no labels.
         split: the split that these recordings belong to.
@@ -85,8 +82,8 @@ class Video:
         self.recordings: list[Clip] = []
         self._skipped_files: list[Path] = []
         self.rows: list[dict[int, list[int]]] = []  # of the annotations, by recording and frame
-        self.labels: Annotations | None = None
-        labels = read_annotations(annotations, predictions) if annotations else None
+        self.labels: Labels | None = None
+        labels = read_labels(annotations, predictions) if annotations else None
         paths = [Path(path) for path in ([raw] if isinstance(raw, str) else raw)]
         for path in paths:
             if not path.exists():
@@ -100,20 +97,17 @@ class Video:
         if annotations and labels is not None:
             self.annotate(labels, annotations)
 
-    def annotate(self, labels: Annotations, file: str) -> None:
+    def annotate(self, labels: Labels, file: str) -> None:
         """Attach the `labels` that were read from `file` to the frames of the recordings.
 
         Raises:
             ValueError: they name no frame, or a match is ambiguous.
         """
         self.keypoint_names, self.edges = labels.names, labels.edges
-        matches = _match_rows(self.recordings, labels, file, self._roots)
-        frames = {
-            row: (clip, t)
-            for clip, by_frame in zip(self.recordings, matches)
-            for t, rows in by_frame.items()
-            for row in rows
-        }
+        recordings = [clip.describe(self._roots) for clip in self.recordings]
+        labels = match_frames(labels.without_boxes(), file, recordings, "readers/video")
+        matches = labels.rows_by_place()
+        frames = {row: (self.recordings[k], t) for (k, t), rows in matches.items() for row in rows}
 
         def size_of(row: int) -> tuple[int, int] | None:
             with contextlib.suppress(KeyError, OSError, StopIteration):  # reported elsewhere
@@ -124,17 +118,14 @@ class Video:
             labels, file, size_of, lambda row: frames[row][0].path(frames[row][1])
         )
         self.notes += corrections
-        is_kept: Any = self.labels.visible.any(axis=1) | ~labels.visible.any(axis=1)
-        self.rows = [
-            {t: [row for row in rows if is_kept[row]] for t, rows in by_frame.items()}
-            for by_frame in matches
-        ]
+        is_kept = self.labels.has_points | ~labels.has_points
+        self.rows = [{} for _ in self.recordings]
+        for (index, t), rows in sorted(matches.items()):
+            self.rows[index][t] = [row for row in rows if is_kept[row]]
         label_stem = Path(file).resolve().with_suffix("")  # DeepLabCut writes a .csv and an .h5
         self._skipped_files = [
             path for path in self._skipped_files if path.resolve().with_suffix("") != label_stem
         ]
-        if isinstance(labels, InstanceAnnotations):
-            self.notes += labels.notes
 
     def clips(self) -> Iterator[RawClip]:
         """Yield ``<recording>`` or, with several subjects or gaps, ``<recording>/1`` ..."""
@@ -162,7 +153,7 @@ class Video:
         if late_frames := [frame for frame in rows if frame >= num_frames]:
             self.notes.append(
                 f"{clip.name}: it has {num_frames} frames, so the labels of {len(late_frames)} "
-                f"later frames, such as {min(late_frames)}, are left out."
+                f"later frames, such as {min(late_frames)}, are left out. Frames count from 0."
             )
         rows = {frame: matched for frame, matched in rows.items() if frame < num_frames}
         assigned, remaining = self._assign(rows, crops)
@@ -187,8 +178,7 @@ class Video:
     def _get_xy(self, rows: Sequence[int]) -> Any:
         """Return the keypoints (T, J, 2) of annotation rows, NaN where missing."""
         assert self.labels is not None
-        visible = self.labels.visible[list(rows), :, None] > MISSING
-        return np.where(visible, self.labels.xy[list(rows)], np.nan)
+        return self.labels.xy[list(rows)]
 
     def _assign(
         self, rows: dict[int, list[int]], crops: list[Crop] | None
@@ -230,8 +220,9 @@ class Video:
         counts: Counter[tuple[int, str]] = Counter()
         for frame, row in instances:
             individual = ""
-            if isinstance(self.labels, InstanceAnnotations):
-                individual = self.labels.instances[row].individual
+            # Those of other formats are numbered, and a set resumes only with the same names.
+            if self.labels is not None and self.labels.format in ("deeplabcut", "sleap"):
+                individual = self.labels.row_individuals[row] * (len(self.labels.individuals) > 1)
             counts[frame, individual] += 1
             count = counts[frame, individual]
             name = individual if individual and count == 1 else f"{individual}/{count}".lstrip("/")
@@ -326,28 +317,3 @@ def _make_image_source(clip: Clip, frames: Sequence[int], cache: FrameCache) -> 
 
 def _iter_isolated(images: Any, *arguments: Any) -> Iterator[Any]:
     return isolate_subject(images(), *arguments)
-
-
-def _match_rows(
-    clips: Sequence[Clip], labels: Annotations, annotations: str, roots: Sequence[Path]
-) -> list[dict[int, list[int]]]:
-    """Return the annotation rows of each annotated frame, for each recording."""
-    numbers = sorted({0, *_parse_frame_numbers(labels)})  # the length of a video is not known yet
-    frames = [
-        (index, t)
-        for index, clip in enumerate(clips)
-        for t in (numbers if clip.one_file else range(len(clip.paths)))
-    ]
-    paths = [clips[index].path(t) for index, t in frames]
-    matches = match_frames(labels, annotations, paths, roots, "readers/video", warn_unmatched=True)
-    rows: list[dict[int, list[int]]] = [{} for _ in clips]
-    for position, matched in matches.items():
-        index, t = frames[position]
-        rows[index][t] = matched
-    return rows
-
-
-def _parse_frame_numbers(labels: Annotations) -> list[int]:
-    """Return the frame numbers in names such as video/000012, or frame_000012.png of CVAT."""
-    matches = (re.search(r"\d+$|(?<=frame_)\d+(?=\.\w+$)", file) for file in labels.files)
-    return [int(match[0]) for match in matches if match]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from components.data.formats.annotations import make_annotations
+from components.data.formats.stand_ins import hide_stand_ins
 from components.data.formats.yolo import read_yolo_dataset
 from components.data.sources.instance_crops import instance_clips
 from components.data.sources.label_corrections import correct_labels
@@ -39,9 +39,9 @@ class YOLO:
 
     def __init__(self, *, raw: str, scale: float = 1.5) -> None:
         self.dataset, self.scale = read_yolo_dataset(raw), scale
-        self.keypoint_names = self.dataset.annotations.names
+        self.keypoint_names = self.dataset.labels.names
         self.flip_pairs = self.dataset.flip_pairs
-        self.labels, self.notes = correct_labels(self.dataset.annotations, raw)
+        self.labels, self.notes = correct_labels(hide_stand_ins(self.dataset.labels, raw), raw)
         if unlabelled := self.dataset.unlabelled:
             self.notes.append(
                 f"images without labels are left out: {len(unlabelled)}, such as '{unlabelled[0]}'."
@@ -49,11 +49,8 @@ class YOLO:
 
     def clips(self) -> Iterator[RawClip]:
         """Yield ``train/0``, ``val/0``, ``test/0`` ..., at most 500 instances each."""
-        labels = self.labels
         for split in dict.fromkeys(self.dataset.splits):
             rows = [row for row, name in enumerate(self.dataset.splits) if name == split]
-            subset = make_annotations(
-                labels.names, (labels.files[k] for k in rows), labels.xy[rows], labels.visible[rows]
-            )
+            subset = self.labels.select(rows)
             for number, clip in enumerate(instance_clips(subset, self.dataset.root, self.scale)):
                 yield replace(clip, name=f"{split}/{number}", split=split)

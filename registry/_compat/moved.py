@@ -9,7 +9,7 @@ MOVED_MODULES = {
     "components.compositors.dense_motion": "components.motions.dense_motion",
     "components.compositors.monkeynet_motion": "components.motions.monkeynet",
     "components.data.annotation_files": "components.data.formats.detect_format",
-    "components.data.annotations": "components.data.formats.annotations",
+    "components.data.annotations": "components.data.formats.labels",
     "components.data.boxes": "components.data.media.boxes",
     "components.data.checking": "components.data.store.validate",
     "components.data.clips": "components.data.sources.find_clips",
@@ -41,7 +41,7 @@ MOVED_MODULES = {
     "components.datasets.video_folder": "components._compat.video_folder",
     "components.drawing": "components.visualization.landmarks",
     "components.io": "components.data",
-    "components.io.annotations": "components.data.formats.annotations",
+    "components.io.annotations": "components.data.formats.labels",
     "components.io.clips": "components.data.sources.find_clips",
     "components.io.draw": "components.visualization.landmarks",
     "components.io.figures": "components.data.puppet_rendering",
@@ -143,17 +143,21 @@ RENAMED = {
     },
     "components.compositors.monkeynet_motion": {"MonkeyNetMotion": "MonkeyNet"},
     "components.data.annotation_files": {
-        "read_imglab": "components.data.formats.imglab:read_imglab",
-        "read_sleap": "components.data.formats.sleap:read_sleap",
+        "read_annotations": "components._compat.annotations:read_annotations",
+        "read_h5": "components._compat.annotations:read_annotations",
+        "read_imglab": "components._compat.annotations:read_imglab",
+        "read_sleap": "components._compat.annotations:read_sleap",
     },
     "components.data.annotations": {
+        "Annotations": "components._compat.annotations:Annotations",
+        "make_annotations": "components._compat.annotations:make_annotations",
         "native_name": "components.data.formats.text:native_name",
         "read_text": "components.data.formats.text:read_text",
         "table_rows": "components.data.formats.csv_tables:read_rows",
-        "read_coco": "components.data.formats.coco:read_coco",
-        "write_coco": "components.data.formats.coco:write_coco",
-        "read_csv": "components.data.formats.csv_tables:read_csv",
-        "write_csv": "components.data.formats.csv_tables:write_csv",
+        "read_coco": "components._compat.annotations:read_coco",
+        "write_coco": "components._compat.annotations:write_coco",
+        "read_csv": "components._compat.annotations:read_csv",
+        "write_csv": "components._compat.annotations:write_csv",
     },
     "components.data.boxes": {
         "squared": "to_squares",
@@ -177,7 +181,10 @@ RENAMED = {
         "paint": "paint_bone",
         "background": "random_background",
     },
-    "components.data.files": {"Files": "FileFrames", "rows_of": "match_annotation_rows"},
+    "components.data.files": {
+        "Files": "FileFrames",
+        "rows_of": "components._compat.annotations:rows_of",
+    },
     "components.data.fit": {
         "FITS": "FIT_MODES",
         "ROOM": "DEFAULT_CROP_SCALE",
@@ -210,7 +217,8 @@ RENAMED = {
         "follow": "autocrop",
     },
     "components.data.labels": {
-        "sides": "flip_pairs_from_names",
+        "read_pts": "components._compat.annotations:read_pts",
+        "sides": "components.data.formats.mirror_symmetry:flip_pairs_from_names",
         "penn_action_clip": "read_penn_action_clip",
         "pts_points": "read_pts_file",
     },
@@ -258,11 +266,6 @@ RENAMED = {
     },
     "components.data.sheets": {"write_sheets": "write_contact_sheets"},
     "components.data.shrinking": {"shrunk": "iter_downscaled"},
-    "components.data.sources.file_frames": {
-        "SUFFIXES": "components.data.sources.label_matching:SUFFIXES",
-        "match_frames": "components.data.sources.label_matching:match_frames",
-        "match_instance_rows": "components.data.sources.label_matching:match_instance_rows",
-    },
     "components.data.split_videos": {"frames_at": "iter_clip_frames"},
     "components.data.state_cache": {"read_clips": "compute_states"},
     "components.data.stated": {
@@ -333,11 +336,13 @@ RENAMED = {
         "next_steps": "suggest_commands",
     },
     "components.io.annotations": {
+        "Annotations": "components._compat.annotations:Annotations",
+        "make_annotations": "components._compat.annotations:make_annotations",
         "read_text": "components.data.formats.text:read_text",
-        "read_coco": "components.data.formats.coco:read_coco",
-        "write_coco": "components.data.formats.coco:write_coco",
-        "read_csv": "components.data.formats.csv_tables:read_csv",
-        "write_csv": "components.data.formats.csv_tables:write_csv",
+        "read_coco": "components._compat.annotations:read_coco",
+        "write_coco": "components._compat.annotations:write_coco",
+        "read_csv": "components._compat.annotations:read_csv",
+        "write_csv": "components._compat.annotations:write_csv",
     },
     "components.io.clips": {"clips_of_table": "clips_from_table"},
     "components.io.draw": {
@@ -373,7 +378,8 @@ RENAMED = {
         "Chunks": "FrameChunks",
     },
     "components.io.labels": {
-        "read_penn_action": "components._compat.penn_action_poses:read_penn_action"
+        "read_pts": "components._compat.annotations:read_pts",
+        "read_penn_action": "components._compat.penn_action_poses:read_penn_action",
     },
     "components.io.scored": {
         "names_of": "item_names",

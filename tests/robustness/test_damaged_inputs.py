@@ -20,9 +20,9 @@ import numpy as np
 import pytest
 from PIL import Image
 
-from components.data.formats.annotations import make_annotations
 from components.data.formats.coco import read_coco, write_coco
-from components.data.formats.csv_tables import read_csv, write_csv
+from components.data.formats.csv_tables import read_table, write_csv
+from components.data.formats.labels import make_labels
 from components.data.media import images, video, video_container, video_writer
 from components.datasets.frames import Frames
 from registry import load_config
@@ -515,10 +515,10 @@ def test_names_that_are_not_in_the_encoding_of_the_system(run, name, locale):
 
 def test_names_survive_in_tables(tmp_path):
     files = (os.fsdecode(b"a\xff/\xc3\xa9.png"), "b.png")
-    there = make_annotations(["nose"], files, np.ones((2, 1, 2)), np.full((2, 1), 2))
+    there = make_labels(["nose"], files, np.ones((2, 1, 2)), np.full((2, 1), 2))
     write_csv(tmp_path / "a.csv", there)
     write_coco(tmp_path / "a.json", there)
-    assert read_csv(tmp_path / "a.csv").files == read_coco(tmp_path / "a.json").files == files
+    assert read_table(tmp_path / "a.csv").files == read_coco(tmp_path / "a.json").files == files
     assert b"a\xff/\xc3\xa9.png" in (tmp_path / "a.csv").read_bytes()
     assert json.loads((tmp_path / "a.json").read_text())["images"][1]["file_name"] == "b.png"
 
@@ -541,7 +541,7 @@ def test_names_survive_in_tables(tmp_path):
 def test_tables_that_are_wrong_are_one_line(tmp_path, text, said):
     (tmp_path / "a.csv").write_text(text)
     with pytest.raises(ValueError, match=said) as caught:
-        read_csv(tmp_path / "a.csv")
+        read_table(tmp_path / "a.csv")
     assert "a.csv'" in str(caught.value)
     assert "\n" not in str(caught.value)
 

@@ -26,7 +26,7 @@ from typing import Any
 import cv2
 import numpy as np
 
-from components.data.formats.detect_format import read_annotations
+from components.data.formats.detect_format import read_labels
 from components.data.formats.penn_300w import FACE_FLIPS, FACE_NAMES
 from components.data.media.frame_iterators import iter_images, iter_video_frames
 from components.data.store.reader import FrameStore
@@ -79,9 +79,8 @@ def mouse(recordings: Path) -> tuple[Any, Halves]:
 def treadmill(recordings: Path) -> tuple[Any, Halves]:
     """Lightning Pose's mirror-mouse-example, whole images."""
     root = recordings / "mouse_treadmill"
-    labels = read_annotations(root / "CollectedData.csv")
-    xy = np.where(labels.visible[..., None] > 0, labels.xy, np.nan)
-    return labels.names, split_stretches([root / file for file in labels.files], xy)
+    labels = read_labels(root / "CollectedData.csv")
+    return labels.names, split_stretches([root / file for file in labels.files], labels.xy)
 
 
 def flies(recordings: Path) -> tuple[Any, Halves]:

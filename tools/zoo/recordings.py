@@ -18,8 +18,7 @@ import numpy as np
 from numpy.typing import NDArray
 from PIL import Image
 
-from components.data.formats.annotations import MISSING
-from components.data.formats.detect_format import read_annotations
+from components.data.formats import detect_format
 from components.data.media.video import VideoReader
 from zoo.cli import main as keypoint_zoo
 
@@ -154,9 +153,8 @@ RECORDINGS = {
 
 def read_labels(file: Path) -> tuple[tuple[str, ...], Array, Array]:
     """Return keypoint names, files (N,) and points (N, J, 2), NaN where missing."""
-    labels = read_annotations(file)
-    xy = np.where(labels.visible[..., None] > MISSING, labels.xy, np.nan)
-    return labels.names, np.array(labels.files), xy
+    labels = detect_format.read_labels(file)
+    return labels.names, np.array(labels.files), labels.xy
 
 
 def write_labels(file: Path, names: Sequence[str], images: Sequence[str], xy: Array) -> None:

@@ -12,7 +12,7 @@ import numpy as np
 import torch
 from torch import Tensor
 
-from components.data.formats.penn_300w import flip_pairs_from_names
+from components.data.formats.mirror_symmetry import flip_pairs_from_names
 from components.data.store.reader import FrameStore
 from components.encoders.pretrained import Pretrained
 from registry.errors import format_error

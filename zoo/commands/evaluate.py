@@ -40,6 +40,8 @@ from zoo.cli.output import (
 )
 from zoo.reports.paper_tables import paper_tables
 
+RESULT_SUFFIXES = (".csv", ".npz", ".h5", ".slp", ".nwb")
+
 
 def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
@@ -122,7 +124,7 @@ def run(
                 "keypoint-zoo evaluate NAME_landmarks.csv --labels FILE."
             )
         return _score_keypoints(ref, labels, sigmas)
-    if sigmas or (ref and Path(ref).suffix.lower() == ".csv" and Path(ref).is_file()):
+    if sigmas or (ref and Path(ref).suffix.lower() in RESULT_SUFFIXES and Path(ref).is_file()):
         raise UsageError("To score predicted keypoints, give their labels: --labels FILE.")
     from registry.config.options import parse_options
 

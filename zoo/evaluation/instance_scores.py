@@ -60,7 +60,7 @@ def score_instances(
     mAP and AR are computed by pycocotools (the extra ``coco``), with all categories as one.
 
     Args:
-        predictions: a file that `read_annotations` reads, `Annotations`, the `Tracks` of
+        predictions: a file of labels or results in any format, `Labels`, the `Tracks` of
             `zoo.predict`, or an array (T, N, J, 2) in pixels, NaN where missing, or (T, N, J, 3)
             with scores. An array holds the frames 0 to T - 1 of one video, and the keypoints of
             the other argument in their order.

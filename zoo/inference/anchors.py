@@ -3,110 +3,106 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
-from pathlib import Path, PurePosixPath
+from dataclasses import replace
+from pathlib import Path
 
 import numpy as np
 
-from components.data.formats.detect_format import read_annotations
-from components.data.media.files import natural_sort_key
+from components.data.formats.detect_format import read_labels
+from components.data.formats.frame_names import list_frames
+from components.data.formats.labels import Labels
+from components.data.media.files import is_video, natural_sort_key
+from components.data.sources.label_matching import NoFrameError, RecordingFrames, match_frames
 from registry.assignment import match
+from registry.runtime.progress import write_line
 from zoo.inference.chain.estimates import Estimates
 from zoo.recordings.frame import Array
 from zoo.recordings.recording import Recording, recording_name
+from zoo.results.track_formats import to_labels
 from zoo.results.tracks import Tracks
 
 MAX_DISTANCE = 0.15  # between a given pose and the instance that it means, in sides of a crop
 SEEN_FRAMES = 5  # before and after a swap, the person has seen who is who
 
 
-@dataclass(frozen=True, eq=False)
-class Anchors:
-    """Poses of one recording, each of a known individual; A is their number.
-
-    Attributes:
-        frames: (A,) int, counted from 0.
-        individuals: (A,) int, counted from 0.
-        xy: (A, K, 2), the model's keypoints in pixels; NaN for a missing one.
-    """
-
-    frames: Array
-    individuals: Array
-    xy: Array
-
-    @classmethod
-    def around_swaps(cls, tracks: Tracks, swap_frames: Iterable[int]) -> Anchors:
-        """Return the poses of proofread tracks shortly before and after each swap."""
-        swaps, pairs = np.fromiter(swap_frames, int), list[tuple[int, int]]()
-        for individual, is_shown in enumerate(np.isfinite(tracks.xy[..., 0]).any(axis=-1).T):
-            if len(shown := np.flatnonzero(is_shown)):
-                near = np.add.outer(shown.searchsorted(swaps), (-SEEN_FRAMES, -1, 0, SEEN_FRAMES))
-                pairs += [(t, individual) for t in np.unique(shown.take(near, mode="clip"))]
-        frames, individuals = np.array(pairs, int).reshape(-1, 2).T
-        return cls(frames, individuals, tracks.xy[frames, individuals])
-
-    def assign(self, estimates: Estimates) -> Array:
-        """Return the individual (M,) of each instance that one of these poses means, else -1."""
-        assigned, frames = np.full(len(estimates.scores), -1), estimates.frames
-        for frame in np.unique(self.frames):
-            given = np.flatnonzero(self.frames == frame)
-            found = np.arange(*np.searchsorted(frames, (frame, frame + 1)))
-            offsets = np.linalg.norm(self.xy[given, None] - estimates.xy[found], axis=-1)
-            offsets[np.isnan(offsets).all(axis=-1)] = np.inf
-            costs = np.nanmedian(offsets, axis=-1) if len(found) else offsets[..., 0]
-            rows, columns = match(costs / estimates.sides[found], MAX_DISTANCE)
-            assigned[found[columns]] = self.individuals[given[rows]]
-        return assigned
+def poses_around_swaps(tracks: Tracks, swap_frames: Iterable[int]) -> Labels:
+    """Return the poses of proofread tracks shortly before and after each swap."""
+    swaps, rows = np.fromiter(swap_frames, int), list[int]()
+    length, count = tracks.xy.shape[:2]
+    for individual, is_shown in enumerate(np.isfinite(tracks.xy[..., 0]).any(axis=-1).T):
+        if len(shown := np.flatnonzero(is_shown)):
+            near = np.add.outer(shown.searchsorted(swaps), (-SEEN_FRAMES, -1, 0, SEEN_FRAMES))
+            rows += (count * np.unique(shown.take(near, mode="clip")) + individual).tolist()
+    places = np.column_stack((np.zeros(length, int), np.arange(length)))
+    return replace(to_labels(tracks), places=places).select(rows)
 
 
-class IdentityLabels:
-    """A label file that names the individuals.
+def read_identities(path: str | Path, keypoints: Sequence[str]) -> Labels:
+    """Read the poses of a label file that name their individual, with the model's keypoints.
 
-    Args:
-        path: in any format that ``fit --labels`` reads.
-        keypoints: the names of the model's.
-
-    Attributes:
-        names: of the individuals in natural order, which is that of the results.
+    The individuals are in natural order, which is that of the results.
 
     Raises:
         OSError, ValueError: the file cannot be read, names no individuals or one twice in a frame,
             or has none of these keypoints.
     """
+    labels = read_labels(path)
+    if not set(keypoints) & set(labels.names):
+        raise ValueError(f"'{path}' has none of the model's points: {', '.join(keypoints)}.")
+    labels = labels.select_keypoints(keypoints)
+    is_named = np.array([bool(name) for name in labels.row_individuals]) & labels.tracked
+    named = labels.select(labels.has_points & is_named)
+    if not len(named) or named.find_repeated_row() is not None:
+        raise ValueError(
+            f"'{path}' must name the individuals, each at most once in a frame. In a table, give "
+            "them in a column 'individual'. The numbers of annotate and of unrelated images only "
+            "count the animals of each frame."
+        )
+    for note in labels.notes:
+        write_line(note)
+    if num_unnamed := int((labels.has_points & ~is_named).sum()):
+        write_line(f"'{path}': {num_unnamed} poses without an individual are left out.")
+    names = tuple(sorted(set(named.row_individuals), key=natural_sort_key))
+    ids = np.array([names.index(name) for name in named.row_individuals])
+    return replace(named, individuals=names, individual_ids=ids)
 
-    def __init__(self, path: str | Path, keypoints: Sequence[str]) -> None:
-        self.path, labels = path, read_annotations(path)
-        shared = [name for name in keypoints if name in labels.names]
-        if not shared:
-            raise ValueError(f"'{path}' has none of the model's points: {', '.join(keypoints)}.")
-        xy = np.where(labels.visible[..., None] > 0, labels.xy, np.nan)
-        self._xy = np.full((len(xy), len(keypoints), 2), np.nan, np.float32)
-        for name in shared:
-            self._xy[:, keypoints.index(name)] = xy[:, labels.names.index(name)]
-        self._rows = [
-            (row, PurePosixPath(file.replace("\\", "/")), name)
-            for row, (file, name) in enumerate(zip(labels.files, labels.individuals))
-            if name and np.isfinite(self._xy[row]).any()
-        ]
-        self.names = sorted({name for *_, name in self._rows}, key=natural_sort_key)
-        if not self.names or len({row[1:] for row in self._rows}) < len(self._rows):
-            raise ValueError(
-                f"'{path}' must name the individuals, each at most once in a frame. In a table, "
-                "give them in a column 'individual'."
-            )
 
-    def select(self, recording: Recording) -> Anchors:
-        """Return the poses in a video, whose frames are ``NAME/000012``, or in a folder."""
-        own, images = recording_name(recording.path), recording.images
-        index = {image.name: t for t, image in enumerate(images)}
-        found = []
-        for row, file, name in self._rows:
-            if file.parent.name and own not in (file.parent.name, file.parent.stem):
-                continue
-            # DeepLabCut calls the frame 12 of a video img0012.png
-            number = file.stem.removeprefix("img")
-            frame = index.get(file.name) if images else int(number) if number.isdecimal() else None
-            if frame is not None:
-                found.append((frame, self.names.index(name), row))
-        frames, individuals, rows = np.array(found, int).reshape(-1, 3).T
-        return Anchors(frames, individuals, self._xy[rows])
+def select_recording(labels: Labels, path: str | Path, recording: Recording, length: int) -> Labels:
+    """Return the poses of the file ``path`` in a recording of ``length`` frames.
+
+    A line on stderr names those that are in none of its frames.
+
+    Raises:
+        ValueError: a name could mean several frames, or the video is not the labelled one.
+    """
+    name, file = recording_name(recording.path), recording.path
+    if images := [image.name for image in recording.images]:
+        frames = RecordingFrames(recording.images[0].parent, "", images)
+    else:
+        path_of_frames = file if is_video(file) else file.with_name(name)
+        frames = RecordingFrames(path_of_frames, name, None, file if file.is_file() else None)
+    try:
+        matched = match_frames(labels, path, [frames], "--identities", say=write_line)
+    except NoFrameError as error:  # the file may be meant for the other inputs
+        write_line(f"{error} Its identities are not used here.")
+        return replace(labels, places=np.zeros((len(labels.frames), 2), int)).select([])
+    recordings, indices = np.array(matched.row_places).T
+    if (is_late := indices >= length).any():
+        write_line(
+            f"--identities: '{file}' has only the frames 0 to {length - 1}, so these of '{path}' "
+            f"are left out: {list_frames(np.array(matched.files)[is_late])}."
+        )
+    return matched.select((recordings == 0) & ~is_late)
+
+
+def assign_anchors(labels: Labels, estimates: Estimates) -> Array:
+    """Return the individual (M,) of each instance that a pose of matched labels means, else -1."""
+    assigned, frames = np.full(len(estimates.scores), -1), estimates.frames
+    for (_, frame), given in labels.rows_by_place().items():
+        found = np.arange(*np.searchsorted(frames, (frame, frame + 1)))
+        offsets = np.linalg.norm(labels.xy[given, None] - estimates.xy[found], axis=-1)
+        offsets[np.isnan(offsets).all(axis=-1)] = np.inf
+        costs = np.nanmedian(offsets, axis=-1) if len(found) else offsets[..., 0]
+        rows, columns = match(costs / estimates.sides[found], MAX_DISTANCE)
+        assigned[found[columns]] = labels.individual_ids[given][rows]
+    return assigned

@@ -12,9 +12,10 @@ from pathlib import Path
 
 import numpy as np
 
+from components.data.formats.labels import Labels
 from registry.io.atomic import atomic_write
 from registry.runtime.progress import write_line
-from zoo.inference.anchors import Anchors
+from zoo.inference.anchors import poses_around_swaps
 from zoo.package.backbones import file_sha256
 from zoo.results.output_folder import OutputFolder
 from zoo.results.result_record import DIGESTS_SUFFIX, RECORD_SUFFIX, ResultRecord, read_digests
@@ -26,12 +27,12 @@ TOLERANCE_PX = 1e-3
 
 def read_swaps(
     root: Path, name: str, keypoints: Sequence[str]
-) -> tuple[Sequence[int], Anchors | None]:
+) -> tuple[Sequence[int], Labels | None]:
     """Return the frames at which a person has swapped a result, and the poses around them."""
     with contextlib.suppress(FileNotFoundError, ValueError):  # a damaged one holds nothing to keep
         record = ResultRecord.read(root / (name + RECORD_SUFFIX))
         if record.swap_frames and list(record.tracks.names) == list(keypoints):
-            return record.swap_frames, Anchors.around_swaps(record.tracks, record.swap_frames)
+            return record.swap_frames, poses_around_swaps(record.tracks, record.swap_frames)
     return (), None
 
 

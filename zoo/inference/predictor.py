@@ -12,13 +12,14 @@ from typing import Any
 
 import numpy as np
 
+from components.data.formats.labels import Labels
 from components.ops.stats.calibration import UNCALIBRATED
 from registry.build import build
 from registry.errors import ConfigError
 from registry.instances import Identities, PossibleIdSwitch
 from registry.io.provenance import digest_files
 from registry.runtime.progress import write_line
-from zoo.inference.anchors import Anchors, IdentityLabels
+from zoo.inference.anchors import assign_anchors, read_identities, select_recording
 from zoo.inference.chain.appearance import VALUES_PER_KEYPOINT
 from zoo.inference.chain.backend import MIN_PASSES, accelerate
 from zoo.inference.chain.detection import TopDown, WholeFrames
@@ -99,10 +100,13 @@ class Predictor:
         self.fps, self.min_score, self.smooth = fps, min_score, smooth
         self._input_digests: dict[Path, str] = {}  # all clips of a prepared set share one file
         self.top_down: TopDown | None = None
-        self._labels: IdentityLabels | None = None
+        self._labels_file = identities or ""
+        self._labels: Labels | None = None
         if identities is not None:
             self._labels = labels = self._read_identities(identities, name, num_individuals)
-            num_individuals = len(labels.names) if num_individuals is None else num_individuals
+            num_individuals = (
+                len(labels.individuals) if num_individuals is None else num_individuals
+            )
         if (detector := getattr(model, "instance_detector", None)) is not None:
             if num_individuals is not None and num_individuals < 1:
                 raise ConfigError(f"--individuals must be 1 or more, not {num_individuals}.")
@@ -115,18 +119,20 @@ class Predictor:
                 f"{name} has no detector, so it cannot count animals. Leave out --individuals."
             )
 
-    def _read_identities(self, path: str | Path, name: str, count: int | None) -> IdentityLabels:
+    def _read_identities(self, path: str | Path, name: str, count: int | None) -> Labels:
         has_detector = getattr(self.model, "instance_detector", None) is not None
         if not (has_detector and getattr(self._tracker, "uses_anchors", False)):
             raise ConfigError(
                 f"{name} needs a detector and a tracker such as {DEFAULT_TRACKER} to use "
                 "--identities. Leave that out, or fit the model again."
             )
-        labels = IdentityLabels(path, list(self.model.keypoints["names"]))
-        if (count is None and len(labels.names) < 2) or (count or math.inf) < len(labels.names):
+        labels = read_identities(path, list(self.model.keypoints["names"]))
+        if (count is None and len(labels.individuals) < 2) or (count or math.inf) < len(
+            labels.individuals
+        ):
             raise ConfigError(
-                f"'{path}' names the individuals {', '.join(labels.names)}. Give the number of all "
-                "animals with --individuals."
+                f"'{path}' names the individuals {', '.join(labels.individuals)}. Give the "
+                "number of all animals with --individuals."
             )
         return labels
 
@@ -187,7 +193,7 @@ class Predictor:
         recording: Recording,
         name: str,
         resume_files: Mapping[int, Path] | None = None,
-        proofread: Anchors | None = None,
+        proofread: Labels | None = None,
     ) -> Prediction:
         """Find the landmarks in all frames of a recording.
 
@@ -261,26 +267,28 @@ class Predictor:
         tracking: Tracking,
         recording: Recording,
         estimates: Estimates,
-        proofread: Anchors | None,
+        proofread: Labels | None,
     ) -> tuple[Identities, bool]:
         """Return the identities, and whether they follow all of the proofread ones."""
         fps, labels = self.fps or recording.stated_fps(), self._labels
-        given = proofread if labels is None else labels.select(recording)
+        given = proofread
+        if labels is not None:
+            given = select_recording(labels, self._labels_file, recording, len(estimates.counts))
         if given is None or not getattr(tracking.tracker, "uses_anchors", False):
             if labels is not None:
                 write_line(f"{recording.path}: --identities is ignored, since nothing is tracked.")
             return tracking.track(estimates, fps), False
-        anchors = given.assign(estimates)
+        anchors = assign_anchors(given, estimates)
         anchors[anchors >= (tracking.num_individuals or math.inf)] = -1
         identities = tracking.track(estimates, fps, anchors)
         num_kept = int(((anchors >= 0) & (anchors == identities.individuals)).sum())
         if labels is not None:
             write_line(
-                f"{recording.path}: {labels.path} has {len(given.frames)} poses in it, and the "
+                f"{recording.path}: {self._labels_file} has {len(given)} poses in it, and the "
                 f"tracks follow {num_kept}. The individuals are, in order: "
-                f"{', '.join(labels.names)}."
+                f"{', '.join(labels.individuals)}."
             )
-        return identities, labels is None and 0 < num_kept == len(given.frames)
+        return identities, labels is None and 0 < num_kept == len(given)
 
     def check_min_score(self, scores: Array) -> None:
         """Raise ConfigError if ``min_score`` is set, but the scores of some keypoints are NaN."""

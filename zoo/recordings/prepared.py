@@ -7,6 +7,7 @@ from pathlib import Path
 
 import numpy as np
 
+from components.data.formats.frame_names import FrameNames
 from components.data.media.files import VIDEO_SUFFIXES, is_video, natural_sort_key
 from components.data.media.images import image_size
 from components.data.media.resize import fit_affine
@@ -15,7 +16,6 @@ from components.data.store.reader import STORE_FILE, FrameStore
 from registry.assignment import match
 from registry.runtime.progress import track_progress
 from zoo.recordings.frame import Array, Frame
-from zoo.recordings.frame_names import FrameNames
 from zoo.recordings.recording import Recording, list_images, video_size
 
 

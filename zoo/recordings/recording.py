@@ -13,6 +13,7 @@ from typing import ClassVar
 import numpy as np
 from numpy.typing import NDArray
 
+from components.data.formats.frame_names import FrameNames
 from components.data.media.downscale import MIN_PIXELS, iter_downscaled
 from components.data.media.files import VIDEO_SUFFIXES, is_image, is_video, natural_sort_key
 from components.data.media.images import read_frame, read_image
@@ -24,7 +25,6 @@ from registry.data.out_of_distribution import NUM_CHECKED_IMAGES
 from registry.runtime.progress import track_progress, write_line
 from zoo.models.preprocess import Preprocess
 from zoo.recordings.frame import Array, Frame
-from zoo.recordings.frame_names import FrameNames
 
 TIMESTAMP_RESOLUTION_S = 1e-3  # of the coarsest common container, Matroska
 

@@ -13,15 +13,14 @@ import zlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 from zipfile import BadZipFile
 
 import numpy as np
 
+from components.data.formats.npz import read_npz, write_npz
 from registry.io.atomic import atomic_write
-from zoo.recordings.frame_names import FrameNames
-from zoo.results.track_readers import RECORD_ARRAYS, record_fields
-from zoo.results.tracks import Tracks
+from zoo.results.track_formats import to_labels
+from zoo.results.tracks import Tracks, from_labels
 
 RECORD_SUFFIX = "_tracks.npz"
 DIGESTS_SUFFIX = "_results.sha256"
@@ -63,29 +62,16 @@ class ResultRecord:
 
     def write(self, path: Path) -> None:
         """Write the arrays, and the rest as JSON in the array ``about``, atomically."""
-        tracks = self.tracks
-        frames, source = tracks.frames, tracks.source
         about = {
-            "names": list(tracks.names),
-            "edges": [[int(a), int(b)] for a, b in tracks.edges],
-            "frames": frames.prefix if isinstance(frames, FrameNames) else list(frames),
-            "source": source if isinstance(source, str) else list(source),
-            "fps": None if tracks.fps is None else float(tracks.fps),
-            "doubtful": [
-                [int(m.frame), list(map(int, m.individuals)), m.reason] for m in tracks.doubtful
-            ],
             "formats": list(self.formats),
             "size_columns": self.size_columns,
             "files": dict(self.files),
             "replaced": list(self.replaced),
             "is_proofread": self.is_proofread,
             "swap_frames": list(self.swap_frames),
-            "calibrated": tracks.calibrated,
         }
-        arrays: dict[str, Any] = {key: getattr(tracks, key) for key in RECORD_ARRAYS}
-        arrays["about"] = np.array(json.dumps(about).encode())
-        with atomic_write(path) as temporary, temporary.open("wb") as file:
-            np.savez_compressed(file, **{k: v for k, v in arrays.items() if v is not None})
+        with atomic_write(path) as temporary:
+            write_npz(temporary, to_labels(self.tracks), about)
 
     @classmethod
     def read(cls, path: Path) -> ResultRecord:
@@ -97,7 +83,7 @@ class ResultRecord:
         try:
             with path.open("rb") as file, np.load(file) as stored:
                 about = json.loads(stored["about"].item())
-                tracks = Tracks(**record_fields(stored, about))
+            tracks = from_labels(read_npz(path))
             fields = (about[key] for key in ("formats", "size_columns", "files", "replaced"))
             formats, size_columns, files, replaced = fields
             is_proofread = bool(about.get("is_proofread", replaced))  # only a swap replaces files

@@ -24,7 +24,10 @@ from numpy.typing import NDArray
 
 from components.data.formats.coco import write_coco
 from components.data.formats.csv_tables import escape_cell, write_csv
-from components.data.formats.deeplabcut import HDF5_VERSION
+from components.data.formats.deeplabcut import HDF5_VERSION, to_columns, write_deeplabcut_csv
+from components.data.formats.labels import Labels, from_dense
+from components.data.formats.npz import write_npz
+from components.data.formats.nwb import CALIBRATED, INDIVIDUAL
 from components.data.formats.text import portable_name
 from components.data.media.images import convert_exif_points
 from registry.errors import ConfigError
@@ -39,19 +42,40 @@ Array = NDArray[Any]
 SCORER = "keypoint-zoo"
 DEEPLABCUT_SCORER = f"DLC_{SCORER}"  # SimBA finds the video's name by splitting at "DLC_"
 TIDY_COLUMNS = ["file", "time", "individual", "keypoint", "x", "y", "score"]
-CALIBRATED = "calibrated: the probability that a point is shown, and within 5 % of its crop's side"
 MAX_JITTER_S = 1e-6  # timestamps this close to an even spacing are stored as a rate in NWB
 
 
+def to_labels(tracks: Tracks, decimals: int | None = None) -> Labels:
+    """Return a row for each frame and individual; ``decimals`` rounds scores, and NaN to 0."""
+    scores, count = tracks.scores, tracks.xy.shape[1]
+    if scores is not None and decimals is not None:
+        scores = np.nan_to_num(scores).round(decimals).astype(np.float32, copy=False)
+    return from_dense(
+        tracks.names,
+        tracks.frames,
+        np.asarray(tracks.xy, np.float32),
+        scores,
+        tracks.sizes,
+        tracks.individuals if len(tracks.individuals) == count else (),
+        edges=tuple(tracks.edges),
+        times=None if tracks.times is None else np.asarray(tracks.times),
+        media=tracks.source,
+        fps=tracks.fps,
+        tracked=tracks.tracked,
+        doubtful=tracks.doubtful,
+        calibrated=tracks.calibrated,
+    )
+
+
 def _write_wide_csv(path: Path, tracks: Tracks) -> None:
-    annotations, individuals = tracks.rows()
-    write_csv(path, annotations, individuals if tracks.xy.shape[1] > 1 else ())
+    write_csv(path, to_labels(tracks, decimals=4))
 
 
 def _write_tidy_csv(path: Path, tracks: Tracks) -> None:
     """Write one row per point; the column ``time`` is NaN if the times are unknown."""
     scores = np.broadcast_to(1.0, tracks.xy.shape[:3]) if tracks.scores is None else tracks.scores
     names = [escape_cell(name) for name in tracks.names]
+    individuals = [escape_cell(name) for name in to_labels(tracks).individuals]
     decimals = _time_decimals(tracks.times)
     with path.open("w", encoding="utf-8", errors="surrogateescape", newline="") as file:
         writer = csv.writer(file)
@@ -60,7 +84,7 @@ def _write_tidy_csv(path: Path, tracks: Tracks) -> None:
             time = "NaN" if tracks.times is None else f"{tracks.times[t]:.{decimals}f}"
             frame_cells = [escape_cell(portable_name(frame)), time]
             instances = zip(tracks.xy[t].tolist(), scores[t].tolist())
-            for individual, (xy, confidences) in enumerate(instances, 1):
+            for individual, (xy, confidences) in zip(individuals, instances):
                 for name, (x, y), score in zip(names, xy, confidences):
                     cells = [""] * 3 if math.isnan(x) else [f"{x:.3f}", f"{y:.3f}", f"{score:.4f}"]
                     writer.writerow([*frame_cells, individual, name, *cells])
@@ -74,28 +98,11 @@ def _time_decimals(times: Array | None) -> int:
 
 
 def _write_coco(path: Path, tracks: Tracks) -> None:
-    annotations, individuals = tracks.rows()
-    write_coco(path, annotations, individuals if tracks.tracked and tracks.xy.shape[1] > 1 else ())
+    write_coco(path, to_labels(tracks, decimals=4))
 
 
 def _write_npz(path: Path, tracks: Tracks) -> None:
-    """Write all fields: ``fps`` is NaN if unknown, other unknown ones are left out."""
-    switches = [[int(m.frame), list(map(int, m.individuals)), m.reason] for m in tracks.doubtful]
-    arrays: dict[str, Any] = {
-        "xy": tracks.xy,
-        "names": np.array(tracks.names),
-        "edges": np.array(tracks.edges, int).reshape(-1, 2),
-        "frames": np.fromiter(tracks.frames, f"U{max(map(len, tracks.frames))}", len(tracks.xy)),
-        "fps": tracks.fps or math.nan,
-        "scores": tracks.scores,
-        "times": tracks.times,
-        "sizes": tracks.sizes,
-        "source": np.array(tracks.source),
-        "tracked": tracks.tracked,
-        "doubtful": json.dumps(switches),
-    }
-    with path.open("wb") as file:
-        np.savez_compressed(file, **{k: v for k, v in arrays.items() if v is not None})
+    write_npz(path, to_labels(tracks))
 
 
 def _stack_scores(tracks: Tracks) -> Array:
@@ -107,34 +114,28 @@ def _stack_scores(tracks: Tracks) -> Array:
     return points
 
 
-def _deeplabcut_table(tracks: Tracks, names: Sequence[str], scorer: str) -> Any:
-    """Return DeepLabCut's data frame: a row per frame; individuals only if there are several."""
-    import pandas
-
-    points = _stack_scores(tracks)
-    levels = {"scorer": [scorer]}
-    if points.shape[1] > 1:
-        levels["individuals"] = _individual_names(tracks)
-    levels |= {"bodyparts": list(names), "coords": ["x", "y", "likelihood"]}
-    columns = pandas.MultiIndex.from_product(levels.values(), names=list(levels))
-    return pandas.DataFrame(points.reshape(len(points), -1), columns=columns, copy=False)
+def _with_scores(tracks: Tracks) -> Labels:
+    """Return the rows of the tracks; the score is 1 if the model has none."""
+    ones = np.broadcast_to(np.float32(1), tracks.xy.shape[:3])
+    return to_labels(tracks if tracks.scores is not None else replace(tracks, scores=ones))
 
 
 def _individual_names(tracks: Tracks) -> list[str]:
-    return [f"individual{index + 1}" for index in range(tracks.xy.shape[1])]
+    return [f"individual{n}" if n.isdecimal() else n for n in to_labels(tracks).individuals]
 
 
 def _write_deeplabcut_csv(path: Path, tracks: Tracks, scorer: str = SCORER) -> None:
-    table = _deeplabcut_table(tracks, [escape_cell(name) for name in tracks.names], scorer)
-    # pandas reads an empty first row as the name of the index, which would shift all frames by one
-    table.iloc[:1].to_csv(path, na_rep="NaN" if np.isnan(tracks.xy[0]).all() else "")
-    table.iloc[1:].to_csv(path, header=False, mode="a")
+    with path.open("w", encoding="utf-8") as file:
+        write_deeplabcut_csv(file, _with_scores(tracks), scorer, numbered=True)
 
 
 def _write_deeplabcut_h5(path: Path, tracks: Tracks, scorer: str = SCORER) -> None:
+    import pandas
     from tables import HDF5ExtError, open_file
 
-    table = _deeplabcut_table(tracks, tracks.names, scorer)
+    levels, values = to_columns(_with_scores(tracks), scorer)
+    columns = pandas.MultiIndex.from_product(levels.values(), names=list(levels))
+    table = pandas.DataFrame(values.astype(np.float64), columns=columns, copy=False)
     try:
         table.to_hdf(path, key="df_with_missing", format="table", mode="w")
     except HDF5ExtError:
@@ -348,7 +349,8 @@ def _write_nwb(path: Path, tracks: Tracks) -> None:
         pose = PoseEstimation(
             name=f"PoseEstimation{index + 1 if num_individuals > 1 else ''}",
             pose_estimation_series=series,
-            description="landmarks of one individual",
+            description=INDIVIDUAL
+            + "".join(f": {n}" for n in tracks.individuals[index : index + 1]),
             source_software=SCORER,
             skeleton=skeleton,
             source_video=video,
@@ -376,7 +378,6 @@ FORMATS: dict[str, tuple[str, Callable[[Path, Tracks], None]]] = {
 FORMATS_WITH_TIMES = frozenset({"tidy", "npz", "nwb"})
 FORMATS_WITH_SOURCE = frozenset({"slp", "sleap-h5", "nwb"})
 REQUIRED_MODULES = {
-    "dlc": ("pandas",),
     "dlc-h5": ("pandas", "tables"),
     "slp": ("sleap_io",),
     "sleap-h5": ("sleap_io",),

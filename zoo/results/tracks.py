@@ -13,11 +13,13 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.formats.annotations import VISIBLE, Annotations, make_annotations
+from components._compat.annotations import Annotations
+from components.data.formats.detect_format import read_labels
+from components.data.formats.labels import Labels, mean_rate, to_dense
 from registry.errors import ConfigError
 from registry.instances import PossibleIdSwitch
 from zoo.results import track_formats
-from zoo.results.track_readers import read_fields
+from zoo.results.time_axis import put_on_time_axis
 
 Array = NDArray[Any]
 
@@ -47,6 +49,7 @@ class Tracks:
         doubtful: the moments at which identities may be wrong, the most doubtful first.
         calibrated: whether a score is the probability that its point is right, as for a model from
             ``fit``.
+        individuals: the N names, if the individuals have more than their numbers from 1.
     """
 
     names: Sequence[str]
@@ -61,6 +64,7 @@ class Tracks:
     tracked: bool = True
     doubtful: Sequence[PossibleIdSwitch] = ()
     calibrated: bool = False
+    individuals: Sequence[str] = ()
 
     def __post_init__(self) -> None:
         if self.times is None and self.fps is not None:
@@ -117,7 +121,9 @@ class Tracks:
         the times; ``dlc`` and ``dlc-h5`` nothing more. ``csv``, ``tidy`` and ``coco`` round scores
         to four decimals. All but ``npz``, ``csv`` and ``coco`` store missing scores as 1.
 
-        Predictions of DeepLabCut and of SLEAP for one video can be read too.
+        Any other file of one recording that ``fit --labels`` takes can be read too, also after it
+        was sorted or edited. Frame ``t`` of a video is at ``xy[t]``, and NaN if the file lacks it.
+        Stand-ins for missing points, such as DeepLabCut's -1, are NaN.
 
         Args:
             path: a .npz, .csv, .json, .h5, .slp or .nwb file; its content tells the format.
@@ -126,7 +132,12 @@ class Tracks:
             FileNotFoundError: there is no such file.
             ValueError: it is damaged or holds no tracks, or the library of its format is missing.
         """
-        return Tracks(**read_fields(Path(path)))
+        labels = read_labels(path, is_result=True)
+        if labels.format != "npz":
+            labels = put_on_time_axis(labels, path)
+        for note in labels.notes:
+            warnings.warn(note, stacklevel=2)
+        return from_labels(labels)
 
     def to_dataframe(self) -> Any:
         """Return a pandas data frame with a row for each frame, individual and keypoint.
@@ -157,7 +168,8 @@ class Tracks:
     def individual(self, index: int) -> Tracks:
         """Return the tracks of one individual, counted from 0; their N is 1."""
         scores = None if self.scores is None else self.scores[:, index, None]
-        return replace(self, xy=self.xy[:, index, None], scores=scores, doubtful=())
+        xy, name = self.xy[:, index, None], self.individuals and (self.individuals[index],)
+        return replace(self, xy=xy, scores=scores, doubtful=(), individuals=name)
 
     def swapped(self, first: int, second: int, start: int) -> Tracks:
         """Return the tracks with two individuals exchanged from frame ``start`` onwards.
@@ -218,15 +230,27 @@ class Tracks:
 
     def rows(self) -> tuple[Annotations, list[int]]:
         """Return one row per frame and individual, and each row's individual, counted from 1."""
-        num_frames, num_individuals, num_landmarks, _ = self.xy.shape
-        shape = num_frames * num_individuals, num_landmarks
-        annotations = make_annotations(
-            self.names,
-            (name for name in self.frames for _ in range(num_individuals)),
-            self.xy.reshape(*shape, 2),
-            np.full(shape, VISIBLE, np.uint8),
-            None if self.sizes is None else np.repeat(self.sizes, num_individuals, axis=0),
-            self.edges,
-            None if self.scores is None else np.nan_to_num(self.scores).round(4).reshape(shape),
-        )
-        return annotations, list(range(1, num_individuals + 1)) * num_frames
+        labels = track_formats.to_labels(self, decimals=4)
+        return Annotations.from_labels(labels), (labels.individual_ids + 1).tolist()
+
+
+def from_labels(labels: Labels) -> Tracks:
+    """Return the tracks of labels whose frames are those of one recording, in their order."""
+    xy, scores = to_dense(labels)
+    numbers = [str(index + 1) for index in range(len(labels.individuals))]
+    is_numbered = [name.removeprefix("individual") or "1" for name in labels.individuals] == numbers
+    return Tracks(
+        names=list(labels.names),
+        edges=list(labels.edges),
+        frames=list(labels.frames) if isinstance(labels.frames, tuple) else labels.frames,
+        xy=xy,
+        scores=scores,
+        source=labels.media,
+        sizes=labels.sizes if labels.sizes.all() else None,
+        fps=labels.fps if labels.format == "npz" else labels.fps or mean_rate(labels.times),
+        times=labels.times,
+        tracked=labels.tracked and (bool(labels.individuals) or xy.shape[1] == 1),
+        doubtful=labels.doubtful,
+        calibrated=labels.calibrated,
+        individuals=() if is_numbered else labels.individuals,
+    )

@@ -11,8 +11,8 @@ from typing import Any
 import numpy as np
 from torch import Tensor
 
-from components.data.formats.annotations import VISIBLE, make_annotations
 from components.data.formats.csv_tables import write_csv
+from components.data.formats.labels import make_labels
 from registry.config.loader import load_config
 from registry.io import checkpoint
 from registry.training.resume_checks import config_difference
@@ -82,7 +82,7 @@ def write_image_dataset(
         points: file name -> (J, 2) in [-1, 1], NaN where a keypoint is missing.
     """
     xy = (np.stack(list(points.values())) + 1) * dataset["image_size"] / 2 - 0.5
-    write_csv(file, make_annotations(names, points, xy, np.full(xy.shape[:2], VISIBLE)))
+    write_csv(file, make_labels(names, points, xy))
     return {**dataset, "root": str(root), "annotations": str(file)}
 
 

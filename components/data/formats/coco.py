@@ -6,20 +6,21 @@ import json
 import os
 import re
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
+from dataclasses import replace
 from typing import Any, TextIO
 
 import numpy as np
 
-from components.data.formats.annotations import (
+from components.data.formats.labels import (
     MISSING,
     OCCLUDED,
     VISIBLE,
-    Annotations,
     Array,
+    Labels,
     NamedPoints,
     from_named_points,
-    make_annotations,
+    make_labels,
 )
 from components.data.formats.limits import (
     MAX_POINTS,
@@ -28,20 +29,22 @@ from components.data.formats.limits import (
     check_limit,
     check_shape,
 )
-from components.data.formats.text import native_name, portable_name, read_text
+from components.data.formats.text import local_name, portable_name, read_text
+from components.data.media.files import natural_sort_key
 from registry.io.atomic import atomic_write
 
 PathLike = str | os.PathLike[str]
 Json = dict[str, Any]
 
 
-def read_coco(path: PathLike) -> Annotations:
-    """Read COCO keypoints; instances without keypoints are left out.
+def read_coco(path: PathLike) -> Labels:
+    """Read all images, and the objects that have keypoints or a box.
 
     The keypoints are those of all categories that have instances, matched by name; an instance
     misses those that its category lacks. A category without names takes its supercategory's.
     If each object is one point and its category the point's name, as older versions of Label Studio
-    write them, the points of an image are one instance.
+    write them, the points of an image are one instance. PoseTrack's ``track_id`` names the
+    individual, and ``score`` and ``keypoint_scores`` are read as `write_coco` writes them.
 
     Raises:
         FileNotFoundError: the file does not exist.
@@ -90,23 +93,52 @@ def _by_id(entries: list[Json], kind: str) -> dict[str, Json]:
     return by_id
 
 
-def _convert(path: PathLike, data: Json) -> Annotations:
-    images, categories = _by_id(data["images"], "images"), _by_id(data["categories"], "categories")
-    files: list[str] = []
-    sizes = []
+def _convert(path: PathLike, data: Json) -> Labels:
+    images = _by_id(data["images"], "images")
+    frames = {key: local_name(image["file_name"]) for key, image in images.items()}
+    sizes = {
+        frames[key]: [int(float(image.get(side) or 0)) for side in ("width", "height")]
+        for key, image in images.items()
+    }
+    objects: list[Json] = []
     groups: dict[str, list[tuple[int, Array]]] = defaultdict(list)  # rows and points, by category
     for number, instance in enumerate(data["annotations"], 1):
-        if (points := _instance_points(instance, number)) is None:
-            continue
-        image = images[str(instance["image_id"])]
-        groups[str(instance.get("category_id"))].append((len(files), points))
-        files.append(native_name(image["file_name"].replace("\\", "/")))
-        sizes.append([int(float(image.get(key) or 0)) for key in ("width", "height")])
-    if not files:
-        raise ValueError("no object in the file has keypoints. Is it a detection file?")
-    if joined := _join_single_points(data, categories, groups, files, sizes):
-        return from_named_points(path, joined, (str(c.get("name")) for c in categories.values()))
+        if (points := _instance_points(instance, number)) is not None:
+            groups[str(instance.get("category_id"))].append((len(objects), points))
+        if points is not None or (instance.get("bbox") and str(instance["image_id"]) in frames):
+            objects.append(instance)
+    files = [frames[str(instance["image_id"])] for instance in objects]
+    categories = _by_id(data["categories"] if groups else data.get("categories", []), "categories")
+    # Label Studio puts a hash before the names of its images.
+    is_label_studio = "Label Studio" in str(data.get("info")) or all(
+        re.search(r"(^|/)[0-9a-f]{8}(-|__)[^/]+$", name)
+        and not name.rpartition("/")[2][:8].isdecimal()
+        for name in list(sizes)[:3]
+    )
+    if joined := _join_single_points(data, categories, groups, files):
+        labels = from_named_points(path, joined, (str(c.get("name")) for c in categories.values()))
+    else:
+        labels = _merge_categories(path, categories, groups, objects, files)
+    ids = {name: frame for frame, name in enumerate(sizes)}
+    return replace(
+        labels,
+        frames=tuple(sizes),
+        frame_ids=np.array([ids[file] for file in labels.files], int),
+        sizes=np.array(list(sizes.values()), int).reshape(-1, 2),
+        format="label_studio" * is_label_studio,
+    )
 
+
+def _merge_categories(
+    path: PathLike,
+    categories: dict[str, Json],
+    groups: dict[str, list[tuple[int, Array]]],
+    objects: list[Json],
+    files: list[str],
+) -> Labels:
+    """Return the objects with the keypoints of all categories, given their rows and points."""
+    if not groups:  # a result without any animal still names its keypoints
+        groups = {key: [] for key, category in categories.items() if category.get("keypoints")}
     columns: dict[str, int] = {}
     columns_by_category = {}
     edges: dict[frozenset[int], tuple[int, int]] = {}
@@ -118,28 +150,49 @@ def _convert(path: PathLike, data: Json) -> Annotations:
                 f"objects of category {key} have different numbers of keypoints "
                 f"({min(counts)} and {max(counts)}). Give each skeleton a category."
             )
-        names, limbs = _skeleton(categories, key, counts.pop())
+        names, limbs = _skeleton(
+            categories, key, min(counts or [len(categories[key]["keypoints"])])
+        )
         indices = [columns.setdefault(name, len(columns)) for name in names]
         columns_by_category[key] = indices
         for a, b in limbs:
             edges.setdefault(frozenset((indices[a], indices[b])), (indices[a], indices[b]))
     check_shape(path, len(files), len(columns))
     merged = np.zeros((len(files), len(columns), 3), np.float32)
+    scores = np.full(merged.shape[:2], np.nan, np.float32)
     for key, group in groups.items():
         for row, points in group:
             merged[row, columns_by_category[key]] = points
+            if len(stated := objects[row].get("keypoint_scores") or ()) == len(points):
+                scores[row, columns_by_category[key]] = stated
     # Some tools write a confidence in place of the flag.
     flags = merged[..., 2]
     visible = np.where(flags == OCCLUDED, OCCLUDED, np.where(flags > 0, VISIBLE, MISSING))
-    return make_annotations(
+    scores[visible == MISSING] = np.nan
+    numbers = np.array([[each.get("score"), each.get("area")] for each in objects], float)
+    boxes = [each.get("bbox") or [None] * 4 for each in objects]
+    labels = make_labels(
         columns,
         files,
         merged[..., :2],
         visible,
-        sizes,
-        edges.values(),
-        individuals=range(len(files)),
+        edges=edges.values(),
+        scores=None if np.isnan(scores).all() else scores,
+        instance_scores=numbers.reshape(-1, 2)[:, 0],
+        areas=numbers.reshape(-1, 2)[:, 1],
+        boxes=np.array(boxes, float).reshape(len(objects), 4),
+        is_crowd=np.array([bool(int(each.get("iscrowd") or 0)) for each in objects], bool),
     )
+    tracks = [str(each["track_id"]) if "track_id" in each else None for each in objects]
+    names = {t: str(each.get("track_name", t)) for t, each in zip(tracks, objects) if t is not None}
+    ids = {track: index for index, track in enumerate(sorted(names, key=natural_sort_key))}
+    tracked = replace(
+        labels,
+        individuals=tuple(names[track] for track in ids),
+        individual_ids=np.array([ids.get(track or "", -1) for track in tracks], int),
+    )
+    # Some tools give all objects one track_id.
+    return tracked if tracked.find_repeated_row() is None else labels
 
 
 def _join_single_points(
@@ -147,14 +200,14 @@ def _join_single_points(
     categories: dict[str, Json],
     groups: dict[str, list[tuple[int, Array]]],
     files: list[str],
-    sizes: list[list[int]],
 ) -> list[NamedPoints]:
     """Return an instance per image if the objects are its points; else nothing."""
     are_points = all(len(points) == 1 for group in groups.values() for _, points in group)
     has_names = any(category.get("keypoints") for category in categories.values())
     if has_names or not are_points or len(groups) < 2 or groups.keys() - categories:
         return []
-    instances = {f: NamedPoints(f, (size[0], size[1]), {}) for f, size in zip(files, sizes)}
+    rows = sorted(row for group in groups.values() for row, _ in group)
+    instances = {files[row]: NamedPoints(files[row], (0, 0), {}) for row in rows}
     for key, group in groups.items():
         name = str(categories[key].get("name", key))
         for row, [(x, y, flag)] in group:
@@ -167,7 +220,7 @@ def _join_single_points(
                 )
             else:  # objects of several classes, with one point each
                 return []
-    return list(instances.values()) if len(instances) < len(files) else []
+    return list(instances.values()) if len(instances) < len(rows) else []
 
 
 def _instance_points(instance: Json, number: int) -> Array | None:
@@ -222,38 +275,31 @@ def _skeleton(
     return names, [(int(a) - base, int(b) - base) for a, b in limbs]
 
 
-def write_coco(path: PathLike, annotations: Annotations, track_ids: Sequence[int] = ()) -> None:
-    """Write COCO keypoints atomically: one image per file name, one annotation per instance.
+def write_coco(path: PathLike, labels: Labels) -> None:
+    """Write COCO keypoints atomically: an image for each frame, an annotation for each instance.
 
-    A row without any point, an absent animal, gives an image but no annotation. Scores go to
-    ``keypoint_scores``, one per point, and their mean to ``score``, as in COCO results. The file
-    is streamed, since a recording can have millions of frames.
-
-    Args:
-        path: the .json file.
-        annotations: what to write.
-        track_ids: if given, each row's ``track_id``, which is PoseTrack's extension.
+    A row without a point or a box, an absent animal, gives no annotation. Scores go to
+    ``keypoint_scores``, one per point, and their mean to ``score``, as in COCO results. Several
+    tracked individuals get PoseTrack's ``track_id``, from 1, and a ``track_name`` if that differs.
+    The file is streamed, since a recording can have millions of frames.
     """
-    image_ids: dict[str, int] = {}
 
     def iter_images() -> Iterator[Json]:
-        for file, size in zip(annotations.files, annotations.sizes):
-            if file not in image_ids:
-                image_ids[file], (width, height) = len(image_ids) + 1, size.tolist()
-                name = portable_name(file)
-                yield {"id": image_ids[file], "file_name": name, "width": width, "height": height}
+        for number, (name, size) in enumerate(zip(labels.frames, labels.sizes), 1):
+            width, height = size.tolist()
+            yield {"id": number, "file_name": portable_name(name), "width": width, "height": height}
 
     category = {
         "id": 1,
         "name": "object",
-        "keypoints": list(annotations.names),
-        "skeleton": [[a + 1, b + 1] for a, b in annotations.edges],
+        "keypoints": list(labels.names),
+        "skeleton": [[a + 1, b + 1] for a, b in labels.edges],
     }
     with atomic_write(path) as temporary, temporary.open("w", encoding="utf-8") as output:
         output.write('{"images": ')
         _write_list(output, iter_images())
         output.write(', "annotations": ')
-        _write_list(output, _iter_instances(annotations, image_ids, track_ids))
+        _write_list(output, _iter_instances(labels))
         output.write(f', "categories": {json.dumps([category])}}}')
 
 
@@ -264,28 +310,33 @@ def _write_list(output: TextIO, items: Iterator[Json]) -> None:
     output.write("]")
 
 
-def _iter_instances(
-    annotations: Annotations, image_ids: dict[str, int], track_ids: Sequence[int]
-) -> Iterator[Json]:
-    for number, row in enumerate(np.flatnonzero((annotations.visible > MISSING).any(axis=1)), 1):
-        xy, flags = annotations.xy[row], annotations.visible[row]
+def _iter_instances(labels: Labels) -> Iterator[Json]:
+    has_box = np.zeros(len(labels), bool) if labels.boxes is None else labels.boxes[:, 2] >= 0
+    for number, row in enumerate(np.flatnonzero(labels.has_points | has_box), 1):
+        xy, flags = labels.xy[row], labels.visible[row]
         labelled = xy[flags > MISSING]
-        box = [*labelled.min(0).tolist(), *np.ptp(labelled, axis=0).tolist()]
-        points = zip(xy, flags.tolist())
+        if labels.boxes is not None and has_box[row]:
+            box = labels.boxes[row].tolist()
+        else:
+            box = [*labelled.min(0).tolist(), *np.ptp(labelled, axis=0).tolist()]
+        points = zip(np.where(flags[:, None], xy, 0), flags.tolist())
         instance: Json = {
             "id": number,
-            "image_id": image_ids[annotations.files[row]],
+            "image_id": int(labels.frame_ids[row]) + 1,
             "category_id": 1,
-            "iscrowd": 0,
+            "iscrowd": 0 if labels.is_crowd is None else int(labels.is_crowd[row]),
             "bbox": box,
             "area": box[2] * box[3],
             "keypoints": [n for (x, y), v in points for n in (_shortest(x), _shortest(y), v)],
             "num_keypoints": len(labelled),
         }
-        if track_ids:
-            instance["track_id"] = track_ids[int(row)]
-        if annotations.scores is not None:
-            scores = np.nan_to_num(annotations.scores[row])  # JSON has no NaN
+        individual = int(labels.individual_ids[row])
+        if labels.tracked and len(labels.individuals) > 1 and individual >= 0:
+            instance["track_id"] = individual + 1
+            if labels.individuals[individual] != str(individual + 1):
+                instance["track_name"] = labels.individuals[individual]
+        if labels.scores is not None:
+            scores = np.nan_to_num(labels.scores[row])  # JSON has no NaN
             instance["keypoint_scores"] = [_shortest(score) for score in scores]
             instance["score"] = _shortest(scores.mean())
         yield instance

@@ -3,29 +3,22 @@
 from __future__ import annotations
 
 import csv
+import math
 import os
 import re
 import unicodedata
-import warnings
 from collections.abc import Iterator, Sequence
 from itertools import chain
+from typing import Any
 
 import numpy as np
 
-from components.data.formats.annotations import (
-    MISSING,
-    VISIBLE,
-    Annotations,
-    Array,
-    gather_points,
-    group_axes,
-    make_annotations,
-)
 from components.data.formats.deeplabcut import convert_table
-from components.data.formats.instances import InstanceAnnotations
+from components.data.formats.labels import Array, Labels
 from components.data.formats.limits import check_shape
 from components.data.formats.spreadsheet import (
     SCORE_TITLES,
+    Column,
     NumberParser,
     Row,
     Table,
@@ -33,6 +26,9 @@ from components.data.formats.spreadsheet import (
     column_roles,
     escape_cell,
     first_key,
+    gather_points,
+    group_axes,
+    group_rows,
     is_image_name,
     open_table,
     pad_row,
@@ -41,13 +37,25 @@ from components.data.formats.spreadsheet import (
     unescape_cell,
 )
 from components.data.formats.text import local_name, portable_name
+from components.data.media.files import natural_sort_key
 from registry.io.atomic import atomic_write
 
-__all__ = ["escape_cell", "read_csv", "read_rows", "read_table", "unescape_cell", "write_csv"]
+__all__ = ["escape_cell", "read_rows", "read_table", "unescape_cell", "write_csv"]
 
 PathLike = str | os.PathLike[str]
 
 _DECIMAL_COMMA = re.compile(r"[-+]?\d+,\d+(e[-+]?\d+)?", re.I)
+_TEXT_ROLES = (
+    "file",
+    "id",
+    "video",
+    "videoidx",
+    "frame",
+    "time",
+    "track",
+    "individual",
+    "keypoint",
+)
 _LAYOUTS = (
     "Wide tables need NAME_x, NAME_y; long tables keypoint, x, y; both need file, video + frame, "
     "frame or id."
@@ -78,103 +86,121 @@ def read_rows(path: PathLike) -> list[list[str]]:
     return rows
 
 
-def read_csv(path: PathLike) -> Annotations:
+def read_table(path: PathLike, is_result: bool = False) -> Labels:
     """Read keypoints from a wide, long or DeepLabCut table.
 
     A wide table has a row per instance and columns `NAME_x, NAME_y[, NAME_score]` or `x0, y0, x1,
     y1 ...`; a long one a row per point and columns keypoint, x, y[, confidence, individual];
     DeepLabCut's starts with the rows scorer, [individuals,] bodyparts, coords; SLEAP's are wide or
     long and have a column frame_idx. Images are identified by file, by video (or file) and frame,
-    by frame, or by id. Empty cells, NaN, NA and scores of 0 mean missing; other columns, title rows
-    and the case of titles are ignored.
+    by frame, or by id. Empty cells, NaN, NA and scores of 0 mean missing. Columns width, height
+    and time describe the frame; other columns, title rows and the case of titles are ignored. The
+    individuals are sorted by name, so that the order of the rows does not matter. For
+    ``is_result``, see `read_labels`.
 
     Raises:
         FileNotFoundError: the file does not exist.
         ValueError: the file is empty or too large, fits none of these layouts, or has a cell that
             is ambiguous or no number, or half a point; the message gives row and column.
     """
-    annotations = read_table(path)
-    for note in annotations.notes if isinstance(annotations, InstanceAnnotations) else ():
-        warnings.warn(f"'{path}': {note}", stacklevel=2)
-    return annotations
-
-
-def read_table(path: PathLike) -> Annotations:
-    """Like `read_csv`, but what is left out of a DeepLabCut table is only listed in its notes."""
-    table = open_table(path)
+    table = open_table(path, is_result)
     titles = table.header[0][1]
-    annotations: Annotations
     if len(table.header) > 1 or first_key(titles) == "scorer":
-        annotations = convert_table(table)
+        labels = convert_table(table)
     elif {"keypoint", "x", "y"} <= column_roles(titles).keys():
-        annotations = _read_long(table)
+        labels = _read_long(table)
     else:
-        annotations = _read_wide(table)
+        labels = _read_wide(table)
     if not table.row_numbers:
         raise ValueError(f"'{path}' has no rows below the header.")
-    if not annotations.visible.any():
-        raise ValueError(f"'{path}': no row has the coordinates of a point.")
-    return annotations
+    return labels
 
 
 def _read_columns(
     table: Table, numbers: Sequence[int]
-) -> tuple[list[str], Array, dict[str, list[str]], Array]:
-    """Read a wide or long table: image names, image sizes, text columns, the columns `numbers`."""
+) -> tuple[dict[str, Any], dict[str, Column], Array]:
+    """Read a wide or long table.
+
+    Returns:
+        The fields of `Labels` that describe its frames and individuals, with ids for each of its
+        rows; the columns of text; and the columns `numbers`.
+    """
     header_row, titles = table.header[0]
     roles = column_roles(titles)
     if not {"file", "frame", "id"} & roles.keys():
         raise ValueError(
             f"'{table.path}', row {header_row}: no column identifies the image. {_LAYOUTS}"
         )
-    text_roles: list[str] = [
-        r
-        for r in ("file", "id", "video", "videoidx", "track", "individual", "keypoint")
-        if r in roles
-    ]
+    text_roles = [role for role in _TEXT_ROLES if role in roles]
     size_roles = ["width", "height"] if {"width", "height"} <= roles.keys() else []
-    used = {roles[r] for r in (*text_roles, *size_roles, "frame") if r in roles} | set(numbers)
+    used = {roles[r] for r in (*text_roles, *size_roles) if r != "time"} | set(numbers)
     used_keys = {title_key(titles[j]): j for j in used}
     for j, title in enumerate(titles):
         if j not in used and title_key(title) in used_keys:
             problem = f"column {title!r} occurs twice. Remove or rename one."
             raise cell_error(table.path, header_row, j, problem)
-    text_roles += ["frame"] * ("frame" in roles)
     columns, values = table.read(
         [roles[r] for r in text_roles], [*numbers, *(roles[r] for r in size_roles)]
     )
     if not len(values):
         raise ValueError(f"'{table.path}' has no rows below the header.")
     texts = dict(zip(text_roles, columns))
-    sizes = np.nan_to_num(values[:, -2:]) if size_roles else np.zeros((len(values), 2))
-    return _image_names(table, roles, texts), sizes, texts, values
+    frames = _frame_names(table, roles, texts)
+    sizes = np.zeros((len(frames.values), 2), int)
+    if size_roles:
+        np.maximum.at(sizes, frames.ids, np.nan_to_num(values[:, -2:]).clip(0, 2**30).astype(int))
+    individuals, individual_ids = [""], np.zeros(len(values), np.int32)
+    if column := texts.get("individual") or texts.get("track"):
+        individuals = sorted(filter(None, column.values), key=natural_sort_key)
+        ids = {name: index for index, name in enumerate(individuals)}
+        individual_ids = np.array([ids.get(v, -1) for v in column.values], np.int32)[column.ids]
+    fields = {"frames": tuple(frames.values), "frame_ids": frames.ids, "sizes": sizes}
+    fields |= {"individuals": tuple(individuals), "individual_ids": individual_ids}
+    return {**fields, "times": _read_times(table, frames, texts.get("time"))}, texts, values
 
 
-def _image_names(table: Table, roles: dict[str, int], texts: dict[str, list[str]]) -> list[str]:
+def _read_times(table: Table, frames: Column, column: Column | None) -> Array | None:
+    """Return the seconds of each frame; None unless the column has a number for all of them."""
+    if column is None:
+        return None
+    parser, times = NumberParser(table.path, table.separator), np.empty(len(frames.values))
+    try:
+        times[frames.ids] = np.array([parser.parse(v, 0, 0) for v in column.values])[column.ids]
+    except ValueError:  # such as the time of day
+        return None
+    return None if np.isnan(times).any() else times
+
+
+def _frame_names(table: Table, roles: dict[str, int], texts: dict[str, Column]) -> Column:
     files = texts.get("file")
-    if "frame" not in texts or (files and all(map(is_image_name, files))):
+    if "frame" not in texts or (files and all(map(is_image_name, files.values))):
         role = "file" if files else "id"
-        if "" in texts[role]:
+        if "" in texts[role].values:
             problem = "the image has no name. Fill it in."
-            raise table.error(texts[role].index(""), roles[role], problem)
-        return [local_name(name) for name in texts[role]]
-    frames, parser = [], NumberParser(table.path, table.separator)
-    for row, cell in enumerate(texts["frame"]):
-        number = parser.parse(cell, table.row_numbers[row], roles["frame"])
+            raise table.error(texts[role].first_row(""), roles[role], problem)
+        return texts[role].map(local_name)
+    parser = NumberParser(table.path, table.separator)
+
+    def pad(cell: str) -> str:
+        if is_image_name(cell) or re.fullmatch(r".+[/\\]\d+", cell):  # a name after all
+            return local_name(cell)
+        try:
+            number = parser.parse(cell, 0, 0)
+        except ValueError:
+            number = math.nan
         if not (number >= 0 and number.is_integer()) or re.fullmatch(r"[1-9]\d*[.,]000", cell):
             problem = f"{cell[:40]!r} is not a frame number. Write whole numbers from 0."
-            raise table.error(row, roles["frame"], problem)
-        frames.append(f"{int(number):06d}")
-    videos = texts.get("video") or files
-    if not videos and len(set(texts.get("videoidx", ()))) > 1:
+            raise table.error(texts["frame"].first_row(cell), roles["frame"], problem)
+        return f"{int(number):06d}"
+
+    frames, videos = texts["frame"].map(pad), texts.get("video") or files
+    if not videos and "videoidx" in texts and len(texts["videoidx"].values) > 1:
         problem = "the videos have numbers but no names. Add a column 'video' with their names."
         raise cell_error(table.path, table.header[0][0], roles["videoidx"], problem)
-    if not videos and "frameidx" in roles and len(set(texts.get("track", ()))) > 1:
-        videos = texts["track"]  # each track of SLEAP is a sequence of its own
-    return [f"{local_name(v)}/{f}" for v, f in zip(videos, frames)] if videos else frames
+    return videos.map(local_name).join(frames) if videos else frames
 
 
-def _read_wide(table: Table) -> Annotations:
+def _read_wide(table: Table) -> Labels:
     header_row, titles = table.header[0]
     columns = point_columns(titles)
     x_names = {name for name, axis, _ in columns if axis == "x"}
@@ -198,13 +224,13 @@ def _read_wide(table: Table) -> Annotations:
         lambda j: f"row {header_row}, column {numbers[j] + 1}",
     )
     names = sorted(points, key=lambda name: points[name]["x"])
-    files, sizes, texts, values = _read_columns(table, numbers)
-    check_shape(table.path, len(files), len(names))
+    fields, _, values = _read_columns(table, numbers)
+    table.check_shape(len(values), len(names), values.size)
     labelled = [(repr(name), points[name]) for name in names]
-    xy = gather_points(table.path, values, labelled, table.locator(numbers))
-    individuals = texts.get("individual") or texts.get("track") or ()
-    visible = np.full(xy.shape[:2], VISIBLE)
-    return make_annotations(names, files, xy, visible, sizes, individuals=individuals)
+    xy, scores = gather_points(
+        table.path, values, labelled, table.locator(numbers), table.is_result
+    )
+    return Labels(names=tuple(names), xy=xy, scores=scores, **fields)
 
 
 def _limit_keypoints(path: PathLike, rows: Iterator[Row], column: int) -> Iterator[Row]:
@@ -217,68 +243,59 @@ def _limit_keypoints(path: PathLike, rows: Iterator[Row], column: int) -> Iterat
         yield row
 
 
-def _read_long(table: Table) -> Annotations:
+def _read_long(table: Table) -> Labels:
     roles = column_roles(table.header[0][1])
     numbers = [roles["x"], roles["y"], *[roles[key] for key in SCORE_TITLES if key in roles][:1]]
     table.body = _limit_keypoints(table.path, table.body, roles["keypoint"])
-    files, sizes, texts, values = _read_columns(table, numbers)
-    axes = dict(zip(("x", "y", "score"), range(len(numbers))))
-    points = gather_points(table.path, values, [("the point", axes)], table.locator(numbers))
-    individuals = texts.get("individual") or texts.get("track") or [""] * len(files)
-    instances: dict[tuple[str, str], int] = {}
-    names: dict[str, int] = {}
-    rows = np.array([instances.setdefault(key, len(instances)) for key in zip(files, individuals)])
-    columns = np.array([names.setdefault(name, len(names)) for name in texts["keypoint"]])
+    fields, texts, values = _read_columns(table, numbers)
+    axes = [("the point", dict(zip(("x", "y", "score"), range(len(numbers)))))]
+    points, scores = gather_points(
+        table.path, values, axes, table.locator(numbers), table.is_result
+    )
+    starts, rows = group_rows(fields["frame_ids"], fields["individual_ids"] + 1)
+    names, columns = keypoints = texts["keypoint"]
     if "" in names:
         problem = "the keypoint has no name. Fill it in."
-        raise table.error(texts["keypoint"].index(""), roles["keypoint"], problem)
-    check_shape(table.path, len(instances), len(names))
-    spellings: dict[str, str] = {}
-    for name, j in names.items():
-        first = spellings.setdefault(
-            unicodedata.normalize("NFKC", name).casefold().strip("."), name
-        )
+        raise table.error(keypoints.first_row(""), roles["keypoint"], problem)
+    table.check_shape(len(starts), len(names), values.size)
+    spellings: dict[str, int] = {}
+    for j, name in enumerate(names):
+        k = spellings.setdefault(unicodedata.normalize("NFKC", name).casefold().strip("."), j)
         # Two spellings in one instance are two keypoints; otherwise one is likely a typo.
-        if first != name and not np.isin(rows[columns == j], rows[columns == names[first]]).any():
-            problem = f"{name!r} is also spelled {first!r}. Use one spelling."
-            raise table.error(texts["keypoint"].index(name), roles["keypoint"], problem)
-    repeated = np.ones(len(rows), bool)
-    repeated[np.unique(rows * len(names) + columns, return_index=True)[1]] = False
-    if repeated.any():
+        if k != j and not np.isin(rows[columns == j], rows[columns == k]).any():
+            problem = f"{name!r} is also spelled {names[k]!r}. Use one spelling."
+            raise table.error(keypoints.first_row(name), roles["keypoint"], problem)
+    is_filled = np.zeros((len(starts), len(names)), bool)
+    is_filled[rows, columns] = True
+    if is_filled.sum() < len(rows):
+        repeated = np.delete(np.arange(len(rows)), group_rows(rows, columns)[0])
         problem = (
             "a keypoint occurs twice for one image. Remove one, or tell the animals apart in a "
             "column 'individual'."
         )
-        raise table.error(int(repeated.argmax()), roles["keypoint"], problem)
-    xy = np.full((len(instances), len(names), 2), np.nan, np.float32)
-    xy[rows, columns] = points[:, 0]
-    instance_sizes = np.zeros((len(instances), 2))
-    np.maximum.at(instance_sizes, rows, sizes)
-    return make_annotations(
-        names,
-        (file for file, _ in instances),
-        xy,
-        np.full(xy.shape[:2], VISIBLE),
-        instance_sizes,
-        individuals=(individual for _, individual in instances),
-    )
+        raise table.error(int(repeated[0]), roles["keypoint"], problem)
+    for key, column in (("xy", points), ("scores", scores)):
+        if column is not None:
+            fields[key] = np.full((*is_filled.shape, *column.shape[2:]), np.nan, np.float32)
+            fields[key][rows, columns] = column[:, 0]
+    fields |= {key: fields[key][starts] for key in ("frame_ids", "individual_ids")}
+    return Labels(names=tuple(names), **fields)
 
 
-def write_csv(
-    path: PathLike, annotations: Annotations, individuals: Sequence[int | str] = ()
-) -> None:
+def write_csv(path: PathLike, labels: Labels) -> None:
     """Write a wide table: file, width and height where known, NAME_x, NAME_y (empty if missing).
 
-    With scores, each point has a third column, NAME_score. ``individuals`` identifies the instances
-    of one image, a number or name per row. Names are escaped by `escape_cell`.
+    With scores, each point has a third column, NAME_score. With several individuals, a column
+    ``individual`` names them. A frame without a row gets an empty one. Names are escaped by
+    `escape_cell`.
     """
-    has_sizes = bool(annotations.sizes.all())
-    axes = ("x", "y") if annotations.scores is None else ("x", "y", "score")
-    header = ["file", *(["individual"] if individuals else []), *(["width", "height"] * has_sizes)]
-    header += [escape_cell(f"{name}_{axis}") for name in annotations.names for axis in axes]
-    files = [portable_name(name) for name in annotations.files]
+    has_sizes, has_individuals = bool(labels.sizes.all()), len(labels.individuals) > 1
+    axes = ("x", "y") if labels.scores is None else ("x", "y", "score")
+    header = ["file", *["individual"] * has_individuals, *["width", "height"] * has_sizes]
+    header += [escape_cell(f"{name}_{axis}") for name in labels.names for axis in axes]
+    individuals = [*map(escape_cell, labels.individuals), ""]
     # Bytes of file names that are not UTF-8 would make the table look like a Windows code page.
-    has_raw_bytes = any(re.search("[\udc80-\udcff]", name) for name in files)
+    has_raw_bytes = any(re.search("[\udc80-\udcff]", portable_name(name)) for name in labels.frames)
     encoding = "utf-8-sig" if has_raw_bytes else "utf-8"
     with (
         atomic_write(path) as temporary,
@@ -286,12 +303,22 @@ def write_csv(
     ):
         writer = csv.writer(file)
         writer.writerow(header)
-        for row, name in enumerate(files):
-            individual = [escape_cell(str(individuals[row]))] if individuals else []
-            size = annotations.sizes[row].tolist() if has_sizes else []
-            values = annotations.xy[row]
-            if annotations.scores is not None:
-                values = np.concatenate((values, annotations.scores[row][:, None]), axis=1)
-            points = zip(values, annotations.visible[row])
-            cells = [str(v) if flag > MISSING else "" for point, flag in points for v in point]
-            writer.writerow([escape_cell(name), *individual, *size, *cells])
+
+        def write_row(frame: int, individual: int, cells: list[str]) -> None:
+            name = escape_cell(portable_name(labels.frames[frame]))
+            size = labels.sizes[frame].tolist() if has_sizes else []
+            writer.writerow([name, *[individuals[individual]] * has_individuals, *size, *cells])
+
+        for row, values in enumerate(labels.xy):
+            if labels.scores is not None:
+                values = np.concatenate((values, labels.scores[row][:, None]), axis=1)
+            cells = [
+                str(value) if flag else ""
+                for point, flag in zip(values, labels.visible[row])
+                for value in point
+            ]
+            write_row(labels.frame_ids[row], labels.individual_ids[row], cells)
+        for frame in np.flatnonzero(
+            np.bincount(labels.frame_ids, minlength=len(labels.frames)) == 0
+        ):
+            write_row(int(frame), -1, [""] * len(axes) * len(labels.names))

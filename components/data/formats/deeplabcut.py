@@ -1,30 +1,28 @@
-"""Read DeepLabCut tables (.h5 with pandas, .csv) and the config.yaml of a project."""
+"""Read and write DeepLabCut's tables (.h5 with pandas, .csv); read a project's config.yaml."""
 
 from __future__ import annotations
 
+import csv
+import math
 import os
+import re
 from collections.abc import Sequence
+from dataclasses import replace
+from functools import reduce
+from itertools import product
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, TextIO
 
 import numpy as np
 
-from components.data.formats.annotations import (
-    VISIBLE,
-    Array,
-    Locate,
-    gather_points,
-    group_axes,
-    make_annotations,
-)
-from components.data.formats.hdf5 import check_dataset_sizes, check_pickles, open_hdf5, walk
-from components.data.formats.instances import (
-    Instance,
-    InstanceAnnotations,
-    Source,
+from components.data.formats.hdf5 import (
+    check_dataset_sizes,
+    check_pickles,
     import_extra,
-    with_instances,
+    open_hdf5,
+    walk,
 )
+from components.data.formats.labels import Array, Labels, from_dense, to_dense
 from components.data.formats.limits import (
     MAX_POINTS,
     MAX_ROWS,
@@ -34,9 +32,14 @@ from components.data.formats.limits import (
 )
 from components.data.formats.spreadsheet import (
     SCORE_TITLES,
+    Column,
+    Locate,
     Table,
     cell_error,
+    escape_cell,
     first_key,
+    gather_points,
+    group_axes,
     open_table,
     pad_row,
     title_key,
@@ -46,8 +49,8 @@ from components.data.formats.text import local_name, read_yaml
 from components.data.media.files import natural_sort_key
 
 PathLike = str | os.PathLike[str]
-Column = tuple[str, ...]  # scorer, [individual,] body part, coordinate
 
+ANNOTATE_SCORER = "annotated"  # of points.csv, whose individuals only count within each frame
 UNIQUE = "single"  # the pseudo-individual that holds the unique body parts
 # Of pandas' layout. pandas 3.1 no longer notes it in the file, but older versions need it.
 HDF5_VERSION = "0.15.2"
@@ -125,20 +128,20 @@ def find_tables(project: Path, scorer: str) -> tuple[list[Path], list[str]]:
             notes.append(f"'{folder}' has no labels yet, and is left out.")
         if table is not None:
             tables.append(table)
-            csv = table.with_suffix(".csv")
-            if csv in files and csv.stat().st_mtime > table.stat().st_mtime + 60:
+            text = table.with_suffix(".csv")
+            if text in files and text.stat().st_mtime > table.stat().st_mtime + 60:
                 notes.append(
-                    f"'{csv}' is newer than the .h5 that is used. If you edited it, run "
+                    f"'{text}' is newer than the .h5 that is used. If you edited it, run "
                     "deeplabcut.convertcsv2h5."
                 )
     return tables, notes
 
 
-def read_deeplabcut(path: PathLike) -> InstanceAnnotations:
+def read_deeplabcut(path: PathLike, is_result: bool = False) -> Labels:
     """Read labels or predictions: one row per image or frame, or per individual in it.
 
     Columns are matched by name. Unique body parts belong to no individual and are left out, with a
-    note. Points with a likelihood of 0 are missing. A table may have no points at all.
+    note. A table may have no points at all. For ``is_result``, see `read_labels`.
 
     Raises:
         FileNotFoundError: the file does not exist.
@@ -146,11 +149,11 @@ def read_deeplabcut(path: PathLike) -> InstanceAnnotations:
             or exceeds a size limit, or pandas is not installed (.h5).
     """
     if Path(path).suffix.lower() in (".h5", ".hdf5"):
-        return deeplabcut_annotations(path, *load_hdf5_table(path))
-    return convert_table(open_table(path))
+        return from_columns(path, *_load_hdf5_table(path), is_result=is_result)
+    return convert_table(open_table(path, is_result))
 
 
-def load_hdf5_table(path: PathLike) -> tuple[list[Column], list[str], Array]:
+def _load_hdf5_table(path: PathLike) -> tuple[list[tuple[str, ...]], list[str], Array]:
     """Return the C columns, the N row names and the values (N, C) of DeepLabCut's .h5 file.
 
     The errors are those of `read_deeplabcut`.
@@ -192,7 +195,7 @@ def load_hdf5_table(path: PathLike) -> tuple[list[Column], list[str], Array]:
     return [tuple(map(str, column)) for column in table.columns], index, values
 
 
-def convert_table(table: Table) -> InstanceAnnotations:
+def convert_table(table: Table) -> Labels:
     """Read a CSV table that has DeepLabCut's header; see `read_deeplabcut`."""
     if len(table.header) < 2:
         raise ValueError(
@@ -204,9 +207,10 @@ def convert_table(table: Table) -> InstanceAnnotations:
     numbers = [j for j, cell in enumerate(coords) if title_key(cell) in ("x", "y", *SCORE_TITLES)]
     if not numbers:
         raise cell_error(table.path, coords_row, start + 1, "the row 'coords' has no x and y.")
-    levels = []
+    levels, scorer = [], ""
     for number, cells in table.header:
         if first_key(cells) == "scorer":
+            scorer = cells[-1]
             continue
         cells, level = pad_row(cells, len(coords)), [""]
         for j in numbers:
@@ -220,9 +224,10 @@ def convert_table(table: Table) -> InstanceAnnotations:
     check_shape(table.path, 0, len(set(levels[-2])))
     # Since DeepLabCut 2.3, the image path is spread over several columns.
     parts, values = table.read(range(start, numbers[0]), numbers)
-    index = ["/".join(filter(None, cells)) for cells in zip(*parts)]
+    paths = reduce(Column.join, parts)
+    index = [paths.values[each] for each in paths.ids]
     # pandas writes the name of the index as a row of its own
-    if index and np.isnan(values[0]).all() and not (index[0].isdecimal() or "." in index[0]):
+    if index and np.isnan(values[0]).all() and not re.search(r"[./\\]|^\d+$", index[0]):
         index, values, table.row_numbers = index[1:], values[1:], table.row_numbers[1:]
     if "" in index:
         raise table.error(index.index(""), start, "the image has no name. Fill it in.")
@@ -230,22 +235,22 @@ def convert_table(table: Table) -> InstanceAnnotations:
     def locate(row: int, j: int) -> str:
         return f"row {coords_row if row < 0 else table.row_numbers[row]}, column {numbers[j] + 1}"
 
-    columns = [("", *column) for column in zip(*levels)]
-    return deeplabcut_annotations(table.path, columns, index, values, locate)
+    columns = [(scorer, *column) for column in zip(*levels)]
+    return from_columns(table.path, columns, index, values, locate, table.is_result)
 
 
-def deeplabcut_annotations(
+def from_columns(
     path: PathLike,
     columns: Sequence[Sequence[str]],
     index: Sequence[str],
     values: Array,
     locate: Locate | None = None,
-) -> InstanceAnnotations:
+    is_result: bool = False,
+) -> Labels:
     """Convert a DeepLabCut table, from CSV or HDF5, matching points by name.
 
-    With several individuals, each one that has a point in an image is an instance, so `files`
-    repeats. Unique body parts (the individual "single") belong to no animal and are left out with
-    a note.
+    With several individuals, each one that has a point in a frame is an instance. Unique body parts
+    (the individual "single") belong to no animal and are left out with a note.
 
     Shapes: values (N, C), NaN where empty.
 
@@ -255,6 +260,7 @@ def deeplabcut_annotations(
         index: the image path or frame number of each row.
         values: the cells.
         locate: describes ``values[row, column]`` in messages; row -1 is the header.
+        is_result: see `read_labels`.
 
     Raises:
         ValueError: a column occurs twice or lacks its partner, a point has only x or y, a number
@@ -265,7 +271,6 @@ def deeplabcut_annotations(
         return ("" if row < 0 else f"row '{index[row]}', ") + f"column '{'/'.join(columns[j])}'"
 
     where = locate or by_name
-    values = np.asarray(values, np.float64)
     if np.isinf(values).any():
         row, j = np.argwhere(np.isinf(values))[0].tolist()
         raise ValueError(f"'{path}', {where(row, j)}: a number is infinite. Leave it empty.")
@@ -287,26 +292,76 @@ def deeplabcut_annotations(
         points = {key: axes for key, axes in points.items() if key[0] != UNIQUE}
     individuals = list(dict.fromkeys(individual for individual, _ in points))
     names = list(dict.fromkeys(part for _, part in points))
-    check_shape(path, len(index), len(names))
-    check_limit(path, len(index) * len(individuals) * len(names), MAX_POINTS, "points")
-    xy = np.full((len(index), len(individuals), len(names), 2), np.nan, np.float32)
+    size = len(individuals) * len(names)
+    if not (is_result and size <= values.shape[1]):  # a result may be of any length
+        check_shape(path, len(index), len(names))
+        check_limit(path, len(index) * size, MAX_POINTS, "points")
+    absent = {"x": values.shape[1], "y": values.shape[1]}
+    if len(points) < size:  # an individual lacks a body part
+        values = np.column_stack((values, np.full(len(values), np.nan, values.dtype)))
     labelled = [
-        (f"{part!r} of {individual!r}" if individual else repr(part), axes)
-        for (individual, part), axes in points.items()
+        (f"{part!r} of {who!r}" if who else repr(part), points.get((who, part), absent))
+        for who, part in product(individuals, names)
     ]
-    xy[:, [individuals.index(i) for i, _ in points], [names.index(p) for _, p in points]] = (
-        gather_points(path, values, labelled, where)
+    xy, scores = gather_points(path, values, labelled, where, is_result)
+    is_video = all(re.fullmatch(r"\d+(\.0)?", name) for name in index)
+    spelled = (f"{int(float(name)):06d}" if is_video else local_name(name) for name in index)
+    frames: dict[str, int] = {}
+    frame_ids = np.array([frames.setdefault(name, len(frames)) for name in spelled], np.int32)
+    labels = from_dense(
+        names,
+        index,
+        xy.reshape(len(index), len(individuals), len(names), 2),
+        scores,
+        individuals=individuals,
+        tracked=columns[0][0] != ANNOTATE_SCORER,
+        format="deeplabcut",
+        notes=tuple(notes),
     )
-    is_video = all(name.isdecimal() for name in index)
-    images = [f"{int(name):06d}" if is_video else local_name(name) for name in index]
-    present = np.isfinite(xy).any((2, 3)) | (len(individuals) == 1)
-    sources: dict[Source, int] = {}
-    files, instances = [], []
-    for row, column in np.argwhere(present).tolist():
-        individual = individuals[column] if len(individuals) > 1 else ""
-        folder, _, frame = images[row].rpartition("/")
-        source = Source(folder, is_folder=not is_video)
-        instances.append(Instance(sources.setdefault(source, len(sources)), frame, individual))
-        files.append(f"{individual}/{frame}" if is_video and individual else images[row])
-    labels = make_annotations(names, files, xy[present], np.full((len(files), len(names)), VISIBLE))
-    return with_instances(labels, sources, instances, notes)
+    frame_ids, sizes = frame_ids[labels.frame_ids], labels.sizes[: len(frames)]
+    labels = replace(labels, frames=tuple(frames), frame_ids=frame_ids, sizes=sizes)
+    if len(individuals) == 1 or is_result:
+        return labels
+    # DeepLabCut lists every extracted image, whether or not someone has labelled it.
+    return labels.select(labels.has_points, keep_frames=is_video)
+
+
+def to_columns(labels: Labels, scorer: str) -> tuple[dict[str, list[str]], Array]:
+    """Return the levels of DeepLabCut's columns by name, and the values (F, C) of the frames.
+
+    The level ``individuals`` exists only if there are several; numbers become ``individual1`` ...
+    """
+    xy, scores = to_dense(labels)
+    levels = {"scorer": [scorer]}
+    if xy.shape[1] > 1:
+        names = [
+            *labels.individuals,
+            *map(str, range(len(labels.individuals) + 1, xy.shape[1] + 1)),
+        ]
+        levels["individuals"] = [f"individual{n}" if n.isdecimal() else n for n in names]
+    levels |= {"bodyparts": list(labels.names), "coords": ["x", "y"]}
+    if scores is not None:
+        levels["coords"].append("likelihood")
+        xy = np.concatenate((xy, np.where(np.isnan(xy[..., 0]), np.nan, scores)[..., None]), -1)
+    return levels, xy.reshape(len(xy), -1)
+
+
+def write_deeplabcut_csv(
+    file: TextIO, labels: Labels, scorer: str, *, numbered: bool, number_format: str = ""
+) -> None:
+    """Write DeepLabCut's table to an open file; names are escaped by `escape_cell`.
+
+    Args:
+        file, labels, scorer: where, what and by whom.
+        numbered: the rows are numbered from 0, as in predictions, instead of named.
+        number_format: of the cells, such as ``.2f``; by default they are exact.
+    """
+    levels, values = to_columns(labels, scorer)
+    writer = csv.writer(file, lineterminator="\n")
+    for level, titles in zip(levels, zip(*product(*levels.values()))):
+        writer.writerow([level, *map(escape_cell, titles)])
+    for t, row in enumerate(values):
+        # pandas reads an empty first row as the name of the index, which would shift all frames.
+        empty = "NaN" if numbered and t == 0 and np.isnan(row).all() else ""
+        cells = [empty if math.isnan(v) else format(v, number_format) for v in row.tolist()]
+        writer.writerow([t if numbered else escape_cell(labels.frames[t]), *cells])

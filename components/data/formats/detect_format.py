@@ -1,11 +1,10 @@
-"""Read an annotation file of any supported format."""
+"""Read labels or results in any supported format."""
 
 from __future__ import annotations
 
 import os
 from pathlib import Path
 
-from components.data.formats.annotations import Annotations
 from components.data.formats.coco import read_coco
 from components.data.formats.csv_tables import read_table
 from components.data.formats.deeplabcut import read_deeplabcut
@@ -13,28 +12,47 @@ from components.data.formats.hdf5 import open_hdf5
 from components.data.formats.imglab import read_imglab
 from components.data.formats.labelling_tools.cvat import is_cvat, read_cvat
 from components.data.formats.labelling_tools.label_studio import is_label_studio, read_label_studio
+from components.data.formats.labels import Labels
+from components.data.formats.npz import read_npz
+from components.data.formats.nwb import read_nwb
 from components.data.formats.penn_300w import read_pts
 from components.data.formats.sleap import is_analysis_file, read_sleap
+from components.data.formats.stand_ins import hide_stand_ins
 from components.data.formats.text import read_text
 from components.data.formats.yolo import is_yolo, read_yolo
 
 EXPORT_FILES = ("annotations.xml", "result.json", "annotations/person_keypoints_*.json")
 
 
-def read_annotations(path: str | os.PathLike[str], predictions: bool | None = None) -> Annotations:
-    """Read a file of COCO, YOLO, CSV, DeepLabCut, SLEAP, CVAT, Label Studio, imglab or .pts.
+def read_labels(
+    path: str | os.PathLike[str], predictions: bool | None = None, *, is_result: bool = False
+) -> Labels:
+    """Read a file of COCO, YOLO, CSV, DeepLabCut, SLEAP, CVAT, Label Studio, imglab, NWB or NumPy.
 
-    Formats that share a suffix are distinguished by content.
+    Formats that share a suffix are distinguished by content. Stand-ins for missing points, such as
+    -1, -1, are missing. The caller passes the `Labels.notes` on to the user.
 
     Args:
         path: the file, or the folder of a YOLO dataset, of an export or of .pts files.
         predictions: also read the predicted instances of a SLEAP project. If None, they are read
             only from a file without labels.
+        is_result: read a model's predictions as such. They may have no point at all, a score of 0
+            may be a rounded one, and a table may be of any length.
 
     Raises:
         FileNotFoundError: the file does not exist.
         ValueError: it is empty, damaged, of another format, or exceeds a size limit.
     """
+    labels = hide_stand_ins(_read(path, is_result or predictions, is_result), path, is_result)
+    if not (labels.names if is_result else labels.has_points.any()):
+        raise ValueError(
+            f"'{path}': no row or object has the coordinates of a keypoint. Label some frames, or "
+            "export the keypoints and not only boxes."
+        )
+    return labels
+
+
+def _read(path: str | os.PathLike[str], predictions: bool | None, is_result: bool) -> Labels:
     if Path(path).suffix.lower() in (".yaml", ".yml") or is_yolo(path):
         return read_yolo(path)
     path = find_export(path)
@@ -42,12 +60,14 @@ def read_annotations(path: str | os.PathLike[str], predictions: bool | None = No
     if Path(path).is_dir() or suffix == ".pts":
         return read_pts(path)
     if suffix in (".json", ".xml"):
-        return read_json_or_xml(path)
-    if suffix == ".slp":
-        return read_sleap(path, predictions)
+        return _read_json_or_xml(path)
+    if suffix in (".npz", ".nwb"):
+        return read_npz(path) if suffix == ".npz" else read_nwb(path)
     if suffix in (".h5", ".hdf5"):
-        return read_h5(path, predictions)
-    return read_table(path)
+        with open_hdf5(path, "HDF5 files") as file:
+            is_sleap = is_analysis_file(file) or "videos_json" in file
+        return read_sleap(path, predictions) if is_sleap else read_deeplabcut(path, is_result)
+    return read_sleap(path, predictions) if suffix == ".slp" else read_table(path, is_result)
 
 
 def find_export(path: str | os.PathLike[str]) -> str:
@@ -64,8 +84,7 @@ def find_export(path: str | os.PathLike[str]) -> str:
     return os.fspath(files[0] if files else path)
 
 
-def read_json_or_xml(path: str | os.PathLike[str]) -> Annotations:
-    """Read a file of COCO, Label Studio, CVAT or imglab; errors as in `read_annotations`."""
+def _read_json_or_xml(path: str | os.PathLike[str]) -> Labels:
     text = read_text(path)
     if Path(path).suffix.lower() == ".xml":
         read = read_cvat if is_cvat(text) else read_imglab
@@ -73,15 +92,3 @@ def read_json_or_xml(path: str | os.PathLike[str]) -> Annotations:
         read = read_label_studio if is_label_studio(text) else read_coco
     del text  # it may take a gigabyte
     return read(path)
-
-
-def read_h5(path: str | os.PathLike[str], predictions: bool | None = None) -> Annotations:
-    """Read an HDF5 file of DeepLabCut or SLEAP; arguments and errors as in `read_annotations`."""
-    with open_hdf5(path, "HDF5 files") as file:
-        is_sleap = is_analysis_file(file) or "videos_json" in file
-    if is_sleap:
-        return read_sleap(path, predictions)
-    labels = read_deeplabcut(path)
-    if not labels.visible.any():
-        raise ValueError(f"'{path}': no row has the coordinates of a point. Label some frames.")
-    return labels

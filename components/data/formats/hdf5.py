@@ -8,12 +8,12 @@ import math
 import os
 import pickle
 from collections.abc import Iterator
+from importlib import import_module
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 
-from components.data.formats.instances import import_extra
 from components.data.formats.limits import MAX_POINTS, check_limit
 
 # What numpy pickles arrays of Python objects with. `ndarray` is only ever an argument there;
@@ -30,6 +30,26 @@ _NUMPY_GLOBALS: dict[tuple[str, str], Any] = {
         )
     },
 }
+
+
+def import_extra(purpose: str, *modules: str) -> list[Any]:
+    """Import modules of the extra ``formats``.
+
+    Raises:
+        ValueError: some are not installed; the message names all of them.
+    """
+    loaded, missing = [], []
+    for module in modules:
+        try:
+            loaded.append(import_module(module))
+        except ImportError:
+            missing.append(module.replace("_", "-"))
+    if missing:
+        raise ValueError(
+            f"reading {purpose} needs {' and '.join(missing)}, of the extra 'formats'. Install "
+            f"with: pip install {' '.join(missing)}"
+        )
+    return loaded
 
 
 @contextlib.contextmanager

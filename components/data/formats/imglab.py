@@ -8,12 +8,12 @@ from xml.etree import ElementTree
 
 import numpy as np
 
-from components.data.formats.annotations import VISIBLE, Annotations, make_annotations
+from components.data.formats.labels import Labels, make_labels
 from components.data.formats.limits import MAX_POINTS, check_limit, check_shape, check_xml_depth
 from components.data.formats.text import native_name, read_text
 
 
-def read_imglab(path: str | os.PathLike[str]) -> Annotations:
+def read_imglab(path: str | os.PathLike[str]) -> Labels:
     """Read one instance per box that has parts; pixels count from 0.
 
     Raises:
@@ -48,8 +48,7 @@ def read_imglab(path: str | os.PathLike[str]) -> Annotations:
             f"'{path}': part {names[column]!r} of '{files[row]}' has only one of x and y. Fill in "
             "both, or remove the part."
         )
-    visible = np.full(xy.shape[:2], VISIBLE)
-    return make_annotations(names, files, xy, visible, individuals=range(len(files)))
+    return make_labels(names, files, xy)
 
 
 def _check_limits(path: str | os.PathLike[str], text: str) -> None:

@@ -1,4 +1,4 @@
-"""Infer from labelled poses which keypoints swap places when an image is flipped."""
+"""Infer from names and labelled poses which keypoints swap places when an image is flipped."""
 
 from __future__ import annotations
 
@@ -7,14 +7,34 @@ from collections.abc import Sequence
 
 import numpy as np
 from numpy.typing import NDArray
-from scipy.optimize import linear_sum_assignment
 
+from components.data.formats.penn_300w import FACE_FLIPS, FACE_NAMES
 from components.ops.stats.procrustes import align_all, mean_squared_distance, to_complex
 
 MAX_POSES = 20  # the cost is quadratic: every pose is compared with every other
 MAX_MIRRORED_DISTANCE = 1.3  # from the nearest other pose, relative to that of an unmirrored pose
 SIDE_WORDS = ({"left", "right"}, {"l", "r"}, {"a", "b"})
+SIDE_MARKERS = (("left", "right"), ("Left", "Right"), ("L", "R"), ("l_", "r_"), ("_l", "_r"))
 Pairs = tuple[tuple[int, int], ...]
+
+
+def flip_pairs_from_names(names: Sequence[str]) -> Pairs:
+    """Return the (left, right) pairs of keypoints that their names indicate, such as earL and earR.
+
+    68 keypoints are taken for those of a face, whatever their names.
+    """
+    if len(names) == len(FACE_NAMES):
+        return FACE_FLIPS
+    pairs: dict[int, int] = {}
+    for index, name in enumerate(names):
+        for left, right in SIDE_MARKERS:
+            other = name.replace(left, right)
+            if other != name and other in names:
+                partner = names.index(other)
+                if not {index, partner} & {*pairs, *pairs.values()}:  # a keypoint has one partner
+                    pairs[index] = partner
+                break
+    return tuple(pairs.items())
 
 
 def infer_mirroring(
@@ -91,6 +111,8 @@ def infer_flip_pairs(
     Returns:
         ``pairs``, unless others fit the poses clearly better.
     """
+    from scipy.optimize import linear_sum_assignment  # slow to import
+
     if not len(pairs):
         return ()
     poses = poses[:: -(-len(poses) // MAX_POSES)]

@@ -4,19 +4,18 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.formats.annotations import (
+from components.data.formats.labels import (
     MISSING,
     OCCLUDED,
     VISIBLE,
-    Annotations,
-    make_annotations,
+    Labels,
+    make_labels,
 )
 from components.data.formats.limits import check_shape
 from components.data.formats.text import read_text
@@ -67,28 +66,6 @@ FACE_FLIPS = (
     *((31, 35), (32, 34), (36, 45), (37, 44), (38, 43), (39, 42), (40, 47), (41, 46)),
     *((48, 54), (49, 53), (50, 52), (59, 55), (58, 56), (60, 64), (61, 63), (67, 65)),
 )
-
-
-SIDE_MARKERS = (("left", "right"), ("Left", "Right"), ("L", "R"), ("l_", "r_"), ("_l", "_r"))
-
-
-def flip_pairs_from_names(names: Sequence[str]) -> tuple[tuple[int, int], ...]:
-    """Return the (left, right) pairs of keypoints that their names indicate, such as earL and earR.
-
-    68 keypoints are taken for those of a face, whatever their names.
-    """
-    if len(names) == len(FACE_NAMES):
-        return FACE_FLIPS
-    pairs: dict[int, int] = {}
-    for index, name in enumerate(names):
-        for left, right in SIDE_MARKERS:
-            other = name.replace(left, right)
-            if other != name and other in names:
-                partner = names.index(other)
-                if not {index, partner} & {*pairs, *pairs.values()}:  # a keypoint has one partner
-                    pairs[index] = partner
-                break
-    return tuple(pairs.items())
 
 
 class PennActionClip(NamedTuple):
@@ -163,7 +140,7 @@ def read_pts_file(file: Path, count: int | None = None) -> NDArray[np.float64]:
     return points
 
 
-def read_pts(path: str | os.PathLike[str]) -> Annotations:
+def read_pts(path: str | os.PathLike[str]) -> Labels:
     """Read `.pts` files, one or all below a folder; pixels become 0-based.
 
     Raises:
@@ -176,9 +153,8 @@ def read_pts(path: str | os.PathLike[str]) -> Annotations:
     count = len(read_pts_file(files[0]))
     check_shape(path, len(files), count)
     xy = np.stack([read_pts_file(file, count) for file in files])
-    visible = np.full(xy.shape[:2], VISIBLE)
     names = map(str, range(count))
-    return make_annotations(names, (f.relative_to(root).as_posix() for f in files), xy, visible)
+    return make_labels(names, (f.relative_to(root).as_posix() for f in files), xy)
 
 
 def _label_files(path: str | os.PathLike[str], suffix: str) -> list[Path]:

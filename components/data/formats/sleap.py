@@ -5,24 +5,14 @@ from __future__ import annotations
 import json
 import os
 import tempfile
-from collections import Counter
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
 from pathlib import Path, PurePosixPath
 from typing import Any
 
 import numpy as np
 
-from components.data.formats.annotations import VISIBLE, make_annotations
-from components.data.formats.hdf5 import check_dataset_sizes, open_hdf5, walk
-from components.data.formats.instances import (
-    Instance,
-    InstanceAnnotations,
-    Source,
-    import_extra,
-    path_parts,
-    with_instances,
-)
+from components.data.formats.hdf5 import check_dataset_sizes, import_extra, open_hdf5, walk
+from components.data.formats.labels import Labels, Source
 from components.data.formats.limits import (
     MAX_POINTS,
     MAX_ROWS,
@@ -32,7 +22,8 @@ from components.data.formats.limits import (
     check_shape,
 )
 from components.data.formats.text import native_name
-from components.data.media.files import IMAGE_SUFFIXES
+from components.data.media.files import IMAGE_SUFFIXES, is_image, natural_sort_key
+from components.data.media.images import convert_exif_points
 
 PathLike = str | os.PathLike[str]
 
@@ -44,12 +35,13 @@ _SCORES = {
 }  # of an analysis file, and the axes of `tracks` that each lacks
 
 
-def read_sleap(path: PathLike, predictions: bool | None = None) -> InstanceAnnotations:
-    """Read one row per instance of a project or analysis file.
+def read_sleap(path: PathLike, predictions: bool | None = None) -> Labels:
+    """Read the instances of a project or analysis file.
 
-    Rows are named ``video/track/000012`` or ``video/000012``; in an analysis file ``track/000012``,
-    or ``000012`` if it has one track. Keypoints of several skeletons are merged by name. No video
-    is opened, apart from the frames embedded in a package.
+    Frames are named by the path of their image or video; in an analysis file, which serves for any
+    copy of its video, they have only numbers. Keypoints of several skeletons are merged by name.
+    Points in photographs are turned upright, since SLEAP ignores the EXIF orientation. No video is
+    opened, apart from the frames embedded in a package.
 
     Args:
         path: the .slp or analysis .h5 file.
@@ -58,21 +50,17 @@ def read_sleap(path: PathLike, predictions: bool | None = None) -> InstanceAnnot
 
     Raises:
         FileNotFoundError: the file does not exist.
-        ValueError: it is not a SLEAP file, has no instance or exceeds a size limit, or sleap-io is
-            not installed.
+        ValueError: it is not a SLEAP file or exceeds a size limit, or sleap-io is not installed.
     """
-    with open_sleap(path) as (labels, is_analysis):
-        return _convert(labels, path, predictions, is_analysis)
-
-
-@contextmanager
-def open_sleap(path: PathLike) -> Iterator[tuple[Any, bool]]:
-    """Give sleap-io's labels, and whether they are of an analysis file; errors as `read_sleap`."""
     [sio] = import_extra(_PURPOSE, "sleap_io")
     with open_hdf5(path, _PURPOSE) as file:
         is_analysis = is_analysis_file(file)
+        length = 0  # sleap-io drops the last frames of an analysis file if they are empty
         try:
-            labels = _load_analysis(sio, path, file) if is_analysis else _load(sio, path, file)
+            if is_analysis:
+                labels, length = _load_analysis(sio, path, file)
+            else:
+                labels = _load(sio, path, file)
         except LimitError:
             raise
         except Exception as error:  # sleap-io does not validate, so damage raises anything
@@ -81,7 +69,7 @@ def open_sleap(path: PathLike) -> Iterator[tuple[Any, bool]]:
                 f"{error}). Save it again with SLEAP, or update sleap-io."
             ) from error
     try:
-        yield labels, is_analysis
+        return _convert(labels, path, predictions, is_analysis, length)
     finally:
         for video in labels.videos:
             video.close()
@@ -115,7 +103,8 @@ def _load(sio: Any, path: PathLike, file: Any) -> Any:
     return sio.load_slp(name, open_videos=is_package)
 
 
-def _load_analysis(sio: Any, path: PathLike, file: Any) -> Any:
+def _load_analysis(sio: Any, path: PathLike, file: Any) -> tuple[Any, int]:
+    """Return sleap-io's labels and the number of frames."""
     tracks = file["tracks"]
     axes = ["track", "xy", "node", "frame"]
     if "dims" in tracks.attrs:
@@ -135,7 +124,12 @@ def _load_analysis(sio: Any, path: PathLike, file: Any) -> Any:
             count += int(np.isfinite(tracks[where]).any(axis=node_axis).sum())
             check_shape(path, count)
     stored = file["video_path"][()].decode() if "video_path" in file else ""
-    video = sio.Video(stored, open_backend=False)
+    # Of a folder of images, the file has room only for the first.
+    first, images = Path(stored), []
+    if is_image(first) and first.is_file():
+        images = sorted(filter(is_image, first.parent.iterdir()), key=natural_sort_key)
+    is_folder = images[:1] == [first] and len(images) == sizes["frame"]
+    video = sio.Video(list(map(str, images)) if is_folder else stored, open_backend=False)
     has_names = len(file.get("track_names", ())) == sizes["track"]
     if has_names and all(name in file for name in _SCORES):
         labels = sio.load_analysis_h5(str(path), video=video)
@@ -147,13 +141,14 @@ def _load_analysis(sio: Any, path: PathLike, file: Any) -> Any:
                 for name in set(file) - {*_SCORES, "track_names"}:
                     file.copy(name, complete)
                 for name, absent in _SCORES.items():
-                    complete.create_dataset(name, [sizes[a] for a in axes if a not in absent], "f4")
+                    shape = [sizes[axis] for axis in axes if axis not in absent]
+                    complete.create_dataset(name, shape, "f4", fillvalue=np.nan)
                 numbered = [f"track_{index}".encode() for index in range(sizes["track"])]
                 complete["track_names"] = file["track_names"][()] if has_names else numbered
             labels = sio.load_analysis_h5(str(copy), video=video)
     if "edge_inds" in file and not labels.skeletons[0].edges:
         labels.skeletons[0].add_edges([tuple(edge) for edge in file["edge_inds"][()].tolist()])
-    return labels
+    return labels, sizes["frame"]
 
 
 def _lineage(video: Any) -> Iterator[Any]:
@@ -167,7 +162,7 @@ def _posix(path: Any) -> str:
     return native_name(str(path).replace("\\", "/"))
 
 
-def _locate_frame(video: Any, index: int) -> tuple[Source, str]:
+def _locate_frame(video: Any, index: int, is_analysis: bool) -> tuple[Source, str]:
     """Return the source of a frame, and the frame's name in it."""
     metadata, filename = video.backend_metadata, video.filename
     shape = metadata.get("source_shape", metadata.get("shape"))
@@ -186,7 +181,8 @@ def _locate_frame(video: Any, index: int) -> tuple[Source, str]:
     elif Path(filename).suffix.lower() not in set(IMAGE_SUFFIXES) - {".tif", ".tiff"}:
         return Source(_posix(filename), False, "", dataset, input_format, size), f"{index:06d}"
     image = PurePosixPath(_posix(filename))
-    return Source(str(image.parent), is_folder=True), image.name
+    name = f"{index:06d}" if is_analysis and isinstance(video.filename, str) else image.name
+    return Source(str(image.parent), is_folder=True), name
 
 
 def _select(frame: Any, predictions: bool) -> list[Any]:
@@ -204,90 +200,96 @@ def _select(frame: Any, predictions: bool) -> list[Any]:
 
 
 def _convert(
-    labels: Any, path: PathLike, predictions: bool | None, is_analysis: bool
-) -> InstanceAnnotations:
+    labels: Any, path: PathLike, predictions: bool | None, is_analysis: bool, length: int
+) -> Labels:
     frames, notes = labels.labeled_frames, []
     has_labels = any(not i.is_empty for frame in frames for i in frame.user_instances)
     use_predictions = not has_labels if predictions is None else predictions
-    selected = [(f, i) for f in frames for i in _select(f, use_predictions) if not i.is_empty]
+    selected = [(f, [i for i in _select(f, use_predictions) if not i.is_empty]) for f in frames]
+    selected = [(f, each) for f, each in selected if each or getattr(f, "is_negative", False)]
+    instances = [instance for _, each in selected for instance in each]
     unused = sum(len(_select(f, True)) - len(_select(f, use_predictions)) for f in frames)
-    if not selected:
-        hint = " It has predictions only: set predictions=true to use them." if unused else ""
-        raise ValueError(f"'{path}' has no instance.{hint}")
+    if unused and not instances:
+        raise ValueError(f"'{path}' has predictions only: set predictions=true to use them.")
     if unused:
         notes.append(
             f"'{path}': its {unused} predicted instances are not labels, and are left out."
         )
     elif not has_labels and predictions is None:
         notes.append(f"'{path}' has no manual labels, so its predictions are used.")
+    elif has_labels and predictions:
+        notes.append(f"'{path}' has manual labels, which are taken with its predictions.")
 
-    used = {id(instance.skeleton) for _, instance in selected}
-    skeletons = [skeleton for skeleton in labels.skeletons if id(skeleton) in used]
+    used = {id(instance.skeleton) for instance in instances}
+    skeletons = [skeleton for skeleton in labels.skeletons if id(skeleton) in used or not used]
     names = list(dict.fromkeys(name for skeleton in skeletons for name in skeleton.node_names))
-    check_shape(path, len(selected), len(names))
+    check_shape(path, len(instances), len(names))
     columns = {id(s): [names.index(name) for name in s.node_names] for s in skeletons}
     edges = [(columns[id(s)][a], columns[id(s)][b]) for s in skeletons for a, b in s.edge_inds]
 
     sources: dict[Source, int] = {}
     for video in labels.videos:  # unlabelled videos too: they rule out their namesakes
         if video.filename != []:
-            sources.setdefault(_locate_frame(video, 0)[0], len(sources))
-    xy = np.full((len(selected), len(names), 2), np.nan, np.float32)
-    instances = []
-    for row, (frame, instance) in enumerate(selected):
+            sources.setdefault(_locate_frame(video, 0, is_analysis)[0], len(sources))
+    tracks = {name: k for k, name in enumerate(dict.fromkeys(str(t.name) for t in labels.tracks))}
+    xy = np.full((len(instances), len(names), 2), np.nan, np.float32)
+    scores = np.full(xy.shape[:2], np.nan, np.float32)
+    places: dict[tuple[int, str], tuple[int, int]] = {}  # the index and position of each frame
+    rows: list[tuple[int, int]] = []  # frame and individual
+    for frame, each in selected:
         try:
-            source, name = _locate_frame(frame.video, frame.frame_idx)
+            source, name = _locate_frame(frame.video, frame.frame_idx, is_analysis)
         except IndexError as error:
             raise ValueError(
                 f"'{path}' labels frame {frame.frame_idx} of a list of only "
                 f"{len(frame.video.filename)} images. Repair the project in SLEAP."
             ) from error
+        file = f"{source.path}/{name}"
+        key = sources.setdefault(source, len(sources)), name if is_analysis else file
+        index, start = places.setdefault(key, (len(places), frame.frame_idx))[0], len(rows)
         # labels of a virtually cropped video count from the corner of the crop
         offset = frame.video.backend_metadata.get("crop", (0, 0))[:2]
-        xy[row, columns[id(instance.skeleton)]] = instance.numpy() + offset
-        track = "" if instance.track is None else str(instance.track.name)
-        if is_analysis and len(labels.tracks) == 1:
-            track = ""
-        position = int(frame.frame_idx) if source.container else 0
-        instances.append(Instance(sources.setdefault(source, len(sources)), name, track, position))
+        for row, instance in enumerate(each, start):
+            xy[row, columns[id(instance.skeleton)]] = instance.numpy() + offset
+            if "score" in instance.points.dtype.names:
+                scores[row, columns[id(instance.skeleton)]] = instance.points["score"]
+            track = -1 if instance.track is None else tracks[str(instance.track.name)]
+            rows.append((index, -1 if (index, track) in rows[start:] else track))
+        if source.is_folder and not source.container:
+            points = xy[None, start : len(rows)]
+            points[:] = convert_exif_points(points, [file], to_stored=False)
 
-    is_finite = np.isfinite(xy)
+    is_finite, is_scored = np.isfinite(xy), np.isfinite(scores).any(axis=1)
+    frame_ids, individual_ids = np.array(rows, int).reshape(-1, 2).T
     for row, column in np.argwhere(is_finite[..., 0] != is_finite[..., 1])[:1].tolist():
-        frame = selected[row][0]
         raise ValueError(
-            f"'{path}': {names[column]!r} has only one of x and y in frame {frame.frame_idx} of "
-            f"'{list(sources)[instances[row].source].path}'. Place it again, or hide it."
+            f"'{path}': {names[column]!r} has only one of x and y in "
+            f"'{list(places)[frame_ids[row]][1]}'. Place it again, or hide it."
         )
-
-    prefixes = [""] if is_analysis else source_names(list(sources))
-    counts: Counter[Instance] = Counter()
-    files = []
-    for entry in instances:
-        counts[entry] += 1  # several instances without a track are numbered
-        parts = (
-            prefixes[entry.source],
-            entry.individual,
-            str(counts[entry]) * (counts[entry] > 1),
-            entry.frame,
-        )
-        files.append("/".join(filter(None, parts)))
-    visible = np.full(xy.shape[:2], VISIBLE)
-    annotations = make_annotations(names, files, xy, visible, edges=dict.fromkeys(edges))
-    return with_instances(annotations, sources, instances, notes)
-
-
-def source_names(sources: Sequence[Source]) -> list[str]:
-    """Return distinct names: the stems, with as many parent folders as that takes."""
-    paths = [path_parts(s.path if s.is_folder else os.path.splitext(s.path)[0]) for s in sources]
-    names = ["/".join(parts[-1:]) for parts in paths]
-    for depth in range(2, max(map(len, paths)) + 1):
-        counts = Counter(names)
-        names = [
-            "/".join(parts[-depth:]) if counts[name] > 1 and paths.count(parts) == 1 else name
-            for name, parts in zip(names, paths)
-        ]
-    counts = Counter(names)
-    return [f"{name}_{index}" if counts[name] > 1 else name for index, name in enumerate(names)]
+    scores[~is_scored] = 1  # a person's instance among predictions
+    scores[~is_finite[..., 0]] = np.nan
+    # The last frame of a result is listed even if it is empty.
+    if len(labels.videos) == 1:
+        length = max([length, *(int(frame.frame_idx) + 1 for frame in frames)])
+    video = labels.videos[0] if len(labels.videos) == 1 else None
+    return Labels(
+        names=tuple(names),
+        edges=tuple((int(a), int(b)) for a, b in dict.fromkeys(edges)),
+        frames=tuple(name for _, name in places),
+        individuals=tuple(tracks),
+        frame_ids=frame_ids,
+        individual_ids=individual_ids,
+        xy=xy,
+        scores=scores if is_scored.any() else None,
+        sizes=np.zeros((len(places), 2), int),
+        places=np.array([(s, t) for (s, _), (_, t) in places.items()], int).reshape(-1, 2),
+        sources=tuple(source._replace(length=length) for source in sources),
+        media="" if video is None else video.filename,
+        fps=None if video is None else video.backend_metadata.get("fps"),
+        tracked=bool(tracks),
+        format="sleap",
+        notes=tuple(notes),
+    )
 
 
 def read_frames(file: Path, source: Source, indices: Sequence[int]) -> Iterator[Any]:

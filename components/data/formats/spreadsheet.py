@@ -8,26 +8,31 @@ import os
 import re
 import warnings
 from array import array
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from itertools import islice
+from itertools import chain, islice
 from pathlib import Path
+from typing import Any, NamedTuple
 
 import numpy as np
 
-from components.data.formats.annotations import Array, Locate
+from components.data.formats.labels import Array
 from components.data.formats.limits import (
     MAX_COLUMNS,
     MAX_POINTS,
     LimitError,
+    check_file_size,
     check_limit,
     check_shape,
 )
-from components.data.formats.text import EncodingError, read_text
+from components.data.formats.text import EncodingError, read_text, stream_lines
 from components.data.media.files import IMAGE_SUFFIXES
 
 PathLike = str | os.PathLike[str]
 Row = tuple[int, list[str]]  # the row's number in a spreadsheet, and its cells
+Locate = Callable[[int, int], str]  # describes the place of values[row, column] in the file
+
+MIN_STREAMED_BYTES = 1 << 22  # a smaller table is read at once, so that no error leaves it open
 
 _FORMULA = re.compile(r"'*(?:\s*[=+\-@]|[\t\r])")
 _LINE = re.compile(r"[^\r\n]+(?:\r\n?|\n)?|\r\n?|\n")
@@ -35,6 +40,7 @@ _EMPTY = {"", "na", "n/a", "#n/a", "<na>", "nan", "none", "null", "-", "\u2013",
 _PLAIN = re.compile(r"[-+]?\d*(?:([.,])\d*)?(?:e[-+]?\d+)?", re.IGNORECASE)
 _GROUPED = re.compile(r"[-+]?[1-9]\d{0,2}([,.' \u2019\xa0\u202f])\d{3}(?!\1)(?:[.,]\d+)?")
 _MAYBE_THOUSANDS = re.compile(r"[-+]?[1-9]\d?[.,]\d{3}")
+_UNUSUAL = re.compile(r"[_iIeE]|,[^,]{38}|^[^,]{38}")
 _FLOAT32_MAX = 3.4028235e38
 _HEADER_SEARCH_ROWS = 50
 SCORE_TITLES = ("confidence", "score", "likelihood")
@@ -75,7 +81,7 @@ def cell_error(path: PathLike, row: int, column: int, problem: str) -> ValueErro
     return ValueError(f"'{path}', row {row}, column {column + 1}: {problem}")
 
 
-def iter_rows(path: PathLike, text: str, separator: str) -> Iterator[Row]:
+def iter_rows(path: PathLike, text: Iterable[str], separator: str) -> Iterator[Row]:
     """Yield the rows that are not empty, without spaces around cells.
 
     Raises:
@@ -85,9 +91,10 @@ def iter_rows(path: PathLike, text: str, separator: str) -> Iterator[Row]:
 
     def lines() -> Iterator[str]:
         nonlocal exhausted
-        for match in _LINE.finditer(text):  # io.StringIO would take 4 bytes per character
-            check_limit(path, match[0].count(separator) + 1, MAX_COLUMNS, "columns")
-            yield match[0]
+        for line in text:
+            if len(line) >= MAX_COLUMNS:
+                check_limit(path, line.count(separator) + 1, MAX_COLUMNS, "columns")
+            yield line
         exhausted = True
 
     number = 0
@@ -97,7 +104,7 @@ def iter_rows(path: PathLike, text: str, separator: str) -> Iterator[Row]:
         ):
             if exhausted:
                 raise cell_error(path, number, len(row) - 1, "a quote is never closed. Remove it.")
-            cells = [cell.strip() for cell in row]
+            cells = list(map(str.strip, row))
             if any(cells):
                 yield number, cells
     except csv.Error as error:
@@ -119,18 +126,24 @@ class NumberParser:
         self._first = (0, 0, "")  # row, column and text of the first number with a mark
         self._certain = False
 
+    def parse_row(self, cells: Sequence[str], row: int, columns: Sequence[int]) -> list[float]:
+        """Return the values of some columns of a row, as `parse` does."""
+        if self._certain and self._mark == ".":  # the common case, made fast
+            texts = [cells[j] or "nan" for j in columns]
+            # Only these can spell a huge number, or one that Python alone would accept.
+            if not _UNUSUAL.search(",".join(texts)):
+                try:
+                    return list(map(float, texts))
+                except ValueError:
+                    pass
+        return [self.parse(cells[j], row, j) for j in columns]
+
     def parse(self, cell: str, row: int, column: int) -> float:
         """Return the value of a cell; NaN if it is empty or says NA, NaN, None or the like.
 
         Raises:
             ValueError: it is not a finite number, or has another decimal mark than the others.
         """
-        if self._certain and self._mark == "." and "_" not in cell:  # the common case, made fast
-            try:
-                if abs(value := float(cell)) <= _FLOAT32_MAX:
-                    return value
-            except ValueError:
-                pass
         if cell.lower() in _EMPTY:
             return math.nan
         text = cell.removeprefix("'").replace("\u2212", "-")
@@ -168,29 +181,70 @@ class NumberParser:
             raise cell_error(self.path, row, column, problem)
 
 
+class Column(NamedTuple):
+    """A column of text: its distinct cells as they first occur, and each row's index (N,) there."""
+
+    values: list[str]
+    ids: Array
+
+    def first_row(self, value: str) -> int:
+        """Return the first row that has a value."""
+        return int((self.ids == self.values.index(value)).argmax())
+
+    def map(self, function: Callable[[str], str]) -> Column:
+        """Return the column with a function applied; equal results become one value."""
+        distinct: dict[str, int] = {}
+        ids = [distinct.setdefault(function(value), len(distinct)) for value in self.values]
+        return Column(list(distinct), np.array(ids, np.int32)[self.ids])
+
+    def join(self, other: Column) -> Column:
+        """Return the cells of two columns, joined like the parts of a path."""
+        first, ids = group_rows(self.ids, other.ids)
+        pairs = zip(self.ids[first].tolist(), other.ids[first].tolist())
+        paths = ["/".join(filter(None, (self.values[a], other.values[b]))) for a, b in pairs]
+        return Column(paths, ids).map(str)
+
+
+def group_rows(first: Array, second: Array) -> tuple[Array, Array]:
+    """Group N rows by two ids from 0; return the first row of each group, and each row's group."""
+    keys = first.astype(np.int64) * (int(second.max(initial=0)) + 1) + second
+    _, starts, groups = np.unique(keys, return_index=True, return_inverse=True)
+    order = np.argsort(starts)
+    return starts[order], np.argsort(order).astype(np.int32)[groups]
+
+
 @dataclass
 class Table:
-    """A table whose header is known and whose other rows are yet to be read."""
+    """A table whose header is known and whose other rows are yet to be read.
+
+    With ``is_result`` it holds the predictions of a recording, which may be of any length.
+    """
 
     path: PathLike
     separator: str
     header: list[Row]  # several rows for DeepLabCut
     body: Iterator[Row]
-    row_numbers: array[int] = field(default_factory=lambda: array("q"))
+    is_result: bool = False
+    row_numbers: array[int] = field(default_factory=lambda: array("I"))
 
     def error(self, row: int, column: int, problem: str) -> ValueError:
         """Return the error for a cell of a row that `read` returned; both count from 0."""
         return cell_error(self.path, self.row_numbers[row], column, problem)
 
-    def read(self, texts: Sequence[int], numbers: Sequence[int]) -> tuple[list[list[str]], Array]:
-        """Return the columns `texts` as lists, and the columns `numbers` as one (N, C) array."""
+    def check_shape(self, rows: int, keypoints: int, cells: int) -> None:
+        """Apply the limits, unless a result of ``cells`` numbers is merely long."""
+        is_exempt = self.is_result and rows * keypoints <= cells
+        check_shape(self.path, 0 if is_exempt else rows, keypoints)
+
+    def read(self, texts: Sequence[int], numbers: Sequence[int]) -> tuple[list[Column], Array]:
+        """Return the columns `texts`, and the columns `numbers` as one (N, C) float32 array."""
         parser = NumberParser(self.path, self.separator)
         width = 1 + max(j for _, cells in self.header for j, cell in enumerate(cells) if cell)
         headers = [pad_row(cells, width)[:width] for _, cells in self.header]
-        columns: list[list[str]] = [[] for _ in texts]
-        values = array("d")
+        columns = [(j, dict[str, int](), array("i")) for j in texts]
+        values = array("f")
         for number, cells in self._data_rows():
-            cells = pad_row(cells, width)
+            cells += [""] * (width - len(cells))
             if cells[:width] in headers:  # tables that were joined
                 continue
             for j in range(width, len(cells)):
@@ -201,11 +255,12 @@ class Table:
                     )
                     raise cell_error(self.path, number, j, problem)
             self.row_numbers.append(number)
-            values.extend([parser.parse(cells[j], number, j) for j in numbers])
-            for column, j in zip(columns, texts):
-                column.append(unescape_cell(cells[j]))
+            values.extend(parser.parse_row(cells, number, numbers))
+            for j, distinct, ids in columns:
+                ids.append(distinct.setdefault(cells[j], len(distinct)))
         parser.finish()
-        return columns, np.asarray(values).reshape(len(self.row_numbers), len(numbers))
+        read = [Column(list(each), np.asarray(ids)).map(unescape_cell) for _, each, ids in columns]
+        return read, np.asarray(values).reshape(len(self.row_numbers), len(numbers))
 
     def _data_rows(self) -> Iterator[Row]:
         """Yield the body without notes, and without a last row of totals."""
@@ -278,36 +333,54 @@ def _read_table_text(path: PathLike) -> str:
         return b"\r\n".join((head, *lines)).decode("utf-8", "surrogateescape")
 
 
-def open_table(path: PathLike) -> Table:
-    """Find the separator and the header; without a known header, take the first row."""
+def _open_lines(path: PathLike, is_result: bool) -> tuple[Callable[[], Iterator[str]], int]:
+    """Return a function that yields the lines of a table, and their number."""
+    if Path(path).is_file() and Path(path).stat().st_size >= MIN_STREAMED_BYTES:
+        if not is_result:
+            check_file_size(path)
+        if stream := stream_lines(path):
+            return stream
     text = _read_table_text(path)
-    line_count = max(text.count("\n"), text.count("\r"))
-    check_shape(path, line_count - 4)  # less the header
-    stated = re.match(r'"?sep=([,;\t|])"?[^\r\n]*', text, re.I)
-    text = text[stated.end() :] if stated else text
-    start = text[: 1 << 16]
+    # io.StringIO would take 4 bytes per character
+    return lambda: (m[0] for m in _LINE.finditer(text)), max(text.count("\n"), text.count("\r"))
+
+
+def open_table(path: PathLike, is_result: bool = False) -> Table:
+    """Find the separator and the header; without a known header, take the first row."""
+    iter_lines, line_count = _open_lines(path, is_result)
+    num_rows, num_bytes = line_count - 4, Path(path).stat().st_size  # less the header
+    if not is_result:
+        check_shape(path, num_rows)
+    start = "".join(line[: 1 << 16] for line in islice(iter_lines(), 4 * _HEADER_SEARCH_ROWS))
+    stated = re.match(r'"?sep=([,;\t|])"?[^\r\n]*', start, re.I)
+
+    def read_rows(separator: str) -> Iterator[Row]:
+        lines = chain([""], islice(iter_lines(), 1, None)) if stated else iter_lines()
+        return iter_rows(path, lines, separator)
+
     separators = [stated[1]] if stated else sorted(",;\t|", key=start.count, reverse=True)
     for separator in separators:
-        rows, leading = iter_rows(path, text, separator), []
+        rows, leading = read_rows(separator), []
         try:
             for row in islice(rows, _HEADER_SEARCH_ROWS):
                 leading.append(row)
                 if header := _header_ending(leading):
                     # Short rows are padded, so the size of the file does not bound the points.
                     count = sum(axis == "x" for _, axis, _ in point_columns(row[1]))
-                    points = (line_count - 4) * (count or sum(c in ("x", "X") for c in row[1]))
-                    check_limit(path, points, MAX_POINTS, "points (instances x keypoints)")
-                    return Table(path, separator, header, rows)
+                    points = num_rows * (count or sum(c in ("x", "X") for c in row[1]))
+                    limit = max(MAX_POINTS, is_result * num_bytes // 2)
+                    check_limit(path, points, limit, "points (instances x keypoints)")
+                    return Table(path, separator, header, rows, is_result)
         except LimitError:
             raise
         except ValueError:  # quotes make no sense with the wrong separator
             continue
     first_line = re.split(r"[\r\n]", start.lstrip("\r\n"), maxsplit=1)[0]
     separator = stated[1] if stated else max(",;\t", key=first_line.count)
-    rows = iter_rows(path, text, separator)
+    rows = read_rows(separator)
     if not (first := next(rows, None)):
         raise ValueError(f"'{path}' has only empty cells.")
-    return Table(path, separator, [first], rows)
+    return Table(path, separator, [first], rows, is_result)
 
 
 def _header_ending(rows: list[Row]) -> list[Row]:
@@ -356,3 +429,58 @@ def point_columns(titles: Sequence[str]) -> list[tuple[str, str, int]]:
     if any(name == "0" for name, _, _ in numbered) or all(a == "score" for _, a, _ in named):
         return numbered + [column for column in named if column[1] == "score"]
     return named
+
+
+def gather_points(
+    path: PathLike,
+    values: Array,
+    points: Sequence[tuple[str, dict[str, int]]],
+    locate: Locate,
+    is_result: bool,
+) -> tuple[Array, Array | None]:
+    """Return xy (N, J, 2) and scores (N, J) or None, given each point's columns x, y[, score].
+
+    A point is NaN if its score is negative, or 0. In a result, where 0 may be a rounded score, the
+    latter holds only for a point at 0, 0.
+    """
+    has_scores = any("score" in axes for _, axes in points)
+    scores = np.full((len(values), len(points)), np.nan, np.float32) if has_scores else None
+    xy = np.empty((len(values), len(points), 2), np.float32)
+    for k, (name, axes) in enumerate(points):
+        xy[:, k] = values[:, [axes["x"], axes["y"]]]
+        empty = np.isnan(xy[:, k])
+        if (half := empty[:, 0] != empty[:, 1]).any():
+            row = int(half.argmax())
+            given, absent = "yx" if empty[row, 0] else "xy"
+            raise ValueError(
+                f"'{path}', {locate(row, axes[absent])}: {name} has {given} but no {absent}. Fill "
+                "in both, or leave both empty."
+            )
+        if scores is not None and "score" in axes:
+            score = values[:, axes["score"]]
+            is_blank = (score == 0) & ((xy[:, k] == 0).all(axis=1) | (not is_result))
+            xy[is_blank | (score < 0), k] = np.nan
+            scores[:, k] = np.where(np.isnan(xy[:, k, 0]), np.nan, score)
+    return xy, scores
+
+
+def group_axes(
+    path: PathLike,
+    columns: Sequence[tuple[Any, str, str]],
+    where: Callable[[int], str],
+) -> dict[Any, dict[str, int]]:
+    """Group columns (point's key, point's name, axis) by point; each must have one x and one y."""
+    points: dict[Any, dict[str, int]] = {}
+    for j, (key, name, axis) in enumerate(columns):
+        if points.setdefault(key, {}).setdefault(axis, j) != j:
+            raise ValueError(
+                f"'{path}', {where(j)}: column {name + '_' + axis!r} occurs twice. Remove one."
+            )
+    for axes in points.values():
+        if ("x" in axes) != ("y" in axes):
+            given, absent = "xy" if "x" in axes else "yx"
+            raise ValueError(
+                f"'{path}', {where(axes[given])}: keypoint {columns[axes[given]][1]!r} has a "
+                f"column for {given} but not for {absent}. Add it, or correct its title."
+            )
+    return {key: axes for key, axes in points.items() if "x" in axes}

@@ -6,6 +6,7 @@ import codecs
 import os
 import re
 import warnings
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
@@ -48,6 +49,30 @@ def read_text(path: str | os.PathLike[str]) -> str:
     if not text or text.isspace():
         raise ValueError(f"annotation file '{path}' is empty. Copy or download it again.")
     return text
+
+
+def stream_lines(path: str | os.PathLike[str]) -> tuple[Callable[[], Iterator[str]], int] | None:
+    """Return a function that reads the lines of a UTF-8 file one by one, and their number.
+
+    It is None for a file in another encoding, which `read_text` must decode as a whole.
+    """
+    with Path(path).open("rb") as file:
+        errors = "surrogateescape" if file.read(3) == codecs.BOM_UTF8 else "strict"
+        decoder, feeds, returns = codecs.getincrementaldecoder("utf-8")(errors), 0, 0
+        file.seek(0)
+        while chunk := file.read(1 << 20):
+            feeds, returns = feeds + chunk.count(b"\n"), returns + chunk.count(b"\r")
+            try:
+                if "\0" in decoder.decode(chunk):
+                    return None
+            except UnicodeDecodeError:
+                return None
+
+    def iter_lines() -> Iterator[str]:
+        with Path(path).open(encoding="utf-8-sig", errors="surrogateescape", newline="") as text:
+            yield from text
+
+    return iter_lines, max(feeds, returns)
 
 
 def read_yaml(path: str | os.PathLike[str]) -> Any:

@@ -16,13 +16,13 @@ from typing import Any
 import numpy as np
 from PIL import ExifTags, Image
 
-from components.data.formats.annotations import (
+from components.data.formats.labels import (
     MISSING,
     OCCLUDED,
     VISIBLE,
-    Annotations,
     Array,
-    make_annotations,
+    Labels,
+    make_labels,
 )
 from components.data.formats.limits import (
     MAX_YAML_BYTES,
@@ -47,14 +47,14 @@ class YoloDataset:
 
     Args:
         root: the folder of the YAML file; file names are relative to it.
-        annotations: one row per instance.
+        labels: one row per instance.
         splits: "train", "val" or "test" for each row.
         flip_pairs: the keypoints that a horizontal flip exchanges.
         unlabelled: the images without a labelled instance.
     """
 
     root: Path
-    annotations: Annotations
+    labels: Labels
     splits: tuple[str, ...]
     flip_pairs: tuple[tuple[int, int], ...]
     unlabelled: tuple[str, ...]
@@ -65,9 +65,9 @@ def is_yolo(path: PathLike) -> bool:
     return bool(_pose_configs(Path(path)))
 
 
-def read_yolo(path: PathLike) -> Annotations:
+def read_yolo(path: PathLike) -> Labels:
     """Return the instances of all splits; see `read_yolo_dataset`."""
-    return read_yolo_dataset(path).annotations
+    return read_yolo_dataset(path).labels
 
 
 def read_yolo_dataset(path: PathLike) -> YoloDataset:
@@ -126,10 +126,8 @@ def read_yolo_dataset(path: PathLike) -> YoloDataset:
             f"'{_label_path(next(iter(images)))}'."
         )
     merged = np.stack(rows)
-    annotations = make_annotations(
-        names, files, merged[..., :2], merged[..., 2], sizes, individuals=range(len(files))
-    )
-    return YoloDataset(root, annotations, tuple(splits), flip_pairs, tuple(unlabelled))
+    labels = make_labels(names, files, merged[..., :2], merged[..., 2], sizes)
+    return YoloDataset(root, labels, tuple(splits), flip_pairs, tuple(unlabelled))
 
 
 def _pose_configs(path: Path) -> list[Path]:
@@ -332,8 +330,8 @@ def _label_path(image: Path) -> Path:
 def _warn_of_orphans(path: Path, expected: set[Path], config: dict[str, Any]) -> None:
     if any(str(config.get(key, "")).rstrip("']").endswith(".txt") for key in _SPLITS):
         return  # a list selects some of the images
-    labels = {file for folder in {p.parent for p in expected} for file in folder.glob("[!.]*.txt")}
-    if orphans := sorted(file for file in labels - expected if file.name != "classes.txt"):
+    files = {file for folder in {p.parent for p in expected} for file in folder.glob("[!.]*.txt")}
+    if orphans := sorted(file for file in files - expected if file.name != "classes.txt"):
         warnings.warn(
             f"{len(orphans)} label files of '{path}' have no image, such as '{orphans[0]}'.",
             stacklevel=3,

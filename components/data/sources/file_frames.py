@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Iterable, Sequence
 from fnmatch import fnmatchcase
 from pathlib import Path
@@ -10,12 +11,8 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.formats.annotations import MISSING, keypoint_indices
-from components.data.formats.detect_format import read_annotations
-from components.data.formats.instances import (
-    InstanceAnnotations,
-    concatenate_individuals,
-)
+from components.data.formats.detect_format import read_labels
+from components.data.formats.labels import Labels, from_dense, keypoint_indices, to_dense
 from components.data.media.resize import (
     Crop,
     check_crop,
@@ -26,8 +23,8 @@ from components.data.media.resize import (
 )
 from components.data.media.video import VideoReader
 from components.data.sources.find_clips import Clip, clips_from_table, find_clips
-from components.data.sources.label_matching import match_annotation_rows, strip_suffixes
-from registry._compat.import_paths import keep_old_names
+from components.data.sources.label_matching import match_frames, strip_suffixes
+from registry.config.options import format_option
 from registry.runtime.progress import track_progress
 
 Array = NDArray[Any]
@@ -93,29 +90,31 @@ class FileFrames:
         self.edges: tuple[tuple[int, ...], ...] = ()
         self._rows: dict[int, int] = {}  # row of the annotations, by frame
         if annotations:
-            self._labels = read_annotations(annotations)
-            if isinstance(self._labels, InstanceAnnotations):
-                # a whole frame is one sample, with one set of keypoints
-                self._labels = concatenate_individuals(self._labels)
-            filtered = include or exclude or self.skipped_clips
-            paths = [
-                clip.path(t)
-                for clip, length in zip(self._clips, self.lengths.tolist())
-                for t in range(length)
-            ]
-            self._rows = match_annotation_rows(
-                self._labels,
-                annotations,
-                paths,
-                [root],
-                "datasets/frames",
-                everything=not filtered,
-            )
+            is_filtered = bool(include or exclude or self.skipped_clips)
+            self._read_labels(annotations, root, is_filtered)
             self.keypoint_names, self.edges = self._labels.names, self._labels.edges
         if edges:
             self.edges = tuple(keypoint_indices(self.keypoint_names, edge) for edge in edges)
         self.flip_pairs = tuple(keypoint_indices(self.keypoint_names, pair) for pair in flip_pairs)
         self.labelled = np.array(sorted(self._rows), np.int64)
+
+    def _read_labels(self, file: str, root: Path, is_filtered: bool) -> None:
+        """Read the labels, and find the one row of each labelled frame."""
+        labels, sizes = read_labels(file).without_boxes(), self.lengths.tolist()
+        for note in labels.notes:
+            warnings.warn(f"datasets/frames: {note}", stacklevel=4)
+        recordings = [clip.describe([root], length) for clip, length in zip(self._clips, sizes)]
+        labels = match_frames(labels, file, recordings, "datasets/frames", is_partial=is_filtered)
+        self._labels = _concatenate_individuals(labels)
+        for (clip, t), rows in self._labels.rows_by_place().items():
+            if len(rows) > 1:
+                raise ValueError(
+                    f"datasets/frames: '{file}' has {len(rows)} individuals in "
+                    f"'{self._clips[clip].path(t)}', and a sample has one. Crop each animal with "
+                    "`keypoint-zoo prepare video VIDEO --set "
+                    f"{format_option('annotations', file)}`."
+                )
+            self._rows[int(self._starts[clip]) + t] = rows[0]
 
     def _index_clips(self, clips: list[Clip], shortest: int, limit: int) -> None:
         """Count the frames, and cache those decoded on the way if all fit into the cache."""
@@ -195,14 +194,30 @@ class FileFrames:
         if row is None:
             j = len(self.keypoint_names)
             return np.full((j, 2), np.nan, np.float32), np.zeros(j, bool)
-        annotated = self._labels.visible[row] > MISSING
         affine = fit_affine(self._original_size(clip, t), self._fit, self._crop)
         xy = to_normalized(self._labels.xy[row], affine)
-        return np.where(annotated[:, None], xy, np.float32(np.nan)), annotated
+        return xy, np.isfinite(xy[:, 0])
+
+
+def _concatenate_individuals(labels: Labels) -> Labels:
+    """Return one row per frame, with keypoints named ``<individual>_<keypoint>``.
+
+    Labels with one instance per frame, or with unidentified instances, are returned unchanged.
+    """
+    if len(np.unique(labels.frame_ids)) == len(labels) or (labels.individual_ids < 0).any():
+        return labels
+    labels, count = labels.select(range(len(labels))), len(labels.names)
+    used = list(dict.fromkeys(labels.individual_ids.tolist()))
+    return from_dense(
+        (f"{labels.individuals[k]}_{name}" for k in used for name in labels.names),
+        labels.frames,
+        to_dense(labels)[0][:, used].reshape(len(labels.frames), 1, -1, 2),
+        edges=tuple(
+            (a + k * count, b + k * count) for k in range(len(used)) for a, b in labels.edges
+        ),
+        places=labels.places,
+    )
 
 
 def _matches(name: str, patterns: Sequence[str]) -> bool:
     return any(fnmatchcase(name, pattern) for pattern in patterns)
-
-
-keep_old_names(__name__)

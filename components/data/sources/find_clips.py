@@ -25,6 +25,7 @@ from components.data.media.files import (
 )
 from components.data.media.images import image_size, read_frame, read_image
 from components.data.media.video import VideoReader
+from components.data.sources.label_matching import RecordingFrames
 from registry.errors import ConfigError
 from registry.raw import RawClip
 
@@ -103,6 +104,20 @@ class Clip:
             height, width = next(self.frames()).shape[:2]
             self._size = width, height
         return self._size
+
+    def describe(self, roots: Sequence[Path], length: int | None = None) -> RecordingFrames:
+        """Return what `match_frames` needs, given where clips were looked for and its length."""
+        path = self.path(0).parent
+        folders = (root if root.is_dir() else root.parent for root in roots)
+        root = next((folder for folder in folders if path.is_relative_to(folder)), path)
+        name = "/".join(path.relative_to(root).parts)
+        if not self.one_file:
+            return RecordingFrames(path, name, [file.name for file in self.paths])
+        frames = None if length is None else [f"{t:06d}" for t in range(length)]
+        file = self.paths[0]
+        return RecordingFrames(
+            file if is_video(file) else path, name, frames, None if self.strip else file
+        )
 
     def path(self, t: int) -> Path:
         """Return a path that identifies frame `t`: its image file, or `file/000012` in one file."""

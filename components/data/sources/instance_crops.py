@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import re
+from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import cache, partial
@@ -14,13 +15,13 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.formats.annotations import MISSING, Annotations
-from components.data.formats.instances import match_paths, original_names
+from components.data.formats.labels import Labels
 from components.data.media.boxes import equalize_sizes, squares_around
 from components.data.media.files import is_image
 from components.data.media.frame_iterators import iter_images
 from components.data.media.images import image_size
 from components.data.sources.label_corrections import correct_labels
+from components.data.sources.label_matching import NoFrameError, RecordingFrames, match_frames
 from registry.raw import RawClip
 
 INSTANCE_CLIPS = "/instances/"  # in the names of clips with further animals of a recording
@@ -40,9 +41,7 @@ def instance_boxes(xy: NDArray[Any], scale: float) -> NDArray[Any]:
     return np.hstack((centres - side / 2, np.full(centres.shape, side)))
 
 
-def locate_images(
-    labels: Annotations, file: str, images: str | None
-) -> tuple[Annotations, Path, list[str]]:
+def locate_images(labels: Labels, file: str, images: str | None) -> tuple[Labels, Path, list[str]]:
     """Return the labels as they fit their images, the folder with these, and notes.
 
     If the file's paths lead to no image, as those of a labelling server, the images are looked for
@@ -57,13 +56,14 @@ def locate_images(
     Raises:
         ValueError: a name could be that of several images.
     """
+    labels = labels.select(labels.has_points)
     base, split = Path(file).parent, Path(file).stem.rpartition("_")[2]
     folders = [base, base / "images"]
     if base.absolute().name.lower() == "annotations":
         parent = base.absolute().parent
         folders += [parent / split, parent / "images" / split, parent / "images", parent]
     folders = [Path(images)] if images else folders
-    names = list(dict.fromkeys(labels.files))
+    names, guesses = labels.frames, list[str]()
     for folder in folders:
         if any(os.path.isfile(folder / name) for name in names[:SAMPLE_IMAGES]):
             break
@@ -71,8 +71,9 @@ def locate_images(
         for folder in folders:
             # The folder of the file may be any, such as that of the downloads, so not below it.
             is_for_images = bool(images) or folder.name in ("images", split)
-            if found := _find_by_name(names, folder, "**/*" if is_for_images else "*"):
-                labels = replace(labels, files=tuple(found.get(f, f) for f in labels.files))
+            pattern = "**/*" if is_for_images else "*"
+            if found := _find_images(labels, file, folder, pattern, guesses):
+                labels = replace(labels, frames=found)
                 break
         else:
             labels, notes = correct_labels(labels, file)
@@ -92,22 +93,33 @@ def locate_images(
     labels, notes = correct_labels(
         labels, file, lambda k: size(files[k]), lambda k: folder / files[k]
     )
-    return labels, folder, notes
+    return labels, folder, [*guesses, *notes]
 
 
-def _find_by_name(names: list[str], folder: Path, pattern: str) -> dict[str, str]:
-    """Return the path within `folder` of each name that an image there has."""
-    local = [f.relative_to(folder).as_posix() for f in sorted(folder.glob(pattern)) if is_image(f)]
+def _find_images(
+    labels: Labels, file: str, folder: Path, pattern: str, notes: list[str]
+) -> list[str]:
+    """Return the path within `folder` of each frame, or else its name; nothing if none is there."""
+    images = defaultdict(list)
+    for image in sorted(filter(is_image, folder.glob(pattern))):
+        images[image.parent].append(image.relative_to(folder))
+    paths = list(images.values())
     # Label Studio also puts a hash before the names of the images that it exports.
-    plain = [re.sub(r"(^|/)[0-9a-f]{8}__", r"\1", name) for name in local]
-    for guessed in original_names(names) if local else ():
+    for prefix in ("", "^[0-9a-f]{8}__") if images else ():
+        recordings = [
+            RecordingFrames(parent, "", [re.sub(prefix, "", image.name) for image in each])
+            for parent, each in images.items()
+        ]
         try:
-            pairs = match_paths(guessed, local) or match_paths(guessed, plain)
+            places = match_frames(labels, file, recordings, "prepare", say=notes.append).places
+        except NoFrameError:
+            continue
         except ValueError as error:
-            raise ValueError(f"{error}. Name the right folder with --set images=FOLDER.") from error
-        if pairs:
-            return {names[stored]: local[index] for stored, index in pairs.items()}
-    return {}
+            raise ValueError(f"{error} Name the right folder with --set images=FOLDER.") from error
+        assert places is not None
+        pairs = zip(labels.frames, places.tolist())
+        return [name if k < 0 else paths[k][t].as_posix() for name, (k, t) in pairs]
+    return []
 
 
 def _own_boxes(xy: NDArray[Any], scale: float) -> NDArray[Any]:
@@ -130,7 +142,7 @@ def _containing_folder(folder: Path, files: list[str]) -> Path:
     return folder
 
 
-def instance_clips(labels: Annotations, folder: Path, scale: float) -> Iterator[RawClip]:
+def instance_clips(labels: Labels, folder: Path, scale: float) -> Iterator[RawClip]:
     """Yield ``train/0``, ``test/0`` ...: the objects of an annotation file, in its order.
 
     Args:
@@ -145,10 +157,10 @@ def instance_clips(labels: Annotations, folder: Path, scale: float) -> Iterator[
         rows = [
             k for k, name in enumerate(labels.files) if (name in test_images) == (split == "test")
         ]
-        rows = [k for k in rows if labels.visible[k].any()]
+        rows = [k for k in rows if labels.has_points[k]]
         for block in range(0, len(rows), BLOCK):
             indices = rows[block : block + BLOCK]
-            xy = np.where(labels.visible[indices, :, None] > MISSING, labels.xy[indices], np.nan)
+            xy = labels.xy[indices]
             files = [labels.files[k] for k in indices]
             yield RawClip(
                 name=f"{split}/{block // BLOCK}",

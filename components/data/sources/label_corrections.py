@@ -9,17 +9,15 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from pathlib import Path
-from typing import TypeVar
 
 import numpy as np
 
-from components.data.formats.annotations import MISSING, Annotations, Array
+from components.data.formats.frame_names import list_frames
+from components.data.formats.labels import Array, Labels
 from components.data.media.images import exif_orientation, to_upright
 
-Labels = TypeVar("Labels", bound=Annotations)
 Size = tuple[int, int]
 
-MAX_LISTED_FRAMES = 5
 MAX_FRACTION = 1.5  # of the frame's side; a point may lie somewhat outside
 MAX_ASPECT_CHANGE = 0.02  # resizing rounds the sides
 
@@ -32,10 +30,10 @@ def correct_labels(
 ) -> tuple[Labels, list[str]]:
     """Return labels in pixels of their frames as displayed, and a note for each kind of change.
 
-    Points at 0, 0 or at one negative number twice become missing, and so do all points of an exact
-    copy of an instance; the rows stay in place. If the file states the size of a frame, fractions
-    of it become pixels, labels of a resized copy are scaled, and an EXIF orientation that the
-    labelling tool ignored is applied.
+    The notes of the reader come first. All points of an exact copy of an instance become missing;
+    the rows stay in place. If the file states the size of a frame, fractions of it become pixels,
+    labels of a resized copy are scaled, and an EXIF orientation that the labelling tool ignored is
+    applied.
 
     Args:
         labels: the content of `file`.
@@ -43,20 +41,15 @@ def correct_labels(
         size_of: returns width and height of a row's frame; None if they are unknown.
         image_of: returns the image file of a row; None for a frame of a video.
     """
-    xy, visible, sizes = labels.xy.copy(), labels.visible.copy(), labels.sizes.copy()
-    notes = []
+    xy, sizes, notes = labels.xy.copy(), labels.sizes[labels.frame_ids], list(labels.notes)
 
     def note(text: str, rows: Iterable[int]) -> None:
         notes.append(f"'{file}': {text}: {list_frames(labels.files[row] for row in rows)}.")
 
-    if (hidden := _find_stand_ins(xy, visible > MISSING)).any():
-        places = " or ".join(f"{x:g}, {x:g}" for x in np.unique(xy[hidden][:, 0])[::-1][:3])
-        note(f"{hidden.sum()} points at {places} count as hidden", np.flatnonzero(hidden.any(1)))
-        visible[hidden] = MISSING
-    if copies := _find_copies(labels.files, xy, visible > MISSING):
+    if copies := _find_copies(labels):
         note(f"{len(copies)} exact copies of an instance are left out", copies)
-        visible[copies] = MISSING
-    placed = visible > MISSING
+        xy[copies] = np.nan
+    placed = np.isfinite(xy[..., 0])
     stated_rows = np.flatnonzero(sizes.all(axis=1) & placed.any(axis=1))
     all_stated = len(stated_rows) == placed.any(axis=1).sum()
     # Fractions well below 0 may run from -1 to 1.
@@ -78,6 +71,9 @@ def correct_labels(
             if refer_to_stated and _is_resized(stated, actual):
                 xy[row], change = _resize(xy[row], stated, actual), "they are scaled to fit"
                 sizes[row] = actual
+            elif labels.format == "label_studio" and orientation >= 5 and stated[::-1] == actual:
+                sizes[row] = actual  # it shows a photograph upright, but states the stored size
+                continue
             elif refer_to_stated and orientation >= 5 and _is_resized(stated[::-1], actual):
                 xy[row] = _resize(to_upright(xy[row], stated, orientation), stated[::-1], actual)
                 change = "they are rotated by the EXIF orientation, which the tool ignored"
@@ -91,16 +87,9 @@ def correct_labels(
             changes.setdefault(change, (text, []))[1].append(row)
     for text, rows in changes.values():
         note(text, rows)
-    xy[~placed] = 0
-    return replace(labels, xy=xy, visible=visible, sizes=sizes), notes
-
-
-def list_frames(names: Iterable[str]) -> str:
-    """Return the first distinct names, quoted, and how many more there are."""
-    distinct = list(dict.fromkeys(names))
-    listed = ", ".join(f"'{name}'" for name in distinct[:MAX_LISTED_FRAMES])
-    more = len(distinct) - MAX_LISTED_FRAMES
-    return f"{listed} and {more} more" if more > 0 else listed
+    frame_sizes = labels.sizes.copy()
+    frame_sizes[labels.frame_ids[stated_rows]] = sizes[stated_rows]
+    return replace(labels, xy=xy, sizes=frame_sizes), notes
 
 
 def are_fractions(xy: Array) -> bool:
@@ -108,22 +97,14 @@ def are_fractions(xy: Array) -> bool:
     return bool(len(xy) > 1 and np.abs(xy).max() <= MAX_FRACTION and (xy != np.rint(xy)).any())
 
 
-def _find_stand_ins(xy: Array, placed: Array) -> Array:
-    """Return which points (N, J) stand for hidden ones."""
-    is_constant = placed & (xy[..., 0] == xy[..., 1]) & (xy[..., 0] == np.rint(xy[..., 0]))
-    at_origin = is_constant & (xy[..., 0] == 0)
-    is_fixed = (at_origin == placed).all(axis=0)  # may be a corner of the apparatus
-    found: Array = (at_origin & ~is_fixed) | (is_constant & (xy[..., 0] < 0))
-    return found
-
-
-def _find_copies(files: tuple[str, ...], xy: Array, placed: Array) -> list[int]:
-    """Return the rows that repeat an earlier row of their image."""
-    first: dict[tuple[str, bytes, bytes], int] = {}
+def _find_copies(labels: Labels) -> list[int]:
+    """Return the rows that repeat an earlier row of their frame."""
+    first: dict[tuple[int, bytes], int] = {}
+    xy = np.nan_to_num(labels.xy, nan=np.inf)
     return [
         row
-        for row in np.flatnonzero(placed.any(axis=1)).tolist()
-        if first.setdefault((files[row], placed[row].tobytes(), xy[row].tobytes()), row) != row
+        for row in np.flatnonzero(labels.has_points).tolist()
+        if first.setdefault((labels.frame_ids[row], xy[row].tobytes()), row) != row
     ]
 
 

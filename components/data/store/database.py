@@ -29,7 +29,7 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.formats.annotations import MISSING
+from components.data.formats.labels import MISSING
 from components.data.media.resize import fit_affine, to_normalized
 from registry.roles import READERS
 from registry.runtime import shell

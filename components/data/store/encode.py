@@ -15,7 +15,7 @@ import cv2
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.formats.annotations import MISSING, VISIBLE
+from components.data.formats.labels import MISSING, VISIBLE
 from components.data.media.grayscale import squeeze_gray
 from components.data.media.resize import fit_image, source_window
 from components.data.motion.frame_cache import CachedVideoFrames

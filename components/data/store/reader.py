@@ -16,9 +16,9 @@ import cv2
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.formats.annotations import MISSING, Annotations, make_annotations
-from components.data.formats.detect_format import read_annotations
-from components.data.formats.penn_300w import flip_pairs_from_names
+from components.data.formats.detect_format import read_labels
+from components.data.formats.labels import Labels, make_labels
+from components.data.formats.mirror_symmetry import flip_pairs_from_names
 from components.data.media.resize import (
     DEFAULT_CROP_SCALE,
     Crop,
@@ -29,7 +29,11 @@ from components.data.media.resize import (
 from components.data.motion.background import Background
 from components.data.sources.instance_crops import INSTANCE_CLIPS
 from components.data.sources.label_corrections import correct_labels
-from components.data.sources.label_matching import match_instance_rows
+from components.data.sources.label_matching import (
+    RecordingFrames,
+    match_frames,
+    stated_names,
+)
 from components.data.store import originals
 from components.data.store.database import (
     FORMAT_VERSION,
@@ -89,7 +93,7 @@ class FrameStore:
     Attributes:
         about: the set's metadata, by key.
         lengths: (C,) number of frames of each clip.
-        label_notes: what `correct_labels` changed in `annotations`; None without that file.
+        label_notes: what was left out of `annotations` or changed; None without that file.
 
     Raises:
         OSError: the file cannot be opened.
@@ -144,7 +148,7 @@ class FrameStore:
                 f"exclude={tuple(exclude)}. Its splits are {', '.join(splits)}."
             )
         self.lengths: Array = self._clips["frames"].astype(np.int64)
-        self._labels: tuple[Annotations, dict[int, list[int]]] | None = None
+        self._labels: tuple[Labels, dict[int, list[int]]] | None = None
         self._image_files: dict[Path, dict[str, list[Path]]] = {}  # by folder and stem
         self.label_notes: list[str] | None = None
         if annotations:
@@ -152,28 +156,20 @@ class FrameStore:
 
     def _annotate(self, file: str) -> None:
         """Read keypoints from a file, and map frame numbers to its rows."""
-        labels, paths = read_annotations(file), []
-        numbers: list[int] = []
-        views: list[tuple[int, int]] = []
+        labels, names = read_labels(file).without_boxes(), self.names()
+        if self.about.get("reader") == "sleap":
+            labels = _name_by_track(labels, {name.rpartition("/")[2] for name in names})
         # A row that does not name a repeated frame's clip is meant for the frame's first copy.
-        names_copies = any(INSTANCE_CLIPS in name for name in labels.files)
+        names_copies = any(INSTANCE_CLIPS in name for name in labels.frames)
         copies = {} if names_copies else self.repeated_clips()
-        for index, (clip, name) in enumerate(zip(self._clips.tolist(), self.names())):
-            if index in copies:
-                continue
-            first = clip[1]
-            rows = self._query(
-                "SELECT number, name FROM frames WHERE number BETWEEN ? AND ?",
-                (first, first + clip[2] - 1),
-            )
-            for number, frame in rows:
-                numbers.append(number)
-                views.append((index, number - first))
-                paths.append(self.root / name / frame)
-        rows_by_index = match_instance_rows(
-            labels, file, paths, [self.root], str(self.root), everything=True
-        )
-        view_of = {row: views[index] for index, each in rows_by_index.items() for row in each}
+        clips = [clip for clip in range(len(names)) if clip not in copies]
+        recordings = [
+            RecordingFrames(self.root / names[clip], names[clip], self.frame_names(clip))
+            for clip in clips
+        ]
+        labels = match_frames(labels, file, recordings, str(self.root))
+        rows_by_view = {(clips[k], t): rows for (k, t), rows in labels.rows_by_place().items()}
+        view_of = {row: view for view, rows in rows_by_view.items() for row in rows}
 
         def size_of(row: int) -> tuple[int, int] | None:
             if row not in view_of:
@@ -186,7 +182,8 @@ class FrameStore:
         labels, self.label_notes = correct_labels(
             labels, file, size_of, lambda row: self.source_image(*view_of[row])
         )
-        self._labels = labels, {numbers[index]: each for index, each in rows_by_index.items()}
+        first = self._clips["first"].tolist()
+        self._labels = labels, {first[clip] + t: rows for (clip, t), rows in rows_by_view.items()}
         self.keypoint_names, self.edges = labels.names, labels.edges
         self.flip_pairs = flip_pairs_from_names(labels.names)
 
@@ -442,7 +439,6 @@ class FrameStore:
             if not rows:
                 return np.empty((0, len(labels.names), 2), np.float32)
             xy = to_normalized(labels.xy[rows], fit_affine((0, 0), crop=self.window(clip, t)))
-            xy[labels.visible[rows] == MISSING] = np.nan
         else:
             *window, points = self._frame_row('"left", top, width, height, points', clip, t)
             xy = decode_points(points, tuple(window), len(self.keypoint_names))[0][None]
@@ -482,9 +478,19 @@ class FrameStore:
         return positions
 
 
-def read_prepared(
-    root: str | os.PathLike[str], split: str | Sequence[str] | None = None
-) -> Annotations:
+def _name_by_track(labels: Labels, tracks: set[str]) -> Labels:
+    """Put each row into ``video/track``, if the set has a clip for each track as that of SLEAP."""
+    if not tracks.intersection(labels.individuals):
+        return labels
+    names = [name.rpartition("/") for name in stated_names(labels)]
+    files = [
+        "/".join(filter(None, (names[frame][0], track * (track in tracks), names[frame][2])))
+        for frame, track in zip(labels.frame_ids.tolist(), labels.row_individuals)
+    ]
+    return make_labels(labels.names, files, labels.xy, edges=labels.edges, notes=labels.notes)
+
+
+def read_prepared(root: str | os.PathLike[str], split: str | Sequence[str] | None = None) -> Labels:
     """Return the keypoints of a prepared set; pixels and sizes are relative to the crops.
 
     Raises:
@@ -508,7 +514,7 @@ def read_prepared(
     if not rows:
         raise ValueError(f"'{root}' has no keypoints in split={split!r}.")
     points, corners = np.stack(rows), np.array(windows)
-    return make_annotations(
+    return make_labels(
         store.keypoint_names,
         files,
         points[..., :2] - corners[:, None, :2],

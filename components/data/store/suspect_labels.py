@@ -14,8 +14,8 @@ from pathlib import Path
 
 import numpy as np
 
-from components.data.formats.annotations import Array
 from components.data.formats.csv_tables import escape_cell, unescape_cell
+from components.data.formats.labels import Array
 from components.data.media.resize import fit_affine, to_pixels
 from components.data.store.reader import FrameStore
 from registry.io.atomic import atomic_write

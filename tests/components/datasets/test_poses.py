@@ -3,8 +3,8 @@
 import numpy as np
 import pytest
 
-from components.data.formats.annotations import make_annotations
 from components.data.formats.coco import write_coco
+from components.data.formats.labels import make_labels
 from components.datasets.poses import Poses
 from registry.roles import DATASETS
 
@@ -15,7 +15,7 @@ NAMES = ("left_eye", "right_eye", "chin")
 def coco(tmp_path):
     xy = [[[0, 0], [39, 0], [20, 19]], [[1, 1], [2, 2], [3, 3]], [[10, 4], [30, 4], [20, 9]]]
     flags = [[2, 2, 2], [2, 0, 2], [2, 1, 2]]
-    made = make_annotations(NAMES, "abc", xy, flags, [(40, 20)] * 3, [(0, 1), (1, 2)])
+    made = make_labels(NAMES, "abc", xy, flags, [(40, 20)] * 3, [(0, 1), (1, 2)])
     write_coco(tmp_path / "a.json", made)
     return str(tmp_path / "a.json")
 

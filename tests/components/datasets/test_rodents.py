@@ -4,7 +4,7 @@ import cv2
 import numpy as np
 import pytest
 
-from components.data.formats.csv_tables import read_csv
+from components.data.formats.csv_tables import read_table
 from components.data.media.frame_iterators import iter_video_frames
 from components.datasets.rodents import Rodents, write_clip
 from tests.support.cases import for_each
@@ -112,7 +112,7 @@ def test_a_written_clip_shows_the_animals_where_its_labels_say(tmp_path):
     video, table = tmp_path / "rats.mp4", tmp_path / "points.csv"
     options = {"size": (192, 128), "body_length": 40, "coat": "white", "floor": "dark"}
     xy = write_clip(video, table, frames=21, animals=2, label_every=10, **options)
-    frames, labels = list(iter_video_frames(video)), read_csv(table)
+    frames, labels = list(iter_video_frames(video)), read_table(table)
     assert [frame.shape for frame in frames] == [(128, 192, 3)] * 21
     assert labels.files == tuple(f"rats/{t:06d}" for t in (0, 0, 10, 10, 20, 20))
     is_placed = labels.visible > 0

@@ -6,7 +6,7 @@ import cv2
 import numpy as np
 import pytest
 
-from components.data.formats.detect_format import read_annotations
+from components.data.formats.detect_format import read_labels
 from components.data.store.reader import FrameStore
 from components.data.store.writer import prepare
 from components.readers.bair import BAIR
@@ -261,7 +261,7 @@ def test_sleap_tracks_follow_their_points(release):
     ],
 )
 def test_files_of_other_programs(file, names, rows):
-    found = read_annotations(FILES / file)
+    found = read_labels(FILES / file)
     assert found.names == names
     for name, first in rows.items():
         assert found.xy[found.files.index(name), 0].tolist() == first
@@ -275,7 +275,7 @@ def test_a_pickle_that_would_run_code_is_refused(tmp_path):
     with h5py.File(path, "r+") as file:
         file["df_with_missing"].attrs["non_index_axes"] = np.bytes_(b"cos\nsystem\n(S'true'\ntR.")
     with pytest.raises(ValueError, match=r"columns of .* cannot be read \(it contains os\.system"):
-        read_annotations(path)
+        read_labels(path)
 
 
 @pytest.mark.parametrize("name", ["coco", "imglab"])

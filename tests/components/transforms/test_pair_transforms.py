@@ -6,8 +6,7 @@ import numpy as np
 import pytest
 import torch
 
-from components.data.formats.mirror_symmetry import infer_flip_pairs
-from components.data.formats.penn_300w import flip_pairs_from_names
+from components.data.formats.mirror_symmetry import flip_pairs_from_names, infer_flip_pairs
 from components.transforms.color_jitter import ColorJitter
 from components.transforms.flip_pair import FlipPair
 from components.transforms.tps_pair import TpsPair

@@ -12,7 +12,7 @@ import torch
 
 import zoo
 from components.data.formats.coco import read_coco
-from components.data.formats.csv_tables import read_csv
+from components.data.formats.csv_tables import read_table
 from components.data.media.video_writer import write_video
 from components.datasets.puppets import Puppets
 from registry import load_config
@@ -261,7 +261,7 @@ def test_predict_warns_once_per_file_and_writes_scores(tmp_path):
     (thing,) = json.loads(file.read_text())["annotations"]
     assert thing["keypoint_scores"] == pytest.approx(scores, abs=1e-6)
     assert thing["score"] == pytest.approx(np.mean(scores), abs=1e-6)
-    for back in (read_csv(photo.table), read_coco(file)):
+    for back in (read_table(photo.table), read_coco(file)):
         assert list(back.names) == names
         expected = ready.to_original(landmarks.xy)
         assert back.xy == pytest.approx(expected, abs=1e-3)

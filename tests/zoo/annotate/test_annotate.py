@@ -12,7 +12,7 @@ import numpy as np
 import pytest
 import torch
 
-from components.data.formats.detect_format import read_annotations
+from components.data.formats.detect_format import read_labels
 from components.data.media.video_writer import write_video
 from components.data.store.reader import FrameStore
 from registry.contract import Landmarks, Outputs
@@ -302,7 +302,7 @@ def test_a_change_that_cannot_be_made_changes_nothing(data, monkeypatch):
 def test_any_name_is_read_back_from_the_table_and_its_backup(data, name):
     session = labelled(data, [0])
     session.rename_point("nose", name)
-    assert read_annotations(session.file).names == (name, *NAMES[1:])
+    assert read_labels(session.file).names == (name, *NAMES[1:])
     session.remove_point(name)
     session.add_point(name)
     np.testing.assert_allclose(session.points[0, 0][-1], pose(0)[0], atol=1e-3)

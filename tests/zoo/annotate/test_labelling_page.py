@@ -13,7 +13,7 @@ import pytest
 from imageio_ffmpeg import get_ffmpeg_exe
 
 import zoo
-from components.data.formats.detect_format import read_annotations
+from components.data.formats.detect_format import read_labels
 from components.data.media.resize import fit_image
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
@@ -43,7 +43,7 @@ def test_points_are_written_in_pixels_of_the_recording_and_found_again(data):
     assert len(session.proposed) == 8
     lines = session.file.read_text().splitlines()
     assert lines[1] == "bodyparts,body,body,tail,tail"
-    read = read_annotations(session.file)
+    read = read_labels(session.file)
     for file, xy in zip(read.files, read.xy):
         np.testing.assert_allclose(xy, truth(int(file[-6:])), atol=0.01)
     again = AnnotationSession(data)
@@ -51,7 +51,7 @@ def test_points_are_written_in_pixels_of_the_recording_and_found_again(data):
     assert sorted(again.points) == session.proposed
     clip, t = session.proposed[0]
     session.set_points(clip, t, [None, None])  # all taken away
-    assert len(read_annotations(session.file).files) == 7
+    assert len(read_labels(session.file).files) == 7
 
 
 @pytest.mark.slow
@@ -86,12 +86,12 @@ def test_labels_are_imported_by_name_and_points_that_were_placed_stay(data, tmp_
         "file,tail_x,tail_y,body_x,body_y\nclip/000003,1,2,3,4\nclip/000007,90,80,70,60\n"
     )
     assert sorted(AnnotationSession(data, labels=str(file)).points) == [(0, 3), (0, 7)]
-    read = read_annotations(session.file)
+    read = read_labels(session.file)
     np.testing.assert_allclose(read.xy, [truth(3), [[70, 60], [90, 80]]], atol=0.01)
     file.write_text("file,ear_x,ear_y\nclip/000009,1,2\n")
     with pytest.raises(ValueError, match="has the points ear, not body, tail"):
         AnnotationSession(data, labels=str(file))
-    assert read_annotations(session.file).files == read.files
+    assert read_labels(session.file).files == read.files
 
 
 def test_points_that_are_added_to_a_labelled_set_are_learned(prepared, tmp_path):
@@ -231,7 +231,7 @@ def test_wide_frames_keep_their_aspect_ratio_and_clicks_hit_their_pixels(tmp_pat
         assert box["width"] / box["height"] == pytest.approx(3, rel=0.01)
         with page.expect_response("**/points/*/*"):
             page.mouse.click(box["x"] + columns.mean() + 0.5, box["y"] + rows.mean() + 0.5)
-    np.testing.assert_allclose(read_annotations(session.file).xy, [[[216, 24]]], atol=1)
+    np.testing.assert_allclose(read_labels(session.file).xy, [[[216, 24]]], atol=1)
 
 
 @pytest.mark.slow

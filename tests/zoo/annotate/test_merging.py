@@ -7,7 +7,7 @@ from http.client import HTTPConnection
 import numpy as np
 import pytest
 
-from components.data.formats.detect_format import read_annotations
+from components.data.formats.detect_format import read_labels
 from tests.support.browser import opened
 from tests.support.cases import for_each
 from tests.support.tiny.walking_animal import NAMES, prepare_walk
@@ -58,7 +58,7 @@ def test_two_processes_and_a_spreadsheet_keep_each_others_labels(data):
     with pytest.raises(ValueError, match="changed elsewhere"):
         first.handle_request("/points/0/4", stale)
     first.set_points(0, 5, [[0.5, 0.5], None])
-    saved = read_annotations(first.file)
+    saved = read_labels(first.file)
     assert saved.names == ("body", "tip")
     assert [int(name[-6:]) for name in saved.files] == [0, 1, 2, 5, 9]
     np.testing.assert_allclose(saved.xy[-1], [[70, 60], [90, 80]], atol=0.01)

@@ -10,13 +10,13 @@ import cv2
 import numpy as np
 import pytest
 
+from components.data.formats.frame_names import FrameNames
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
 from registry.instances import PossibleIdSwitch
 from tests.support.browser import opened
 from zoo.annotate.proofreading import ProofreadingSession
 from zoo.cli import main, web_server
-from zoo.recordings.frame_names import FrameNames
 from zoo.results import track_formats
 from zoo.results.output_folder import OutputFolder
 from zoo.results.tracks import Tracks

@@ -16,7 +16,7 @@ from torch.utils.flop_counter import FlopCounterMode
 
 import zoo
 from components.data.formats.coco import read_coco
-from components.data.formats.csv_tables import read_csv
+from components.data.formats.csv_tables import read_table
 from registry import load_config
 from registry.build import build_model
 from tests.support.cases import for_each
@@ -410,7 +410,7 @@ def test_limbs_are_written_as_the_skeleton_of_coco_keypoints(answer, tmp_path):
     words = ("keypointgan-puppets", tmp_path / "a.png", "--out", tmp_path / "out")
     (done,) = answer("predict", *words, "--format", "coco")
     assert done["files"] == [str(tmp_path / "out/a_landmarks.json")]
-    coco, table = read_coco(done["files"][0]), read_csv(done["table"])
+    coco, table = read_coco(done["files"][0]), read_table(done["table"])
     assert (coco.names, coco.files) == (table.names, table.files)
     assert np.array_equal(coco.xy, table.xy)
     model = zoo.load("keypointgan-puppets")

@@ -8,7 +8,7 @@ import torch
 from PIL import Image
 
 import zoo
-from components.data.formats.detect_format import read_annotations
+from components.data.formats.detect_format import read_labels
 from components.data.media.images import image_size
 from components.data.media.video import VideoReader
 from components.datasets.rodents import Rodents, write_clip
@@ -82,7 +82,7 @@ def test_distill_adapts_a_model_with_a_detector_to_whole_frames(tmp_path):
         old, new = (next(getattr(model, part).parameters()) for model in (teacher, adapted))
         assert not torch.equal(old, new)
     assert share_found(zoo.predict(adapted, video).xy, truth, 120) > 0.85
-    assert len(read_annotations(out / "adaptation/crops.csv").files) == 12
+    assert len(read_labels(out / "adaptation/crops.csv").files) == 12
     boxes = json.loads((out / "adaptation/frames/instances.json").read_bytes())["annotations"]
     left, top, side, _ = boxes[0]["bbox"]
     scale = image_size(out / "adaptation/frames/0000.png")[0] / 600

@@ -9,14 +9,14 @@ import pytest
 from pycocotools.coco import COCO
 from pycocotools.cocoeval import COCOeval
 
-from components.data.formats.annotations import make_annotations
+from components.data.formats.labels import make_labels
 from zoo.cli.app import main
 from zoo.evaluation.instance_scores import score_instances
 from zoo.results.track_formats import FORMATS, write_tracks
 from zoo.results.tracks import Tracks
 
 NAMES = ("head", "side", "tail")
-POSE = np.array([[0.0, 0], [40, 10], [80, 60]])  # 100 px long
+POSE = np.array([[0.0, 1], [40, 11], [80, 61]])  # 100 px long
 PARTS = ("eye", "ear", "shoulder", "elbow", "wrist", "hip", "knee", "ankle")
 PERSON = ["nose", *(f"{side}_{part}" for part in PARTS for side in ("left", "right"))]
 ABSENT = np.nan
@@ -29,7 +29,7 @@ def animals(*frames):
 
 def table(files, positions, individuals=()):
     xy = animals(positions)[0]
-    return make_annotations(NAMES, files, xy, np.full(xy.shape[:2], 2), individuals=individuals)
+    return make_labels(NAMES, files, xy, np.full(xy.shape[:2], 2), individuals=individuals)
 
 
 def values(rows):
@@ -195,7 +195,9 @@ def test_unmatched_frames_and_keypoints_are_counted():
 
 
 @pytest.mark.parametrize("role", ["predictions", "labels"])
-@pytest.mark.parametrize("kind", ["csv", "tidy", "coco", "dlc", "dlc-h5", "slp", "sleap-h5"])
+@pytest.mark.parametrize(
+    "kind", ["csv", "tidy", "coco", "dlc", "dlc-h5", "slp", "sleap-h5", "npz", "nwb"]
+)
 def test_all_formats_agree(tmp_path, kind, role):
     labels = animals(*[[0, 300]] * 4)
     found = animals([2, 302], [ABSENT, ABSENT], [302, 2], [302, ABSENT])
@@ -206,7 +208,7 @@ def test_all_formats_agree(tmp_path, kind, role):
         )
     )
     assert [scores[name] for name in ("recall", "precision", "error")] == [5 / 8, 1, 2]
-    assert scores.get("identity_switches") == (None if kind == "coco" else 2)
+    assert scores.get("identity_switches") == 2
 
 
 @pytest.mark.parametrize("kind", ["csv", "coco", "array"])

@@ -9,7 +9,7 @@ import pytest
 import torch
 
 import zoo
-from components.data.formats.detect_format import read_annotations
+from components.data.formats.detect_format import read_labels
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
 from components.data.motion.point_tracking import track_forward_backward
@@ -90,7 +90,7 @@ def test_a_named_model_comes_with_its_error(data, tmp_path, capsys, monkeypatch)
     labelled = {t: xy for (_, t), xy in AnnotationSession(data).points.items()}
     for number, unknown in enumerate(np.array_split(sorted(labelled), 3), 1):
         guesser = zoo.load(out / "trials" / f"without_{number}")
-        learned = read_annotations(out / "trials" / f"first_without_{number}" / "learned.csv")
+        learned = read_labels(out / "trials" / f"first_without_{number}" / "learned.csv")
         assert not {int(name[-6:]) for name in learned.files} & {*unknown.tolist()}
         for t in unknown.tolist():
             xy = guesser.predict(guesser.preprocess(store.image(0, t)).images).landmarks.xy[0]
@@ -501,7 +501,7 @@ def test_whole_recordings_are_held_out_and_no_network_is_needed(
         ("first_without_2", {"monday", "unlabelled"}),
         ("first_all", {"monday", "tuesday", "unlabelled"}),
     ):
-        learned = read_annotations(out / "trials" / run / "learned.csv")
+        learned = read_labels(out / "trials" / run / "learned.csv")
         assert {name.split("/")[0] for name in learned.files} == recordings
 
 

@@ -9,10 +9,10 @@ from dataclasses import replace
 import numpy as np
 import pytest
 
+from components.data.formats.frame_names import FrameNames
 from components.data.media.video_writer import write_video
 from registry.instances import PossibleIdSwitch
 from tests.support.tiny.tracks import make_tracks
-from zoo.recordings.frame_names import FrameNames
 from zoo.results.output_folder import OutputFolder
 from zoo.results.track_formats import FORMATS, write_tracks
 from zoo.results.tracks import Tracks
@@ -309,7 +309,7 @@ def test_slp_describes_a_video_that_sleap_cannot_open(tmp_path, capsys):
 def test_pandas_keeps_a_first_frame_without_animals(individuals, tmp_path):
     import pandas
 
-    from components.data.formats.detect_format import read_annotations
+    from components.data.formats.detect_format import read_labels
 
     tracks = make_tracks(individuals)
     tracks.xy[:2] = np.nan
@@ -317,7 +317,7 @@ def test_pandas_keeps_a_first_frame_without_animals(individuals, tmp_path):
     table = pandas.read_csv(file, header=list(range(2 + individuals)), index_col=0)
     xy = table.to_numpy().reshape(-1, individuals, 2, 3)[..., :2]
     np.testing.assert_array_equal(xy, tracks.xy)
-    assert np.nanmax(read_annotations(file).xy) == np.nanmax(tracks.xy)
+    assert np.nanmax(read_labels(file).xy) == np.nanmax(tracks.xy)
 
 
 def test_doubtful_moments_are_listed_until_a_result_has_no_identities(tmp_path):

@@ -10,14 +10,18 @@ import re
 import warnings
 from collections import defaultdict
 from collections.abc import Iterator
+from dataclasses import replace
 from xml.etree.ElementTree import Element, ParseError, fromstring
 
-from components.data.formats.annotations import (
+import numpy as np
+
+from components.data.formats.labels import (
     MISSING,
     OCCLUDED,
     VISIBLE,
-    Annotations,
+    Labels,
     NamedPoints,
+    Source,
     from_named_points,
 )
 from components.data.formats.limits import (
@@ -39,12 +43,13 @@ def is_cvat(text: str) -> bool:
     return re.search(r"<annotations[\s>]", text[:4096]) is not None
 
 
-def read_cvat(path: PathLike) -> Annotations:
+def read_cvat(path: PathLike) -> Labels:
     """Read one instance per skeleton or, in a file without skeletons, per group of points.
 
     A point that is "outside" is missing. Of a track, only the keyframes are read, since CVAT
-    interpolates the others; they are named ``VIDEO/frame_000012``. Coordinates are those of the
-    file, as in CVAT's COCO export.
+    interpolates the others; they are named ``VIDEO/000012``. In a task of images, the number is the
+    position among them, since the file does not name them. Each track of a skeleton is an
+    individual. Coordinates are those of the file, as in CVAT's COCO export.
 
     Raises:
         FileNotFoundError: the file does not exist.
@@ -68,7 +73,18 @@ def read_cvat(path: PathLike) -> Annotations:
     except ValueError as error:
         raise ValueError(f"'{path}': {error}") from error
     order = [label.findtext("name", "") for label in root.iterfind("meta//label")]
-    return from_named_points(path, rows, order, _edges(root))
+    labels = from_named_points(path, rows, order, _edges(root))
+    if root.find("track") is None or not _is_task_of_images(root):
+        return labels
+    size = root.findtext("meta//task/size", "").strip()  # that of a job is not the task's
+    source = Source("", is_folder=True, length=int(size) if size.isdecimal() else 0)
+    positions = [int(name) if name.isdecimal() else -1 for name in labels.frames]
+    return replace(labels, sources=(source,), places=np.array([(0, t) for t in positions]))
+
+
+def _is_task_of_images(root: Element) -> bool:
+    mode = root.findtext("meta//mode", "").strip()
+    return mode == "annotation" if mode else root.find("meta//source") is None
 
 
 def _shapes_by_frame(path: PathLike, root: Element) -> dict[Frame, list[Shape]]:
@@ -84,7 +100,9 @@ def _shapes_by_frame(path: PathLike, root: Element) -> dict[Frame, list[Shape]]:
         frames[local_name(name), size] += [(shape, shape) for shape in image.iterfind(kind)]
     if len({track.get("task_id") for track in root.iterfind("track")}) > 1:
         raise ValueError("it has the tracks of several tasks. Export each task by itself.")
-    video = local_name(root.findtext("meta//source", "")).strip()
+    video = (
+        "" if _is_task_of_images(root) else local_name(root.findtext("meta//source", "")).strip()
+    )
     width, height = (
         int(root.findtext(f"meta//original_size/{key}", 0)) for key in ("width", "height")
     )
@@ -93,7 +111,7 @@ def _shapes_by_frame(path: PathLike, root: Element) -> dict[Frame, list[Shape]]:
         for shape in track.iterfind(kind):
             shown = [points for points in shape.iter("points") if points.get("outside") != "1"]
             if any(points.get("keyframe") != "0" for points in shown):
-                name = f"{video}/frame_{int(shape.attrib['frame']):06d}".lstrip("/")
+                name = f"{video}/{int(shape.attrib['frame']):06d}".lstrip("/")
                 frames[name, (width, height)].append((shape, track))
             else:
                 interpolated += bool(shown)
@@ -108,6 +126,9 @@ def _shapes_by_frame(path: PathLike, root: Element) -> dict[Frame, list[Shape]]:
 
 def _instances(frame: Frame, shapes: list[Shape]) -> Iterator[NamedPoints]:
     groups: dict[object, dict[str, tuple[float, float, int]]] = defaultdict(dict)
+    tracks: dict[object, str | None] = {
+        shape: track.get("id") for shape, track in shapes if track.tag == "track"
+    }
     for shape, owner in shapes:
         is_single = shape.tag == "points" and ";" not in shape.attrib["points"]
         points = groups[owner.get("group_id", "") if is_single else shape]
@@ -130,7 +151,7 @@ def _instances(frame: Frame, shapes: list[Shape]) -> Iterator[NamedPoints]:
                         f"the point {name!r} of '{frame[0]}' is {pair[:40]!r}; it must be 'x,y'."
                     ) from None
                 points[name] = x, y, flag
-    return (NamedPoints(*frame, points) for points in groups.values())
+    return (NamedPoints(*frame, points, tracks.get(key)) for key, points in groups.items())
 
 
 def _edges(root: Element) -> Iterator[tuple[str, str]]:

@@ -11,11 +11,12 @@ import re
 import warnings
 from collections import defaultdict
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Any
 
-from components.data.formats.annotations import (
+from components.data.formats.labels import (
     VISIBLE,
-    Annotations,
+    Labels,
     NamedPoints,
     from_named_points,
 )
@@ -34,7 +35,7 @@ def is_label_studio(text: str) -> bool:
     )
 
 
-def read_label_studio(path: PathLike) -> Annotations:
+def read_label_studio(path: PathLike) -> Labels:
     """Read one instance per image or, with several animals, per rectangle or parent region.
 
     Percent are converted to pixels as in Label Studio's COCO export, but not rounded. Predictions
@@ -72,7 +73,7 @@ def read_label_studio(path: PathLike) -> Annotations:
             "The ground truth, or else the latest, is used.",
             stacklevel=2,
         )
-    return from_named_points(path, rows)
+    return replace(from_named_points(path, rows), format="label_studio")
 
 
 def _annotations(task: Json) -> Iterator[tuple[Json, list[Json]]]:

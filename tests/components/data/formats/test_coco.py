@@ -6,10 +6,11 @@ import numpy as np
 import pytest
 from pycocotools.coco import COCO
 
-from components.data.formats.annotations import make_annotations
 from components.data.formats.coco import read_coco, write_coco
+from components.data.formats.detect_format import read_labels
+from components.data.formats.labels import make_labels
 
-NOSE_TAIL = [[[1.5, 2.25], [0, 0]], [[3, 4], [5.125, 6]]]  # nose, tail of two images
+NOSE_TAIL = [[[1.5, 2.25], [np.nan] * 2], [[3, 4], [5.125, 6]]]  # nose, tail of two images
 
 
 def coco():
@@ -33,11 +34,13 @@ def coco():
 def test_coco(tmp_path):
     (tmp_path / "a.json").write_text(json.dumps(coco()))
     found = read_coco(tmp_path / "a.json")
+    assert found.boxes[2].tolist() == [0, 0, 1, 1]
+    found = found.without_boxes()
     assert found.files == ("b.png", "a.png")  # an object without a keypoint is none
     assert found.edges == ((0, 1),)
     np.testing.assert_array_equal(found.xy, NOSE_TAIL[::-1])
     np.testing.assert_array_equal(found.visible, [[2, 1], [2, 0]])
-    np.testing.assert_array_equal(found.sizes, [[0, 0], [8, 6]])
+    np.testing.assert_array_equal(found.sizes, [[8, 6], [0, 0]])
 
 
 def test_coco_without_names(tmp_path):
@@ -52,7 +55,7 @@ def test_coco_without_names(tmp_path):
     [
         (lambda d: d.pop("categories"), "is not a COCO keypoint file"),
         (lambda d: d["annotations"][0].update(image_id=5), "is not a COCO keypoint file"),
-        (lambda d: d["annotations"].__delitem__(slice(2)), "no object in .* has keypoints"),
+        (lambda d: d["annotations"].__delitem__(slice(2)), "no row or object has the coordinates"),
         (lambda d: d["images"].append({"id": 4, "file_name": "c"}), "two images have the id 4"),
         (lambda d: d["categories"][0]["keypoints"].pop(), "names 1 keypoints, but .* have 2"),
         (lambda d: d["categories"][0].update(skeleton=[[1, 3]]), "two points, from 1 to 2"),
@@ -71,7 +74,7 @@ def test_coco_errors(tmp_path, change, message):
     change(data)
     (tmp_path / "a.json").write_text(json.dumps(data))
     with pytest.raises(ValueError, match=message):
-        read_coco(tmp_path / "a.json")
+        read_labels(tmp_path / "a.json")
     (tmp_path / "a.json").write_text("[1, 2")
     with pytest.raises(ValueError, match="is not a COCO keypoint file"):
         read_coco(tmp_path / "a.json")
@@ -108,7 +111,7 @@ def test_dialects_of_other_tools(tmp_path):
     data["images"][1].update(id="9", file_name="day 1\\b.png")
     data["annotations"][0]["keypoints"][2] = 0.4  # a confidence
     (tmp_path / "a.json").write_text(json.dumps(data), "utf-16")
-    found = read_coco(tmp_path / "a.json")
+    found = read_coco(tmp_path / "a.json").without_boxes()
     assert (found.names, found.edges) == (("nose", "tail"), ((0, 1),))
     assert found.files == ("day 1/b.png", "a.png")
     assert found.visible.tolist() == [[2, 1], [2, 0]]
@@ -116,7 +119,7 @@ def test_dialects_of_other_tools(tmp_path):
 
 def test_absent_animal_has_an_image_but_no_annotation(tmp_path):
     xy = [[[np.nan, np.nan]], [[3, 4]]]
-    made = make_annotations(["nose"], "ab", xy, [[2], [2]], [[8, 6]] * 2, scores=[[0], [0.5]])
+    made = make_labels(["nose"], "ab", xy, [[2], [2]], [[8, 6]] * 2, scores=np.array([[0], [0.5]]))
     write_coco(tmp_path / "a.json", made)
     reference = COCO(tmp_path / "a.json")
     assert [image["file_name"] for image in reference.imgs.values()] == ["a", "b"]

@@ -10,17 +10,17 @@ import numpy as np
 import pandas as pd
 import pytest
 
-from components.data.formats.annotations import make_annotations
 from components.data.formats.csv_tables import (
     escape_cell,
-    read_csv,
     read_rows,
+    read_table,
     unescape_cell,
     write_csv,
 )
-from components.data.formats.deeplabcut import deeplabcut_annotations
+from components.data.formats.deeplabcut import from_columns
+from components.data.formats.labels import make_labels
 
-NOSE_TAIL = [[[1.5, 2.25], [0, 0]], [[3, 4], [5.125, 6]]]  # nose, tail of two images
+NOSE_TAIL = [[[1.5, 2.25], [np.nan] * 2], [[3, 4], [5.125, 6]]]  # nose, tail of two images
 FLAGS = [[2, 0], [2, 2]]
 
 
@@ -92,7 +92,7 @@ FILES = {
     "ab": ("a.png", "b.png"),
     "frames": ("000000", "000001"),
     "v.mp4": ("v.mp4/000000", "v.mp4/000001"),
-    "tracks": ("ann/000000", "bob/000000"),
+    "tracks": ("000000", "000000"),
     "data/m1": ("data/m1/a.png", "data/m1/b.png"),
 }
 
@@ -101,7 +101,7 @@ FILES = {
 def test_csv_layouts(tmp_path, name):
     text, files = CSV[name]
     (tmp_path / "a.csv").write_text("\ufeff" + text, encoding="utf-8")
-    check(read_csv(tmp_path / "a.csv"), FILES[files], NAMES.get(name, ("nose", "tail")))
+    check(read_table(tmp_path / "a.csv"), FILES[files], NAMES.get(name, ("nose", "tail")))
 
 
 @pytest.mark.parametrize("name", CSV)
@@ -110,7 +110,7 @@ def test_csv_as_spreadsheets_save_it(tmp_path, name, separator):
     text, files = CSV[name]
     text = re.sub(r"(?<=,\d)[.](?=\d)", "!", text).replace(",", f" {separator} ").replace("!", ",")
     (tmp_path / "a.csv").write_text(f"sep={separator}\r\n" * (separator == ";") + text)
-    check(read_csv(tmp_path / "a.csv"), FILES[files], NAMES.get(name, ("nose", "tail")))
+    check(read_table(tmp_path / "a.csv"), FILES[files], NAMES.get(name, ("nose", "tail")))
 
 
 @pytest.mark.parametrize(
@@ -149,7 +149,7 @@ def test_csv_as_spreadsheets_save_it(tmp_path, name, separator):
 def test_csv_errors(tmp_path, text, message):
     (tmp_path / "a.csv").write_text(text)
     with pytest.raises(ValueError, match=message):
-        read_csv(tmp_path / "a.csv")
+        read_table(tmp_path / "a.csv")
 
 
 NAMES_POOL = ["nose", "Rücken", "left ear", "tail_x_tip", "paw-1", "a;b", "c,d", "NA"]
@@ -199,7 +199,7 @@ def test_random_tables_saved_by_pandas_and_spreadsheets(tmp_path, layout):
             csv.writer(file, delimiter=separator, lineterminator=newline).writerows(rows)
         guessed = encoding == "cp1252" and "Rücken" in names
         with pytest.warns(match="Windows-1252") if guessed else contextlib.nullcontext():
-            labels = read_csv(tmp_path / "a.csv")
+            labels = read_table(tmp_path / "a.csv")
         assert (sorted(labels.files), sorted(labels.names)) == (files, sorted(names)), seed
         order = np.ix_([*map(labels.files.index, files)], [*map(labels.names.index, names)])
         actual = np.where(labels.visible[..., None], labels.xy, np.nan)[order]
@@ -219,26 +219,26 @@ def test_random_tables_saved_by_pandas_and_spreadsheets(tmp_path, layout):
 def test_other_code_pages_are_refused(tmp_path, name, encoding):
     (tmp_path / "a.csv").write_bytes(f"file,{name}_x,{name}_y\r\na.png,1,2\r\n".encode(encoding))
     with pytest.raises(ValueError, match=r"line 1, character \d+: .* Save it as UTF-8"):
-        read_csv(tmp_path / "a.csv")
+        read_table(tmp_path / "a.csv")
 
 
 def test_file_names_as_bytes_from_version_0_2(tmp_path):
     (tmp_path / "a.csv").write_bytes(b"file,a_x,a_y\r\na\xff/\xc3\xa9.png,1.0,2.0\r\n")
     with pytest.warns(match="byte for byte"):
-        assert read_csv(tmp_path / "a.csv").files == (os.fsdecode(b"a\xff/\xc3\xa9.png"),)
+        assert read_table(tmp_path / "a.csv").files == (os.fsdecode(b"a\xff/\xc3\xa9.png"),)
 
 
 @pytest.mark.parametrize("row", ['a,"1,234.5",2', 'a,"1.234,5",2', "a,1\xa0234.5,2.0"])
 def test_thousands_separators(tmp_path, row):
     (tmp_path / "a.csv").write_text(f"Image Name,nose X (px),nose Y (px)\n{row}", "utf-8")
-    assert read_csv(tmp_path / "a.csv").xy.tolist() == [[[1234.5, 2]]]
+    assert read_table(tmp_path / "a.csv").xy.tolist() == [[[1234.5, 2]]]
 
 
 def test_merged_header_cells_and_named_index(tmp_path):
     text = "Scorer,me\nBodyparts,nose,,tail\nCoords,X,Y,X,Y,Notes\nimage\n0,1.5,2.25\n"
     text += "1,3,4,5.125,6,checked\n"
     (tmp_path / "a.csv").write_text(text)
-    check(read_csv(tmp_path / "a.csv"), FILES["frames"])
+    check(read_table(tmp_path / "a.csv"), FILES["frames"])
 
 
 def test_individuals_are_instances(tmp_path):
@@ -250,36 +250,36 @@ def test_individuals_are_instances(tmp_path):
     table = pd.DataFrame(np.arange(20.0).reshape(2, 10), ["a.png", "b.png"], columns)
     table.iloc[1, :4] = np.nan
     table.to_csv(tmp_path / "a.csv")
-    with pytest.warns(match="unique body parts .* corner"):
-        from_csv = read_csv(tmp_path / "a.csv")
+    from_csv = read_table(tmp_path / "a.csv")
+    assert re.match(r"unique body parts .* corner", from_csv.notes[0])
     table = table.iloc[:, :8].copy()
     for labels in (
         from_csv,
-        deeplabcut_annotations("a.h5", [*table], [*table.index], table.values),
+        from_columns("a.h5", [*table], [*table.index], table.values),
     ):
         assert (labels.names, labels.files) == (("nose", "tail"), ("a.png", "a.png", "b.png"))
         assert labels.xy.reshape(3, 4).tolist() == [[0, 1, 2, 3], [6, 7, 4, 5], [16, 17, 14, 15]]
     table.iloc[1, 5] = np.nan
     with pytest.raises(ValueError, match=r"row 'b\.png', column 'me/bob/tail/y': .* x but no y"):
-        deeplabcut_annotations("a.h5", [*table], [*table.index], table.values)
+        from_columns("a.h5", [*table], [*table.index], table.values)
 
 
 def test_individuals_of_a_long_table(tmp_path):
     (tmp_path / "a.csv").write_text("file,individual,keypoint,x,y\na,1,nose,1,2\na,2,nose,3,4\n")
-    labels = read_csv(tmp_path / "a.csv")
+    labels = read_table(tmp_path / "a.csv")
     assert (labels.files, labels.xy.tolist()) == (("a", "a"), [[[1, 2]], [[3, 4]]])
 
 
 def test_names_do_not_become_formulas(tmp_path):
     names = ("=1+1", "+a", "-b", "@c", "\td", "\re", "'=f", "'g", " =h", "i=j")
     xy = -np.arange(1, 201).reshape(10, 10, 2)
-    write_csv(tmp_path / "a.csv", make_annotations(names, names, xy, np.ones((10, 10))), names)
+    write_csv(tmp_path / "a.csv", make_labels(names, names, xy, individuals=names))
     table = pd.read_csv(tmp_path / "a.csv")
     for cell in (*table.columns, *table.file, *table.individual):
         assert cell[0] not in "\t\r"
         assert cell.strip()[0] not in "=+-@"
     np.testing.assert_array_equal(table.iloc[:, 2:], xy.reshape(10, 20))
-    labels = read_csv(tmp_path / "a.csv")
+    labels = read_table(tmp_path / "a.csv")
     assert labels.names == labels.files == names
     assert tuple(row[1] for row in read_rows(tmp_path / "a.csv")[1:]) == names
     assert tuple(unescape_cell(escape_cell(name)) for name in names) == names
@@ -297,4 +297,4 @@ def test_read_rows(tmp_path):
 def test_totals_and_notes_are_not_images(tmp_path):
     (tmp_path / "a.csv").write_text(CSV["wide"][0] + "Total,4.5,6.25,5.125,6\n\nChecked by Ann\n")
     with pytest.warns(match="row 4 is a summary"):
-        check(read_csv(tmp_path / "a.csv"), FILES["ab"])
+        check(read_table(tmp_path / "a.csv"), FILES["ab"])

@@ -10,7 +10,7 @@ import pandas as pd
 import pytest
 import yaml
 
-from components.data.formats.detect_format import read_annotations
+from components.data.formats.detect_format import read_labels
 from components.data.media.video_writer import write_video
 from components.datasets.frames import Frames
 from components.readers.deeplabcut import DeepLabCut
@@ -70,10 +70,11 @@ def test_random_tables_read_back(seed, form, tmp_path):
         table.to_csv(path)
     else:
         table.to_hdf(path, key="keypoints", format=form)
-    labels = read_annotations(path)
+    labels = read_labels(path)
     assert (sorted(labels.names), len(labels.files)) == (names, 5 * len(individuals))
-    for row, (_, image, individual, _) in enumerate(labels.instances):
-        assert labels.files[row] == f"labeled-data/v1/{image}"
+    for row, (file, individual) in enumerate(zip(labels.files, labels.row_individuals)):
+        folder, _, image = file.rpartition("/")
+        assert folder == "labeled-data/v1"
         who = (individual,) if individual else ()
         expected = [points[(*who, name)][int(image[3])] for name in labels.names]
         xy = np.where(labels.visible[row, :, None], labels.xy[row], np.nan)
@@ -145,7 +146,7 @@ def test_joined_tables_and_repeated_rows(tmp_path):
     file = write_folder(tmp_path, {("nose",): [[1, 2], [3, 4]]}, suffix=".csv")
     text = file.read_text()
     file.write_text("My labels\n" + text + text.replace("v1", "v2"))
-    assert read_annotations(file).xy[:, 0, 0].tolist() == [1, 3, 1, 3]
+    assert read_labels(file).xy[:, 0, 0].tolist() == [1, 3, 1, 3]
     file.write_text(text + text)
     with pytest.raises(ValueError, match="matches 2 times"):
         Video(raw=str(file.parent), annotations=str(file))
@@ -158,7 +159,7 @@ def test_joined_tables_and_repeated_rows(tmp_path):
 def test_half_a_point_is_an_error(suffix, tmp_path):
     file = write_folder(tmp_path, {("nose",): [[1, 2], [3, np.nan]]}, suffix=suffix)
     with pytest.raises(ValueError, match=r"row.*nose"):
-        read_annotations(file)
+        read_labels(file)
 
 
 @pytest.mark.filterwarnings("ignore::pandas.errors.PerformanceWarning")
@@ -166,7 +167,7 @@ def test_half_a_point_is_an_error(suffix, tmp_path):
 def test_no_pickle_runs_code(where, tmp_path):
     path, marker = tmp_path / "a.h5", tmp_path / "marker"
     make_table({("nose",): [[1, 2]]}).astype(object).to_hdf(path, key="df_with_missing")
-    assert read_annotations(path).xy.tolist() == [[[1, 2]]]
+    assert read_labels(path).xy.tolist() == [[[1, 2]]]
     payload = f"cos\nmkdir\n(V{marker.as_posix()}\ntR.".encode()
     with h5py.File(path, "r+") as file:
         values = file["df_with_missing/block0_values"]
@@ -178,7 +179,7 @@ def test_no_pickle_runs_code(where, tmp_path):
             node = file if where == "root" else values
             node.attrs["note"] = payload if where == "vlen" else np.bytes_(payload)
     with pytest.raises(ValueError, match=r"it contains os\.mkdir"):
-        read_annotations(path)
+        read_labels(path)
     assert not marker.exists()
 
 
@@ -186,9 +187,9 @@ def test_only_hdf5_needs_the_extra(tmp_path, monkeypatch):
     files = [write_folder(tmp_path, {("nose",): [[1, 2]]}, suffix=s) for s in (".csv", ".h5")]
     for module in ("pandas", "tables"):
         monkeypatch.setitem(sys.modules, module, None)
-    assert read_annotations(files[0]).names == ("nose",)
+    assert read_labels(files[0]).names == ("nose",)
     with pytest.raises(ValueError, match="pip install pandas tables"):
-        read_annotations(files[1])
+        read_labels(files[1])
 
 
 @pytest.mark.parametrize(
@@ -198,4 +199,4 @@ def test_only_hdf5_needs_the_extra(tmp_path, monkeypatch):
 def test_imglab_limits(text, cause, tmp_path):
     (tmp_path / "a.xml").write_text(text)
     with pytest.raises(ValueError, match=cause):
-        read_annotations(tmp_path / "a.xml")
+        read_labels(tmp_path / "a.xml")

@@ -2,6 +2,7 @@
 
 import json
 import shutil
+from pathlib import Path
 
 import cv2
 import h5py
@@ -11,10 +12,10 @@ import pytest
 import sleap_io as sio
 
 from components.data.formats import deeplabcut
-from components.data.formats.detect_format import read_annotations
+from components.data.formats.detect_format import read_labels
 from components.data.formats.limits import MAX_KEYPOINTS, MAX_POINTS, MAX_ROWS, LimitError
 from components.data.media.video_writer import write_video
-from components.data.sources.label_matching import match_annotation_rows
+from components.data.sources.label_matching import RecordingFrames, match_frames
 from components.readers.coco import COCO
 from components.readers.sleap import SLEAP
 from components.readers.video import Video
@@ -54,6 +55,16 @@ def noses(raw, annotations):
     )
 
 
+def places(file, *frames):
+    """Return which of the frames of a prepared set each name of a file means."""
+    root, clips = Path(file).parent, {}
+    for frame in frames:
+        clips.setdefault(frame.rpartition("/")[0], []).append(frame.rpartition("/")[2])
+    recordings = [RecordingFrames(root / name, name, names) for name, names in clips.items()]
+    found = match_frames(read_labels(file), file, recordings, "set").places
+    return [f"{recordings[k].name}/{recordings[k].frames[t]}" for k, t in found]
+
+
 def test_a_namesake_is_not_the_labelled_video(tmp_path):
     original, other = film(tmp_path / "a/cam.mp4"), film(tmp_path / "b/cam.mp4", 140)
     file = save(tmp_path / "a.slp", original)
@@ -72,10 +83,9 @@ def test_videos_that_differ_only_in_their_suffix(tmp_path):
     first = film(tmp_path / "m.mp4")
     second = shutil.copy(first, str(tmp_path / "m.mov"))
     file = save(tmp_path / "a.slp", first, second)
-    with pytest.warns(UserWarning, match="1 of the 2 rows"):
+    with pytest.warns(UserWarning, match="1 of its 2 names"):
         assert noses(second, file) == [("000001", 10)]
-    with pytest.raises(ValueError, match=r"m\.mov' or .*m\.mp4"):
-        noses(tmp_path, file)
+    assert noses(tmp_path, file) == [("000000", 0), ("000001", 10)]
 
 
 def test_case_and_composition_of_stored_names(tmp_path):
@@ -100,7 +110,7 @@ def test_videos_of_an_exported_table(tmp_path):
     assert (len(clips), clips["m/a"], clips["n/b"]) == (4, (videos[0], 0), (videos[1], 11))
     file.write_text("video_idx,frame_idx,node,x,y\n0,0,nose,1,2\n1,1,nose,3,4\n")
     with pytest.raises(ValueError, match="numbers but no names"):
-        read_annotations(file)
+        read_labels(file)
 
 
 def test_coco_instances_and_images(tmp_path):
@@ -125,7 +135,7 @@ def test_coco_instances_and_images(tmp_path):
 @pytest.mark.parametrize("cell", ["1.234,5", "1 234,5", "'1234,5"])
 def test_deeplabcut_cells_are_parsed_like_all_others(cell, tmp_path):
     (tmp_path / "a.csv").write_text(f"{HEADER}a.png;{cell};\u22122,5\n```\n", encoding="utf-8")
-    assert read_annotations(tmp_path / "a.csv").xy.tolist() == [[[1234.5, -2.5]]]
+    assert read_labels(tmp_path / "a.csv").xy.tolist() == [[[1234.5, -2.5]]]
 
 
 def test_deeplabcut_config_with_cropped_copies_and_another_scorer(tmp_path):
@@ -150,7 +160,7 @@ def test_half_points(tmp_path):
     )
     for name in ("a.slp", "a.pts", "a.xml"):
         with pytest.raises(ValueError, match="only one of x and y"):
-            read_annotations(tmp_path / name)
+            read_labels(tmp_path / name)
 
 
 @pytest.mark.parametrize("form", ["fixed", "table"])
@@ -164,17 +174,14 @@ def test_points_are_counted_before_they_are_loaded(form, tmp_path, monkeypatch):
     (tmp_path / "a.pts").write_text(f"n_points: {MAX_KEYPOINTS + 1}\n{{}}")
     for name in ("a.h5", "a.slp", "a.pts"):
         with pytest.raises(LimitError, match="points"):
-            read_annotations(tmp_path / name)
+            read_labels(tmp_path / name)
 
 
 def test_predictions_that_stand_in_for_labels_are_reported(tmp_path):
     guess = sio.PredictedInstance.from_numpy(np.ones((1, 2)), SKELETON, np.ones(1), score=0.5)
     frame = sio.LabeledFrame(sio.Video("m.mp4", open_backend=False), 0, [guess])
     sio.save_slp(sio.Labels([frame]), str(tmp_path / "a.slp"))
-    labels, paths = read_annotations(tmp_path / "a.slp"), [tmp_path / "m/000000"]
-    with pytest.warns(UserWarning, match="predictions are used"):
-        rows = match_annotation_rows(labels, "a.slp", paths, [tmp_path], "set", everything=True)
-    assert rows == {0: 0}
+    assert "predictions are used" in read_labels(tmp_path / "a.slp").notes[0]
 
 
 def test_instances_and_parts_are_counted_before_parsing(tmp_path):
@@ -183,29 +190,23 @@ def test_instances_and_parts_are_counted_before_parsing(tmp_path):
         file.create_dataset("tracks", shape, "f4", chunks=True, fillvalue=1)
         file["node_names"] = [b"nose"]
     with pytest.raises(LimitError, match="instances"):
-        read_annotations(tmp_path / "a.h5")
+        read_labels(tmp_path / "a.h5")
     (tmp_path / "a.xml").write_text(
         "".join(f"<part name='{k}'/>" for k in range(MAX_KEYPOINTS + 1))
     )
     with pytest.raises(LimitError, match="keypoints"):
-        read_annotations(tmp_path / "a.xml")
+        read_labels(tmp_path / "a.xml")
 
 
 @pytest.mark.parametrize(
     ("row", "frame"), [("v1/000000", 0), ("day2/v1/000000", 1), ("labeled-data/v1/img0.png", 2)]
 )
 def test_clips_of_one_name_in_a_prepared_set(row, frame, tmp_path):
-    paths = [tmp_path / name for name in ("v1/000000", "day2/v1/000000", "labelled/v1/img0.png")]
+    frames = "v1/000000", "day2/v1/000000", "labelled/v1/img0.png"
     (file := tmp_path / "points.csv").write_text(f"{HEADER}{row};1;2\n")
-    labels = read_annotations(file)
-    rows = match_annotation_rows(labels, str(file), paths, [tmp_path], "set", everything=True)
-    assert rows == {frame: 0}
+    assert places(file, *frames) == [frames[frame]]
 
 
 def test_a_video_that_was_cut_into_clips(tmp_path):
     file = save(tmp_path / "a.slp", "/lab/m.mp4", "/lab/n.mp4")
-    paths = [tmp_path / name for name in ("m/000000", "n/1/000000", "n/2/000001")]
-    rows = match_annotation_rows(
-        read_annotations(file), file, paths, [tmp_path], "set", everything=True
-    )
-    assert rows == {0: 0, 2: 1}
+    assert places(file, "m/000000", "n/1/000000", "n/2/000001") == ["m/000000", "n/2/000001"]

@@ -6,7 +6,7 @@ from xml.sax.saxutils import escape
 import numpy as np
 import pytest
 
-from components.data.formats.detect_format import read_annotations
+from components.data.formats.detect_format import read_labels
 from components.data.media.video_writer import write_video
 from components.readers.coco import COCO
 from components.readers.video import Video
@@ -98,9 +98,9 @@ def test_cvat_for_images(tmp_path):
 def test_cvat_points_need_groups_only_for_several_animals(tmp_path):
     grouped = "".join(cvat_points(POINTS[t], [f'group_id="{t}"'] * 4) for t in (1, 2))
     file = cvat_file(tmp_path, cvat_image(0, cvat_points(POINTS[0])) + cvat_image(1, grouped))
-    np.testing.assert_array_equal(read_annotations(file).xy, POINTS[:3])
+    np.testing.assert_array_equal(read_labels(file).xy, POINTS[:3])
     with pytest.raises(ValueError, match=r"'0\.png' has the point 'tail' twice\. In CVAT, group"):
-        read_annotations(cvat_file(tmp_path, cvat_image(0, 2 * cvat_points(POINTS[0]))))
+        read_labels(cvat_file(tmp_path, cvat_image(0, 2 * cvat_points(POINTS[0]))))
 
 
 def test_cvat_for_video_gives_its_keyframes_to_the_video_or_its_frames(tmp_path):
@@ -174,10 +174,10 @@ def test_label_studio_with_several_animals(tmp_path):
     boxes = [rectangle(a, "a"), rectangle(b, "b")]
     nested = [*boxes, *regions(a, parentID="a"), *regions(b, parentID="b")]
     for result in (nested, [*regions(a), *boxes, *regions(b)]):
-        labels = read_annotations(json_file(tmp_path, [task("0.png", result)]))
+        labels = read_labels(json_file(tmp_path, [task("0.png", result)]))
         np.testing.assert_allclose(labels.xy, [a, b], atol=1e-3)
     with pytest.raises(ValueError, match=r"to which animal of '0\.png'"):
-        read_annotations(json_file(tmp_path, [task("0.png", regions(a) + regions(b))]))
+        read_labels(json_file(tmp_path, [task("0.png", regions(a) + regions(b))]))
 
 
 def test_label_studio_reads_the_latest_annotation_and_no_skipped_task(tmp_path):
@@ -187,7 +187,7 @@ def test_label_studio_reads_the_latest_annotation_and_no_skipped_task(tmp_path):
         task("2.png") | {"predictions": [{"result": regions(POINTS[3])}]},
     ]
     with pytest.warns(match="1 images have several annotations"):
-        labels = read_annotations(json_file(tmp_path, tasks))
+        labels = read_labels(json_file(tmp_path, tasks))
     np.testing.assert_allclose(labels.xy, POINTS[1:2], atol=1e-3)
 
 
@@ -195,7 +195,7 @@ def test_json_min_of_label_studio(tmp_path):
     points = [
         r["value"] | {"original_width": 320, "original_height": 240} for r in regions(POINTS[0])
     ]
-    labels = read_annotations(json_file(tmp_path, [{"img": "0.png", "id": 1, "kp-1": points}]))
+    labels = read_labels(json_file(tmp_path, [{"img": "0.png", "id": 1, "kp-1": points}]))
     assert labels.names == NAMES
     np.testing.assert_allclose(labels.xy, POINTS[:1], atol=1e-3)
 
@@ -211,9 +211,9 @@ def test_coco_of_label_studio_with_an_object_per_point(tmp_path):
         ],
         "info": {"contributor": "Label Studio"},
     }
-    labels = read_annotations(json_file(tmp_path, content))
+    labels = read_labels(json_file(tmp_path, content))
     assert labels.names == NAMES
     np.testing.assert_array_equal(labels.xy, POINTS)
     content["annotations"].append(content["annotations"][0])
     with pytest.raises(ValueError, match="Export from Label Studio as JSON"):
-        read_annotations(json_file(tmp_path, content))
+        read_labels(json_file(tmp_path, content))

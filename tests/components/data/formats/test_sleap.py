@@ -11,7 +11,7 @@ import pytest
 import sleap_io as sio
 import tifffile
 
-from components.data.formats.detect_format import read_annotations
+from components.data.formats.detect_format import read_labels
 from components.data.formats.limits import MAX_ROWS
 from components.data.media.video_writer import write_video
 from components.datasets.frames import Frames
@@ -80,10 +80,10 @@ def test_random_projects_read_back(seed, tmp_path):
                 key = video.filename, t, ["", "a", "b"][k]
                 expected[key] = dict(zip(skeleton.node_names, xy))
     sio.save_slp(sio.Labels(frames), str(tmp_path / "a.slp"), verbose=False)
-    labels = read_annotations(tmp_path / "a.slp")
-    assert len(set(labels.files)) == len(labels.files) == len(expected)
+    labels = read_labels(tmp_path / "a.slp")
+    assert len(labels) == len(expected)
     assert [[labels.names[k] for k in edge] for edge in labels.edges] == [names[:2]]
-    for row, (source, frame, track, _) in enumerate(labels.instances):
+    for row, ((source, frame), track) in enumerate(zip(labels.row_places, labels.row_individuals)):
         points = expected[labels.sources[source].path, int(frame), track]
         xy = np.where(labels.visible[row, :, None], labels.xy[row], np.nan)
         np.testing.assert_array_equal(xy, [points[name] for name in labels.names])
@@ -182,14 +182,14 @@ def test_predictions_are_read_when_asked_for_or_alone(tmp_path):
         sio.LabeledFrame(video, 1, [prediction(POSE + 1)]),
     ]
     sio.save_slp(sio.Labels(frames), str(tmp_path / "a.slp"))
-    labels = read_annotations(tmp_path / "a.slp")
-    assert labels.files == ("m/000000",)
+    labels = read_labels(tmp_path / "a.slp")
+    assert labels.files == ("m.mp4/000000",)
     assert "1 predicted" in labels.notes[0]
-    np.testing.assert_array_equal(read_annotations(tmp_path / "a.slp", True).xy, [POSE, POSE + 1])
+    np.testing.assert_array_equal(read_labels(tmp_path / "a.slp", True).xy, [POSE, POSE + 1])
     sio.save_slp(sio.Labels(frames[1:]), str(tmp_path / "b.slp"))
-    assert read_annotations(tmp_path / "b.slp").files == ("m/000001",)
+    assert read_labels(tmp_path / "b.slp").files == ("m.mp4/000001",)
     with pytest.raises(ValueError, match="predictions only"):
-        read_annotations(tmp_path / "b.slp", False)
+        read_labels(tmp_path / "b.slp", False)
 
 
 def test_tracks_as_annotations(tmp_path):
@@ -225,8 +225,11 @@ def test_analysis_files_follow_their_axes(preset, has_scores, tmp_path):
     if not has_scores:
         with h5py.File(tmp_path / "a.h5", "r+") as file:
             del file["point_scores"], file["tracking_scores"]
-    labels = read_annotations(tmp_path / "a.h5")
-    assert labels.files == tuple(f"{name}/{t:06d}" for t in range(5) for name in "abc")
+    labels = read_labels(tmp_path / "a.h5")
+    assert (labels.frames, labels.row_individuals) == (
+        tuple(f"{t:06d}" for t in range(5)),
+        (*"abc",) * 5,
+    )
     np.testing.assert_array_equal(labels.xy, xy.reshape(-1, 2, 2))
     assert labels.edges == ((0, 1),)
 
@@ -239,7 +242,7 @@ def test_old_pixel_origin_and_nested_skeleton(tmp_path):
         file["metadata"].attrs.update(json=np.bytes_(json.dumps(metadata)), format_id=1.0)
         rows = file.pop("instances")[()]
         file["instances"] = rows[list(rows.dtype.names[:9])]
-    np.testing.assert_array_equal(read_annotations(path).xy[0], POSE - 0.5)
+    np.testing.assert_array_equal(read_labels(path).xy[0], POSE - 0.5)
 
 
 def test_refusals_name_their_cause(tmp_path, monkeypatch):
@@ -247,10 +250,10 @@ def test_refusals_name_their_cause(tmp_path, monkeypatch):
     with h5py.File(path, "r+") as file:
         file.create_dataset("instances", (MAX_ROWS + 1,), file.pop("instances").dtype, chunks=True)
     with pytest.raises(ValueError, match="exceeds the limit"):
-        read_annotations(path)
+        read_labels(path)
     (tmp_path / "b.slp").write_text("text")
     with pytest.raises(ValueError, match="cannot be opened as HDF5"):
-        read_annotations(tmp_path / "b.slp")
+        read_labels(tmp_path / "b.slp")
     monkeypatch.setitem(sys.modules, "sleap_io", None)
     with pytest.raises(ValueError, match="pip install sleap-io"):
-        read_annotations(path)
+        read_labels(path)

@@ -37,7 +37,9 @@ def test_roboflow_export(tmp_path):
         ("val/0", "val", 2),
         ("test/0", "test", 2),
     ]
-    np.testing.assert_allclose(clips[0].xy[:2, :2], [[[20, 20], [40, 60]], [[120, 20], [140, 60]]])
+    np.testing.assert_allclose(
+        np.nan_to_num(clips[0].xy)[:2, :2], [[[20, 20], [40, 60]], [[120, 20], [140, 60]]]
+    )
     assert clips[0].visible[0].tolist() == [2, 1, 0]
     assert [image.shape for image in clips[1].images()] == [(100, 200, 3)] * 2
 
@@ -64,7 +66,7 @@ def test_random_labels_written_by_pandas(tmp_path, dims):
         encoding = ("utf-8", "utf-8-sig", "utf-16")[seed % 3]
         found = read_yolo(dataset(tmp_path, config, labels, encoding))
         assert found.files == ("images/train/a.jpg",) * 4
-        np.testing.assert_allclose(found.xy, xy, rtol=1e-6)
+        np.testing.assert_allclose(np.nan_to_num(found.xy), xy, rtol=1e-6)
         np.testing.assert_array_equal(found.visible, flags if dims == 3 else 2 * (flags > 0))
 
 
@@ -87,7 +89,10 @@ def test_classes_are_matched_by_keypoint_name(tmp_path):
     config = CONFIG + "kpt_names:\n  0: [no, tail]\n  1: [tail, fin]\n"
     found = read_yolo(dataset(tmp_path, config, f"{LINE}\n1{LINE[1:]}"))
     assert found.names == ("no", "tail", "fin")
-    assert found.xy.tolist() == [[[10, 10], [30, 20], [0, 0]], [[0, 0], [10, 10], [30, 20]]]
+    assert np.nan_to_num(found.xy).tolist() == [
+        [[10, 10], [30, 20], [0, 0]],
+        [[0, 0], [10, 10], [30, 20]],
+    ]
 
 
 def test_exif_rotation_agrees_with_opencv(tmp_path):

@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 from PIL import Image, ImageOps
 
-from components.data.formats.annotations import make_annotations
+from components.data.formats.labels import make_labels
 from components.data.sources.label_corrections import correct_labels
 from components.data.store.label_checks import check_labels
 from components.data.store.reader import FrameStore, read_prepared
@@ -109,7 +109,7 @@ def test_an_ignored_exif_orientation_is_applied(orientation, tmp_path):
     Image.fromarray(stored).save(tmp_path / "a.png", exif=exif)
     with Image.open(tmp_path / "a.png") as image:
         [(y, x)] = np.argwhere(np.array(ImageOps.exif_transpose(image)))
-    labels = make_annotations(["dot"], ["a.png"], [[(7, 4)]], [[2]], [(30, 20)])
+    labels = make_labels(["dot"], ["a.png"], [[(7, 4)]], [[2]], [(30, 20)])
     labels, [note] = correct_labels(labels, "f", lambda _: (20, 30), lambda _: tmp_path / "a.png")
     assert labels.xy.tolist() == [[[x, y]]]
     assert "EXIF" in note

@@ -1,19 +1,20 @@
 """Annotations in memory, their round trips, size limits, and Penn Action and .pts labels."""
 
 import json
+from dataclasses import replace
 
 import numpy as np
 import pytest
 import scipy.io
 
 from components.data.formats import limits
-from components.data.formats.annotations import Annotations, keypoint_indices, make_annotations
 from components.data.formats.coco import read_coco, write_coco
-from components.data.formats.csv_tables import read_csv, write_csv
+from components.data.formats.csv_tables import read_table, write_csv
+from components.data.formats.labels import keypoint_indices, make_labels
 from components.data.formats.penn_300w import read_penn_action_clip, read_pts
 
 
-@pytest.mark.parametrize("read", [read_csv, read_coco, read_pts])
+@pytest.mark.parametrize("read", [read_table, read_coco, read_pts])
 def test_missing_file(tmp_path, read):
     with pytest.raises(FileNotFoundError, match=r"gone\.txt"):
         read(tmp_path / "gone.txt")
@@ -25,17 +26,17 @@ def annotations():
     flags = np.array([[2, 1], [2, 2], [0, 2]])
     sizes = [[500, 400], [500, 400], [300, 200]]
     files = ("x/a b.png", "x/c.png", "d,e.png")
-    return make_annotations(("nose", "tail"), files, xy, flags, sizes, [(0, 1)])
+    return make_labels(("nose", "tail"), files, xy, flags, sizes, [(0, 1)])
 
 
-def test_nothing_but_zero_where_missing():
+def test_missing_points_are_nan():
     made = annotations()
     np.testing.assert_array_equal(made.visible, [[2, 1], [0, 2], [0, 2]])
-    assert made.xy[1, 0].tolist() == made.xy[2, 0].tolist() == [0, 0]
+    assert np.isnan(made.xy[1:, 0]).all()
     with pytest.raises(
-        ValueError, match=r"Annotations.xy has shape \(3, 2, 2\); it must be \(3, 1, 2\)"
+        ValueError, match=r"Labels.xy has shape \(3, 2, 2\); it must be \(3, 1, 2\)"
     ):
-        Annotations(("nose",), (), made.files, made.xy, made.visible, made.sizes)
+        replace(made, names=("nose",))
 
 
 def test_coco_round_trip_is_exact(tmp_path):
@@ -53,7 +54,7 @@ def test_coco_round_trip_is_exact(tmp_path):
 def test_csv_round_trip_is_exact(tmp_path):
     made = annotations()
     write_csv(tmp_path / "a.csv", made)
-    found = read_csv(tmp_path / "a.csv")
+    found = read_table(tmp_path / "a.csv")
     assert (found.names, found.files) == (made.names, made.files)
     np.testing.assert_array_equal(found.xy, made.xy)
     np.testing.assert_array_equal(found.visible > 0, made.visible > 0)
@@ -150,14 +151,14 @@ def test_xml_depth_and_entities():
 
 
 @pytest.mark.parametrize(
-    ("read", "write"), [(read_csv, write_csv), (read_coco, write_coco)], ids=["csv", "coco"]
+    ("read", "write"), [(read_table, write_csv), (read_coco, write_coco)], ids=["csv", "coco"]
 )
 @pytest.mark.parametrize(
     ("limit", "needed"), [("MAX_ROWS", 20), ("MAX_KEYPOINTS", 5), ("MAX_POINTS", 100)]
 )
 def test_limits_are_exact(tmp_path, monkeypatch, read, write, limit, needed):
     files = [f"{k}.png" for k in range(20)]
-    write(tmp_path / "a", make_annotations("abcde", files, np.ones((20, 5, 2)), np.ones((20, 5))))
+    write(tmp_path / "a", make_labels("abcde", files, np.ones((20, 5, 2)), np.ones((20, 5))))
     monkeypatch.setattr(limits, limit, needed)
     assert len(read(tmp_path / "a").files) == 20
     monkeypatch.setattr(limits, limit, needed - 1)
@@ -165,7 +166,7 @@ def test_limits_are_exact(tmp_path, monkeypatch, read, write, limit, needed):
         read(tmp_path / "a")
 
 
-@pytest.mark.parametrize("read", [read_csv, read_coco, read_pts])
+@pytest.mark.parametrize("read", [read_table, read_coco, read_pts])
 def test_file_size_limit(tmp_path, monkeypatch, read):
     monkeypatch.setattr(limits, "MAX_FILE_BYTES", 9)
     (tmp_path / "a.pts").write_text("0123456789")
