@@ -22,7 +22,7 @@ from tests.support import processes
 from tests.support.tiny.colour_animals import draw, make_model, truth
 from zoo.annotate import AnnotationSession
 from zoo.cli import main
-from zoo.fewshot.label_table import labelled_points
+from zoo.fewshot.label_table import labelled_instances
 from zoo.results.result_files import ResultFiles
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("short_summaries")]
@@ -61,7 +61,7 @@ def saved_labels(annotations=None):
     store = FrameStore("set", annotations=annotations)
     return {
         t: to_pixels(xy, fit_affine((0, 0), crop=store.window(clip, t)))
-        for (clip, t), xy in labelled_points(store).items()
+        for (clip, t), [xy] in labelled_instances(store).items()
     }
 
 

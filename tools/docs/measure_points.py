@@ -34,6 +34,7 @@ from components.data.store.writer import prepare
 from components.ops.stats.ridge import fit_by_visibility, ridge
 from components.readers.video import Video
 from registry.config.loader import load_config
+from registry.io.atomic import atomic_write
 from registry.raw import RawClip
 from registry.training.runner import train_and_evaluate
 from zoo._compat.released_self_training import train_jobs
@@ -41,7 +42,7 @@ from zoo.benchmark.step_server import StepServer
 from zoo.fewshot.batch_predict import predict_keypoints
 from zoo.fewshot.config_options import default_options
 from zoo.fewshot.fit import fit
-from zoo.fewshot.label_table import format_label_table, locate_frames, write_label_table
+from zoo.fewshot.label_table import from_normalized, locate_frames, write_labels
 from zoo.fewshot.recipe import PIXEL_CONFIG
 from zoo.models.load import load
 
@@ -146,7 +147,7 @@ def measure_draw(folder: Path, count: int, seed: int, unet: bool, fit_only: bool
     data, labels = FrameStore(known), out / "labels.csv"
     chosen = locate_frames(data, np.random.default_rng(seed).permutation(data.labelled)[:count])
     points = {frame: data.points(*frame)[0] for frame in chosen}
-    write_label_table(labels, format_label_table(data, data.keypoint_names, points))
+    write_labels(labels, from_normalized(data, points.items()))
     # Set as a user would: five labels, or ten similar ones, do not show if the subject is upright.
     overrides = [
         f"rotation={180 if folder.name in ('mouse', 'flies') else 15}",
@@ -172,7 +173,8 @@ def measure_draw(folder: Path, count: int, seed: int, unet: bool, fit_only: bool
         result["unet"] = plain_unet(options, result["seconds"], out / "unet")
     if "expected" not in result:
         result |= measure_fit(known, labels, overrides, out / "fit")
-    write_label_table(result_file, json.dumps(result))
+    with atomic_write(result_file) as temporary:
+        temporary.write_text(json.dumps(result), encoding="utf-8")
     return result
 
 

@@ -54,7 +54,7 @@ def _crop_to_labels(root: Path, out: Path, model: zoo.Model, size: int) -> Path:
     store = FrameStore(root)
     frames = collect_frames(store, 0)
     sides = model.instance_detector.crop_sides
-    crops = {key: crops_around(frame.poses) for key, frame in frames.items()}
+    crops = {key: crops_around(frame.labels.xy) for key, frame in frames.items()}
     for each in crops.values():
         each[:, 2] = each[:, 2].clip(sides[0], sides[2])
     InstanceCrops(store, frames, crops, model.instance_detector).write(out, size)

@@ -73,8 +73,8 @@ RENAMED = {
         "Sheet": "AnnotationSession",
         "places": "zoo.fewshot.label_table:locate_frames",
         "guess": "zoo.fewshot.batch_predict:predict_keypoints",
-        "table_of": "zoo.fewshot.label_table:format_label_table",
-        "write_table": "zoo.fewshot.label_table:write_label_table",
+        "table_of": "zoo._compat.label_tables:table_of",
+        "write_table": "zoo._compat.label_tables:write_table",
     },
     "zoo.answer": {
         "LAUNCHER": "LAUNCHER_OPTION",

@@ -19,6 +19,7 @@ from registry.data.loader import LazyDatasets, evenly_spaced
 from registry.errors import ConfigError
 from registry.runtime.progress import write_line
 from zoo._compat.fit_outputs import adopt_first_stage
+from zoo._compat.label_tables import labelled_points
 from zoo._compat.released_self_training import FIRST_STAGE_DIR, TrainingJob, train_jobs
 from zoo.fewshot.batch_predict import predict_keypoints
 from zoo.fewshot.config_options import default_options
@@ -32,12 +33,11 @@ from zoo.fewshot.detection.decision import other_labels_error
 from zoo.fewshot.label_table import (
     LABELS_FILE,
     Array,
-    format_label_table,
-    labelled_points,
+    from_normalized,
     locate_frames,
     matches_label_table,
     open_labelled,
-    write_label_table,
+    write_labels,
 )
 from zoo.fewshot.linear_probe import LinearProbe
 from zoo.fewshot.recipe import PIXEL_CONFIG
@@ -75,7 +75,7 @@ def resume(
         )
     labels, store = open_labelled(data, labels)
     options, points = default_options(data, labels, options), labelled_points(store)
-    table = format_label_table(store, store.keypoint_names, points)
+    table = from_normalized(store, points.items())
     if not matches_label_table(out / TRIALS_DIR / LABELS_FILE, table):
         raise other_labels_error(out)
     dataset = load_config(PIXEL_CONFIG, options)["data"]["train"]
@@ -100,7 +100,7 @@ def _train(
     adopt_first_stage(out, out / FIRST_STAGE_DIR)
     points = labelled_points(store)
     testable = dict(zip(points, mask_unlearnable(np.stack(list(points.values())))))
-    write_label_table(test_labels, format_label_table(store, store.keypoint_names, testable))
+    write_labels(test_labels, from_normalized(store, testable.items()))
     run_in_processes(train_jobs, [*jobs, (cfg, out)])
     resized = FrameStore(store.root, cfg["data"]["train"]["image_size"])
     trials = drop_failed_trials(out, [job[1] for job in jobs], resized)

@@ -17,17 +17,18 @@ from registry.data.loader import evenly_spaced
 from registry.runtime.device import select_device
 from registry.runtime.progress import write_line
 from registry.training.runner import train_and_evaluate
+from zoo._compat.label_tables import labelled_points
 from zoo.fewshot.batch_predict import predict_keypoints
 from zoo.fewshot.label_table import (
-    format_label_table,
-    labelled_points,
+    from_normalized,
     locate_frames,
-    write_label_table,
+    normalize,
+    write_labels,
 )
+from zoo.fewshot.pseudo_labels import track_labels
 from zoo.fewshot.stage_folders import (
     PSEUDO_LABELS_FILE,
     TRIALS_DIR,
-    track_labels,
     train_stage_folder,
     update_checkpoint_paths,
 )
@@ -114,7 +115,8 @@ def _write_pseudo_labels(dataset_cfg: Mapping[str, Any], run_dir: Path, out: Pat
         for (clip, t), xy in labelled_points(store).items()
         if f"{store.name(clip)}/{store.frame_name(clip, t)}" in train_frames
     }
-    tracks = track_labels(store, points)
+    tracked = track_labels(store, from_normalized(store, points.items()))
+    tracks = dict(zip(tracked.row_places, normalize(store, tracked)))
     sampled = evenly_spaced(int(store.lengths.sum()), NUM_PSEUDO_LABEL_FRAMES)
     frames = sorted({*locate_frames(store, sampled), *tracks})
     model = load(run_dir, device=str(select_device()))
@@ -124,4 +126,4 @@ def _write_pseudo_labels(dataset_cfg: Mapping[str, Any], run_dir: Path, out: Pat
         xy = np.where(confident, predicted, tracks.get(frame, np.nan))
         if frame not in points and np.isfinite(xy).any():
             points[frame] = xy
-    write_label_table(out, format_label_table(store, store.keypoint_names, points))
+    write_labels(out, from_normalized(store, points.items()))

@@ -12,6 +12,7 @@ import numpy as np
 
 from components.data.store.reader import FrameStore
 from registry.io.locks import exclusive_lock
+from registry.runtime.progress import write_line
 from zoo.annotate.instances import first_copies, merged_instances, restore_point
 from zoo.annotate.merging import merge_edit
 from zoo.annotate.skeleton import (
@@ -27,9 +28,9 @@ from zoo.fewshot.label_table import (
     FrameId,
     back_up_point,
     find_backup,
-    format_label_table,
+    from_normalized,
     locate_frames,
-    write_label_table,
+    write_labels,
 )
 from zoo.fewshot.unchecked import UNCHECKED_FILE, read_unchecked, write_unchecked
 
@@ -66,6 +67,8 @@ class LabelProject:
         saved_labels = str(self.file) if self.file.is_file() else None
         self.data = FrameStore(data, PREVIEW_SIZE_PX, annotations=saved_labels)
         imported = FrameStore(data, PREVIEW_SIZE_PX, annotations=labels) if labels else self.data
+        for note in (imported.label_notes or ()) if labels else ():
+            write_line(note)
         self.names = tuple(names) or self.data.keypoint_names or imported.keypoint_names
         if not self.names:
             raise ValueError("say which points to place: --points nose,left_ear,right_ear,tail")
@@ -376,7 +379,7 @@ class LabelProject:
             if (is_placed := np.isfinite(xy).any(axis=(1, 2))).any()
         }
         if instances:
-            write_label_table(self.file, format_label_table(self.data, names, instances))
+            write_labels(self.file, from_normalized(self.data, instances.items(), names))
         else:  # a table without rows could not be read again
             self.file.unlink(missing_ok=True)
         self.names, self.instances = tuple(names), dict(instances)

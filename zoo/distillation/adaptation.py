@@ -10,6 +10,8 @@ from typing import Any
 
 import numpy as np
 
+from components.data.formats.coco import write_coco
+from components.data.formats.labels import Labels, make_labels
 from components.data.media.resize import resize_by_halving, to_normalized
 from components.data.store.reader import FrameStore, is_prepared
 from components.detectors.centernet import CenterNet
@@ -21,9 +23,9 @@ from registry.instances import Detections
 from registry.io import checkpoint, provenance
 from registry.io.atomic import atomic_write
 from registry.runtime.progress import track_progress, write_line
-from zoo.distillation.self_labels import SelfLabeller, SelfLabels
+from zoo.distillation.self_labels import SelfLabeller
 from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES
-from zoo.recordings.frame import Frame
+from zoo.recordings.frame import Array, Frame
 from zoo.recordings.inputs import open_recordings
 from zoo.recordings.recording import Recording
 from zoo.training.part_training import discard_checkpoint, train_part, write_image_dataset
@@ -139,7 +141,7 @@ def _adapt_detector(
 
 def _label_frames(
     model: Any, recordings: Sequence[Recording]
-) -> Iterator[tuple[SelfLabeller, Frame, SelfLabels]]:
+) -> Iterator[tuple[SelfLabeller, Frame, Labels]]:
     for recording in recordings:
         labeller = SelfLabeller(model, recording.sample(NUM_ZOOM_FRAMES))
         count = max(NUM_FRAMES // len(recordings), 1)
@@ -159,34 +161,37 @@ def _write_labelled_images(
     """Write crops with their sure points, reduced frames with their boxes, and the summary."""
     for name in ("crops", "frames"):  # of an interrupted call
         shutil.rmtree(folder / name, ignore_errors=True)
-    points, frames, detector = {}, list[tuple[SelfLabels, float]](), model.instance_detector
+    points, frames, detector = {}, list[tuple[Array, float]](), model.instance_detector
     for labeller, frame, labels in _label_frames(model, recordings):
-        rows = np.flatnonzero(labels.is_animal)
-        centers, sides = labels.crops[rows, :2], labels.crops[rows, 2]
+        assert labels.boxes is not None
+        centers = (labels.boxes[:, :2] + labels.boxes[:, 2:] / 2 - 0.5).astype(np.float32)
+        sides = labels.boxes[:, 2].astype(np.float32)
         crops = labeller.detection.crop(frame, Detections(centers, sides, np.ones_like(sides)))
-        for row, crop in zip(rows, crops):
+        for row, crop in enumerate(crops):
             assert crop.affine is not None
-            name, xy = f"{len(frames):04d}_{row}.png", to_normalized(labels.xy[row], crop.affine)
+            name = f"{len(frames):04d}_{row}.png"
             write_png(folder / "crops" / name, resize_by_halving(crop.image, size, size))
-            points[name] = np.where(labels.is_sure[row, :, None], xy, np.nan)
+            points[name] = to_normalized(labels.xy[row], crop.affine)
         typical = labeller.zoom * detector.crop_sides[1]
         scale = min(OVERSAMPLING * detector.input_side / typical, 1.0)
         width, height = (max(round(scale * side), 1) for side in frame.image.shape[1::-1])
         reduced = resize_by_halving(frame.image, width, height)
         write_png(folder / f"frames/{len(frames):04d}.png", reduced)
-        frames.append((labels, scale))
+        frames.append((labels.boxes, scale))
     if len(points) < MIN_ANIMALS:
         raise ConfigError(
             f"the model is sure of only {len(points)} animals in {len(frames)} frames, too few to "
             "learn from. Give a longer recording, or label some frames and use fit --init."
         )
     write_line(f"the model is sure of {len(points)} animals in {len(frames)} frames")
-    names = model.keypoints["names"]
-    write_image_dataset({"image_size": size}, folder / "crops", folder / "crops.csv", names, points)
-    counts = np.array([labels.is_animal.sum() for labels, _ in frames])
+    names, xy = model.keypoints["names"], np.stack(list(points.values()))
+    write_image_dataset(
+        {"image_size": size}, folder / "crops", folder / "crops.csv", names, points, xy
+    )
+    counts = np.array([len(boxes) for boxes, _ in frames])
     usual = int(np.quantile(counts[counts > 0], 0.75))
     _write_boxes(folder / "frames/instances.json", frames, usual)
-    sides = np.concatenate([labels.crops[labels.is_animal, 2] for labels, _ in frames])
+    sides = np.concatenate([boxes[:, 2] for boxes, _ in frames])
     summary = {
         "crop_sides": np.percentile(sides, (2, 50, 98)).astype(float).round(1).tolist(),
         "single": bool(np.mean(counts <= 1) >= SINGLE_SHARE),
@@ -195,17 +200,17 @@ def _write_labelled_images(
         temporary.write_text(json.dumps(summary), encoding="utf-8")
 
 
-def _write_boxes(file: Path, frames: Sequence[tuple[SelfLabels, float]], usual: int) -> None:
+def _write_boxes(file: Path, frames: Sequence[tuple[Array, float]], usual: int) -> None:
     """Write a COCO file of the frames that have the usual number of animals, or more.
 
     In such a frame, any other detection is taken to be false. Another frame may hide an animal,
     which the detector must not learn as background.
     """
-    coco: dict[str, list[dict[str, Any]]] = {"images": [], "annotations": []}
-    for number, (labels, scale) in enumerate(frames):
-        if labels.is_animal.sum() >= usual:
-            coco["images"].append({"id": number, "file_name": f"{number:04d}.png"})
-            for x, y, side in (scale * (labels.crops[labels.is_animal] + (0.5, 0.5, 0))).tolist():
-                box = [x - side / 2, y - side / 2, side, side]
-                coco["annotations"].append({"image_id": number, "bbox": box})
-    file.write_text(json.dumps(coco), encoding="utf-8")
+    kept = {
+        f"{t:04d}.png": scale * boxes
+        for t, (boxes, scale) in enumerate(frames)
+        if len(boxes) >= usual
+    }
+    files = [name for name, boxes in kept.items() for _ in boxes]
+    no_points = np.empty((len(files), 0, 2))
+    write_coco(file, make_labels((), files, no_points, boxes=np.concatenate(list(kept.values()))))

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import Any, NamedTuple
+from typing import Any
 
 import numpy as np
 
+from components.data.formats.labels import Labels, make_labels
 from components.ops.flips import flip_order
 from registry.instances import Detections
 from zoo.inference.chain.detection import TopDown
@@ -23,26 +24,6 @@ MIN_SURE_SHARE = 0.5  # of the points, for an instance to count as an animal
 MAX_INSTANCES = 32  # of one frame
 
 
-class SelfLabels(NamedTuple):
-    """The M instances that a model finds in one frame, the clearest first.
-
-    Attributes:
-        crops: centre x, centre y and side (M, 3), in pixels.
-        xy: (M, K, 2) in pixels, the median over the views.
-        is_sure: (M, K) bool, whether the views agree on a point and it has a high score.
-    """
-
-    crops: Array
-    xy: Array
-    is_sure: Array
-
-    @property
-    def is_animal(self) -> Array:
-        """(M,) bool, whether most points of an instance are sure."""
-        enough: Array = self.is_sure.mean(axis=1) >= MIN_SURE_SHARE
-        return enough
-
-
 class SelfLabeller:
     """Labels the frames of one recording.
 
@@ -55,11 +36,14 @@ class SelfLabeller:
         size, self.pose = model.preprocess.image_size, PoseEstimator(model)
         self.detection = TopDown(model.instance_detector, size, None, model.min_mean_score)
         self.zoom = choose_zoom(self.detection, self.pose, frames[:NUM_ZOOM_FRAMES])
-        pairs = model.keypoints["flip_pairs"]
+        self._names, pairs = model.keypoints["names"], model.keypoints["flip_pairs"]
         self._mirrored_order = flip_order(model.keypoints["count"], pairs) if pairs else None
 
-    def __call__(self, frame: Frame) -> SelfLabels:
-        """Return the instances of a frame."""
+    def __call__(self, frame: Frame) -> Labels:
+        """Return the animals of a frame, the clearest first, with their crops and sure points.
+
+        A point is sure if the views agree on it and it has a high score.
+        """
         [found] = self.detection.detect([frame], self.zoom)
         found = self.detection.shortlist(found)[:MAX_INSTANCES]
         rows = [self._label(frame, found[index : index + 1]) for index in range(len(found))]
@@ -67,8 +51,11 @@ class SelfLabeller:
         peaks = np.reshape([points for points, _ in rows], (-1, count, 1, 3)).astype(np.float32)
         is_sure = np.reshape([sure for _, sure in rows], (-1, count)).astype(bool)
         order = self.detection.choose(Estimates.of_frame(found.scores, found.sides, peaks))
-        crops = np.column_stack((found.centers, found.sides))
-        return SelfLabels(crops[order], peaks[order, :, 0, :2], is_sure[order])
+        rows_kept = [row for row in order if is_sure[row].mean() >= MIN_SURE_SHARE]
+        xy = np.where(is_sure[..., None], peaks[:, :, 0, :2], np.nan)[rows_kept]
+        centers, sides = found.centers[rows_kept].astype(float), found.sides[rows_kept, None]
+        boxes = np.hstack((centers + 0.5 - sides / 2, sides, sides))
+        return make_labels(self._names, [""] * len(xy), xy, boxes=boxes)
 
     def _label(self, frame: Frame, found: Detections) -> tuple[Array, Array]:
         """Return x, y and score (K, 3) of one detection, and which points (K,) are sure."""

@@ -13,7 +13,7 @@ from components.visualization.curves import plot_curves
 from components.visualization.images import write_png
 from registry.runtime.device import select_device
 from zoo.fewshot.label_table import Array
-from zoo.fewshot.schedule import Checkpoint
+from zoo.fewshot.schedule import StageScores
 from zoo.fewshot.timing import time_call
 from zoo.inference.chain.pose import video_options
 from zoo.models.load import load
@@ -23,7 +23,7 @@ GAP_EXPONENT = 0.5  # the gap between held-out and training error ~ labels ** -e
 UNDERFIT_RATIO = 0.75  # of the training error to the held-out one; above it, training limits
 
 
-def share_with_twice_the_labels(entry: Checkpoint) -> float:
+def share_with_twice_the_labels(entry: StageScores) -> float:
     """Return the share of the held-out error that twice the labels should leave.
 
     More labels close only the gap to the training error, in which the labels' own noise is too.
@@ -32,12 +32,12 @@ def share_with_twice_the_labels(entry: Checkpoint) -> float:
     return float(fitted + (1 - fitted) * 2**-GAP_EXPONENT)
 
 
-def limiting_factor(entry: Checkpoint) -> Literal["labels", "minutes"]:
+def limiting_factor(entry: StageScores) -> Literal["labels", "minutes"]:
     """Return "minutes" if the model is hardly better on its training frames than on others."""
     return "minutes" if entry.training_error > UNDERFIT_RATIO * entry.error else "labels"
 
 
-def draw_learning_curve(history: Sequence[Checkpoint], out: Path) -> None:
+def draw_learning_curve(history: Sequence[StageScores], out: Path) -> None:
     """Write `CURVE_FILE`: the errors after each stage against the minutes."""
     names = {"error": "held-out", "small_error": "held-out, small", "training_error": "training"}
     lines = {

@@ -29,7 +29,8 @@ from registry.runtime.device import select_device
 from zoo.fewshot.batch_norm import correct_batch_norm
 from zoo.fewshot.config_options import mirrored_pairs
 from zoo.fewshot.head_training import HEAD_FILE, build_feature_encoder, load_head
-from zoo.fewshot.plan import Plan, Run
+from zoo.fewshot.label_table import normalize
+from zoo.fewshot.plan import Run, Runs
 from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, TRAINED_PARTS
 
 NUM_BATCH_NORM_FRAMES = 24
@@ -59,7 +60,7 @@ class EnsembleConfig:
 class Assembler:
     """Builds the models of a plan from its recipe and its trained runs; they share one backbone."""
 
-    def __init__(self, plan: Plan, out: Path) -> None:
+    def __init__(self, plan: Runs, out: Path) -> None:
         self.plan, self.out = plan, out
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -83,7 +84,7 @@ class Assembler:
         if FEATURES in section:
             model.feature_encoder = self._load_heads(heads)
             model.feature_weight = choice.feature_weight
-        poses = np.stack(list(run.labels.values()))
+        poses = normalize(self.plan.store, run.labels)
         if (pairs := mirrored_pairs(run.cfg["data"].get("transforms"))) is not None:
             poses = np.concatenate((poses, poses[:, flip_order(poses.shape[1], pairs)] * (-1, 1)))
         for part in (model.bottleneck, model.prior):
@@ -205,10 +206,9 @@ def _adapt_training_state(state: dict[str, Any], model: nn.Module) -> dict[str, 
     return {**state, "optimizer": optimizer, "ranks": ranks, "ema": None, ASSEMBLED_KEY: True}
 
 
-def _labelled_batch(plan: Plan) -> tuple[torch.Tensor, torch.Tensor]:
+def _labelled_batch(plan: Runs) -> tuple[torch.Tensor, torch.Tensor]:
     """Return some labelled images (F, 3, S, S) in [0, 1], and their keypoints (F, J, 2)."""
-    labelled = list(plan.final.labels)
-    frames = [labelled[i] for i in evenly_spaced(len(labelled), NUM_BATCH_NORM_FRAMES)]
-    images = torch.from_numpy(np.stack([plan.store.image(*frame) for frame in frames]))
-    labels = torch.from_numpy(np.stack([plan.final.labels[frame] for frame in frames]))
+    sample = plan.final.labels.select(evenly_spaced(len(plan.final.labels), NUM_BATCH_NORM_FRAMES))
+    images = torch.from_numpy(np.stack([plan.store.image(*frame) for frame in sample.row_places]))
+    labels = torch.from_numpy(normalize(plan.store, sample))
     return images.movedim(-1, 1) / 255, labels.float()

@@ -14,12 +14,12 @@ from zoo.fewshot.batch_predict import BATCH_SIZE
 from zoo.fewshot.detection.held_out import DetectedCrops
 from zoo.fewshot.linear_probe import LinearProbe
 from zoo.fewshot.model_selection import Validation, choose_models
-from zoo.fewshot.plan import Plan, Run
+from zoo.fewshot.plan import Run, Runs
 from zoo.fewshot.report import FitResult, method_folder, summarize
 
 
 def conclude(
-    plan: Plan,
+    plan: Runs,
     validation: Validation,
     detected: DetectedCrops,
     probe: LinearProbe | None,
@@ -42,7 +42,7 @@ def conclude(
     provenance.record_scores(out)
     advice.draw_learning_curve(history, out)
     [entry] = [each for each in history if each.stage == validation.stage]
-    images = plan.images(list(plan.labels)[:BATCH_SIZE])
+    images = plan.images(plan.labels.row_places[:BATCH_SIZE])
     return replace(
         result,
         has_detector=plan.detector is not None and result.folder == out,

@@ -13,7 +13,7 @@ from components.data.store.reader import FrameStore
 from components.ops.stats.procrustes import align_all, mean_squared_distance, to_complex
 from registry.config.options import parse_options
 from registry.runtime.progress import write_line
-from zoo.fewshot.label_table import Array, labelled_points
+from zoo.fewshot.label_table import Array, normalize, single_poses
 from zoo.moved_projects import SPLITS
 
 MAX_UPRIGHT_SPREAD_DEG = 25  # poses that differ less in direction count as upright
@@ -29,7 +29,7 @@ def default_options(
     root = str(Path(data).absolute())
     annotations = str(Path(labels).absolute()) if labels else None
     store = FrameStore(data, annotations=annotations)
-    poses = np.stack(list(labelled_points(store).values()))
+    poses = normalize(store, single_poses(store))
     resolved = {
         "num_landmarks": len(store.keypoint_names),
         "keypoint_names": tuple(store.keypoint_names),
@@ -59,7 +59,7 @@ def label_options(
     derived = default_options(data, labels, options)
     if not any("flip_pairs" in key or key == "data.transforms" for key in options):
         store = FrameStore(data, annotations=derived["data.train.annotations"])
-        derived |= mirroring_options(derived, np.stack(list(labelled_points(store).values())))
+        derived |= mirroring_options(derived, normalize(store, single_poses(store)))
     return derived
 
 

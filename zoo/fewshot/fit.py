@@ -26,14 +26,13 @@ from zoo.fewshot.detection.frames import RecordingError
 from zoo.fewshot.detection.held_out import DetectedCrops, detect_held_out
 from zoo.fewshot.label_table import (
     LABELS_FILE,
-    format_label_table,
-    labelled_points,
     matches_label_table,
     open_labelled,
-    write_label_table,
+    single_poses,
+    write_labels,
 )
 from zoo.fewshot.linear_probe import LinearProbe, load_landmark_model
-from zoo.fewshot.plan import Plan, make_plan
+from zoo.fewshot.plan import Runs, make_plan
 from zoo.fewshot.recipe import PIXELS, Recipe, load_recipe
 from zoo.fewshot.report import FitResult as FitResult
 from zoo.fewshot.sizes import sizes_of
@@ -176,13 +175,13 @@ def _fit(
             for finding in check_crops(store):
                 write_line(str(finding))
         saved_labels = out / TRIALS_DIR / LABELS_FILE
-        table = format_label_table(store, store.keypoint_names, labelled_points(store))
+        table = single_poses(store)
         if saved_labels.is_file() and not matches_label_table(saved_labels, table):
             raise other_labels_error(out)
         recipe = recipe.derive(label_options(data, labels, recipe.options))
         dataset = recipe.configs[PIXELS]["data"]["train"]
         probe = None if model is None else LinearProbe(model, dataset)
-        write_label_table(saved_labels, table)
+        write_labels(saved_labels, table)
 
         plan = make_plan(store, recipe, schedule, out, has_backbone, detector, known)
         if init is not None and initial is not None:
@@ -197,11 +196,11 @@ def _fit(
             return conclude(plan, validation, detected(), probe, out)
 
 
-def _detect_held_out(plan: Plan, whole: FrameStore) -> DetectedCrops:
+def _detect_held_out(plan: Runs, whole: FrameStore) -> DetectedCrops:
     """Return the held-out frames as a detector cuts them, if the model has one."""
     if plan.detector is None or not plan.schedule.validate_detector:
         return DetectedCrops()
-    frames = [frame for run in plan.tested_runs for frame in run.held_out]
+    frames = [frame for run in plan.tested_runs for frame in run.held_out.row_places]
     detector = build_detector(plan.detector.config, plan.detector.weights)
     size, folder = len(plan.images(frames[:1])[0]), plan.final.path.parent
     try:

@@ -1,4 +1,4 @@
-"""Give the config of the head on pretrained features the labels of each run and stage."""
+"""Train the head on pretrained features, for each run and stage."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from typing import Any
 
 import torch
 
+from components.data.formats.labels import Labels
 from components.visualization.images import write_png
 from registry.build import build_model
 from registry.config.loader import load_config
@@ -16,8 +17,8 @@ from registry.config.sections import parse_section
 from registry.data.feature_cache import FeatureCache
 from registry.data.loader import evenly_spaced
 from registry.io import checkpoint
-from zoo.fewshot.label_table import FrameId
-from zoo.fewshot.plan import INIT_DIR, Plan, Points, Run
+from zoo.fewshot.label_table import FrameId, normalize
+from zoo.fewshot.plan import INIT_DIR, Run, Runs
 from zoo.fewshot.recipe import Recipe
 from zoo.training.part_training import (
     discard_checkpoint,
@@ -61,25 +62,29 @@ def build_feature_encoder(cfg: dict[str, Any]) -> Any:
         return build_model(training_config(cfg)).encoder
 
 
-def feature_cache(plan: Plan) -> FeatureCache:
+def feature_cache(plan: Runs) -> FeatureCache:
     """Return the cache through which the stages and processes of a ``fit`` share their features."""
     cache = FeatureCache(lambda: len(plan.labels))
     cache.announced = True  # by the first run of a head
     return cache
 
 
-def write_images(plan: Plan, stage: int) -> None:
+def write_images(plan: Runs, stage: int) -> None:
     """Write the frames that the heads of a stage learn from, unless they are finished."""
     runs = [run for run in plan.runs if not (run.folder(stage) / HEAD_FILE).is_file()]
     count = plan.schedule.stages[stage].num_unlabelled
-    frames = {f for run in runs for f in (*_labels(plan, run, stage), *plan.unlabelled(run, count))}
+    frames = {
+        f
+        for run in runs
+        for f in (*_labels(plan, run, stage).row_places, *plan.unlabelled(run, count))
+    }
     folder = plan.final.path.with_name(IMAGES_DIR)
     for frame, image in zip(sorted(frames), plan.images(sorted(frames))):
         write_png(folder / _file_name(frame), image)
 
 
 def train_head(
-    plan: Plan, run: Run, stage: int, pseudo_labels: Points, hidden: Sequence[float] | None
+    plan: Runs, run: Run, stage: int, pseudo_labels: Labels, hidden: Sequence[float] | None
 ) -> None:
     """Train or resume the head of a run in a stage, unless it is finished.
 
@@ -93,7 +98,11 @@ def train_head(
     if not (folder / HEAD_FILE).is_file():
         cfg, labels = training_config(plan.head_cfg), _labels(plan, run, stage)
         if settings.finetune:
-            cfg, pseudo_labels, hidden = finetuning_config(cfg, plan.recipe), {}, None
+            cfg, pseudo_labels, hidden = (
+                finetuning_config(cfg, plan.recipe),
+                labels.select([]),
+                None,
+            )
         share = 1 if run.fold is None else plan.schedule.fold_ratio
         options = length_options(cfg, share * settings.head_iterations, settings.batch_factor)
         dataset = _write_dataset(plan, labels, folder / "head_labels.csv")
@@ -142,18 +151,18 @@ def _initial_weights(run: Run, stage: int) -> Mapping[str, Any]:
     return checkpoint.load(file) if run.cfg["train"].get("init") and file.is_file() else {}
 
 
-def _labels(plan: Plan, run: Run, stage: int) -> Points:
+def _labels(plan: Runs, run: Run, stage: int) -> Labels:
     """Return the labels of a run, or a sample of them if a stage has fewer views than that."""
-    frames, count = list(run.labels), plan.schedule.stages[stage].num_views or None
-    return {frames[i]: run.labels[frames[i]] for i in evenly_spaced(len(frames), count)}
+    count = plan.schedule.stages[stage].num_views or None
+    return run.labels.select(evenly_spaced(len(run.labels), count))
 
 
-def _write_dataset(plan: Plan, points: Points, file: Path) -> dict[str, Any]:
+def _write_dataset(plan: Runs, labels: Labels, file: Path) -> dict[str, Any]:
     """Return the dataset of these keypoints in the images of :func:`write_images`."""
     assert plan.head_cfg is not None
-    named = {_file_name(frame): xy for frame, xy in points.items()}
+    images, xy = map(_file_name, labels.row_places), normalize(plan.store, labels)
     root, dataset = plan.final.path.with_name(IMAGES_DIR), plan.head_cfg["data"]["train"]
-    return write_image_dataset(dataset, root, file, plan.store.keypoint_names, named)
+    return write_image_dataset(dataset, root, file, labels.names, images, xy)
 
 
 def _file_name(frame: FrameId) -> str:

@@ -2,19 +2,27 @@
 
 from __future__ import annotations
 
-import csv
+import contextlib
+import hashlib
 import io
 import re
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 from numpy.typing import NDArray
 
-from components.data.formats.csv_tables import escape_cell, unescape_cell
+from components.data.formats.deeplabcut import (
+    ANNOTATE_SCORER,
+    read_deeplabcut,
+    write_deeplabcut_csv,
+)
+from components.data.formats.labels import Labels, make_labels
+from components.data.formats.text import local_name
 from components.data.media.files import VIDEO_SUFFIXES
-from components.data.media.resize import fit_affine, to_pixels
+from components.data.media.resize import fit_affine, to_normalized, to_pixels
 from components.data.store.label_checks import check_labels
 from components.data.store.reader import FrameStore, is_prepared
 from registry.errors import ConfigError
@@ -24,7 +32,6 @@ from registry.runtime.progress import write_line
 
 LABELS_FILE = "points.csv"  # in the folder of a dataset
 REMOVED_FILE = "removed-point-{}.csv"  # beside it; numbered from 1
-SCORER = "annotated"  # first header row of DeepLabCut's layout
 MIN_LABELLED_FRAMES = 4  # a frame counts once for each of its instances
 
 Array = NDArray[Any]
@@ -40,13 +47,56 @@ def locate_frames(data: FrameStore, frames: Iterable[int]) -> list[FrameId]:
     return list(zip(clips.tolist(), (indices - starts[clips]).tolist()))
 
 
-def labelled_points(store: FrameStore) -> dict[FrameId, Array]:
-    """Return each labelled frame's keypoints (J, 2) in [-1, 1], NaN where one is missing.
+def frame_name(store: FrameStore, frame: FrameId) -> str:
+    """Return the name of a frame in a table of labels."""
+    return f"{store.name(frame[0])}/{store.frame_name(*frame)}"
+
+
+def from_normalized(
+    store: FrameStore, poses: Iterable[tuple[FrameId, Array]], names: Sequence[str] = ()
+) -> Labels:
+    """Return labels in pixels of the recordings, in the order of their `places` (clip, frame).
+
+    Args:
+        store: the dataset.
+        poses: of some frames, keypoints (J, 2) or (N, J, 2) in [-1, 1]; NaN where one is missing.
+        names: of the J keypoints; by default the dataset's.
+    """
+    names, frames, rows = names or store.keypoint_names, list[FrameId](), list[Array]()
+    for frame, xy in sorted(poses, key=lambda pair: pair[0]):
+        pixels = to_pixels(xy, fit_affine((0, 0), crop=store.window(*frame)))
+        rows += list(pixels.reshape(-1, len(names), 2))
+        frames += [frame] * (len(rows) - len(frames))
+    distinct = list(dict.fromkeys(frames))
+    # Two frames of a set may have one name, so they are told apart by their places.
+    labels = make_labels(names, map(str, frames), np.reshape(rows, (-1, len(names), 2)))
+    places = np.array(distinct, int).reshape(-1, 2)
+    return replace(labels, frames=[frame_name(store, frame) for frame in distinct], places=places)
+
+
+def normalize(store: FrameStore, labels: Labels) -> Array:
+    """Return the keypoints (N, J, 2) float32 in [-1, 1] of the windows of their frames."""
+    xy = np.empty_like(labels.xy)
+    for row, frame in enumerate(labels.row_places):
+        xy[row] = to_normalized(labels.xy[row], fit_affine((0, 0), crop=store.window(*frame)))
+    return xy
+
+
+def single_poses(store: FrameStore) -> Labels:
+    """Return a row for each labelled frame of a dataset.
 
     Raises:
         ValueError: a frame has several instances.
     """
-    return {frame: store.points(*frame)[0] for frame in locate_frames(store, store.labelled)}
+    frames = locate_frames(store, store.labelled)
+    return from_normalized(store, ((frame, store.points(*frame)[0]) for frame in frames))
+
+
+def digest_labels(store: FrameStore) -> str:
+    """Return a digest that changes with any label of a dataset, but not if that is moved."""
+    labels = from_normalized(store, labelled_instances(store).items())
+    rows = sorted(zip(labels.files, map(str, labels.xy.tolist())))
+    return hashlib.sha256(ascii((labels.names, rows)).encode()).hexdigest()
 
 
 def labelled_instances(store: FrameStore) -> dict[FrameId, Array]:
@@ -115,41 +165,17 @@ def open_labelled(
     return labels, store
 
 
-def format_label_table(
-    data: FrameStore, names: Sequence[str], points: Mapping[FrameId, Array]
-) -> str:
-    """Return keypoints as CSV in DeepLabCut's layout, in pixels of the recording.
-
-    If a frame has several instances, it is the multi-animal layout, whose individuals only number
-    the instances within each frame. Names that a spreadsheet would run as formulas are escaped.
-
-    Args:
-        data: the dataset.
-        names: of the J keypoints.
-        points: (clip, frame) -> (J, 2) or (N, J, 2) in [-1, 1], NaN where a keypoint is missing.
-    """
+def format_labels(labels: Labels) -> str:
+    """Return labels as CSV in DeepLabCut's layout, whose individuals only count within a frame."""
     text = io.StringIO()
-    writer = csv.writer(text, lineterminator="\n")
-    width = 2 * len(names)
-    count = max((xy.size // width for xy in points.values()), default=1)
-    writer.writerow(["scorer", *[SCORER] * width * count])
-    if count > 1:
-        individuals = (f"individual{number}" for number in range(1, count + 1))
-        writer.writerow(["individuals", *(name for name in individuals for _ in range(width))])
-    writer.writerow(["bodyparts", *[escape_cell(name) for name in names for _ in "xy"] * count])
-    writer.writerow(["coords", *"xy" * len(names) * count])
-    for (clip, t), xy in sorted(points.items()):
-        pixels = to_pixels(xy, fit_affine((0, 0), crop=data.window(clip, t)))
-        cells = ["" if np.isnan(value) else f"{value:.2f}" for value in pixels.ravel()]
-        cells += [""] * (width * count - len(cells))
-        writer.writerow([escape_cell(f"{data.name(clip)}/{data.frame_name(clip, t)}"), *cells])
+    write_deeplabcut_csv(text, labels, ANNOTATE_SCORER, numbered=False, number_format=".2f")
     return text.getvalue()
 
 
-def write_label_table(file: Path, text: str) -> None:
-    """Write a table atomically; it may contain file names that are not UTF-8."""
+def write_labels(file: Path, labels: Labels) -> None:
+    """Write `format_labels` atomically; it may contain file names that are not UTF-8."""
     with atomic_write(file) as temporary:
-        temporary.write_text(text, encoding="utf-8", errors="surrogateescape")
+        temporary.write_text(format_labels(labels), encoding="utf-8", errors="surrogateescape")
 
 
 def back_up_point(
@@ -168,18 +194,18 @@ def back_up_point(
     columns = [index]
     if any(len(xy) > 1 for xy in instances.values()):
         columns += [j for j in range(len(names)) if j != index]
-    points = {frame: xy[:, columns] for frame, xy in instances.items()}
+    poses = ((frame, xy[:, columns]) for frame, xy in instances.items())
     file = data.root / REMOVED_FILE.format(max(_backups(data), default=0) + 1)
-    write_label_table(file, format_label_table(data, [names[j] for j in columns], points))
+    write_labels(file, from_normalized(data, poses, [names[j] for j in columns]))
     return file
 
 
 def find_backup(data: FrameStore, name: str) -> Path | None:
     """Return the latest file that :func:`back_up_point` has written for a keypoint, if any."""
     for _, file in sorted(_backups(data).items(), reverse=True):
-        rows = csv.reader(io.StringIO(file.read_text("utf-8", "surrogateescape")))
-        if ["bodyparts", *[escape_cell(name)] * 2] in (row[:3] for row in rows):
-            return file
+        with contextlib.suppress(ValueError):  # a damaged one holds nothing to restore
+            if read_deeplabcut(file).names[0] == name:
+                return file
     return None
 
 
@@ -189,10 +215,9 @@ def _backups(data: FrameStore) -> dict[int, Path]:
     return {int(match[1]): data.root / match[0] for match in matches if match}
 
 
-def matches_label_table(file: Path, text: str) -> bool:
-    """Return whether a file holds the same table as ``text``, with or without escaped names."""
-
-    def parse(table: str) -> list[list[str]]:
-        return [[unescape_cell(cell) for cell in row] for row in csv.reader(io.StringIO(table))]
-
-    return parse(file.read_text("utf-8", "surrogateescape")) == parse(text)
+def matches_label_table(file: Path, labels: Labels) -> bool:
+    """Return whether `write_labels` has written these labels, of one instance each, to a file."""
+    saved, frames = read_deeplabcut(file), [local_name(name).strip() for name in labels.files]
+    if (saved.names, list(saved.files)) != (labels.names, frames):
+        return False
+    return np.allclose(saved.xy, labels.xy, rtol=1e-6, atol=0.0051, equal_nan=True)  # its rounding

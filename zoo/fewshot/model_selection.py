@@ -22,8 +22,8 @@ from zoo.fewshot.batch_predict import BATCH_SIZE
 from zoo.fewshot.cross_validation import HeldOutPredictions
 from zoo.fewshot.detection.held_out import DetectedCrops
 from zoo.fewshot.head_training import feature_cache
-from zoo.fewshot.label_table import Array
-from zoo.fewshot.plan import Plan, frame_name
+from zoo.fewshot.label_table import Array, normalize
+from zoo.fewshot.plan import Runs
 from zoo.fewshot.recipe import FEATURES
 
 PRIOR_BONUS = 0.95  # on its error: it guards against gross errors, which few frames may not show
@@ -73,12 +73,12 @@ def iter_batches(images: Sequence[Array]) -> Iterator[Tensor]:
         yield torch.from_numpy(pixels).to(select_device()).movedim(-1, 1) / 255
 
 
-def choose_models(plan: Plan, validation: Validation) -> dict[str, Candidate]:
+def choose_models(plan: Runs, validation: Validation) -> dict[str, Candidate]:
     """Return the result as "heatmaps", and beside it a faster "small" or a better "large" model."""
     recipe, (_, small, large) = plan.recipe, validation
     if large is None:
         return {"heatmaps": small}
-    files = {plan.store.file(clip) for clip, _ in plan.labels}
+    files = {plan.store.file(clip) for clip, _ in plan.labels.row_places}
     is_filmed = any(is_video(Path(file)) for file in files)
     tolerance = recipe.cfg["video_tolerance"] if is_filmed else 1.0
     is_chosen = recipe.chosen & {FEATURES, "feature_weight", "tta_flip_pairs"}
@@ -103,7 +103,7 @@ def validate(assembler: Assembler, stage: int, detected: DetectedCrops) -> Valid
     choices = [EnsembleConfig(weight, prior) for weight in weights for prior in priors]
     landmarks: dict[EnsembleConfig, list[Tensor]] = {choice: [] for choice in choices}
     for run in plan.tested_runs:
-        folder, frames = run.folder(stage), list(run.held_out)
+        folder, frames = run.folder(stage), run.held_out.row_places
         both = EnsembleConfig(0.5 if len(weights) > 1 else 0.0, False)
         model = assembler.assemble(run, both, folder, [folder])
         # models that differ only in a positive weight decode alike
@@ -148,20 +148,21 @@ def select(
 def training_error(assembler: Assembler, validation: Validation) -> float:
     """Return the error of the best model on frames that it has learned from, in % of the side."""
     plan, run = assembler.plan, assembler.plan.tested_runs[0]
-    folder, labelled = run.folder(validation.stage), list(run.labels)
-    frames = [labelled[i] for i in evenly_spaced(len(labelled), NUM_TRAINING_FRAMES)]
+    sample = run.labels.select(evenly_spaced(len(run.labels), NUM_TRAINING_FRAMES))
+    folder, frames = run.folder(validation.stage), sample.row_places
     model = assembler.assemble(run, validation.best.choice, folder, [folder])
     with use_feature_cache(feature_cache(plan)):
         found = [model.decode(model.members(each)).xy for each in iter_batches(plan.images(frames))]
-    labels = np.stack([run.labels[frame] for frame in frames])
+    labels = normalize(plan.store, sample)
     distances = np.linalg.norm(torch.cat(found).cpu().numpy() - labels, axis=-1)
     return 50 * float(distances[(np.abs(labels) <= 1).all(axis=-1)].mean())
 
 
-def calibrate(plan: Plan, candidate: Candidate) -> EnsembleConfig:
+def calibrate(plan: Runs, candidate: Candidate) -> EnsembleConfig:
     """Return the model's config with the calibration that its held-out predictions give."""
-    frames = [frame for run in plan.tested_runs for frame in run.held_out]
-    labels = np.stack([plan.labels[frame] for frame in frames])
+    row_of = {frame: row for row, frame in enumerate(plan.labels.row_places)}
+    rows = [row_of[frame] for run in plan.tested_runs for frame in run.held_out.row_places]
+    labels = normalize(plan.store, plan.labels.select(rows))
     is_shown = (np.abs(labels) <= 1).all(axis=-1)
     errors = candidate.held_out.errors()  # NaN also where a fold run is not tested
     is_right = np.where(is_shown & np.isnan(errors), np.nan, errors < 50 * TOLERANCE)
@@ -185,15 +186,15 @@ def _reweight(members: Members, feature_weight: float) -> Members:
 
 
 def _candidate(
-    plan: Plan, choice: EnsembleConfig, landmarks: Array, detected: DetectedCrops
+    plan: Runs, choice: EnsembleConfig, landmarks: Array, detected: DetectedCrops
 ) -> Candidate:
     store = plan.store
-    points = {frame: xy for run in plan.tested_runs for frame, xy in run.held_out.items()}
-    labels = np.stack(list(points.values()))
+    frames = [frame for run in plan.tested_runs for frame in run.held_out.row_places]
+    labels = np.concatenate([normalize(store, run.held_out) for run in plan.tested_runs])
     held_out = HeldOutPredictions(
-        predicted=np.stack([detected.restore(f, xy) for f, xy in zip(points, landmarks[..., :2])]),
+        predicted=np.stack([detected.restore(f, xy) for f, xy in zip(frames, landmarks[..., :2])]),
         labels=np.where((np.abs(labels) <= 1).all(axis=-1, keepdims=True), labels, np.nan),
-        sizes=np.stack([store.size(*frame) for frame in points]),
-        frame_names=np.array([frame_name(store, frame) for frame in points]),
+        sizes=np.stack([store.size(*frame) for frame in frames]),
+        frame_names=np.array([name for run in plan.tested_runs for name in run.held_out.files]),
     )
     return Candidate(choice, held_out, landmarks[..., 2])

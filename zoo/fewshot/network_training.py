@@ -15,8 +15,8 @@ from registry.config.loader import load_config
 from registry.runtime.progress import log_to, write_line
 from zoo.fewshot.assembly import Assembler
 from zoo.fewshot.head_training import train_head, write_images
-from zoo.fewshot.label_table import labelled_points
-from zoo.fewshot.plan import Plan, Run
+from zoo.fewshot.label_table import single_poses
+from zoo.fewshot.plan import Run, Runs
 from zoo.fewshot.pseudo_labels import hidden_probabilities
 from zoo.fewshot.recipe import FEATURES, PIXELS
 from zoo.fewshot.stage_folders import PSEUDO_LABELS_FILE, train_stage_folder
@@ -44,7 +44,7 @@ def train_stage(assembler: Assembler, stage: int, log: Path) -> None:
         run_in_processes(work, jobs)
 
 
-def warn_if_fixed(plan: Plan) -> None:
+def warn_if_fixed(plan: Runs) -> None:
     """Warn if the first stage should be longer or shorter than it was when the second began."""
     folder, wanted = plan.final.folder(0), plan.schedule.stages[0].iterations
     trained = load_config(folder / "config.json")["train"]["iterations"]
@@ -69,15 +69,16 @@ def _train_jobs(
                 assembler.save_first_model()
 
 
-def _train_part(plan: Plan, run: Run, part: str, stage: int) -> None:
+def _train_part(plan: Runs, run: Run, part: str, stage: int) -> None:
     settings, previous = plan.schedule.stages[stage], run.folder(max(stage - 1, 0))
-    file, points, hidden = previous / PSEUDO_LABELS_FILE, {}, None
+    file, labels, hidden = previous / PSEUDO_LABELS_FILE, run.labels, None
     if stage:
-        points = labelled_points(FrameStore(plan.store.root, annotations=str(file)))
-        hidden = hidden_probabilities(run, points)
+        labels = single_poses(FrameStore(plan.store.root, annotations=str(file)))
+        hidden = hidden_probabilities(run, labels)
     if part == FEATURES:
-        unlabelled = plan.unlabelled(run, settings.num_unlabelled)
-        train_head(plan, run, stage, {f: points[f] for f in unlabelled if f in points}, hidden)
+        unlabelled = set(plan.unlabelled(run, settings.num_unlabelled))
+        rows = [row for row, frame in enumerate(labels.row_places) if frame in unlabelled]
+        train_head(plan, run, stage, labels.select(rows), hidden)
         return
     share = 1 if run.fold is None else plan.schedule.fold_ratio
     iterations = math.ceil(share * settings.iterations)

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 
+from components.data.formats.labels import Labels
 from components.data.media.resize import fit_image
 from components.data.store.reader import FrameStore
 from registry.config.loader import load_config
@@ -16,14 +17,7 @@ from registry.data.loader import evenly_spaced
 from registry.runtime.progress import track_progress, write_line
 from zoo.fewshot import cross_validation as cv
 from zoo.fewshot.detection.decision import TrainedDetector
-from zoo.fewshot.label_table import (
-    Array,
-    FrameId,
-    format_label_table,
-    labelled_points,
-    locate_frames,
-    write_label_table,
-)
+from zoo.fewshot.label_table import Array, FrameId, locate_frames, single_poses, write_labels
 from zoo.fewshot.recipe import FEATURES, PIXELS, Recipe
 from zoo.fewshot.schedule import Schedule
 from zoo.fewshot.stage_folders import TRIALS_DIR
@@ -32,8 +26,6 @@ from zoo.fewshot.unchecked import read_unchecked
 MAX_HELD_OUT = 50  # crops that a run is tested on; the backbone takes 0.2 s for each
 INIT_DIR = "init"  # beside the runs: the weights that they start from
 FINAL_RUN = "all"
-
-Points = dict[FrameId, Array]  # (J, 2) in [-1, 1], NaN where a keypoint is missing
 
 
 @dataclass(frozen=True)
@@ -50,8 +42,8 @@ class Run:
 
     cfg: dict[str, Any]
     path: Path
-    labels: Points
-    held_out: Points
+    labels: Labels
+    held_out: Labels
     fold: int | None = None
 
     def folder(self, stage: int) -> Path:
@@ -61,7 +53,7 @@ class Run:
 
 
 @dataclass(frozen=True)
-class Plan:
+class Runs:
     """All runs of a ``fit``, and what they share.
 
     Attributes:
@@ -77,7 +69,7 @@ class Plan:
     """
 
     store: FrameStore
-    labels: Points
+    labels: Labels
     runs: list[Run]
     folds: Array
     by_recording: bool
@@ -109,11 +101,12 @@ class Plan:
         sampled = np.array(evenly_spaced(int(store.lengths.sum()), count), int)
         frames = locate_frames(store, sampled)
         if self.by_recording:
-            fold_of = dict(zip(_recordings(store, self.labels), self.folds))
+            fold_of = dict(zip(_recordings(store, self.labels.row_places), self.folds))
             folds = np.array([fold_of.get(name, -1) for name in _recordings(store, frames)])
         else:
             folds = self.folds[np.abs(sampled[:, None] - store.labelled).argmin(axis=1)]
-        return [f for f, fold in zip(frames, folds) if fold != run.fold and f not in self.labels]
+        labelled = set(self.labels.row_places)
+        return [f for f, fold in zip(frames, folds) if fold != run.fold and f not in labelled]
 
     def refine(self, cfg: dict[str, Any], stage: int) -> dict[str, Any]:
         """Return a network's config with sharper losses, if the stage and the labels allow it."""
@@ -147,10 +140,10 @@ def make_plan(
     has_backbone: bool,
     detector: TrainedDetector | None = None,
     known: Collection[str] = (),
-) -> Plan:
+) -> Runs:
     """Divide the labels, and write those of each tested run into ``out``.
 
-    ``known`` names frames that must not be in a validation split, as :func:`frame_name` does.
+    ``known`` names frames that must not be in a validation split.
     """
     base, head_cfg = recipe.configs[PIXELS], recipe.configs[FEATURES] if has_backbone else None
     shares = _checked_share(labelled)
@@ -162,40 +155,32 @@ def make_plan(
         head_cfg = head_cfg and _insert_transforms(head_cfg, "model", "augmentation", added)
     dataset = base["data"]["train"]
     store = FrameStore(labelled.root, dataset["image_size"], annotations=dataset["annotations"])
-    points = labelled_points(store)
-    recordings = _recordings(store, points)
+    points = single_poses(store)
+    recordings = _recordings(store, points.row_places)
     if schedule.split:
-        is_new = np.array([frame_name(store, frame) not in known for frame in points])
+        is_new = np.array([name not in known for name in points.files])
         folds, by_recording = cv.choose_split(recordings, is_new)
     else:
         whole = cv.folds_by_recording(recordings)
         folds = cv.assign_folds(len(points)) if whole is None else whole
         by_recording = whole is not None
-    testable = dict(zip(points, cv.mask_unlearnable(np.stack(list(points.values())), folds)))
+    testable = replace(points, xy=cv.mask_unlearnable(points.xy, folds))
 
     folder, runs = (out / TRIALS_DIR).absolute(), []
     for fold in [0] if schedule.split else np.unique(folds).tolist():
         name = FINAL_RUN if schedule.split else f"without_{fold + 1}"
-        labels = {frame: xy for (frame, xy), k in zip(points.items(), folds) if k != fold}
-        others = [frame for frame in testable if frame not in labels]
-        held_out = {
-            others[i]: testable[others[i]] for i in evenly_spaced(len(others), MAX_HELD_OUT)
-        }
+        labels, others = points.select(folds != fold), np.flatnonzero(folds == fold)
+        held_out = testable.select(others[evenly_spaced(len(others), MAX_HELD_OUT)])
         files = {split: folder / f"{name}_{split}.csv" for split in ("train", "test")}
         for file, table in zip(files.values(), (labels, held_out)):
-            write_label_table(file, format_label_table(store, store.keypoint_names, table))
+            write_labels(file, table)
         files["fit"] = files["train"]
         cfg = load_config(base, {f"data.{key}.annotations": str(v) for key, v in files.items()})
         runs.append(Run(cfg, folder / name, labels, held_out, None if schedule.split else fold))
     if not schedule.split:
         cfg = load_config(base, {"data.fit": None, "data.test": None})
-        runs.append(Run(cfg, folder / FINAL_RUN, points, {}))
-    return Plan(store, points, runs, folds, by_recording, recipe, schedule, head_cfg, detector)
-
-
-def frame_name(store: FrameStore, frame: FrameId) -> str:
-    """Return the name of a frame in a table of labels."""
-    return f"{store.name(frame[0])}/{store.frame_name(*frame)}"
+        runs.append(Run(cfg, folder / FINAL_RUN, points, points.select([])))
+    return Runs(store, points, runs, folds, by_recording, recipe, schedule, head_cfg, detector)
 
 
 def _recordings(store: FrameStore, frames: Iterable[FrameId]) -> list[str]:
@@ -204,10 +189,11 @@ def _recordings(store: FrameStore, frames: Iterable[FrameId]) -> list[str]:
 
 def _checked_share(store: FrameStore) -> list[float]:
     """Return for each keypoint which share of its empty labels a person has seen to be hidden."""
-    points, shares = labelled_points(store), []
-    unchecked = read_unchecked(store, points)
+    points, shares = single_poses(store), []
+    unchecked = read_unchecked(store, points.row_places)
     for k, name in enumerate(store.keypoint_names):
-        checked = [name not in unchecked[f] for f, xy in points.items() if np.isnan(xy[k, 0])]
+        lacking = points.select(np.isnan(points.xy[:, k, 0])).row_places
+        checked = [name not in unchecked[frame] for frame in lacking]
         shares.append(round(float(np.mean(checked)), 3) if checked else 1.0)
         if not all(checked):
             write_line(

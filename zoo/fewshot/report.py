@@ -16,9 +16,9 @@ from registry.evaluation.evaluator import write_metrics
 from zoo._compat.fit_outputs import ReleasedFitFields
 from zoo.fewshot import cross_validation as cv
 from zoo.fewshot.assembly import RUN_LOGS
-from zoo.fewshot.label_table import Array, labelled_points
+from zoo.fewshot.label_table import Array, normalize, single_poses
 from zoo.fewshot.linear_probe import LinearProbe
-from zoo.fewshot.schedule import Checkpoint
+from zoo.fewshot.schedule import StageScores
 from zoo.models.load import load
 from zoo.models.model import Model
 
@@ -88,7 +88,7 @@ class FitResult(ReleasedFitFields):
     num_held_out: int = 0
     num_missed: int = 0
     crops_per_second: Mapping[str, float] = field(default_factory=dict)
-    learning_curve: Sequence[Checkpoint] = ()
+    learning_curve: Sequence[StageScores] = ()
     error_with_twice_the_labels: float | None = None
     limited_by: Literal["labels", "minutes"] = "labels"
 
@@ -128,9 +128,9 @@ def summarize(
     ``split``, the tested run is the model itself.
     """
     names, held_out = store.keypoint_names, predictions["heatmaps"]
-    points = labelled_points(store)
-    num_frames = len({(store.file(c), store.frame_name(c, t)) for c, t in points})
-    frame_of = {f"{store.name(c)}/{store.frame_name(c, t)}": (c, t) for c, t in points}
+    labels = single_poses(store)
+    num_frames = len({(store.file(c), store.frame_name(c, t)) for c, t in labels.row_places})
+    frame_of = dict(zip(labels.files, labels.row_places))
     frames = [frame_of[name] for name in held_out.frame_names]
     suspects = find_suspects(store, frames, held_out.labels, held_out.predicted)
     write_suspects(out, suspects)
@@ -158,7 +158,7 @@ def summarize(
     ratio = 1.0 if split else (1 - 1 / len(set(folds))) ** cv.LEARNING_CURVE_EXPONENT
     # shrink towards the mean: the keypoints' ranking is more reliable than their differences
     keypoint_errors = ratio * np.sqrt([best["value"] * best["extra"][name] for name in names])
-    is_in_a_crop = (np.abs(np.stack(list(points.values()))) <= 1).all(axis=-1).any(axis=0)
+    is_in_a_crop = (np.abs(normalize(store, labels)) <= 1).all(axis=-1).any(axis=0)
     keypoint_errors[~is_in_a_crop] = np.nan
     gain_from_more = (num_frames / (num_frames + NUM_EXTRA_FRAMES)) ** cv.LEARNING_CURVE_EXPONENT
     usable_baselines = [

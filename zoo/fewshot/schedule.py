@@ -44,7 +44,7 @@ class Stage:
 
 
 @dataclass(frozen=True)
-class Checkpoint:
+class StageScores:
     """What validation found after a stage; errors are in % of the side of the crop.
 
     Attributes:
@@ -91,7 +91,7 @@ class Schedule:
     is_complete: bool = True
     seconds: float = 0.0
     time_correction: float = 1.0
-    history: list[Checkpoint] = field(default_factory=list)
+    history: list[StageScores] = field(default_factory=list)
 
     def save(self, out: Path) -> None:
         """Write `PLAN_FILE` into a folder."""
@@ -108,7 +108,7 @@ class Schedule:
         try:
             values = json.loads(file.read_text(encoding="utf-8-sig"))
             values["stages"] = [Stage(**stage) for stage in values["stages"]]
-            values["history"] = [Checkpoint(**each) for each in values.get("history", ())]
+            values["history"] = [StageScores(**each) for each in values.get("history", ())]
             schedule = cls(**values)
             schedule._check()
         except (OSError, ValueError, TypeError, KeyError, RecursionError) as error:

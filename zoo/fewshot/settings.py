@@ -19,10 +19,10 @@ from registry.runtime import shell
 from registry.runtime.progress import write_line
 from registry.training.resume_checks import config_difference
 from zoo.fewshot.assembly import ASSEMBLED_KEY
-from zoo.fewshot.detection.decision import DETECTOR_FILE
+from zoo.fewshot.detection.decision import DETECTOR_FILE, other_labels_error
 from zoo.fewshot.detection.held_out import BOXES_FILE
 from zoo.fewshot.head_training import HEAD_FILE, build_feature_encoder
-from zoo.fewshot.label_table import LABELS_FILE
+from zoo.fewshot.label_table import LABELS_FILE, digest_labels
 from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, Recipe, load_recipe
 from zoo.fewshot.stage_folders import PSEUDO_LABELS_FILE, TRIALS_DIR
 
@@ -80,6 +80,7 @@ def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | Non
     }
     file, backbone = out / SETTINGS_FILE, (recipe.model.get(FEATURES) or {}).get("backbone")
     settings = {"backbone": backbone, "init": has_init, **_describe(recipe)}
+    settings["labels"] = digest_labels(store)
     stored = json.loads(file.read_text(encoding="utf-8")) if file.is_file() else None
     finished = _finished_parts(out)
     if stored is not None and has_begun(out):
@@ -92,6 +93,10 @@ def begin(recipe: Recipe, out: Path, store: FrameStore, initial: nn.Module | Non
         if (out / "last.pth").is_file():
             advice += f"; to continue from its model, add --init {shell.quote(str(out))}"
         provenance.check_unchanged(out, inputs, f"{advice}.")
+        if stored.get("labels") is None:  # an earlier release began it, and has its own checks
+            settings["labels"] = None
+        elif stored["labels"] != settings["labels"]:
+            raise other_labels_error(out)
         if changed := _find_difference(stored, settings, finished, recipe):
             raise ConfigError(
                 f"'{out}' was trained with a different {changed}. Repeat the command that began "

@@ -9,20 +9,14 @@ from itertools import product
 from pathlib import Path
 from typing import Any
 
-from components.data.motion.point_tracking import track_forward_backward
-from components.data.store.reader import STORE_FILE, FrameStore, is_prepared
+from components.data.store.reader import STORE_FILE, is_prepared
 from registry.io import checkpoint
 from registry.training.runner import train
 from registry.training.work_dir import lock_work_dir
-from zoo.fewshot.label_table import (
-    Array,
-    FrameId,
-)
 from zoo.moved_projects import PATH_KEYS, SPLITS
 
 TRIALS_DIR = "trials"  # in a run's folder: every training but the final one
 PSEUDO_LABELS_FILE = "learned.csv"  # in a stage's folder; written when it has finished
-TRACKING_RADIUS_FRAMES = 3  # longer tracks are no more accurate than the model
 
 
 def train_stage_folder(cfg: dict[str, Any], folder: Path) -> None:
@@ -53,15 +47,3 @@ def update_checkpoint_paths(run_dir: Path, cfg: Mapping[str, Any]) -> None:
             if saved["data"].get(split) and cfg["data"].get(split):
                 saved["data"][split][key] = cfg["data"][split].get(key)
         checkpoint.save({**state, "config": json.dumps(saved)}, file)
-
-
-def track_labels(store: FrameStore, points: Mapping[FrameId, Array]) -> dict[FrameId, Array]:
-    """Track labelled keypoints (J, 2) into the neighbouring frames; NaN where a track is lost."""
-    tracks: dict[FrameId, Array] = {}
-    for ((clip, t), xy), step in product(points.items(), (1, -1)):
-        stop = t + step * (TRACKING_RADIUS_FRAMES + 1)
-        indices = [i for i in range(t, stop, step) if 0 <= i < store.lengths[clip]]
-        images = (store.image(clip, i) for i in indices)
-        for i, tracked in zip(indices[1:], track_forward_backward(images, xy)):
-            tracks[clip, i] = tracked
-    return tracks

@@ -20,7 +20,7 @@ from zoo.fewshot.model_selection import (
 from zoo.fewshot.network_training import train_stage, warn_if_fixed
 from zoo.fewshot.pseudo_labels import has_pseudo_labels, write_pseudo_labels
 from zoo.fewshot.report import method_folder, remove_other_models
-from zoo.fewshot.schedule import Checkpoint, Schedule
+from zoo.fewshot.schedule import Schedule, StageScores
 from zoo.fewshot.status import Status
 
 # A later stage is taken unless its error is this much larger: few frames make a noisy estimate.
@@ -88,7 +88,7 @@ def _record(assembler: Assembler, budget: Budget, validation: Validation) -> boo
     old = history.get(validation.stage)
     errors = validation.best.error, validation.small.error, training_error(assembler, validation)
     minutes = round(budget.seconds / 60, 2) if old is None else old.minutes
-    history[validation.stage] = Checkpoint(
+    history[validation.stage] = StageScores(
         validation.stage, minutes, *(round(e, 4) for e in errors)
     )
     budget.schedule.history[:] = [history[stage] for stage in sorted(history)]

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 
 from components.data.store.reader import FrameStore
 from registry.io.atomic import atomic_write
-from zoo.fewshot.label_table import FrameId
+from zoo.fewshot.label_table import FrameId, frame_name
 
 UNCHECKED_FILE = "unchecked.json"  # in the folder of a dataset, while there are such frames
 
@@ -24,7 +24,7 @@ def read_unchecked(data: FrameStore, labelled: Iterable[FrameId]) -> dict[FrameI
     file = data.root / UNCHECKED_FILE
     try:
         stored = json.loads(file.read_text("utf-8")) if file.is_file() else {}
-        return {frame: set(stored.get(_frame_name(data, frame), ())) for frame in labelled}
+        return {frame: set(stored.get(frame_name(data, frame), ())) for frame in labelled}
     except (AttributeError, TypeError, ValueError) as error:
         raise ValueError(
             f"'{file}' does not list names of points by frame, such as "
@@ -38,10 +38,6 @@ def write_unchecked(data: FrameStore, unchecked: Mapping[FrameId, set[str]]) -> 
     if not unchecked:
         file.unlink(missing_ok=True)
         return
-    stored = {_frame_name(data, frame): sorted(unchecked[frame]) for frame in sorted(unchecked)}
+    stored = {frame_name(data, frame): sorted(unchecked[frame]) for frame in sorted(unchecked)}
     with atomic_write(file) as temporary:
         temporary.write_text(json.dumps(stored) + "\n", "utf-8")
-
-
-def _frame_name(data: FrameStore, frame: FrameId) -> str:
-    return f"{data.name(frame[0])}/{data.frame_name(*frame)}"

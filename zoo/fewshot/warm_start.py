@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import csv
-import io
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -12,7 +10,7 @@ from typing import Any
 import torch
 from torch import nn
 
-from components.data.formats.csv_tables import unescape_cell
+from components.data.formats.deeplabcut import read_deeplabcut
 from registry.build import build
 from registry.config.loader import load_config
 from registry.errors import ConfigError
@@ -20,7 +18,7 @@ from registry.io import checkpoint
 from registry.runtime.progress import write_line
 from zoo.fewshot.head_training import HEAD_FILE, build_feature_encoder
 from zoo.fewshot.label_table import LABELS_FILE
-from zoo.fewshot.plan import FINAL_RUN, INIT_DIR, Plan, Run
+from zoo.fewshot.plan import FINAL_RUN, INIT_DIR, Run, Runs
 from zoo.fewshot.stage_folders import TRIALS_DIR
 from zoo.models.model import Model
 
@@ -42,7 +40,7 @@ def check_compatible(model: Model, ref: str | Path, cfg: dict[str, Any]) -> None
         )
 
 
-def start_from(plan: Plan, model: Model, ref: str | Path) -> Plan:
+def start_from(plan: Runs, model: Model, ref: str | Path) -> Runs:
     """Write a model's weights for the runs to start from; return the plan that does.
 
     Outputs are kept for keypoints of the same name. Fold runs start from scratch if the model is a
@@ -72,7 +70,7 @@ def start_from(plan: Plan, model: Model, ref: str | Path) -> Plan:
     def warm(run: Run) -> Run:
         return replace(run, cfg=load_config(run.cfg, {"train.init": {"encoder": INIT_DIR}}))
 
-    clips = {plan.store.name(clip) for clip, _ in plan.labels}
+    clips = {plan.store.name(clip) for clip, _ in plan.labels.row_places}
     knows_labels = any(name.rpartition("/")[0] in clips for name in learned_frames(ref))
     runs = [run if knows_labels and run.fold is not None else warm(run) for run in plan.runs]
     return replace(plan, runs=runs)
@@ -96,8 +94,7 @@ def learned_frames(ref: str | Path) -> set[str]:
     for folder in (path, *path.parents[:2]):
         for name in (f"{FINAL_RUN}_train.csv", LABELS_FILE):
             if (file := folder / TRIALS_DIR / name).is_file():
-                rows = csv.reader(io.StringIO(file.read_text("utf-8", "surrogateescape")))
-                return {unescape_cell(row[0]) for row in rows if row and "/" in row[0]}
+                return set(read_deeplabcut(file).frames)
     return set()
 
 

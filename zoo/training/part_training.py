@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import json
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-import numpy as np
 from torch import Tensor
 
 from components.data.formats.csv_tables import write_csv
@@ -71,7 +70,8 @@ def write_image_dataset(
     root: Path,
     file: Path,
     names: Sequence[str],
-    points: Mapping[str, Array],
+    images: Iterable[str],
+    xy: Array,
 ) -> dict[str, Any]:
     """Write the keypoints of image files as a table; return the dataset that reads both.
 
@@ -79,10 +79,10 @@ def write_image_dataset(
         dataset: the config of a ``datasets/frames``, whose ``image_size`` the images have.
         root, file: the folder of the images, and the table.
         names: of the J keypoints.
-        points: file name -> (J, 2) in [-1, 1], NaN where a keypoint is missing.
+        images, xy: N file names, and their keypoints (N, J, 2) in [-1, 1]; NaN if missing.
     """
-    xy = (np.stack(list(points.values())) + 1) * dataset["image_size"] / 2 - 0.5
-    write_csv(file, make_labels(names, points, xy))
+    pixels = (xy + 1) * dataset["image_size"] / 2 - 0.5
+    write_csv(file, make_labels(names, images, pixels))
     return {**dataset, "root": str(root), "annotations": str(file)}
 
 

@@ -290,9 +290,7 @@ def test_a_change_that_cannot_be_made_changes_nothing(data, monkeypatch):
     def full_disk(*_):
         raise OSError("no space")
 
-    monkeypatch.setattr(
-        "zoo.fewshot.label_table.write_label_table", full_disk
-    )  # for the backup only
+    monkeypatch.setattr("zoo.fewshot.label_table.write_labels", full_disk)  # for the backup only
     with pytest.raises(OSError, match="no space"):
         session.remove_point("tail")
     assert (session.names, session.file.read_text()) == (NAMES, table)

@@ -21,7 +21,7 @@ from zoo.fewshot.assembly import EnsembleConfig
 from zoo.fewshot.budget import Budget, check_request
 from zoo.fewshot.model_selection import select
 from zoo.fewshot.recipe import load_recipe
-from zoo.fewshot.schedule import Checkpoint, Schedule, Stage, StageMaker
+from zoo.fewshot.schedule import Schedule, Stage, StageMaker, StageScores
 from zoo.fewshot.stage_loop import best_stage
 from zoo.fewshot.timing import StepTime, Timing
 
@@ -125,7 +125,7 @@ def test_the_resolution_needs_close_keypoints_detail_and_spare_time(monkeypatch)
 def test_a_later_stage_is_kept_unless_it_is_clearly_worse():
     def best(*errors):
         return best_stage(
-            Schedule([], history=[Checkpoint(k, 1, e, e, 0) for k, e in enumerate(errors)])
+            Schedule([], history=[StageScores(k, 1, e, e, 0) for k, e in enumerate(errors)])
         )
 
     assert [best(3), best(3, 4), best(5, 3, 3.05), best(5, 3, 3.3), best(5, 3, 3.3, 2)] == [
@@ -149,7 +149,7 @@ def test_a_near_tie_goes_to_the_even_mix_of_both_networks():
 
 
 def test_labels_help_as_far_as_training_frames_are_found_better():
-    overfit, underfit = Checkpoint(1, 5, 4.0, 9, 0.0), Checkpoint(1, 5, 4.0, 9, 4.2)
+    overfit, underfit = StageScores(1, 5, 4.0, 9, 0.0), StageScores(1, 5, 4.0, 9, 4.2)
     assert share_with_twice_the_labels(overfit) == pytest.approx(0.707, abs=1e-3)
     assert share_with_twice_the_labels(underfit) == 1
     assert (limiting_factor(overfit), limiting_factor(underfit)) == ("labels", "minutes")

@@ -21,7 +21,7 @@ from zoo.cli import main
 from zoo.fewshot.detection import decision
 from zoo.fewshot.detection.frames import crops_around, crops_on_trunks
 from zoo.fewshot.detection.held_out import detect_held_out
-from zoo.fewshot.label_table import labelled_points, open_labelled
+from zoo.fewshot.label_table import from_normalized, labelled_instances, open_labelled, write_labels
 from zoo.fewshot.recipe import load_recipe
 from zoo.fewshot.schedule import Schedule
 
@@ -99,18 +99,18 @@ def test_the_detector_finds_animals_in_frames_without_labels(pair, tmp_path):
     crops = FrameStore(detection.crops)
     labels = [
         to_pixels(xy, fit_affine((0, 0), crop=crops.window(*key)))
-        for key, xy in labelled_points(crops).items()
+        for key, [xy] in labelled_instances(crops).items()
     ]
     expected = [pose(*centre) for t in LABELLED for centre in centres(t, 2)]
     np.testing.assert_allclose(labels, expected, atol=0.01)
     assert len(crops.lengths) > 2 * 20  # the other frames' animals, for self-training
 
     # Validation cuts each labelled animal as a detector of the other frames finds it.
-    held_out = detect_held_out(pair, crops, labelled_points(crops), None, 32, tmp_path)
+    held_out = detect_held_out(pair, crops, labelled_instances(crops), None, 32, tmp_path)
     assert len(held_out.images) + held_out.num_missed == 10
     assert held_out.num_missed < 5
     for key, ((left, top, side, _), _) in held_out.windows.items():
-        centre = np.mean(expected[list(labelled_points(crops)).index(key)], axis=0)
+        centre = np.mean(expected[list(labelled_instances(crops)).index(key)], axis=0)
         np.testing.assert_allclose((left + side / 2, top + side / 2), centre, atol=12)
 
 
@@ -133,7 +133,12 @@ def test_the_detector_travels_with_the_model(pair, tmp_path, capsys):
     [written] = json.loads(capsys.readouterr().out)
     assert (written["frames"], written["individuals"]) == (30, 2)
 
-    other = tmp_path / "other.csv"
+    store = FrameStore(pair.root, annotations=str(clip.with_name("labels.csv")))
+    labels = from_normalized(store, labelled_instances(store).items())
+    labels.xy[0, 0, 0] += 0.05
+    write_labels(other := tmp_path / "other.csv", labels)
+    with pytest.raises(ConfigError, match="has learned from other labels"):
+        zoo.fit(pair.root, out, labels=other, options={**TINY, "model.feature_encoder": None})
     other.write_text(clip.with_name("labels.csv").read_text().replace("clip/000007", "clip/000008"))
     with pytest.raises(ConfigError, match="has learned from other labels"):
         learn_detector(open_labelled(pair.root, other)[1], recipe(), out / "trials", None)

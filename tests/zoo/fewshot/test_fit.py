@@ -36,9 +36,9 @@ from zoo.fewshot import stage_folders
 from zoo.fewshot.batch_predict import predict_keypoints
 from zoo.fewshot.config_options import default_options, rotation_spread
 from zoo.fewshot.cross_validation import mask_unlearnable, mean_baseline_errors
-from zoo.fewshot.label_table import open_labelled
+from zoo.fewshot.label_table import from_normalized, normalize, open_labelled
 from zoo.fewshot.linear_probe import LinearProbe
-from zoo.fewshot.stage_folders import track_labels
+from zoo.fewshot.pseudo_labels import track_labels
 
 pytestmark = pytest.mark.usefixtures("short_summaries")
 
@@ -281,7 +281,9 @@ def test_labels_are_tracked_to_both_sides_within_their_clip(tmp_path):
     args = ["prepare", "video", str(tmp_path / "clip.mp4"), "--out", str(tmp_path / "set")]
     assert main([*args, "--workers", "0", "--set", "autocrop=false"]) == 0
     true = {t: np.array([[0.5 - t / 64, 0.2], [-t / 64, -0.4]]) for t in range(33)}
-    result = track_labels(FrameStore(tmp_path / "set", 128), {(0, 1): true[1], (0, 30): true[30]})
+    store = FrameStore(tmp_path / "set", 128)
+    tracked = track_labels(store, from_normalized(store, [((0, t), true[t]) for t in (1, 30)]))
+    result = dict(zip(tracked.row_places, normalize(store, tracked)))
     assert {t for _, t in result} == {0, 2, 3, 4, 27, 28, 29, 31, 32}
     for (_, t), xy in result.items():
         np.testing.assert_allclose(xy, true[t], atol=0.5 / 64)

@@ -30,13 +30,13 @@ def test_held_out_frames_are_limited_and_never_learned(tmp_path):
     assert len(plan.final.labels) == 180
     assert [(len(run.labels), len(run.held_out)) for run in plan.tested_runs] == [(120, 50)] * 3
     for run in plan.tested_runs:
-        assert not run.labels.keys() & run.held_out.keys()
+        assert not {*run.labels.frames} & {*run.held_out.frames}
 
     known = {f"clip/{t:03d}.png" for t in range(120)}
     [run] = make_plan(store, recipe, Schedule([], split=True), tmp_path, False, None, known).runs
     assert (len(run.labels), len(run.held_out)) == (155, 25)
-    assert min(run.held_out) >= (0, 120)
-    assert not run.labels.keys() & run.held_out.keys()
+    assert min(run.held_out.row_places) >= (0, 120)
+    assert not {*run.labels.frames} & {*run.held_out.frames}
 
 
 def test_a_split_takes_stretches_of_few_recordings_and_whole_ones_of_many():

@@ -54,7 +54,7 @@ def test_whole_frames_win_if_the_detector_cuts_a_point_off(offset, tmp_path, cap
     assert main(["prepare", "video", *words, "--set", *settings]) == 0
     store = FrameStore(tmp_path / "set")
     frames = collect_frames(store, 0)
-    crops = {key: crops_around(frame.poses) for key, frame in frames.items()}
+    crops = {key: crops_around(frame.labels.xy) for key, frame in frames.items()}
     boxes = {key: crop + np.array([offset, offset, 0]) for key, crop in crops.items()}
     options = {"image_size": 32, "width": 4, "levels": 2, "num_landmarks": 2, "rotation": 15}
     recipe = load_recipe(None, options)

@@ -65,7 +65,7 @@ class InstanceCrops:
         images = iter_whole_frames(self.store, self.frames)
         for key, image in track_progress(images, len(self.frames), "cropping"):
             frame = self.frames[key]
-            crops = self.crops[key] if frame.poses else self._detect(image)
+            crops = self.crops[key] if frame.labels else self._detect(image)
             for index, (x, y, side) in enumerate(crops):
                 yield RawClip(
                     name=f"{crop_prefix(self.store, key, frame)}/{index + 1}",
@@ -73,7 +73,7 @@ class InstanceCrops:
                     file=key.recording,
                     frames=[key.name],
                     boxes=np.array([[x + (1 - side) / 2, y + (1 - side) / 2, side, side]]),
-                    xy=frame.poses[index][None] if frame.poses else None,
+                    xy=frame.labels.xy[index][None] if frame.labels else None,
                 )
 
     def _detect(self, image: Array) -> Array:

@@ -111,7 +111,7 @@ def learn_detector(
     if not (needs_crops or is_cropped):
         return None
     derived: dict[str, Any] = {"single": single}
-    poses = np.stack([xy for frame in frames.values() for xy in frame.poses])
+    poses = np.stack([xy for frame in frames.values() for xy in frame.labels.xy])
     if len(poses) >= MIN_FRAMES_FOR_UPRIGHT and is_upright(poses):
         derived["rotation"] = UPRIGHT_ROTATION_DEG
     digest = _digest(store, frames)
@@ -174,7 +174,7 @@ def other_labels_error(out: Path) -> ConfigError:
 
 
 def _labelled_crops(frames: Frames, on_trunks: bool = False) -> dict[FrameKey, Array]:
-    labelled = {key: frame.poses for key, frame in frames.items() if frame.poses}
+    labelled = {key: frame.labels.xy for key, frame in frames.items() if frame.labels}
     poses = [xy for each in labelled.values() for xy in each]
     crops = crops_on_trunks(poses) if on_trunks else crops_around(poses)
     return dict(zip(labelled, np.split(crops, np.cumsum([len(p) for p in labelled.values()])[:-1])))
@@ -189,13 +189,13 @@ def _is_cropped(store: FrameStore, frame: WholeFrame) -> bool:
 
 
 def _count_instances(frame: WholeFrame, is_cropped: bool) -> int:
-    return len(frame.poses) + (len(_unlabelled_crops(frame)) if is_cropped else 0)
+    return len(frame.labels.xy) + (len(_unlabelled_crops(frame)) if is_cropped else 0)
 
 
 def _unlabelled_crops(frame: WholeFrame) -> Array:
     """Return the windows (M, 3) without labels, but for those around a labelled animal."""
     others = window_crops(frame.others)
-    for xy in frame.poses:
+    for xy in frame.labels.xy:
         others = others[np.hypot(*(others[:, :2] - np.nanmean(xy, axis=0)).T) > others[:, 2] / 4]
     return others
 
@@ -229,11 +229,11 @@ def _targets(frames: Frames, crops: Mapping[FrameKey, Array] | None, is_cropped:
             key: (each, _unlabelled_crops(frames[key]) if is_cropped else none)
             for key, each in crops.items()
         }
-    recordings = {key.recording for key, frame in frames.items() if frame.poses}
+    recordings = {key.recording for key, frame in frames.items() if frame.labels}
     targets = {
         key: (window_crops(frame.windows or frame.others), none)
         for key, frame in frames.items()
-        if frame.poses or len(frame.others) == 1
+        if frame.labels or len(frame.others) == 1
     }
     # Other recordings may be seen from another distance, or have crops that did not follow.
     low, high = np.percentile(
@@ -245,7 +245,9 @@ def _targets(frames: Frames, crops: Mapping[FrameKey, Array] | None, is_cropped:
 def _digest(store: FrameStore, frames: Frames) -> str:
     """Return a digest of the labels, which does not change if the recordings are moved."""
     rows = sorted(
-        f"{key.name} {np.rint(xy).tolist()}" for key, frame in frames.items() for xy in frame.poses
+        f"{key.name} {np.rint(xy).tolist()}"
+        for key, frame in frames.items()
+        for xy in frame.labels.xy
     )
     return hashlib.sha256(ascii((store.keypoint_names, rows)).encode()).hexdigest()
 

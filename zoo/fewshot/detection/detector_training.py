@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import math
 import shutil
 from collections.abc import Mapping
@@ -12,12 +11,13 @@ from typing import Any
 import numpy as np
 from torch import nn
 
+from components.data.formats.coco import write_coco
+from components.data.formats.labels import make_labels
 from components.data.media.resize import resize_by_halving
 from components.data.store.reader import FrameStore
 from components.visualization.images import write_png
 from registry.build import build
 from registry.config.loader import load_config
-from registry.io.atomic import atomic_write
 from registry.runtime.device import select_device
 from registry.runtime.progress import track_progress
 from zoo.fewshot.detection.frames import FrameKey, Frames, iter_whole_frames
@@ -91,29 +91,25 @@ def _write_coco(
 ) -> Path:
     """Write the frames, resized by ``scale``, and a COCO file of their crops; return that file."""
     shutil.rmtree(folder, ignore_errors=True)  # an interrupted call may have had other labels
-    images: list[dict[str, Any]] = []
-    instances: list[dict[str, Any]] = []
-    whole_frames = iter_whole_frames(store, frames)
-    for key, image in track_progress(whole_frames, len(frames), "reading whole frames"):
+    files, sizes, boxes, poses, is_crowd = [], [], [], [], []
+    unknown = np.full((len(store.keypoint_names), 2), np.nan)
+    whole_frames = track_progress(
+        iter_whole_frames(store, frames), len(frames), "reading whole frames"
+    )
+    for number, (key, image) in enumerate(whole_frames, 1):
         width, height = (max(round(scale * side), 1) for side in image.shape[1::-1])
-        factors, number = np.array([width, height]) / image.shape[1::-1], len(images) + 1
-        images.append(
-            {"id": number, "file_name": f"{number}.png", "width": width, "height": height}
-        )
+        factors = np.array([width, height]) / image.shape[1::-1]
         write_png(folder / f"{number}.png", resize_by_halving(image, width, height))
         for is_ignored, crops in enumerate(targets[key]):
-            poses = [] if is_ignored else frames[key].poses
+            xy = frames[key].labels.xy[: 0 if is_ignored else None]
             for index, (x, y, side) in enumerate(crops):
                 corner = (np.array([x, y]) + 0.5) * factors - scale * side / 2
-                instance = {"id": len(instances) + 1, "image_id": number, "category_id": 1}
-                instances.append({**instance, "iscrowd": is_ignored})
-                instances[-1]["bbox"] = [*corner.tolist(), *[float(scale * side)] * 2]
-                if index < len(poses):
-                    flags = 2 * np.isfinite(poses[index][:, :1])
-                    points = np.hstack((np.nan_to_num(poses[index]) * factors, flags))
-                    instances[-1]["keypoints"] = points.round(2).ravel().tolist()
-    category = {"id": 1, "name": "animal", "keypoints": list(store.keypoint_names)}
-    with atomic_write(folder / "instances.json") as temporary:
-        coco = {"images": images, "annotations": instances, "categories": [category]}
-        temporary.write_text(json.dumps(coco), encoding="utf-8")
+                files.append(f"{number}.png")
+                sizes.append((width, height))
+                boxes.append([*corner, scale * side, scale * side])
+                poses.append((xy[index] * factors).round(2) if index < len(xy) else unknown)
+                is_crowd.append(bool(is_ignored))
+    fields: dict[str, Any] = {"boxes": np.array(boxes, float), "is_crowd": np.array(is_crowd)}
+    labels = make_labels(store.keypoint_names, files, poses, sizes=sizes, **fields)
+    write_coco(folder / "instances.json", labels)
     return folder / "instances.json"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from itertools import groupby
 from pathlib import Path
 from typing import NamedTuple
@@ -12,14 +12,21 @@ from typing import NamedTuple
 import cv2
 import numpy as np
 
+from components.data.formats.labels import Labels
 from components.data.media.files import is_video
 from components.data.media.images import read_frame
-from components.data.media.resize import Crop, fit_affine, fit_image, to_pixels
+from components.data.media.resize import Crop, fit_image
 from components.data.media.video import VideoReader
 from components.data.sources.instance_crops import POINT_BOX
 from components.data.store.reader import FrameStore
 from registry.data.loader import evenly_spaced
-from zoo.fewshot.label_table import Array, FrameId, labelled_instances, locate_frames
+from zoo.fewshot.label_table import (
+    Array,
+    FrameId,
+    from_normalized,
+    labelled_instances,
+    locate_frames,
+)
 
 CROP_SCALE = 1.4  # side of a crop, in diameters of the circle around the keypoints
 MIN_SIZE_RATIO = 1.6  # instances that differ less in size get crops of one size
@@ -47,16 +54,16 @@ class WholeFrame:
     Attributes:
         file: the image, if it is not a frame of a video.
         views: the stored frames that were cut from it.
-        poses: keypoints (J, 2) of each labelled instance, NaN where one is missing.
+        labels: its labelled instances.
         windows: of the stored frame that each of them was labelled in.
         others: windows of the stored frames without labels.
     """
 
     file: Path | None
-    views: list[FrameId] = field(default_factory=list)
-    poses: list[Array] = field(default_factory=list)
-    windows: list[Crop] = field(default_factory=list)
-    others: list[Crop] = field(default_factory=list)
+    views: list[FrameId]
+    labels: Labels
+    windows: list[Crop]
+    others: list[Crop]
 
 
 Frames = dict[FrameKey, WholeFrame]
@@ -66,33 +73,30 @@ def collect_frames(store: FrameStore, num_unlabelled: int) -> Frames:
     """Return the labelled frames and evenly spaced others, in the order of their recordings."""
     labelled = labelled_instances(store)
     sampled = locate_frames(store, evenly_spaced(int(store.lengths.sum()), num_unlabelled))
-    frames: Frames = {}
+    files: dict[FrameKey, Path | None] = {}
     views = defaultdict(set)
     for view in [*labelled, *sampled]:
         file = store.source_image(*view)
         key = FrameKey(store.file(view[0]), store.frame_name(*view))
         key = key if file is None else FrameKey(str(file.parent), file.name)
-        frames.setdefault(key, WholeFrame(file))
+        files.setdefault(key, file)
         views[key].add(view)
-    recordings = {key.recording for key in frames}
+    recordings = {key.recording for key in files}
     for clip, length in enumerate(store.lengths):  # the same frames, in the clips of other animals
         if (recording := store.file(clip)) in recordings:
             for t in range(length):
-                if (key := FrameKey(recording, store.frame_name(clip, t))) in frames:
+                if (key := FrameKey(recording, store.frame_name(clip, t))) in files:
                     views[key].add((clip, t))
-    for key, frame in frames.items():
-        frame.views = sorted(views[key])
-        for view in frame.views:
-            window = store.window(*view)
-            poses = [
-                to_pixels(xy, fit_affine((0, 0), crop=window)) for xy in labelled.get(view, ())
-            ]
-            frame.poses += poses
-            frame.windows += [window] * len(poses)
-            frame.others += [] if poses else [window]
-    return dict(
-        sorted(frames.items(), key=lambda item: (item[0].recording, item[0].name.zfill(20)))
-    )
+    frames = {}
+    for key in sorted(files, key=lambda key: (key.recording, key.name.zfill(20))):
+        own = sorted(views[key])
+        labels = from_normalized(
+            store, ((view, labelled[view]) for view in own if view in labelled)
+        )
+        windows = [store.window(*view) for view in labels.row_places]
+        others = [store.window(*view) for view in own if view not in labelled]
+        frames[key] = WholeFrame(files[key], own, labels, windows, others)
+    return frames
 
 
 def iter_whole_frames(store: FrameStore, frames: Frames) -> Iterator[tuple[FrameKey, Array]]:

@@ -144,7 +144,7 @@ def detect_held_out(
         keys = dict(zip(held_out := list(held_out), _find_keys(whole, frames, store, held_out)))
         tested = {key: frame for key, frame in frames.items() if key in keys.values()}
         if (folder / BOXES_FILE).is_file():
-            boxes = _read_boxes(folder / BOXES_FILE, [k for k, f in frames.items() if f.poses])
+            boxes = _read_boxes(folder / BOXES_FILE, [k for k, f in frames.items() if f.labels])
         else:
             boxes = _detect(detector, whole, tested)
         rows, num_missed = [], 0

@@ -58,7 +58,7 @@ def crops_are_better(
     cfg, errors = recipe.configs[PIXELS], {"crops": list[Array](), "whole": list[Array]()}
     size, labelled = cfg["data"]["train"]["image_size"], list(boxes)
     keys = [labelled[i] for i in evenly_spaced(len(labelled), MAX_FRAMES)]
-    poses = {key: frames[key].poses[0] for key in keys}
+    poses = {key: frames[key].labels.xy[0] for key in keys}
     views: dict[str, dict[FrameKey, View]] = {"whole": {}, "crops": {}, "detected": {}}
     for key, image in iter_whole_frames(store, {key: frames[key] for key in keys}):
         windows = {"whole": frames[key].windows[0], "crops": to_window(crops[key][0])}
@@ -98,12 +98,12 @@ def _train(
 ) -> Any:
     """Return the pipeline that has learned views with their keypoints (J, 2) in pixels."""
     shutil.rmtree(folder, ignore_errors=True)
-    points, root = {}, (folder / "images").absolute()
-    for index, ((image, window), xy) in enumerate(examples):
-        write_png(root / f"{index}.png", image)
-        points[f"{index}.png"] = to_normalized(xy, fit_affine((0, 0), crop=window))
+    names, root = [f"{index}.png" for index in range(len(examples))], (folder / "images").absolute()
+    for name, ((image, _), _) in zip(names, examples):
+        write_png(root / name, image)
+    xy = np.stack([to_normalized(xy, fit_affine((0, 0), crop=view[1])) for view, xy in examples])
     dataset = write_image_dataset(
-        cfg["data"]["train"], root, root.with_name("points.csv"), store.keypoint_names, points
+        cfg["data"]["train"], root, root.with_name("points.csv"), store.keypoint_names, names, xy
     )
     options: dict[str, Any] = {"data.train": dataset, "data.fit": None, "data.test": None}
     options |= {"train.measure_images": False, **length_options(cfg, iterations)}

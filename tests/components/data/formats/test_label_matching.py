@@ -13,12 +13,14 @@ import sleap_io as sio
 
 from components.data.formats import deeplabcut
 from components.data.formats.detect_format import read_labels
+from components.data.formats.labels import make_labels
 from components.data.formats.limits import MAX_KEYPOINTS, MAX_POINTS, MAX_ROWS, LimitError
 from components.data.media.video_writer import write_video
 from components.data.sources.label_matching import RecordingFrames, match_frames
 from components.readers.coco import COCO
 from components.readers.sleap import SLEAP
 from components.readers.video import Video
+from tests.support.cases import for_each
 
 SKELETON = sio.Skeleton(["nose"])
 HEADER = "scorer;me;me\nbodyparts;nose;nose\ncoords;x;y\n"
@@ -29,7 +31,7 @@ def film(path, level=40, shape=(32, 48, 3)):
     return str(path)
 
 
-def make_labels(videos, tracks=(None,), y=5.0):
+def make_project(videos, tracks=(None,), y=5.0):
     """Label frame k of video k; the nose of track j is at x = 10 k + j."""
     frames = []
     for k, video in enumerate(videos):
@@ -40,7 +42,7 @@ def make_labels(videos, tracks=(None,), y=5.0):
 
 
 def save(path, *videos, **options):
-    sio.save_slp(make_labels(videos, **options), str(path), verbose=False)
+    sio.save_slp(make_project(videos, **options), str(path), verbose=False)
     return str(path)
 
 
@@ -98,14 +100,14 @@ def test_case_and_composition_of_stored_names(tmp_path):
 @pytest.mark.parametrize("layout", ["sleap", "points", "instances"])
 def test_tracks_of_an_exported_table(layout, tmp_path):
     video, tracks = film(tmp_path / "m.mp4"), [sio.Track("a"), sio.Track("b")]
-    sio.save_csv(make_labels([video], tracks), str(tmp_path / "a.csv"), format=layout)
+    sio.save_csv(make_project([video], tracks), str(tmp_path / "a.csv"), format=layout)
     assert noses(video, tmp_path / "a.csv") == [("000000", 0), ("000000", 1)]
 
 
 def test_videos_of_an_exported_table(tmp_path):
     videos = [film(tmp_path / "m.mp4"), film(tmp_path / "n.mp4")]
     file, tracks = tmp_path / "a.csv", [sio.Track("a"), sio.Track("b")]
-    sio.save_csv(make_labels(videos, tracks), str(file), format="points")
+    sio.save_csv(make_project(videos, tracks), str(file), format="points")
     clips = {c.name: (c.file, c.xy[0, 0, 0]) for c in SLEAP(raw=str(file)).clips()}
     assert (len(clips), clips["m/a"], clips["n/b"]) == (4, (videos[0], 0), (videos[1], 11))
     file.write_text("video_idx,frame_idx,node,x,y\n0,0,nose,1,2\n1,1,nose,3,4\n")
@@ -210,3 +212,46 @@ def test_clips_of_one_name_in_a_prepared_set(row, frame, tmp_path):
 def test_a_video_that_was_cut_into_clips(tmp_path):
     file = save(tmp_path / "a.slp", "/lab/m.mp4", "/lab/n.mp4")
     assert places(file, "m/000000", "n/1/000000", "n/2/000001") == ["m/000000", "n/2/000001"]
+
+
+VIDEOS = [RecordingFrames(Path(f"/lab/{day}/cam.mp4"), f"{day}/cam") for day in ("day1", "day2")]
+FOLDER = [RecordingFrames(Path("/lab/shots"), "", [f"shot_{k:03d}.png" for k in (1, 2, 3)])]
+
+
+def match(names, recordings):
+    labels, notes = make_labels(["nose"], names, np.ones((len(names), 1, 2))), []
+    return match_frames(
+        labels, "a.csv", recordings, "test", say=notes.append
+    ).places.tolist(), notes
+
+
+@for_each("name", ["day2/cam/12", r"C:\old\Day2\CAM.AVI\0012", "./day2/cam.mp4/000012"])
+def test_spellings_of_a_frame(name):
+    assert match(["day1/cam/000003", name], VIDEOS) == ([[0, 3], [1, 12]], [])
+
+
+@for_each("name", ["img012.png", "frame_000012.PNG", "cam_12.jpg", "12.png"])
+def test_an_image_that_is_taken_for_a_frame_is_reported(name):
+    found, [note] = match([f"day2/cam/{name}"], VIDEOS)
+    assert found == [[1, 12]]
+    assert "counted from 0" in note
+
+
+@for_each("name", ["SHOT_2.JPG", r"D:\x\shot_002.png", "shot_0002"])
+def test_spellings_of_an_image(name):
+    assert match([name], FOLDER) == ([[0, 1]], [])
+
+
+def test_a_name_without_one_frame_is_never_passed_over():
+    found, [note] = match(["day1/cam/1", "day3/cam/1", "day1/cam/IMG_7.jpg"], VIDEOS)
+    assert found == [[0, 1], [-1, -1], [-1, -1]]
+    assert "'day3/cam/1', 'day1/cam/IMG_7.jpg'" in note
+    for names, recordings, cause in [
+        (["day3/cam/1"], VIDEOS, "names no frame"),
+        (["cam/1"], VIDEOS, "could be"),
+        (["day1/cam/1", "day1/cam/01"], VIDEOS, "matches 2 times"),
+        (["1", "2"], FOLDER, "numbered from 1"),
+    ]:
+        with pytest.raises(ValueError, match=cause):
+            match(names, recordings)
+    assert match(["2", "0", "1"], FOLDER)[0] == [[0, 2], [0, 0], [0, 1]]  # a result for the folder

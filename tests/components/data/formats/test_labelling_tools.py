@@ -120,6 +120,18 @@ def test_cvat_for_video_gives_its_keyframes_to_the_video_or_its_frames(tmp_path)
         np.testing.assert_array_equal(reader.labels.xy, POINTS[[2, 6]])
 
 
+def test_tracks_in_a_task_of_images_count_positions(tmp_path):
+    images = write_frames(tmp_path / "images", "frame_{:06d}.png")
+    (images / "frame_000000.png").unlink()  # FFmpeg counts from 1
+    track = f'<track id="0"><skeleton frame="2">{cvat_points(POINTS[3])}</skeleton></track>'
+    file = str(cvat_file(tmp_path, track, "<mode>annotation</mode><size>7</size>"))
+    assert Video(raw=str(images), annotations=file).rows == [{2: [0]}]
+    assert COCO(raw=file).labels.files == ("frame_000003.png",)
+    (images / "frame_000001.png").unlink()
+    with pytest.raises(ValueError, match="made for 7 and not 6"):
+        Video(raw=str(images), annotations=file)
+
+
 @for_each(("subset", "split"), [("train", "train"), ("Validation", "val"), ("default", "train")])
 def test_yolo_of_cvat(subset, split, tmp_path):
     root = tmp_path / subset

@@ -113,6 +113,9 @@ def test_an_ignored_exif_orientation_is_applied(orientation, tmp_path):
     labels, [note] = correct_labels(labels, "f", lambda _: (20, 30), lambda _: tmp_path / "a.png")
     assert labels.xy.tolist() == [[[x, y]]]
     assert "EXIF" in note
+    upright = make_labels(["dot"], ["a.png"], [[(7, 4)]], sizes=[(30, 20)], format="label_studio")
+    labels, notes = correct_labels(upright, "f", lambda _: (20, 30), lambda _: tmp_path / "a.png")
+    assert (labels.xy.tolist(), notes) == ([[[7, 4]]], [])
 
 
 @for_each("value", [0, -1, -999])
