@@ -532,7 +532,7 @@ def test_names_survive_in_tables(tmp_path):
         ("file,a_x,a_y,a_x\n1.png,1,2,3\n", "column 'a_x' occurs twice"),
         ("file,a_x,a_y\n1.png,1,inf\n", "a number is infinite"),
         ("file,a_x,a_y\n1.png,1e60,0\n", "a number is infinite"),
-        ("frame,a_x,a_y\ninf,1,0\n", "a number is infinite"),
+        ("frame,a_x,a_y\ninf,1,0\n", "is not a frame number"),
         ("frame,a_x,a_y\nnan,1,0\n", "is not a frame number"),
         (",,,\n,,\n", "has only empty cells"),
         ("file,a_x,a_y\n" + "1" * 200_000 + ",1,2\n", "not a CSV file: field larger than"),
@@ -565,7 +565,7 @@ def test_rows_of_images_that_are_not_there_are_said(tmp_path):
         cv2.imwrite(str(video_path), frames(1)[0])
     (tmp_path / "a.csv").write_text("file,a_x,a_y\n1.png,1,2\n7.png,1,2\n8.png,1,2\n")
     words = {"root": str(tmp_path / "in"), "annotations": str(tmp_path / "a.csv")}
-    with pytest.warns(UserWarning, match=r"2 of the 3 rows of '.*a\.csv' name no frame.*as '7'"):
+    with pytest.warns(UserWarning, match=r"a\.csv': 2 of its 3 names match no frame.*'7\.png'"):
         dataset = Frames(**words, image_size=8, pair="same")
     assert len(dataset) == 2
     Frames(**words, image_size=8, pair="same", include=("*",))  # part of the frames, by intent

@@ -69,7 +69,7 @@ RENAMED = {
     },
     "zoo.annotating": {
         "POINTS": "zoo.fewshot.label_table:LABELS_FILE",
-        "SCORER": "zoo.fewshot.label_table:SCORER",
+        "SCORER": "components.data.formats.deeplabcut:ANNOTATE_SCORER",
         "Sheet": "AnnotationSession",
         "places": "zoo.fewshot.label_table:locate_frames",
         "guess": "zoo.fewshot.batch_predict:predict_keypoints",

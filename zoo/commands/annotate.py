@@ -52,7 +52,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--labels",
         metavar="FILE",
-        help="import labels from DeepLabCut, SLEAP, COCO or CSV; labelled frames are not changed",
+        help="import labels or results of any format; labelled frames are not changed",
     )
     parser.add_argument("--model", metavar="REF", help="show the predictions of this model")
     parser.add_argument(

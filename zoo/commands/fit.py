@@ -48,7 +48,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--labels",
         metavar="FILE",
-        help="keypoints of some of its frames, also from DeepLabCut, SLEAP or COCO; default: "
+        help="keypoints of some of its frames, in any format of labels or results; default: "
         "DATA/points.csv, or else those in the dataset",
     )
     parser.add_argument(

@@ -49,7 +49,7 @@ def track_labels(store: FrameStore, labels: Labels) -> Labels:
         images = (store.image(clip, i) for i in indices)
         for i, tracked in zip(indices[1:], track_forward_backward(images, xy)):
             tracks[clip, i] = tracked
-    return from_normalized(store, tracks.items())
+    return from_normalized(store, tracks.items(), labels.names)
 
 
 def _pseudo_labels(assembler: Assembler, run: Run, stage: int, teacher: EnsembleConfig) -> Labels:

@@ -182,7 +182,7 @@ def test_fit_and_crop(tmp_path):
 
 
 LABELS = """file,nose_x,nose_y,tail_x,tail_y
-labeled-data/m1/2.png,0,0,7,3
+labeled-data/m1/2.png,1,0,7,3
 labeled-data/m1/3.png,5,6,,
 """
 
@@ -217,7 +217,7 @@ def test_annotations(tmp_path):
         assert [ds.keypoints(i) is not None for i in range(4)] == [False, True, False, False]
         items = all_samples(ds)
         # 8 x 4 pixels: x = (2 * 7 + 1) / 8 - 1, y = (2 * 3 + 1) / 4 - 1
-        np.testing.assert_allclose(items[1]["keypoints"], [[-0.875, -0.75], [0.875, 0.75]])
+        np.testing.assert_allclose(items[1]["keypoints"], [[-0.625, -0.75], [0.875, 0.75]])
         np.testing.assert_array_equal(ds.keypoints(1), items[1]["keypoints"])
         visible = [item["visible"].tolist() for item in items]
         assert visible == [[0, 0], [1, 1], [0, 0], [0, 0]]
@@ -235,13 +235,13 @@ def test_annotations_that_do_not_fit(tmp_path):
     table = tmp_path / "labels.csv"
     given = {"root": str(tmp_path), "image_size": 8, "annotations": str(table)}
     table.write_text("file,nose_x,nose_y\nother.png,1,2\n")
-    with pytest.raises(ValueError, match=r"labels\.csv' names no frame of '.*': it has 'other'"):
+    with pytest.raises(ValueError, match=r"labels\.csv' names no frame: it has 'other\.png'"):
         Frames(**given)
     table.write_text("file,nose_x,nose_y\n1.png,1,2\n")
-    with pytest.raises(ValueError, match="'1' matches 2 times"):
+    with pytest.raises(ValueError, match=r"'1\.png' matches 2 times"):
         Frames(**given)
     table.write_text("file,nose_x,nose_y\nm1/1.png,1,2\nm1/1.png,1,2\n")
-    with pytest.raises(ValueError, match="'m1/1' matches 2 times"):
+    with pytest.raises(ValueError, match="matches 2 times, as 'm1/1"):
         Frames(**given)
     table.write_text("file,nose_x,nose_y\nm1/1.png,1,2\n")
     assert len(Frames(**given, labelled_only=True)) == 1
@@ -253,7 +253,7 @@ def test_annotations_that_do_not_fit(tmp_path):
 
 def test_annotated_video(videos):
     table = videos.parent / "b.csv"
-    table.write_text("frame,nose_x,nose_y\n3,0,0\n8,47,31\n")
+    table.write_text("frame,nose_x,nose_y\n3,1,0\n8,47,31\n")
     given = {"image_size": 16, "annotations": str(table), "labelled_only": True}
     ds = Frames(root=str(videos / "b.mp4"), **given)
     assert [item["name"] for item in all_samples(ds)] == ["b/000003", "b/000008"]
@@ -267,7 +267,7 @@ def test_clips_by_column(tmp_path):
     rows = ["file,identity,video,frame,nose_x,nose_y"]
     for i, clip in enumerate(("Ann,0", "Bob,0", "Ann,0", "Ann,1", "Bob,0")):
         save(tmp_path / "images" / f"img{i}.jpg", picture(40, 40))
-        rows.append(f"img{i}.jpg,{clip},{i},{i},0")
+        rows.append(f"img{i}.jpg,{clip},{i},{i},1")
     save(tmp_path / "images" / "unlisted.jpg", picture(0, 0))
     (tmp_path / "labels.csv").write_text("\n".join(rows))
     given = {

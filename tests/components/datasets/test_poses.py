@@ -13,7 +13,8 @@ NAMES = ("left_eye", "right_eye", "chin")
 
 @pytest.fixture
 def coco(tmp_path):
-    xy = [[[0, 0], [39, 0], [20, 19]], [[1, 1], [2, 2], [3, 3]], [[10, 4], [30, 4], [20, 9]]]
+    # exactly 0, 0 would count as missing
+    xy = [[[1e-6, 0], [39, 0], [20, 19]], [[1, 1], [2, 2], [3, 3]], [[10, 4], [30, 4], [20, 9]]]
     flags = [[2, 2, 2], [2, 0, 2], [2, 1, 2]]
     made = make_labels(NAMES, "abc", xy, flags, [(40, 20)] * 3, [(0, 1), (1, 2)])
     write_coco(tmp_path / "a.json", made)

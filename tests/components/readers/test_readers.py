@@ -234,7 +234,7 @@ def test_deeplabcut_project(release):
     assert (clips["labelled/walk"].split, clips["walk"].split) == ("labelled", "train")
     labels = clips["labelled/walk"]
     assert reader.keypoint_names == ("nose", "tail")
-    np.testing.assert_array_equal(labels.xy[2], [[11.5, 21], [0, 0]])
+    np.testing.assert_array_equal(labels.xy[2], [[11.5, 21], [np.nan] * 2])
     np.testing.assert_array_equal(labels.visible, [[2, 2], [0, 0], [2, 0], [0, 0], [2, 2]])
 
 
@@ -257,14 +257,14 @@ def test_sleap_tracks_follow_their_points(release):
         ("CollectedData_ann.h5", ("nose", "tail"), {"labeled-data/walk/img004.png": [12.5, 22]}),
         ("labels_table.h5", ("nose", "tail"), {"labeled-data/walk/img004.png": [12.5, 22]}),
         ("predictions.h5", ("nose", "tail"), {"000001": [11.5, 21]}),
-        ("flies.analysis.h5", ("head", "thorax", "abdomen"), {"male/000003": [53, 60]}),
+        ("flies.analysis.h5", ("head", "thorax", "abdomen"), {"000003": [53, 60]}),
     ],
 )
 def test_files_of_other_programs(file, names, rows):
     found = read_labels(FILES / file)
     assert found.names == names
     for name, first in rows.items():
-        assert found.xy[found.files.index(name), 0].tolist() == first
+        assert first in found.xy[np.array(found.files) == name, 0].tolist()
 
 
 def test_a_pickle_that_would_run_code_is_refused(tmp_path):

@@ -61,11 +61,10 @@ def test_sure_points_are_right_and_an_empty_floor_has_none(tmp_path):
     truth = clip(tmp_path / "clip.mp4", 1)[0, 0]
     [frame] = map(Frame, VideoReader(tmp_path / "clip.mp4"))
     labeller = SelfLabeller(zoo.load("named-rodent"), [frame])
-    labels = labeller(frame)
-    [xy], [is_sure] = labels.xy[labels.is_animal], labels.is_sure[labels.is_animal]
-    assert is_sure[BODY].all()  # also the ears, which change places in the mirrored views
+    [xy] = labeller(frame).xy
+    assert np.isfinite(xy[BODY]).all()  # also the ears, which change places in the mirrored views
     assert np.linalg.norm(xy - truth, axis=-1)[BODY].max() < 7
-    assert not labeller(Frame(np.full_like(frame.image, 128))).is_animal.any()
+    assert not len(labeller(Frame(np.full_like(frame.image, 128))))
 
 
 @pytest.mark.slow

@@ -282,7 +282,9 @@ def test_labels_are_tracked_to_both_sides_within_their_clip(tmp_path):
     assert main([*args, "--workers", "0", "--set", "autocrop=false"]) == 0
     true = {t: np.array([[0.5 - t / 64, 0.2], [-t / 64, -0.4]]) for t in range(33)}
     store = FrameStore(tmp_path / "set", 128)
-    tracked = track_labels(store, from_normalized(store, [((0, t), true[t]) for t in (1, 30)]))
+    tracked = track_labels(
+        store, from_normalized(store, [((0, t), true[t]) for t in (1, 30)], "ab")
+    )
     result = dict(zip(tracked.row_places, normalize(store, tracked)))
     assert {t for _, t in result} == {0, 2, 3, 4, 27, 28, 29, 31, 32}
     for (_, t), xy in result.items():
