@@ -22,7 +22,7 @@ from components.data.formats.deeplabcut import (
 from components.data.formats.labels import Labels, make_labels
 from components.data.formats.text import local_name
 from components.data.media.files import VIDEO_SUFFIXES
-from components.data.media.resize import fit_affine, to_normalized, to_pixels
+from components.data.media.resize import fit_affine, to_normalized
 from components.data.store.label_checks import check_labels
 from components.data.store.reader import FrameStore, is_prepared
 from registry.errors import ConfigError
@@ -57,6 +57,8 @@ def from_normalized(
 ) -> Labels:
     """Return labels in pixels of the recordings, in the order of their `places` (clip, frame).
 
+    They are float64, so that `normalize` gives back exactly the keypoints that were given.
+
     Args:
         store: the dataset.
         poses: of some frames, keypoints (J, 2) or (N, J, 2) in [-1, 1]; NaN where one is missing.
@@ -64,19 +66,21 @@ def from_normalized(
     """
     names, frames, rows = names or store.keypoint_names, list[FrameId](), list[Array]()
     for frame, xy in sorted(poses, key=lambda pair: pair[0]):
-        pixels = to_pixels(xy, fit_affine((0, 0), crop=store.window(*frame)))
+        affine = fit_affine((0, 0), crop=store.window(*frame))
+        pixels = (np.asarray(xy, np.float64) - affine[:, 2]) @ np.linalg.inv(affine[:, :2]).T
         rows += list(pixels.reshape(-1, len(names), 2))
         frames += [frame] * (len(rows) - len(frames))
     distinct = list(dict.fromkeys(frames))
     # Two frames of a set may have one name, so they are told apart by their places.
-    labels = make_labels(names, map(str, frames), np.reshape(rows, (-1, len(names), 2)))
+    xy = np.reshape(rows, (-1, len(names), 2))
+    labels = replace(make_labels(names, map(str, frames), xy), xy=xy)
     places = np.array(distinct, int).reshape(-1, 2)
     return replace(labels, frames=[frame_name(store, frame) for frame in distinct], places=places)
 
 
 def normalize(store: FrameStore, labels: Labels) -> Array:
     """Return the keypoints (N, J, 2) float32 in [-1, 1] of the windows of their frames."""
-    xy = np.empty_like(labels.xy)
+    xy = np.empty(labels.xy.shape, np.float32)
     for row, frame in enumerate(labels.row_places):
         xy[row] = to_normalized(labels.xy[row], fit_affine((0, 0), crop=store.window(*frame)))
     return xy
@@ -95,7 +99,7 @@ def single_poses(store: FrameStore) -> Labels:
 def digest_labels(store: FrameStore) -> str:
     """Return a digest that changes with any label of a dataset, but not if that is moved."""
     labels = from_normalized(store, labelled_instances(store).items())
-    rows = sorted(zip(labels.files, map(str, labels.xy.tolist())))
+    rows = sorted(zip(labels.files, map(str, labels.xy.astype(np.float32).tolist())))
     return hashlib.sha256(ascii((labels.names, rows)).encode()).hexdigest()
 
 
@@ -167,7 +171,7 @@ def open_labelled(
 
 def format_labels(labels: Labels) -> str:
     """Return labels as CSV in DeepLabCut's layout, whose individuals only count within a frame."""
-    text = io.StringIO()
+    text, labels = io.StringIO(), replace(labels, xy=labels.xy.astype(np.float32))
     write_deeplabcut_csv(text, labels, ANNOTATE_SCORER, numbered=False, number_format=".2f")
     return text.getvalue()
 

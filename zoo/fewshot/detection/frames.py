@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import groupby
 from pathlib import Path
 from typing import NamedTuple
@@ -93,6 +93,7 @@ def collect_frames(store: FrameStore, num_unlabelled: int) -> Frames:
         labels = from_normalized(
             store, ((view, labelled[view]) for view in own if view in labelled)
         )
+        labels = replace(labels, xy=labels.xy.astype(np.float32))  # as its stored digest has them
         windows = [store.window(*view) for view in labels.row_places]
         others = [store.window(*view) for view in own if view not in labelled]
         frames[key] = WholeFrame(files[key], own, labels, windows, others)
