@@ -88,7 +88,7 @@ class InstancePatches:
             raise ValueError(f"'{file}' has single points. It needs a 'bbox' for each animal.")
         sides = labels.boxes[~labels.is_crowd, 2:].max(axis=1)
         if not len(sides) or not (sides > 0).all():
-            raise ValueError(f"'{file}' needs boxes, and each must have a positive size.")
+            raise ValueError(f"'{file}' needs annotations, each with a 'bbox' of positive size.")
         self._scale = instance_side / float(np.median(sides))
         # a slight reduction would only blur the frames
         reduction = OVERSAMPLING * self._scale if OVERSAMPLING * self._scale < 0.9 else 1.0

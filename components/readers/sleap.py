@@ -118,14 +118,14 @@ class SLEAP:
         labels, groups = self.labels, defaultdict(list)
         videos, counts = _source_names(labels.sources), Counter[tuple[str, str]]()
         frame_names = [name.rpartition("/")[2] for name in labels.files]
-        for row, ((source, _), file) in enumerate(zip(labels.row_places, labels.files)):
-            counts[file, self._tracks[row]] += 1  # several instances without a track are numbered
-            count, prefix = counts[file, self._tracks[row]], file.rpartition("/")[0]
+        for row, ((index, _), frame) in enumerate(zip(labels.row_places, labels.files)):
+            counts[frame, self._tracks[row]] += 1  # several instances without a track are numbered
+            count, prefix = counts[frame, self._tracks[row]], frame.rpartition("/")[0]
             is_path = labels.format == "sleap" or Path(prefix).suffix.lower() in VIDEO_SUFFIXES
-            video = videos[source] if prefix and is_path else prefix
+            video = videos[index] if prefix and is_path else prefix
             if labels.has_points[row]:
                 parts = video, self._tracks[row], str(count) * (count > 1)
-                groups[source, "/".join(filter(None, parts))].append(row)
+                groups[index, "/".join(filter(None, parts))].append(row)
         for (index, name), rows in groups.items():
             source, file = labels.sources[index], self._files[index]
             rows.sort(key=lambda row: natural_sort_key(frame_names[row]))

@@ -103,4 +103,5 @@ def _interpolate(positions: Array, times: Array, length: int) -> Array | None:
     steps = np.arange(length)
     interval = (times[-1] - times[0]) / (positions[-1] - positions[0])
     filled: Array = np.interp(steps, positions, times)
-    return filled - interval * (positions[0] - steps).clip(0)
+    filled -= interval * (positions[0] - steps).clip(0)
+    return filled

@@ -41,10 +41,11 @@ def read_coco(path: PathLike) -> Labels:
     """Read all images, and the objects that have keypoints or a box.
 
     The keypoints are those of all categories that have instances, matched by name; an instance
-    misses those that its category lacks. A category without names takes its supercategory's.
-    If each object is one point and its category the point's name, as older versions of Label Studio
-    write them, the points of an image are one instance. PoseTrack's ``track_id`` names the
-    individual, and ``score`` and ``keypoint_scores`` are read as `write_coco` writes them.
+    misses those that its category lacks. A category without names takes its supercategory's,
+    or else numbers. If each object is one point and its category the point's name, as older
+    versions of Label Studio write them, the points of an image are one instance. PoseTrack's
+    ``track_id`` names the individual, and ``score`` and ``keypoint_scores`` are read as
+    `write_coco` writes them.
 
     Raises:
         FileNotFoundError: the file does not exist.
@@ -61,7 +62,7 @@ def read_coco(path: PathLike) -> Labels:
     except (json.JSONDecodeError, LookupError, TypeError, AttributeError, OverflowError) as error:
         raise ValueError(
             f"'{path}' is not a COCO keypoint file ({type(error).__name__}: {error}). It needs "
-            "'images', 'annotations' with 'keypoints', and 'categories'."
+            "'images', and 'annotations' with 'keypoints' or a 'bbox'."
         ) from error
     except ValueError as error:
         raise ValueError(f"'{path}': {error}") from error
@@ -108,7 +109,7 @@ def _convert(path: PathLike, data: Json) -> Labels:
         if points is not None or (instance.get("bbox") and str(instance["image_id"]) in frames):
             objects.append(instance)
     files = [frames[str(instance["image_id"])] for instance in objects]
-    categories = _by_id(data["categories"] if groups else data.get("categories", []), "categories")
+    categories = _by_id(data.get("categories", []), "categories")
     # Label Studio puts a hash before the names of its images.
     is_label_studio = "Label Studio" in str(data.get("info")) or all(
         re.search(r"(^|/)[0-9a-f]{8}(-|__)[^/]+$", name)
@@ -184,11 +185,13 @@ def _merge_categories(
         is_crowd=np.array([bool(int(each.get("iscrowd") or 0)) for each in objects], bool),
     )
     tracks = [str(each["track_id"]) if "track_id" in each else None for each in objects]
-    names = {t: str(each.get("track_name", t)) for t, each in zip(tracks, objects) if t is not None}
-    ids = {track: index for index, track in enumerate(sorted(names, key=natural_sort_key))}
+    track_names = {
+        t: str(each.get("track_name", t)) for t, each in zip(tracks, objects) if t is not None
+    }
+    ids = {track: index for index, track in enumerate(sorted(track_names, key=natural_sort_key))}
     tracked = replace(
         labels,
-        individuals=tuple(names[track] for track in ids),
+        individuals=tuple(track_names[track] for track in ids),
         individual_ids=np.array([ids.get(track or "", -1) for track in tracks], int),
     )
     # Some tools give all objects one track_id.

@@ -104,7 +104,7 @@ def match_frames(
         raise NoFrameError(f"{context} names no frame: {_describe_mismatch(labels, recordings)}")
     matched = np.flatnonzero(places[:, 0] >= 0)
     _, group, counts = np.unique(places[matched] @ (1 << 40, 1), False, True, True)
-    repeated = [labels.frames[f] for f in matched[group == counts.argmax()]]
+    repeated = [labels.frames[f] for f in map(int, matched[group == counts.argmax()])]
     if (row := labels.find_repeated_row()) is not None:
         repeated = [labels.files[row]] * 2
     if len(repeated) > 1:
@@ -384,16 +384,21 @@ def _frame_number(image: str, video: _Target) -> str:
     return match[1] if match else ""
 
 
+def _find(targets: Sequence[_Target], key: str) -> list[tuple[_Target, str, Place]]:
+    return [(target, name, place) for target in targets for name, place in target.find(key)]
+
+
 def _by_name(path: str, frames: dict[int, str], targets: list[_Target]) -> dict[int, Place]:
     """Return the frames that have a name of these, or a video's frame that it is named after."""
-    videos, by_key, found = [t for t in targets if t.is_video], defaultdict(list), {}
+    videos, by_key = [t for t in targets if t.is_video], defaultdict(list)
+    found: dict[int, Place] = {}
     for target in targets:
         for key in () if target.is_video else target.by_key:
             by_key[key].append(target)
     for frame, name in frames.items():
         key = _key(name)
-        hits = [(t, *hit) for t in (*by_key.get(key, ()), *videos) for hit in t.find(key)]
-        hits = hits or [(t, *hit) for t in videos for hit in t.find(_frame_number(name, t))]
+        hits = _find((*by_key.get(key, ()), *videos), key)
+        hits = hits or [hit for t in videos for hit in _find([t], _frame_number(name, t))]
         for spell in (str, strip_suffixes, fold_name) if len(hits) > 1 else ():
             hits = [hit for hit in hits if spell(hit[1]) == spell(name)] or hits
         if len({place for *_, place in hits}) > 1 and not path:

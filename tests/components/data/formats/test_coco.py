@@ -53,7 +53,7 @@ def test_coco_without_names(tmp_path):
 @pytest.mark.parametrize(
     ("change", "message"),
     [
-        (lambda d: d.pop("categories"), "is not a COCO keypoint file"),
+        (lambda d: d.pop("images"), "is not a COCO keypoint file"),
         (lambda d: d["annotations"][0].update(image_id=5), "is not a COCO keypoint file"),
         (lambda d: d["annotations"].__delitem__(slice(2)), "no row or object has the coordinates"),
         (lambda d: d["images"].append({"id": 4, "file_name": "c"}), "two images have the id 4"),

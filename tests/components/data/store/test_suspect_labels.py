@@ -16,7 +16,7 @@ from tests.support.readers.walking_mouse import NAMES, POINTS, write_coco, write
 from zoo.annotate import PAGE, AnnotationSession
 from zoo.cli.web_server import create_server
 from zoo.fewshot.cross_validation import HeldOutPredictions, assign_folds
-from zoo.fewshot.label_table import labelled_instances, labelled_points
+from zoo.fewshot.label_table import labelled_instances
 from zoo.fewshot.report import summarize
 
 LABELS = POINTS.copy()
@@ -42,11 +42,12 @@ def sets(tmp_path):
 
 def held_out(store):
     """Predictions within a pixel of the true points."""
-    points, windows = labelled_points(store), store.windows(0)[:, None]
+    points, windows = labelled_instances(store), store.windows(0)[:, None]
     pixels = POINTS + np.random.default_rng(0).uniform(-0.7, 0.7, POINTS.shape)
     predicted = (pixels + 0.5 - windows[..., :2]) / windows[..., 2:] * 2 - 1
     names = np.array([f"{store.name(0)}/{name}" for name in store.frame_names(0)])
-    return HeldOutPredictions(predicted, np.stack(list(points.values())), windows[:, 0, 2:], names)
+    labels = np.concatenate(list(points.values()))
+    return HeldOutPredictions(predicted, labels, windows[:, 0, 2:], names)
 
 
 def report(store, out):
