@@ -104,7 +104,7 @@ def match_frames(
         raise NoFrameError(f"{context} names no frame: {_describe_mismatch(labels, recordings)}")
     matched = np.flatnonzero(places[:, 0] >= 0)
     _, group, counts = np.unique(places[matched] @ (1 << 40, 1), False, True, True)
-    repeated = [labels.frames[f] for f in map(int, matched[group == counts.argmax()])]
+    repeated = [labels.frames[f] for f in matched[group == counts.argmax()]]
     if (row := labels.find_repeated_row()) is not None:
         repeated = [labels.files[row]] * 2
     if len(repeated) > 1:
@@ -113,7 +113,7 @@ def match_frames(
             "one row for each frame and individual, with its folder if names repeat."
         )
     if len(matched) < len(places) and not is_partial:
-        lost = [labels.frames[f] for f in np.flatnonzero(places[:, 0] < 0)]
+        lost = [labels.frames[f] for f in np.flatnonzero(places[:, 0] < 0).tolist()]
         hint = " Frames count from 0." * lost[0].rpartition("/")[2].isdecimal()
         notes.append(
             f"{len(lost)} of its {len(places)} names match no frame, and are left out: "
