@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -12,7 +13,12 @@ from components.data.formats.detect_format import read_labels
 from components.data.formats.frame_names import list_frames
 from components.data.formats.labels import Labels
 from components.data.media.files import is_video, natural_sort_key
-from components.data.sources.label_matching import NoFrameError, RecordingFrames, match_frames
+from components.data.sources.label_matching import (
+    NoFrameError,
+    RecordingFrames,
+    match_frames,
+    strip_suffixes,
+)
 from registry.assignment import match
 from registry.runtime.progress import write_line
 from zoo.inference.chain.estimates import Estimates
@@ -81,18 +87,33 @@ def select_recording(labels: Labels, path: str | Path, recording: Recording, len
     else:
         path_of_frames = file if is_video(file) else file.with_name(name)
         frames = RecordingFrames(path_of_frames, name, None, file if file.is_file() else None)
+    recordings = [frames, *_find_namesakes(labels, frames)]
     try:
-        matched = match_frames(labels, path, [frames], "--identities", say=write_line)
+        matched = match_frames(labels, path, recordings, "--identities", say=write_line)
     except NoFrameError as error:  # the file may be meant for the other inputs
         write_line(f"{error} Its identities are not used here.")
         return replace(labels, places=np.zeros((len(labels.frames), 2), int)).select([])
-    recordings, indices = np.array(matched.row_places).T
-    if (is_late := indices >= length).any():
+    owners, indices = np.array(matched.row_places).T
+    if (is_late := (owners == 0) & (indices >= length)).any():
         write_line(
             f"--identities: '{file}' has only the frames 0 to {length - 1}, so these of '{path}' "
             f"are left out: {list_frames(np.array(matched.files)[is_late])}."
         )
-    return matched.select((recordings == 0) & ~is_late)
+    return matched.select((owners == 0) & ~is_late)
+
+
+def _find_namesakes(labels: Labels, own: RecordingFrames) -> list[RecordingFrames]:
+    """Return the labelled recordings that lie beside this one: ``day2/cam`` for ``day1/cam``."""
+    path, found = own.path.absolute(), {}
+    for stated in {strip_suffixes(name).rpartition("/")[0] for name in labels.frames}:
+        *folders, name = stated.split("/")
+        if name != strip_suffixes(path.name) or labels.format == "deeplabcut":
+            continue  # DeepLabCut's folder holds only copies of the recording's frames
+        for depth, parent in enumerate(path.parents[1 : len(folders) + 1], 1):
+            other = parent.joinpath(*folders[-depth:], path.name)
+            if os.path.exists(other) and not (path.exists() and other.samefile(path)):
+                found[other] = own._replace(path=other, video=None)
+    return list(found.values())
 
 
 def assign_anchors(labels: Labels, estimates: Estimates) -> Array:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import numpy as np
 
-from components.data.formats.frame_names import FrameNames, names_in
+from components.data.formats.frame_names import FrameNames, list_frames, names_in
 from components.data.formats.labels import Array, Labels
 from components.data.formats.limits import MAX_POINTS
 from components.data.media.files import natural_sort_key
@@ -44,6 +44,8 @@ def put_on_time_axis(labels: Labels, file: str | os.PathLike[str]) -> Labels:
     frames, positions = _list_frames(labels, file)
     if not len(frames):
         raise ValueError(f"'{file}' has no frame. Give a file that `keypoint-zoo predict` wrote.")
+    if not isinstance(frames, FrameNames) and (note := _describe_strays(frames, file)):
+        labels = replace(labels, notes=(*labels.notes, note))
     if np.array_equal(positions, np.arange(len(frames))):
         return replace(labels, frames=frames, places=None)
     order = np.argsort(positions)
@@ -77,13 +79,32 @@ def _list_frames(labels: Labels, file: str | os.PathLike[str]) -> tuple[Sequence
     return names, np.array([index[name] for name in labels.frames], int)
 
 
+def _describe_strays(frames: Sequence[str], file: str | os.PathLike[str]) -> str:
+    """Return a note if a video's frames are mixed with other names; else nothing."""
+    if (first := next(filter(_is_numbered, frames), None)) is None:
+        return ""
+    video = first.rpartition("/")[0]
+    strays = [name for name in frames if not _is_numbered(name) or name.rpartition("/")[0] != video]
+    if not strays:
+        return ""
+    return (
+        f"'{file}' has {list_frames(strays)} beside '{first}', so it is not of one video. Index t "
+        "of its tracks is not frame t, but the frame that Tracks.frames[t] names."
+    )
+
+
+def _is_numbered(frame: str) -> bool:
+    return frame.rpartition("/")[2].isdecimal()
+
+
 def _number_frames(labels: Labels, file: str | os.PathLike[str]) -> tuple[FrameNames, Array] | None:
     """Return what `_list_frames` does if the frames are those of one video; else None."""
-    if not all(name.rpartition("/")[2].isdecimal() for name in labels.frames) or not labels.frames:
+    paths = [name.rpartition("/")[0] for name in labels.frames]
+    if not paths or not all(map(_is_numbered, labels.frames)):
         return None
-    if len({strip_suffixes(name).rpartition("/")[0].casefold() for name in labels.frames}) > 1:
+    if len({strip_suffixes(path).casefold() for path in set(paths)} - {""}) > 1:
         return None
-    video = labels.frames[0].rpartition("/")[0]
+    video = next(filter(None, paths), "")
     recordings = [RecordingFrames(Path(video), "")]
     try:
         places = match_frames(labels, file, recordings, "Tracks.load", is_partial=True).places

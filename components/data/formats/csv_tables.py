@@ -37,7 +37,7 @@ from components.data.formats.spreadsheet import (
     unescape_cell,
 )
 from components.data.formats.text import local_name, portable_name
-from components.data.media.files import natural_sort_key
+from components.data.media.files import VIDEO_SUFFIXES, natural_sort_key
 from registry.io.atomic import atomic_write
 
 __all__ = ["escape_cell", "read_rows", "read_table", "unescape_cell", "write_csv"]
@@ -45,16 +45,18 @@ __all__ = ["escape_cell", "read_rows", "read_table", "unescape_cell", "write_csv
 PathLike = str | os.PathLike[str]
 
 _DECIMAL_COMMA = re.compile(r"[-+]?\d+,\d+(e[-+]?\d+)?", re.I)
+_SAVED_NUMBER = re.compile(r"'?(\d+)(?:\.0)?")  # as text in a spreadsheet, or as a float by pandas
+_OPTIONAL_ROLES = ("time", "other_file", "other_frame")
 _TEXT_ROLES = (
     "file",
     "id",
     "video",
     "videoidx",
     "frame",
-    "time",
     "track",
     "individual",
     "keypoint",
+    *_OPTIONAL_ROLES,
 )
 _LAYOUTS = (
     "Wide tables need NAME_x, NAME_y; long tables keypoint, x, y; both need file, video + frame, "
@@ -133,7 +135,7 @@ def _read_columns(
         )
     text_roles = [role for role in _TEXT_ROLES if role in roles]
     size_roles = ["width", "height"] if {"width", "height"} <= roles.keys() else []
-    used = {roles[r] for r in (*text_roles, *size_roles) if r != "time"} | set(numbers)
+    used = {roles[r] for r in (*text_roles, *size_roles) if r not in _OPTIONAL_ROLES} | set(numbers)
     used_keys = {title_key(titles[j]): j for j in used}
     for j, title in enumerate(titles):
         if j not in used and title_key(title) in used_keys:
@@ -172,13 +174,61 @@ def _read_times(table: Table, frames: Column, column: Column | None) -> Array | 
 
 
 def _frame_names(table: Table, roles: dict[str, int], texts: dict[str, Column]) -> Column:
+    """Return the name of each row's frame, from the columns that identify it."""
     files = texts.get("file")
-    if "frame" not in texts or (files and all(map(is_image_name, files.values))):
-        role = "file" if files else "id"
-        if "" in texts[role].values:
-            problem = "the image has no name. Fill it in."
-            raise table.error(texts[role].first_row(""), roles[role], problem)
-        return texts[role].map(local_name)
+    role = "other_frame" if "frame" not in texts and files and _are_videos(files) else "frame"
+    if role in texts and not (files and all(map(is_image_name, files.values))):
+        frames = _frame_numbers(table, texts[role], roles[role])
+        if not (files and _ends_in_frames(files, frames)):
+            videos = _video_names(table, roles, texts, frames)
+            return videos.join(frames) if videos else frames
+    role = "file" if files else "id"
+    if "" in texts[role].values:
+        problem = "the image has no name. Fill it in."
+        raise table.error(texts[role].first_row(""), roles[role], problem)
+    return texts[role].map(
+        lambda cell: number[1] if (number := _SAVED_NUMBER.fullmatch(cell)) else local_name(cell)
+    )
+
+
+def _are_videos(column: Column) -> bool:
+    return all(name.lower().endswith(VIDEO_SUFFIXES) for name in column.values)
+
+
+def _ends_in_frames(files: Column, frames: Column) -> bool:
+    """Return whether ``clip/000012`` has its own number beside it, counted from 0 or from 1."""
+    numbers = []
+    for column, pattern in ((files, r".+[/\\](\d{1,12})"), (frames, r"(\d{1,12})")):
+        matches = [re.fullmatch(pattern, name) for name in column.values]
+        if not all(matches):
+            return False
+        numbers.append(np.array([int(match[1]) for match in matches if match])[column.ids])
+    return np.unique(numbers[1] - numbers[0]).tolist() in ([0], [1])
+
+
+def _video_names(
+    table: Table, roles: dict[str, int], texts: dict[str, Column], frames: Column
+) -> Column | None:
+    """Return the video of each row; None if the table names none."""
+    role, other = "video" if "video" in texts else "file", texts.get("other_file")
+    if not (videos := texts.get(role)):
+        if other and len(other.values) > 1 and _are_videos(other):
+            return other.map(local_name)
+        if "videoidx" in texts and len(texts["videoidx"].values) > 1:
+            problem = "the videos have numbers but no names. Add a column 'video' with their names."
+            raise cell_error(table.path, table.header[0][0], roles["videoidx"], problem)
+        return None
+    named = [name for name in videos.values if name]
+    if 0 < len(named) < len(videos.values) and all(map(str.isdecimal, frames.values)):
+        if len(named) > 1:  # merged cells are saved empty, but the rows may have been sorted since
+            problem = "the video has no name. Fill it in."
+            raise table.error(videos.first_row(""), roles[role], problem)
+        videos = videos.map(lambda _: named[0])
+    return videos.map(local_name)
+
+
+def _frame_numbers(table: Table, column: Column, index: int) -> Column:
+    """Return the cells of the table's column ``index`` as numbers of six digits."""
     parser = NumberParser(table.path, table.separator)
 
     def pad(cell: str) -> str:
@@ -190,14 +240,10 @@ def _frame_names(table: Table, roles: dict[str, int], texts: dict[str, Column]) 
             number = math.nan
         if not (number >= 0 and number.is_integer()) or re.fullmatch(r"[1-9]\d*[.,]000", cell):
             problem = f"{cell[:40]!r} is not a frame number. Write whole numbers from 0."
-            raise table.error(texts["frame"].first_row(cell), roles["frame"], problem)
+            raise table.error(column.first_row(cell), index, problem)
         return f"{int(number):06d}"
 
-    frames, videos = texts["frame"].map(pad), texts.get("video") or files
-    if not videos and "videoidx" in texts and len(texts["videoidx"].values) > 1:
-        problem = "the videos have numbers but no names. Add a column 'video' with their names."
-        raise cell_error(table.path, table.header[0][0], roles["videoidx"], problem)
-    return videos.map(local_name).join(frames) if videos else frames
+    return column.map(pad)
 
 
 def _read_wide(table: Table) -> Labels:

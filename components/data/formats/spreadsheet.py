@@ -56,7 +56,11 @@ _ALIASES = {
     "videopath": "video",
     "videofile": "video",
     "videoname": "video",
+    "individuals": "individual",
+    "trackid": "track",
+    "trackname": "track",
 }
+_FRAME_ALIASES = ("framenumber", "frameindex", "frameid", "frameno", "frameno.", "framenum")
 _FILE_ALIASES = ("filename", "image", "imagename", "imagefile", "imagepath", "filepath", "path")
 _SUMMARIES = ("total", "totals", "grand total", "sum", "mean", "average")
 
@@ -400,16 +404,22 @@ def _header_ending(rows: list[Row]) -> list[Row]:
 
 
 def column_roles(titles: Sequence[str]) -> dict[str, int]:
-    """Return the first column of each normalized title."""
+    """Return the first column of each normalized title.
+
+    A column such as filename or frame_number is also ``other_file`` or ``other_frame``. It stands
+    for file or frame only if nothing else identifies the image.
+    """
     roles: dict[str, int] = {}
     for j, title in enumerate(titles):
         roles.setdefault(title_key(title), j)
     for alias, role in _ALIASES.items():
         if alias in roles:
             roles.setdefault(role, roles[alias])
-    alternatives = [roles[key] for key in _FILE_ALIASES if key in roles]
-    if alternatives and not {"file", "frame", "id"} & roles.keys():
-        roles["file"] = alternatives[0]
+    for role, aliases in (("file", _FILE_ALIASES), ("frame", _FRAME_ALIASES)):
+        if alternatives := [roles[key] for key in aliases if key in roles]:
+            roles[f"other_{role}"] = alternatives[0]
+            if not {"file", "frame", "id"} & roles.keys():
+                roles[role] = roles.pop(f"other_{role}")
     return roles
 
 

@@ -30,7 +30,9 @@ Place = tuple[int, int]  # a recording, and the index of a frame in it
 _SUFFIX = re.compile(
     rf"({'|'.join(map(re.escape, (*IMAGE_SUFFIXES, *VIDEO_SUFFIXES, '.pts')))})(?=/|$)", re.I
 )
+_VIDEO_SUFFIX = "|".join(map(re.escape, VIDEO_SUFFIXES))
 _PADDING = re.compile(r"(?<!\d)0+(?=\d)")
+_AS_UPLOADED = str.maketrans(" ", "_", "()")
 _LAST_NUMBER = re.compile(r"(\d+)\D*$")
 _DEEPLABCUT_FOLDER = "labeled-data"  # holds a folder of frames for each video
 
@@ -110,7 +112,8 @@ def match_frames(
     if len(repeated) > 1:
         raise ValueError(
             f"{context}: one frame matches {len(repeated)} times, as {list_frames(repeated)}. Keep "
-            "one row for each frame and individual, with its folder if names repeat."
+            "one row for each frame and individual, with its folder if names repeat. In a table, "
+            "tell animals apart in a column 'individual'."
         )
     if len(matched) < len(places) and not is_partial:
         lost = [labels.frames[f] for f in np.flatnonzero(places[:, 0] < 0).tolist()]
@@ -191,10 +194,13 @@ def _parts(path: str) -> Parts:
 
 
 def _key(name: str) -> str:
-    """Return the name of a frame without case, suffix and zero padding."""
+    """Return the name of a frame without case, suffix and zero padding.
+
+    Spaces and brackets are spelled as in a file that was uploaded to Label Studio.
+    """
     if name.isdecimal():
         return name.lstrip("0") or "0"
-    return _PADDING.sub("", fold_name(strip_suffixes(name)))
+    return _PADDING.sub("", fold_name(strip_suffixes(name))).translate(_AS_UPLOADED)
 
 
 def _count_shared(first: Parts, second: Parts) -> int:
@@ -379,8 +385,9 @@ class _Matcher:
 
 def _frame_number(image: str, video: _Target) -> str:
     """Return the key of the frame that an image is named after, as ``img0012.png`` is; else ""."""
-    own = "".join(re.escape(_key(part)) + "[-_. ]+" for part in video.parts[-1:])
-    match = re.fullmatch(rf"(?:{own})?(?:img|frame[-_ ]?)?(\d+)", _key(image))
+    own = "".join(map(re.escape, map(_key, video.parts[-1:])))
+    pattern = rf"(?:{own}(?:{_VIDEO_SUFFIX})?[-_.:#]+)?(?:img|frame[-_]?)?(\d+)"
+    match = re.fullmatch(pattern, _key(image))
     return match[1] if match else ""
 
 

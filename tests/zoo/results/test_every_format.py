@@ -1,6 +1,7 @@
 """Random poses survive each format, and everything that takes labels takes each format."""
 
 import json
+import shutil
 from dataclasses import replace
 
 import numpy as np
@@ -12,6 +13,7 @@ from components.data.formats import limits, spreadsheet
 from components.data.formats.detect_format import read_labels
 from components.data.media.video_writer import write_video
 from components.data.store.reader import FrameStore
+from tests.support.cases import for_each
 from zoo.annotate.project import LabelProject
 from zoo.cli import main
 from zoo.fewshot.label_table import from_normalized, labelled_instances, open_labelled
@@ -127,6 +129,30 @@ def test_an_edited_table_keeps_its_frame_numbers_and_individuals(kind, clip, tmp
     np.testing.assert_allclose(loaded.xy[:, :, order], tracks.xy, atol=1e-3)
     if kind == "tidy":
         np.testing.assert_allclose(loaded.times, tracks.times, atol=1e-9)
+
+
+@for_each("names", [("3.0", "5.0"), ("'000003", "'000005"), ("clip/3", "5"), ("a/3", "A.mp4/05")])
+def test_a_frame_keeps_its_number_in_any_spelling(names, tmp_path):
+    (file := tmp_path / "a.csv").write_text("file,nose_x,nose_y\n{},3,1\n{},5,1\n".format(*names))
+    x = zoo.Tracks.load(file).xy[:, 0, 0, 0]
+    np.testing.assert_array_equal(x, [np.nan, np.nan, np.nan, 3, np.nan, 5])
+
+
+def test_frames_that_are_not_of_one_video_are_reported(tmp_path):
+    (file := tmp_path / "a.csv").write_text("file,nose_x,nose_y\nclip/3,3,1\nclop/5,5,1\n")
+    with pytest.warns(UserWarning, match="'clop/5' beside 'clip/3'"):
+        assert zoo.Tracks.load(file).frames == ["clip/3", "clop/5"]
+
+
+def test_identities_are_not_applied_to_a_namesake(clip, tmp_path):
+    (file := tmp_path / "a.csv").write_text("file,track_id,nose_x,nose_y\nday2/clip/3,ann,3,1\n")
+    videos = [tmp_path / day / clip.name for day in ("day1", "day2")]
+    for video in videos:
+        video.parent.mkdir()
+        shutil.copyfile(clip, video)
+    named = read_identities(file, ["nose"])
+    found = [select_recording(named, file, VideoRecording(video), 8).row_places for video in videos]
+    assert found == [[], [(0, 3)]]
 
 
 @pytest.mark.filterwarnings("ignore:.*count as hidden")

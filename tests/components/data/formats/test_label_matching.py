@@ -230,7 +230,7 @@ def test_spellings_of_a_frame(name):
     assert match(["day1/cam/000003", name], VIDEOS) == ([[0, 3], [1, 12]], [])
 
 
-@for_each("name", ["img012.png", "frame_000012.PNG", "cam_12.jpg", "12.png"])
+@for_each("name", ["img012.png", "frame_000012.PNG", "cam_12.jpg", "cam.mp4_12.jpg", "12.png"])
 def test_an_image_that_is_taken_for_a_frame_is_reported(name):
     found, [note] = match([f"day2/cam/{name}"], VIDEOS)
     assert found == [[1, 12]]
@@ -240,6 +240,40 @@ def test_an_image_that_is_taken_for_a_frame_is_reported(name):
 @for_each("name", ["SHOT_2.JPG", r"D:\x\shot_002.png", "shot_0002"])
 def test_spellings_of_an_image(name):
     assert match([name], FOLDER) == ([[0, 1]], [])
+
+
+def test_label_studio_renames_what_is_uploaded():
+    folder = [RecordingFrames(Path("photos"), "", ["IMG 1.jpg", "IMG (2).jpg", "IMG_1.jpg"])]
+    names = ["/data/upload/3/0a1b2c3d-IMG_2.jpg", "/data/upload/3/4e5f6a7b-IMG_1.jpg"]
+    assert match(names, folder) == ([[0, 1], [0, 2]], [])
+
+
+@for_each(
+    "text",
+    [
+        "file,frame|a/000003,3|b/000010,10",
+        "file,frame|a/000003,4|b/000010,11",
+        "video,Frame number|a,3|b,10",
+        "file,frame_index|a.mp4,3|b.mp4,10",
+        "filename,frame|a.mp4,3|b.mp4,10",
+        "file|a.mp4:3|b.mp4#10",
+    ],
+)
+def test_columns_that_name_a_frame(text, tmp_path):
+    title, *rows = text.split("|")
+    file = tmp_path / "labels.csv"
+    file.write_text(f"{title},nose_x,nose_y\n" + "".join(f"{row},1,2\n" for row in rows))
+    frames = [f"{video}/{t:06d}" for video in "ab" for t in range(12)]
+    assert places(file, *frames) == ["a/000003", "b/000010"]
+
+
+def test_an_empty_cell_means_the_only_video(tmp_path):
+    file, text = tmp_path / "labels.csv", "video,frame,nose_x,nose_y\nb,0,1,2\n,1,1,2\n"
+    file.write_text(text)
+    assert places(file, "a/000001", "b/000000", "b/000001") == ["b/000000", "b/000001"]
+    file.write_text(text + "a,1,1,2\n")
+    with pytest.raises(ValueError, match="row 3, column 1: the video has no name"):
+        read_labels(file)
 
 
 def test_a_name_without_one_frame_is_never_passed_over():
