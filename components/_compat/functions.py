@@ -1,4 +1,4 @@
-"""Functions of release 0.1.0 that have no successor in ``components``."""
+"""Functions of earlier releases that have no successor in ``components``."""
 
 from __future__ import annotations
 
@@ -6,6 +6,8 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from torch import Tensor
 
     from registry.contract import Batch, Outputs
@@ -24,6 +26,14 @@ def fit_options(cfg: Mapping[str, Any]) -> dict[str, Any]:
     dataset = data.get("test") or data.get("train") or {}
     dataset = dataset.get("frame_dataset", dataset)
     return {key: dataset[key] for key in ("fit", "crop") if key in dataset}
+
+
+def container_duration(path: Path) -> float | None:
+    """Return the seconds that a video plays according to its header; None if it does not say."""
+    from components.data.media.video_container import open_container
+
+    with open_container(path) as container:
+        return container.duration / 1e6 if container.duration else None
 
 
 def ruler(normaliser: str, batch: Batch, keypoints: Tensor, eyes: Sequence[int] = (0, 1)) -> Tensor:

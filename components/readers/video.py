@@ -131,7 +131,7 @@ class Video:
         """Yield ``<recording>`` or, with several subjects or gaps, ``<recording>/1`` ..."""
         self.notes += describe_skipped(self._skipped_files)
         for number, clip in enumerate(self.recordings):
-            with contextlib.closing(FrameCache(_get_stated_length(clip))) as cache:
+            with contextlib.closing(FrameCache(_get_expected_length(clip))) as cache:
                 if clip.reader is None or not self.autocrop:  # workers read these in parallel
                     cache.close()
                 yield from self._cut(clip, self.rows[number] if self.rows else {}, cache)
@@ -294,10 +294,10 @@ def _get_fps(clip: Clip) -> float:
         return DEFAULT_FPS
 
 
-def _get_stated_length(clip: Clip) -> int:
-    """Return the number of frames in a video's header; 0 if it is unknown."""
+def _get_expected_length(clip: Clip) -> int:
+    """Return about the number of frames of a video; 0 if it is unknown."""
     try:
-        return 0 if clip.reader is None else clip.reader.stated_length
+        return 0 if clip.reader is None else clip.reader.expected_length
     except OSError:
         return 0
 

@@ -270,7 +270,7 @@ RENAMED = {
     "components.data.state_cache": {"read_clips": "compute_states"},
     "components.data.stated": {
         "cut_short": "is_truncated",
-        "seconds": "container_duration",
+        "seconds": "components._compat.functions:container_duration",
         "incomplete": "has_missing_frames",
     },
     "components.data.states": {"window": "random_window"},

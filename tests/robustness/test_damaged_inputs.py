@@ -207,7 +207,7 @@ def gif(path: Path, **options) -> list[np.ndarray]:
 def test_a_gif_has_all_its_frames(tmp_path, options, fps):
     expected = gif(tmp_path / "a.gif", **options)
     reader = video.VideoReader(tmp_path / "a.gif")
-    assert (len(reader), reader.stated_length, reader.missing) == (5, 5, 0)
+    assert (len(reader), reader.expected_length, reader.missing) == (5, 5, 0)
     assert reader.fps == pytest.approx(fps)
     np.testing.assert_array_equal(list(reader), expected)
     for i in (4, 0, 3, 2):

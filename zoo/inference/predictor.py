@@ -209,7 +209,7 @@ class Predictor:
         """
         is_video = self.fps is not None or recording.is_from_video()
         chain = self.make_chain(
-            recording.stated_length(),
+            recording.expected_length(),
             is_video=is_video,
             look_ahead=True,
             detect=not recording.is_prepared,

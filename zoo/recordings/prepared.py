@@ -53,7 +53,7 @@ class PreparedRecording(Recording):
             affine = fit_affine((0, 0), crop=self.store.window(clip, t))
             yield Frame(self.store.image(clip, t), affine)
 
-    def stated_length(self) -> int:
+    def expected_length(self) -> int:
         """Return the number of stored crops."""
         return sum(int(self.store.lengths[clip]) for clip in self.clips)
 

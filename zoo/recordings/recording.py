@@ -72,12 +72,12 @@ class Recording(ABC):
     def frame_sizes(self, num_frames: int) -> Array | None:
         """Return width and height (T, 2) once all frames have been read; None if unknown."""
 
-    def stated_length(self) -> int | None:
-        """Return the number of frames in all clips without reading any; None if unknown."""
-        return len(self.images) if self.reader is None else self.reader.stated_length or None
+    def expected_length(self) -> int | None:
+        """Return about the number of frames in all clips without decoding any; None if unknown."""
+        return len(self.images) if self.reader is None else self.reader.expected_length or None
 
     def stated_fps(self) -> float | None:
-        """Return the frame rate that its video declares; None if there is none."""
+        """Return the nominal frame rate of its video; None if there is none."""
         return None if self.reader is None else self.reader.native_fps
 
     def num_unreadable(self) -> int:
@@ -96,7 +96,7 @@ class Recording(ABC):
 
     def frames_to_check(self) -> set[int]:
         """Return the indices of the frames to compare with the training images."""
-        length = self.stated_length() or 10 * NUM_CHECKED_IMAGES
+        length = self.expected_length() or 10 * NUM_CHECKED_IMAGES
         return set(evenly_spaced(length, NUM_CHECKED_IMAGES))
 
     def is_from_video(self) -> bool:
@@ -178,7 +178,7 @@ class VideoRecording(Recording):
         else:
             images = iter_downscaled(self.reader, self._downscaled_size)
             affine = fit_affine(self.size)
-        images = track_progress(images, self.reader.stated_length, str(self.path))
+        images = track_progress(images, self.reader.expected_length, str(self.path))
         return (Frame(image, affine) for image in islice(images, start, None))
 
     def num_unreadable(self) -> int:

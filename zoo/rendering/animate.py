@@ -108,7 +108,7 @@ def animate(
         fps, total = PLAYBACK_FPS, 1
     else:
         reader = VideoReader(driving)
-        fps, total = reader.fps, reader.stated_length
+        fps, total = reader.fps, reader.expected_length
     follower = None
     if crop:
         follower = Follower(driving, fps, model.ood_detector.room if model.ood_detector else None)

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-import contextlib
+import bisect
 import functools
 import gc
 import itertools
 import os
-from collections.abc import Iterator, Sequence
+import threading
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from fractions import Fraction
 from pathlib import Path
 from typing import Any, cast
 
@@ -19,16 +21,21 @@ from numpy.typing import NDArray
 
 from components.data.media import gif
 from components.data.media.bit_depth import estimate_white_level, sample_indices, to_uint8
+from components.data.media.display_matrix import Orientation
 from components.data.media.images import Frame
 from components.data.media.limits import MAX_FRAME_PIXELS, check_pixel_count
+from components.data.media.resize import fit_image
 from components.data.media.timestamps import index_to_ms
 from components.data.media.video_container import (
-    DEMUX_ERRORS,
     count_stated_frames,
     frame_rate,
     has_missing_frames,
     has_timestamps,
+    is_length_confirmed,
+    iter_packets,
+    measure_frame_rate,
     open_container,
+    scan_packets,
 )
 
 _BLACK, _WHITE, _NEUTRAL_CHROMA = 16, 235, 128  # in the limited range. Source: ITU-R BT.601
@@ -69,7 +76,7 @@ class VideoDecoder:
 
     def __init__(self, path: Path) -> None:
         self.path, self._pid = path, os.getpid()
-        self._reformatter = VideoReformatter()
+        self._reformatter, self._lock = VideoReformatter(), threading.Lock()
         self._open()
         self._size = self._stream.codec_context.width, self._stream.codec_context.height
         check_pixel_count(path, self._size, MAX_FRAME_PIXELS)
@@ -97,8 +104,69 @@ class VideoDecoder:
         elif self.has_times:
             yield from itertools.dropwhile(lambda item: item[0] < start_ms, self._seek(start_ms))
 
+    def decode_numbers(self, numbers: Iterable[int]) -> Iterator[av.VideoFrame]:
+        """Yield the frames with these ascending numbers, or neighbours, without using any times.
+
+        It counts packets, and decodes only those from the last keyframe before each frame.
+        """
+        keyframes = scan_packets(self.path).keyframes
+        self._open()
+        num_read, last = 0, -1
+
+        def iter_counted() -> Iterator[av.Packet[Any]]:
+            nonlocal num_read
+            for packet in self._demux():
+                num_read += 1
+                yield packet
+
+        packets = iter_counted()
+        for number in numbers:
+            first, start = keyframes[bisect.bisect(keyframes, number, key=lambda k: k[0]) - 1]
+            if start >= num_read:
+                if start and not num_read:  # only the first packet may have the palette
+                    next(self._decode_packets(itertools.islice(packets, 1)), None)
+                self._stream.codec_context.flush_buffers()
+                frames = self._decode_packets(itertools.islice(packets, start - num_read, None))
+                last = first - 1
+            if number > last:
+                found = next(itertools.islice(frames, number - last - 1, None), None)
+            if found is None:
+                return
+            last = number
+            yield found[1]
+
+    def sample(self, choose: Callable[[int], Sequence[int]]) -> Iterator[av.VideoFrame]:
+        """Yield about the frames whose ascending numbers `choose` returns for the length."""
+        if not is_length_confirmed(self.path):
+            yield from self.decode_numbers(choose(scan_packets(self.path).length))
+            return
+        for number in choose(self.stated_length):
+            for _, frame in itertools.islice(self.decode(index_to_ms(number, self.fps)), 1):
+                yield frame
+
+    def estimate_length(self) -> int:
+        """Return the length in the header if the packets confirm it, or else their number."""
+        is_confirmed = is_length_confirmed(self.path)
+        return self.stated_length if is_confirmed else scan_packets(self.path).length
+
+    def measure_fps(self) -> float:
+        """Return `fps`, or the mean rate if the times of the frames contradict it."""
+        return self.fps if self._is_gif else measure_frame_rate(self.path)
+
+    def start_time(self) -> Fraction:
+        """Return the seconds on the file's own clock at which its first frame is shown."""
+        time_ms = next((time_ms for time_ms, _ in self.decode()), 0)
+        return Fraction(self._origin * self._stream.time_base) + Fraction(time_ms) / 1000
+
+    def orientation(self) -> Orientation:
+        """Return how the first frame is turned and mirrored."""
+        return next((Orientation.of(frame) for _, frame in self.decode()), Orientation())
+
     def to_rgb(self, frame: av.VideoFrame, side: int | None = None) -> Frame:
         """Return a frame upright as (H, W, 3) uint8 RGB, or stretched to (side, side, 3)."""
+        orientation = Orientation.of(frame)
+        if side is not None and orientation.is_oblique:  # stretching would change the angle
+            return fit_image(self.to_rgb(frame), side)[0]
         if self._white_level < 2**16:
             image = to_uint8(self._to_uint16(frame), self._white_level)
             if side is not None:
@@ -112,12 +180,12 @@ class VideoDecoder:
         else:  # FFmpeg rounds these differently to RGB and to BGR, which stored models have seen
             bgr = self._convert(frame, "bgr24", self._size)
             image = cast(Frame, cv2.cvtColor(bgr, cv2.COLOR_BGR2RGB))
-        return _upright(image, frame)
+        return orientation.apply(image)
 
     def to_gray(self, frame: av.VideoFrame) -> Frame:
         """Return the luma of a frame, upright as (H, W) uint8; valid where `is_gray_444` holds."""
         luma, gain = _plane(frame, 0), 255 / (_WHITE - _BLACK)
-        return _upright(cv2.addWeighted(luma, gain, luma, 0, -_BLACK * gain), frame)
+        return Orientation.of(frame).apply(cv2.addWeighted(luma, gain, luma, 0, -_BLACK * gain))
 
     def is_gray_444(self) -> bool:
         """Return whether this is H.264 4:4:4 without color, for which `to_gray` is faster.
@@ -145,13 +213,12 @@ class VideoDecoder:
     def pixel_aspect_ratio(self) -> float:
         """Return width / height at which players show a pixel of the upright frames."""
         ratio = float(self._stream.sample_aspect_ratio or 1)
-        is_sideways = ratio != 1 and any(
-            frame.rotation % 180 == 90 for _, frame in itertools.islice(self.decode(), 1)
-        )
-        return 1 / ratio if is_sideways else ratio
+        return 1 / ratio if ratio != 1 and self.orientation().degrees % 180 == 90 else ratio
 
     def has_missing_frames(self, times_ms: Sequence[float]) -> bool:
         """Return whether frames were lost, given the times of a full pass."""
+        if not (self.has_times or self._is_gif):  # a raw stream may end anywhere
+            return False
         if has_missing_frames(self.path, self.stated_length, self.fps, times_ms):
             return True
         is_short = self.has_times and len(times_ms) < self.stated_length
@@ -207,9 +274,12 @@ class VideoDecoder:
             margin_ms = 4 * margin_ms + 500  # without an index, a seek can pass the keyframe
         return self.decode()
 
-    def _decode_packets(self) -> Iterator[tuple[float, av.VideoFrame]]:
+    def _decode_packets(
+        self, packets: Iterable[av.Packet[Any]] | None = None
+    ) -> Iterator[tuple[float, av.VideoFrame]]:
+        """Decode some packets, or all from the current position, and then drain the decoder."""
         self._is_at_start, has_begun = False, False
-        for packet in self._demux():
+        for packet in itertools.chain(self._demux() if packets is None else packets, [None]):
             try:
                 frames = self._stream.codec_context.decode(packet)
             except av.FFmpegError:
@@ -222,30 +292,36 @@ class VideoDecoder:
                 time = 0 if ticks is None else (ticks - self._origin) * self._stream.time_base
                 yield float(1000 * time), frame
 
-    def _demux(self) -> Iterator[av.Packet[Any] | None]:
-        """Yield the packets up to the end or to an unreadable part, then None to drain."""
-        with contextlib.suppress(*DEMUX_ERRORS):
-            for packet in self._container.demux(self._stream):
-                # An empty packet repeats a frame, but would tell the decoder that the stream ends.
-                if packet.size and (not self._is_gif or gif.is_whole_frame(bytes(packet))):
-                    yield packet
-        yield None
+    def _demux(self) -> Iterator[av.Packet[Any]]:
+        """Yield the packets that are worth decoding."""
+        codec = self._stream.codec_context
+        # Such a decoder refuses half a packet, and PyAV then loses the frames that it still holds.
+        has_sizes = codec.name in ("h264", "hevc") and (codec.extradata or b"").startswith(b"\1")
+        for packet in iter_packets(self._container):
+            if has_sizes and packet.is_corrupt:
+                self.has_failed = True
+            elif not self._is_gif or gif.is_whole_frame(bytes(packet)):
+                yield packet
 
     def _convert(
         self, frame: av.VideoFrame, pixel_format: str, size: tuple[int, int], flags: int = _BICUBIC
     ) -> NDArray[Any]:
         """Convert a frame; from PyAV 18 on, wide gamut and high dynamic range map to BT.709."""
         colors: dict[str, Any] = {}
+        reformatter, lock = self._reformatter, self._lock
         is_hdr = frame.color_trc in _HDR_TRANSFERS
         if is_hdr or frame.color_primaries in _WIDE_PRIMARIES:
             colors["dst_color_primaries"] = _BT709
             colors["dst_color_trc"] = _BT709 if is_hdr else frame.color_trc
+            source = frame.format.name, frame.width, frame.height, frame.color_trc
+            reformatter, lock = _shared_reformatter(os.getpid(), *source, pixel_format, size)
         else:  # PyAV 17 refuses some values of these tags, although it would not use them
             frame.color_primaries = frame.color_trc = _UNSPECIFIED
         try:
-            return self._reformatter.reformat(
-                frame, *size, pixel_format, interpolation=flags, threads=1, **colors
-            ).to_ndarray()
+            with lock:
+                return reformatter.reformat(
+                    frame, *size, pixel_format, interpolation=flags, threads=1, **colors
+                ).to_ndarray()
         except av.FFmpegError as error:
             raise OSError(
                 f"the colours of '{self.path}' cannot be converted to RGB. Convert it, e.g. to "
@@ -268,20 +344,18 @@ class VideoDecoder:
 @functools.lru_cache(maxsize=2**12)
 def _estimate_white_level(path: Path, _mtime_ns: int) -> float:
     decoder = VideoDecoder(path)
-    return estimate_white_level(
-        decoder._to_uint16(frame)
-        for index in sample_indices(decoder.stated_length)
-        for _, frame in itertools.islice(decoder.decode(index_to_ms(index, decoder.fps)), 1)
-    )
+    return estimate_white_level(map(decoder._to_uint16, decoder.sample(sample_indices)))
+
+
+@functools.lru_cache(maxsize=8)
+def _shared_reformatter(_pid: int, *_conversion: Any) -> tuple[VideoReformatter, threading.Lock]:
+    """Return the reformatter of a process for one conversion; mapping colours takes it seconds.
+
+    Threads share it, because a server starts a new one for each frame that it is asked for.
+    """
+    return VideoReformatter(), threading.Lock()
 
 
 def _plane(frame: av.VideoFrame, index: int) -> NDArray[np.uint8]:
     plane: Any = frame.planes[index]
     return np.frombuffer(plane, np.uint8).reshape(-1, plane.line_size)[:, : plane.width]
-
-
-def _upright(image: NDArray[Any], frame: av.VideoFrame) -> Frame:
-    """Apply the rotation in a frame's metadata, if that is a multiple of 90 degrees."""
-    codes = {90: cv2.ROTATE_90_COUNTERCLOCKWISE, 180: cv2.ROTATE_180, 270: cv2.ROTATE_90_CLOCKWISE}
-    code = codes.get(frame.rotation % 360)
-    return cast(Frame, image if code is None else cv2.rotate(image, code))

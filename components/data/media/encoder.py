@@ -15,12 +15,14 @@ import av
 import cv2
 from av.container import OutputContainer
 
+from components.data.media.decoder import VideoDecoder
 from components.data.media.images import Frame
 from components.data.media.video_container import DEMUX_ERRORS, open_container
 
 _BT709, _BT601 = 1, 6  # Source: ITU-T H.273
 _SAMPLE_RATE = 48_000  # in Hz; AAC allows only some
 _CLOCK_RATE = 90_000  # in Hz, for frames at uneven times; MPEG's usual one
+_MAX_OVERLAP_S = 0.1  # of two frames of sound, whose times are rounded or jitter
 
 
 def encode_h264(
@@ -47,9 +49,10 @@ def encode_h264(
         if sound is not None:
             with open_container(Path(sound)) as source:
                 indices = [stream.index for stream in source.streams.audio if stream.codec_context]
+            start_s = VideoDecoder(Path(sound)).start_time() if indices else Fraction()
             for index in indices:  # each is read at its own pace
                 source = stack.enter_context(open_container(Path(sound)))
-                tracks.append(_encode_audio(output, source.streams[index]))
+                tracks.append(_encode_audio(output, source.streams[index], start_s))
         # `merge` starts every track, and so completes its stream, before the header is written.
         for packet in heapq.merge(*tracks, key=lambda packet: packet.dts * packet.time_base):
             output.mux(packet)
@@ -99,14 +102,31 @@ def _to_yuv420(image: Frame) -> Any:
     return planes
 
 
-def _encode_audio(output: OutputContainer, source: Any) -> Iterator[Any]:
-    """Yield the packets of an audio track, in mono or stereo, up to its first damaged part."""
+def _encode_audio(output: OutputContainer, source: Any, start_s: Fraction) -> Iterator[Any]:
+    """Yield the packets of an audio track from `start_s` on, which becomes 0, in mono or stereo."""
     layout = "mono" if source.codec_context.channels == 1 else "stereo"
     stream = output.add_stream("aac", _SAMPLE_RATE, layout=layout)
-    start_s = Fraction(source.container.start_time or 0, av.time_base)
-    with contextlib.suppress(*DEMUX_ERRORS, ValueError):  # the latter if its format changes
-        for frame in source.container.decode(source):
-            if frame.pts is not None:
-                frame.pts -= round(start_s / frame.time_base)
-            yield from stream.encode(frame)
+    end_s = None  # of the previous frame
+    with contextlib.suppress(ValueError):  # its format changes
+        for frame in _decode_audio(source):
+            time_s = (end_s or 0) if frame.pts is None else frame.pts * source.time_base - start_s
+            if end_s is not None and time_s < end_s:
+                if time_s < end_s - _MAX_OVERLAP_S:  # the clock of joined recordings restarts
+                    start_s -= end_s - time_s
+                time_s = end_s
+            end_s = time_s + Fraction(frame.samples, frame.sample_rate)
+            if end_s > 0:
+                frame.pts, frame.time_base = (
+                    round(time_s * frame.sample_rate),
+                    Fraction(1, frame.sample_rate),
+                )
+                yield from stream.encode(frame)
     yield from stream.encode(None)
+
+
+def _decode_audio(source: Any) -> Iterator[Any]:
+    """Yield the frames of an audio track, skipping damaged ones."""
+    with contextlib.suppress(*DEMUX_ERRORS):
+        for packet in source.container.demux(source):
+            with contextlib.suppress(av.FFmpegError):
+                yield from packet.decode()

@@ -5,7 +5,8 @@ from __future__ import annotations
 import contextlib
 import functools
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -33,6 +34,22 @@ class TiffDecoder:
             for index in range(math.ceil(start_ms), len(self._stack)):
                 yield index, self._stack.read(index)
 
+    def decode_numbers(self, numbers: Iterable[int]) -> Iterator[NDArray[Any]]:
+        """Yield the pages with these numbers, except damaged ones."""
+        return (page for number in numbers for _, page in islice(self.decode(number), 1))
+
+    def sample(self, choose: Callable[[int], Sequence[int]]) -> Iterator[NDArray[Any]]:
+        """Yield the pages whose numbers `choose` returns for the stack's length."""
+        return self.decode_numbers(choose(len(self._stack)))
+
+    def estimate_length(self) -> int:
+        """Return the number of pages."""
+        return len(self._stack)
+
+    def measure_fps(self) -> float:
+        """Return `fps`."""
+        return self.fps
+
     def to_rgb(self, page: NDArray[Any], side: int | None = None) -> Frame:
         """Return a page as (H, W, 3) uint8 RGB, or stretched to (side, side, 3)."""
         image = expand_gray(page if page.dtype == "uint8" else to_uint8(page, self._white_level))
@@ -52,5 +69,4 @@ class TiffDecoder:
 
     @functools.cached_property
     def _white_level(self) -> float:
-        samples = (next(self.decode(index), None) for index in sample_indices(len(self._stack)))
-        return estimate_white_level(sample[1] for sample in samples if sample is not None)
+        return estimate_white_level(self.sample(sample_indices))

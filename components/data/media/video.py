@@ -7,7 +7,7 @@ import os
 import warnings
 from array import array
 from collections.abc import Callable, Iterable, Iterator
-from itertools import islice
+from itertools import chain, islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -36,16 +36,18 @@ DEFAULT_FPS = 25.0
 MAX_PLAYBACK_FPS = 1000.0
 MAX_SCAN_FRAMES = 6000  # decoding that many large frames takes half a minute
 MIN_SEEK_FRAMES = 100  # shorter distances are decoded faster than they are sought
-_RATE_PROBE_FRAMES = 32
+SAMPLE_LEAD_FRAMES = 2  # samples are taken this much earlier, as the last frames may not decode
 
 
 class VideoReader:
     """Frames of a video, animated GIF or TIFF stack, in order by iteration or by index with `read`.
 
-    Headers can overstate the length, and seeking can land on a neighbouring frame. The first use of
-    `len` or `read` therefore decodes the file once and keeps a checksum per frame; `read` compares,
-    and decodes from the start if seeking was wrong. Every process opens the file itself, so an
-    instance can be used in forked and in spawned data loader workers.
+    Headers can omit or misstate the length, and seeking can land on a neighbouring frame. The first
+    use of `len` or `read` therefore decodes the file once and keeps a checksum per frame; `read`
+    compares, and decodes from the start if seeking was wrong. Every process opens the file itself,
+    so an instance can be used in forked and in spawned data loader workers.
+
+    Frames are turned and mirrored as the `ffmpeg` program shows them.
 
     Frames of more than 8 bits per channel are scaled once per file; see `bit_depth`. If the file is
     damaged or cut short, its frames are those that can be decoded, and a warning follows the last.
@@ -147,31 +149,36 @@ class VideoReader:
     @property
     def native_fps(self) -> float | None:
         """The recording's frame rate, nominal or mean if it varies; None if it has no times."""
-        fps = self._header_fps()
-        if fps is None or fps < MAX_PLAYBACK_FPS:
-            return fps
-        # files without a constant rate may declare their clock, such as 1000 or 90000 Hz, instead
-        times_ms = [time for time, _ in islice(self._open().decode(), _RATE_PROBE_FRAMES)]
-        times = clean_timestamps(times_ms, fps) if times_ms else None
-        if times is not None and times[-1] * fps > 2 * len(times):
-            return float((len(times) - 1) / times[-1])
-        return fps
+        decoder = self._open()
+        return (decoder.measure_fps() or None) if decoder.has_times else None
 
     @property
     def fps(self) -> float:
         """A rate for playback: the file's, or 25 if it has none or one of 1000 and more."""
-        fps = self._open().fps
+        fps = self._open().measure_fps()
         return fps if 0 < fps < MAX_PLAYBACK_FPS else DEFAULT_FPS
 
     @property
-    def stated_length(self) -> int:
-        """Number of frames in the header, which may be wrong; 0 if the file does not say."""
-        return self._open().stated_length
+    def expected_length(self) -> int:
+        """About the number of frames, without decoding any; only `len` is exact.
+
+        It is the length in the header if the file ends there. Otherwise the packets are counted.
+        """
+        return self._open().estimate_length()
 
     @property
     def pixel_aspect_ratio(self) -> float:
         """Width / height at which players show a pixel, such as 4 / 3 for AVCHD of 1440 x 1080."""
         return self._open().pixel_aspect_ratio()
+
+    @property
+    def is_mirrored_or_oblique(self) -> bool:
+        """Whether its display matrix is more than quarter turns, which alone 0.4.0 applied."""
+        decoder = self._open()
+        if isinstance(decoder, TiffDecoder):
+            return False
+        orientation = decoder.orientation()
+        return orientation.is_mirrored or orientation.is_oblique
 
     def read(self, index: int) -> Frame:
         """Return frame `index`, counted from 0.
@@ -208,31 +215,31 @@ class VideoReader:
     def sample(self, count: int) -> list[Frame]:
         """Return up to `count` frames (H, W, 3) from all over the video, without a full pass.
 
-        They are evenly spaced as far as seeking is exact. A file that does not state its length
-        gives only its first frame. Damage shortens the list; a full pass reports it.
+        They are evenly spaced as far as seeking is exact. Damage shortens the list; a full pass
+        reports it.
 
         Raises:
             OSError: the file is not a video, or its frames exceed the size limit.
         """
-        length = self.stated_length or 1
-        frames: list[Frame] = []
-        count = min(count, length)
-        for i in range(count):
-            index = round(i * (length - 1) / max(count - 1, 1))
-            try:
-                frames += islice(self.iter_candidates(index), 1)
-            except OSError:
-                break
-        return frames
+
+        def choose(length: int) -> list[int]:
+            indices = np.linspace(0, length - 1, min(count, length)).round().astype(int)
+            return [max(int(index) - SAMPLE_LEAD_FRAMES, 0) for index in indices]
+
+        decoder = self._open()
+        return [expand_gray(self._converter(decoder)(frame)) for frame in decoder.sample(choose)]
 
     def iter_candidates(self, index: int) -> Iterator[Frame]:
         """Yield frames of which one is probably frame `index`, cheapest first, without a full pass.
 
-        A seek finds it in most videos, but lands elsewhere if the frame rate varies. The last
-        candidate is therefore decoded from the start, for an index below `MAX_SCAN_FRAMES`.
+        A seek finds it in most videos, but lands elsewhere if the frame rate varies or is stated
+        wrongly. Next, the packets are counted. The last candidate is decoded from the start, for
+        an index below `MAX_SCAN_FRAMES`.
         """
         decoder = self._open()
-        for _, frame in islice(decoder.decode(index_to_ms(index - 2, decoder.fps)), 5):
+        sought = islice(decoder.decode(index_to_ms(index - 2, decoder.fps)), 5)
+        counted = decoder.decode_numbers(range(max(index - 2, 0), index + 3))
+        for frame in chain((frame for _, frame in sought), counted):
             yield expand_gray(self._converter(decoder)(frame))
         if index < MAX_SCAN_FRAMES:
             yield from self.pick((index,))

@@ -37,7 +37,8 @@ def write_video(
         path: .mp4 or another container of H.264.
         frames: (H, W, 3), of one size.
         fps: frames per second.
-        sound: a video whose audio tracks are taken over as AAC, if it has any.
+        sound: a video whose audio tracks are taken over as AAC, if it has any. What is heard with
+            its first frame is heard with the first of `frames`.
         pixel_aspect_ratio: width / height at which players show a pixel.
         times: the seconds at which the frames are shown, one each, if their rate varies.
 

@@ -127,7 +127,7 @@ class FileFrames:
             resized: list[Array | None] = []
             frames: Iterable[Array | None] = [None] * len(clip.paths)
             if clip.one_file:
-                expected = None if clip.reader is None else clip.reader.stated_length
+                expected = None if clip.reader is None else clip.reader.expected_length
                 frames = track_progress(clip.frames(), expected, f"reading {clip.paths[0].name}")
             for frame in frames:
                 length += 1

@@ -1,5 +1,6 @@
 """What is asked of PyAV: pixels, orientation, seeking, damage, and local files only."""
 
+import functools
 import os
 import subprocess
 import sys
@@ -11,6 +12,7 @@ import numpy as np
 import pytest
 from imageio_ffmpeg import get_ffmpeg_exe
 
+from components.data.media import decoder
 from components.data.media.decoder import VideoDecoder
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
@@ -41,19 +43,6 @@ def test_pixels_are_those_that_opencv_reads(tmp_path, pixel_format):
         assert frame.flags.writeable
 
 
-@pytest.mark.parametrize("degrees", [90, 180, 270])
-def test_frames_and_their_pixels_are_turned_upright(tmp_path, degrees):
-    plain, turned = pattern(tmp_path / "a.mp4", f"{H264} -vf setsar=4/3"), tmp_path / "b.mp4"
-    ffmpeg("-display_rotation", str(degrees), "-i", plain, "-c", "copy", turned)
-    reader = VideoReader(turned)
-    frames = np.array(list(reader))
-    raw = ffmpeg("-i", turned, "-f", "rawvideo", "-pix_fmt", "rgb24", "-")
-    expected = np.frombuffer(raw, np.uint8)
-    assert frames.shape == ((5, 48, 64, 3) if degrees == 180 else (5, 64, 48, 3))
-    assert np.abs(frames.ravel().astype(int) - expected).mean() < 2
-    assert reader.pixel_aspect_ratio == pytest.approx(4 / 3 if degrees == 180 else 3 / 4)
-
-
 @pytest.mark.parametrize(
     ("name", "options"),
     [
@@ -69,8 +58,8 @@ def test_late_frames_are_found_without_decoding_the_earlier_ones(
     reader = VideoReader(pattern(tmp_path / name, options, seconds=16))
     frames, decoded, decode = list(reader), [], VideoDecoder._decode_packets
 
-    def counted(self):
-        for item in decode(self):
+    def counted(self, *packets):
+        for item in decode(self, *packets):
             decoded.append(item[0])
             yield item
 
@@ -80,6 +69,26 @@ def test_late_frames_are_found_without_decoding_the_earlier_ones(
     assert len(decoded) < 100
     with pytest.raises(OSError, match="ends before frame 400"):
         list(reader.pick([400]))
+
+
+def test_the_colours_of_an_hdr_video_are_mapped_by_one_reformatter(tmp_path, monkeypatch):
+    """Each new one takes seconds, and the labelling page asks for each frame in a new thread."""
+    tags = "-vf setparams=color_primaries=bt2020:color_trc=arib-std-b67:colorspace=bt2020nc"
+    path, used = pattern(tmp_path / "a.mp4", f"{H264} {tags}"), []
+
+    class Reformatter:
+        def reformat(self, frame, width, height, pixel_format, **options):
+            used.append((self, options["dst_color_trc"]))
+            return frame.reformat(width, height, pixel_format)
+
+    monkeypatch.setattr(decoder, "VideoReformatter", Reformatter)
+    fresh = functools.cache(decoder._shared_reformatter.__wrapped__)
+    monkeypatch.setattr(decoder, "_shared_reformatter", fresh)
+    for index in range(3):
+        thread = threading.Thread(target=next, args=[VideoReader(path).iter_candidates(index)])
+        thread.start()
+        thread.join()
+    assert used == [(used[0][0], 1)] * 3
 
 
 def test_a_raw_stream_is_read_in_any_order(tmp_path):

@@ -155,9 +155,7 @@ def test_overstated_header_is_not_believed(tmp_path):
     path.write_bytes(data)
     assert cv2.VideoCapture(str(path)).get(cv2.CAP_PROP_FRAME_COUNT) == 60
     reader = video.VideoReader(path)
-    with pytest.warns(UserWarning, match=r"clip\.avi' is damaged or cut short: 40 of 60 frames"):
-        assert len(reader) == 40
-    assert reader.missing == 20
+    assert (reader.expected_length, len(reader), reader.missing) == (40, 40, 0)
 
 
 def test_reader_in_other_processes(tmp_path):
