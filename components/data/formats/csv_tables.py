@@ -152,13 +152,43 @@ def _read_columns(
     if size_roles:
         np.maximum.at(sizes, frames.ids, np.nan_to_num(values[:, -2:]).clip(0, 2**30).astype(int))
     individuals, individual_ids = [""], np.zeros(len(values), np.int32)
+    notes: list[str] = []
     if column := texts.get("individual") or texts.get("track"):
+        usual = _usual_spellings(column, frames, texts.get("keypoint"))
+        notes += [
+            f"'{table.path}': the individual {a!r} is taken for {b!r}." for a, b in usual.items()
+        ]
+        column = column.map(lambda name: usual.get(name, name))
         individuals = sorted(filter(None, column.values), key=natural_sort_key)
         ids = {name: index for index, name in enumerate(individuals)}
         individual_ids = np.array([ids.get(v, -1) for v in column.values], np.int32)[column.ids]
-    fields = {"frames": tuple(frames.values), "frame_ids": frames.ids, "sizes": sizes}
+    fields: dict[str, Any] = {
+        "frames": tuple(frames.values),
+        "frame_ids": frames.ids,
+        "sizes": sizes,
+    }
     fields |= {"individuals": tuple(individuals), "individual_ids": individual_ids}
-    return {**fields, "times": _read_times(table, frames, texts.get("time"))}, texts, values
+    fields |= {"times": _read_times(table, frames, texts.get("time")), "notes": tuple(notes)}
+    return fields, texts, values
+
+
+def _fold(name: str) -> str:
+    return unicodedata.normalize("NFKC", name).casefold().strip(".")
+
+
+def _usual_spellings(column: Column, frames: Column, keypoints: Column | None) -> dict[str, str]:
+    """Return the usual name of each individual that was typed in another way in some rows."""
+    if len(set(map(_fold, column.values))) == len(column.values):
+        return {}
+    points = frames.ids if keypoints is None else group_rows(frames.ids, keypoints.ids)[1]
+    commonest: dict[str, int] = {}
+    usual = {}
+    for j in np.argsort(-np.bincount(column.ids), kind="stable").tolist():
+        k = commonest.setdefault(_fold(column.values[j]), j)
+        # If both spellings have the same point in one frame, they are two animals.
+        if k != j and not np.isin(points[column.ids == j], points[column.ids == k]).any():
+            usual[column.values[j]] = column.values[k]
+    return usual
 
 
 def _read_times(table: Table, frames: Column, column: Column | None) -> Array | None:
@@ -306,7 +336,7 @@ def _read_long(table: Table) -> Labels:
     table.check_shape(len(starts), len(names), values.size)
     spellings: dict[str, int] = {}
     for j, name in enumerate(names):
-        k = spellings.setdefault(unicodedata.normalize("NFKC", name).casefold().strip("."), j)
+        k = spellings.setdefault(_fold(name), j)
         # Two spellings in one instance are two keypoints; otherwise one is likely a typo.
         if k != j and not np.isin(rows[columns == j], rows[columns == k]).any():
             problem = f"{name!r} is also spelled {names[k]!r}. Use one spelling."

@@ -138,6 +138,19 @@ def test_a_frame_keeps_its_number_in_any_spelling(names, tmp_path):
     np.testing.assert_array_equal(x, [np.nan, np.nan, np.nan, 3, np.nan, 5])
 
 
+@pytest.mark.parametrize("kind", ["csv", "tidy"])
+def test_a_retyped_name_is_no_further_animal(kind, clip, tmp_path):
+    tracks = random_tracks(np.random.default_rng(4), clip, 2)
+    file = save(tracks, tmp_path, kind)
+    file.write_bytes(file.read_bytes().replace(b",ann,", b",Ann,", 1))
+    with pytest.warns(UserWarning, match="'Ann' is taken for 'ann'"):
+        loaded = zoo.Tracks.load(file)
+    assert loaded.individuals == tracks.individuals
+    np.testing.assert_allclose(loaded.xy, tracks.xy, atol=1e-3)
+    two = save(replace(tracks, individuals=("A", "a")), tmp_path, kind)
+    assert sorted(zoo.Tracks.load(two).individuals) == ["A", "a"]
+
+
 def test_frames_that_are_not_of_one_video_are_reported(tmp_path):
     (file := tmp_path / "a.csv").write_text("file,nose_x,nose_y\nclip/3,3,1\nclop/5,5,1\n")
     with pytest.warns(UserWarning, match="'clop/5' beside 'clip/3'"):
