@@ -14,7 +14,12 @@ import cv2
 import numpy as np
 
 from components.data.media.images import Frame, read_frame
-from components.data.media.video import DEFAULT_FPS, MIN_SEEK_FRAMES, VideoReader
+from components.data.media.video import (
+    DEFAULT_FPS,
+    MAX_WITHHELD_FRAMES,
+    MIN_SEEK_FRAMES,
+    VideoReader,
+)
 from registry.runtime.progress import track_progress
 from zoo.results.overlays import TRAIL_FRAMES
 from zoo.results.result_files import ResultFiles
@@ -142,7 +147,9 @@ def _open_video(path: str, tracks: Tracks) -> VideoReader:
     for image in track_progress(reader, len(tracks.xy), f"indexing {path}"):
         height, width = image.shape[:2]
     size = (width, height) if tracks.sizes is None else tuple(tracks.sizes[0])
-    if (len(reader), width, height) != (len(tracks.xy), *size):
+    # How many of its last frames a damaged video yields depends on the decoder.
+    max_surplus = MAX_WITHHELD_FRAMES if reader.missing else 0
+    if not 0 <= len(reader) - len(tracks.xy) <= max_surplus or (width, height) != size:
         raise ValueError(
             f"'{path}' has {len(reader)} frames of {width} x {height} pixels, but the result is of "
             f"{len(tracks.xy)} frames of {size[0]} x {size[1]}. Give its video with --video PATH."

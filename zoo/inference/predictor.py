@@ -349,6 +349,12 @@ class Predictor:
             rest += f" {clip}"
         elif top_down := self.top_down:
             rest += f" {chain.zoom} {top_down.num_individuals} {top_down.given_count is not None}"
+        if (
+            not recording.is_prepared
+            and recording.reader
+            and recording.reader.is_mirrored_or_oblique
+        ):
+            rest += " as displayed"  # the keys without this are of frames in another orientation
         file = recording.data_file.absolute()
         if file not in self._input_digests:
             self._input_digests[file] = digest_files([file])

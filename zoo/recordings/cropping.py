@@ -72,6 +72,9 @@ def _discard_outdated_crops(folder: Path, input_path: Path, recordings: Sequence
     clips = [clip.paths[:1] if clip.one_file else clip.paths for clip in recordings]
     # The paths count too, because they name the clips and the frames.
     content = ascii([([str(file) for file in files], _digest(files)) for files in clips])
+    # Earlier releases cropped these in another orientation, and their fingerprints must differ.
+    is_reoriented = any(map(_is_mirrored_or_oblique, recordings))
+    content += " as displayed" * is_reoriented
     prefix = f"{str(input_path.absolute())!a} "
     fingerprint = prefix + hashlib.sha256(content.encode()).hexdigest()
     fingerprint_file = folder / FINGERPRINT_FILE
@@ -79,12 +82,18 @@ def _discard_outdated_crops(folder: Path, input_path: Path, recordings: Sequence
         stored = fingerprint_file.read_text(encoding="ascii", errors="replace")
         if stored == fingerprint or not stored.startswith(prefix):  # `prepare` refuses the latter
             return
-        if stored != prefix + _former_digest(chain.from_iterable(clips)):
+        if is_reoriented or stored != prefix + _former_digest(chain.from_iterable(clips)):
             write_line(f"{input_path} has changed since it was cropped, so it is cropped again.")
             for file in folder.glob(f"{STORE_FILE}*"):  # with the journal of an interrupted write
                 file.unlink()
     with atomic_write(fingerprint_file) as temporary:
         temporary.write_text(fingerprint, encoding="ascii")
+
+
+def _is_mirrored_or_oblique(clip: Clip) -> bool:
+    with contextlib.suppress(OSError):  # reading its frames reports that
+        return clip.reader is not None and clip.reader.is_mirrored_or_oblique
+    return False
 
 
 def _digest(files: Sequence[Path]) -> str | None:

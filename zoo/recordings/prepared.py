@@ -11,7 +11,6 @@ from components.data.formats.frame_names import FrameNames
 from components.data.media.files import VIDEO_SUFFIXES, is_video, natural_sort_key
 from components.data.media.images import image_size
 from components.data.media.resize import fit_affine
-from components.data.media.video import VideoReader
 from components.data.store.reader import STORE_FILE, FrameStore
 from registry.assignment import match
 from registry.runtime.progress import track_progress
@@ -31,7 +30,7 @@ class PreparedRecording(Recording):
     def __init__(self, store: FrameStore, file: str, clips: Sequence[int]) -> None:
         self.store, self.path, self.clips = store, Path(file), clips
         if self.path.is_file() and is_video(self.path):
-            self.reader = VideoReader(self.path)
+            self.reader = store.open_video(clips[0])
         self._times: Array | None = None
         self._indices: Array | None = None
         self._file_names: list[str] = []  # empty if frames are numbered, as those of a video

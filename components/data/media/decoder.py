@@ -61,6 +61,9 @@ np.empty(30 * 2**20, np.uint8)
 class VideoDecoder:
     """The first video stream of a file. Decoding and conversion to an image are separate steps.
 
+    Args:
+        path, quarter_turns_only: as for `VideoReader`.
+
     Attributes:
         fps: the frame rate in the header, which FFmpeg guesses for raw streams; 0 if unknown.
         has_times: whether the frames have timestamps.
@@ -74,7 +77,8 @@ class VideoDecoder:
     _container: Any = None
     _thread_type = "AUTO"
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, *, quarter_turns_only: bool = False) -> None:
+        self._orient = Orientation.of_quarter_turns if quarter_turns_only else Orientation.of
         self.path, self._pid = path, os.getpid()
         self._reformatter, self._lock = VideoReformatter(), threading.Lock()
         self._open()
@@ -160,11 +164,11 @@ class VideoDecoder:
 
     def orientation(self) -> Orientation:
         """Return how the first frame is turned and mirrored."""
-        return next((Orientation.of(frame) for _, frame in self.decode()), Orientation())
+        return next((self._orient(frame) for _, frame in self.decode()), Orientation())
 
     def to_rgb(self, frame: av.VideoFrame, side: int | None = None) -> Frame:
         """Return a frame upright as (H, W, 3) uint8 RGB, or stretched to (side, side, 3)."""
-        orientation = Orientation.of(frame)
+        orientation = self._orient(frame)
         if side is not None and orientation.is_oblique:  # stretching would change the angle
             return fit_image(self.to_rgb(frame), side)[0]
         if self._white_level < 2**16:
@@ -185,7 +189,7 @@ class VideoDecoder:
     def to_gray(self, frame: av.VideoFrame) -> Frame:
         """Return the luma of a frame, upright as (H, W) uint8; valid where `is_gray_444` holds."""
         luma, gain = _plane(frame, 0), 255 / (_WHITE - _BLACK)
-        return Orientation.of(frame).apply(cv2.addWeighted(luma, gain, luma, 0, -_BLACK * gain))
+        return self._orient(frame).apply(cv2.addWeighted(luma, gain, luma, 0, -_BLACK * gain))
 
     def is_gray_444(self) -> bool:
         """Return whether this is H.264 4:4:4 without color, for which `to_gray` is faster.

@@ -41,7 +41,7 @@ class Orientation(NamedTuple):
             # In PyAV 17, `frame.side_data` makes a reference cycle, which keeps the pixels alive.
             matrix: Any = SideDataContainer(frame).get("DISPLAYMATRIX")
         except ValueError:  # PyAV 17 refuses all side data if it has no name for some of it
-            return cls(-frame.rotation % 360)
+            return cls.of_quarter_turns(frame)
         if matrix is None:
             return cls()
         a, b, _, c, d = struct.unpack_from("=5i", matrix)
@@ -49,6 +49,11 @@ class Orientation(NamedTuple):
             return cls()
         degrees = round(math.degrees(math.atan2(b / math.hypot(b, d), a / math.hypot(a, c)))) % 360
         return cls(degrees, determinant < 0 and not degrees % 90)  # FFmpeg mirrors no oblique frame
+
+    @classmethod
+    def of_quarter_turns(cls, frame: av.VideoFrame) -> Orientation:
+        """Read only PyAV's `rotation`, and only a multiple of 90 degrees."""
+        return cls(0 if frame.rotation % 90 else -frame.rotation % 360)
 
     @property
     def is_oblique(self) -> bool:

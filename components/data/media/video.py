@@ -36,6 +36,7 @@ DEFAULT_FPS = 25.0
 MAX_PLAYBACK_FPS = 1000.0
 MAX_SCAN_FRAMES = 6000  # decoding that many large frames takes half a minute
 MIN_SEEK_FRAMES = 100  # shorter distances are decoded faster than they are sought
+MAX_WITHHELD_FRAMES = 16  # that a decoder holds back to reorder them. Source: ITU-T H.264
 SAMPLE_LEAD_FRAMES = 2  # samples are taken this much earlier, as the last frames may not decode
 
 
@@ -55,6 +56,8 @@ class VideoReader:
     Args:
         path: the video file.
         warn: give that warning; otherwise, check `missing`.
+        quarter_turns_only: read the display matrix as releases before 0.5.0 did, which took a
+            mirror for a rotation. The sets that they prepared hold such frames.
 
     Attributes:
         missing: a lower bound on the number of undecodable frames; known after a full pass.
@@ -65,7 +68,10 @@ class VideoReader:
             exceed the size limit.
     """
 
-    def __init__(self, path: str | os.PathLike[str], *, warn: bool = True) -> None:
+    def __init__(
+        self, path: str | os.PathLike[str], *, warn: bool = True, quarter_turns_only: bool = False
+    ) -> None:
+        self._quarter_turns_only = quarter_turns_only
         self.path, self.warn = check_readable(path), warn
         self.missing = 0
         self._checksums: array[int] | None = None
@@ -173,7 +179,7 @@ class VideoReader:
 
     @property
     def is_mirrored_or_oblique(self) -> bool:
-        """Whether its display matrix is more than quarter turns, which alone 0.4.0 applied."""
+        """Whether its display matrix does more than turn the frames by quarters."""
         decoder = self._open()
         if isinstance(decoder, TiffDecoder):
             return False
@@ -275,7 +281,7 @@ class VideoReader:
         # PyAV is loaded only for videos: its libraries can disturb OpenCV's windows and cameras.
         from components.data.media.decoder import VideoDecoder
 
-        return VideoDecoder(self.path)
+        return VideoDecoder(self.path, quarter_turns_only=self._quarter_turns_only)
 
     def _converter(self, decoder: Any) -> Callable[[Any], Frame]:
         return decoder.to_gray if self._luma_only else decoder.to_rgb

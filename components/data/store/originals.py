@@ -6,6 +6,7 @@ import contextlib
 import os
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -25,10 +26,33 @@ Array = NDArray[Any]
 MATCH_THRESHOLD = 6  # grey levels; the same frame differs by up to 3, a moved subject by 12 or more
 # of the foreground; the rims of masked neighbours stay below it, and motion changes 5 % or more
 MAX_CHANGED_FRACTION = 0.01
+NUM_CHEAP_CANDIDATES = 10  # of a video; for the next one, it is decoded from the start
 MAX_SEARCH_DEPTH = 8  # levels of subfolders; it also ends a loop of links
 
 
-def iter_candidates(file: Path, name: str) -> Iterator[Array]:
+def open_video(file: Path, name: str, window: Crop, stored: Array) -> VideoReader:
+    """Open a video in the orientation that its stored frame `name` has; see `quarter_turns_only`.
+
+    Raises:
+        OSError: the file is gone.
+    """
+
+    def measure_error(reader: VideoReader) -> float:
+        errors = [np.inf]
+        with contextlib.suppress(OSError, ValueError):  # the window may lie outside the frame
+            for frame in islice(reader.iter_candidates(int(name)), NUM_CHEAP_CANDIDATES):
+                crop = fit_image(frame, len(stored), crop=window, border=cv2.BORDER_REPLICATE)[0]
+                errors.append(float(_difference(crop, stored).mean()))
+        return min(errors)
+
+    reader = VideoReader(file)
+    with contextlib.suppress(OSError):  # raised again when frames are read
+        if reader.is_mirrored_or_oblique:
+            return min(reader, VideoReader(file, quarter_turns_only=True), key=measure_error)
+    return reader
+
+
+def iter_candidates(file: Path, name: str, window: Crop, stored: Array) -> Iterator[Array]:
     """Yield frames (H, W, 3) of a folder or video, of which one is probably that called `name`.
 
     Raises:
@@ -37,7 +61,7 @@ def iter_candidates(file: Path, name: str) -> Iterator[Array]:
     if (file / name).is_file():
         yield read_frame(file / name)
     else:
-        yield from VideoReader(file).iter_candidates(int(name))
+        yield from open_video(file, name, window, stored).iter_candidates(int(name))
 
 
 def restore_detail(

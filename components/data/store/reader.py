@@ -26,6 +26,7 @@ from components.data.media.resize import (
     fit_image,
     to_normalized,
 )
+from components.data.media.video import VideoReader
 from components.data.motion.background import Background
 from components.data.sources.instance_crops import INSTANCE_CLIPS
 from components.data.sources.label_corrections import correct_labels
@@ -318,9 +319,19 @@ class FrameStore:
         """
         stored, window = self._decode(clip, t), self.window(clip, t)
         side = min(max(self.image_size, *window[2:]), MAX_DETAIL_SIZE)
-        candidates = originals.iter_candidates(Path(self.file(clip)), self.frame_name(clip, t))
+        file, name = Path(self.file(clip)), self.frame_name(clip, t)
+        candidates = originals.iter_candidates(file, name, window, stored)
         best = originals.restore_detail(stored, window, candidates, self.scene(clip), side)
         return self.image(clip, t) if best is None else best
+
+    def open_video(self, clip: int) -> VideoReader:
+        """Return the video that a clip was cut from, oriented like the stored frames.
+
+        Raises:
+            OSError: it is gone.
+        """
+        file, name = Path(self.file(clip)), self.frame_name(clip, 0)
+        return originals.open_video(file, name, self.window(clip, 0), self._decode(clip, 0))
 
     def source_image(self, clip: int, t: int) -> Path | None:
         """Return the image file that a frame was cut from; None for a video's, or if it is gone.
@@ -351,7 +362,7 @@ class FrameStore:
             file, name = image.parent, image.name
         best, min_error = None, np.inf
         with contextlib.suppress(OSError, ValueError):
-            for frame in originals.iter_candidates(file, name):
+            for frame in originals.iter_candidates(file, name, window, stored):
                 if (error := originals.match_error(frame, window, stored)) < min_error:
                     best, min_error = frame, error
                 if not min_error:

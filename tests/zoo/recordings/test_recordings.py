@@ -14,6 +14,8 @@ from imageio_ffmpeg import get_ffmpeg_exe
 from PIL import Image
 
 import zoo
+from components.data.media.display_matrix import Orientation
+from components.data.store.reader import FrameStore
 from tests.support.zoo_packages import loadable_package
 from zoo.cli import main
 from zoo.inference.chain.pose import PoseEstimator
@@ -56,6 +58,25 @@ def write_folder(folder, frames):
     for t, frame in enumerate(frames):
         assert cv2.imwrite(str(folder / f"{t}.png"), frame)
     return folder
+
+
+@pytest.mark.parametrize("is_earlier_release", [False, True])
+def test_a_set_finds_the_frames_of_a_mirrored_video(tmp_path, monkeypatch, is_earlier_release):
+    plain, video = encode(tmp_path / "plain.mp4", 20, "-vf", "crop=160:64:0:0"), tmp_path / "a.mp4"
+    words = ["-v", "error", "-display_hflip", "-i", plain, "-c", "copy", video]
+    subprocess.run([get_ffmpeg_exe(), *words], check=True)
+    with monkeypatch.context() as patch:
+        if is_earlier_release:
+            patch.setattr(Orientation, "of", Orientation.of_quarter_turns)
+        crop_recording(video, tmp_path / "set", 32, None)
+    store, shown = FrameStore(tmp_path / "set"), make_frames()[:, :64, ::-1].astype(int)
+    expected = shown[:, ::-1] if is_earlier_release else shown
+    original = store.source_frame(0, 5)[..., 0]
+    assert np.abs(original - expected[int(store.frame_name(0, 5))]).mean() < 1
+    assert np.abs(store.open_video(0).read(5)[..., 0] - expected[5]).mean() < 1
+    del store
+    crop_recording(video, tmp_path / "set", 32, None)  # `predict --crop` crops it anew
+    assert np.abs(FrameStore(tmp_path / "set").open_video(0).read(5)[..., 0] - shown[5]).mean() < 1
 
 
 def test_points_are_those_of_the_model_and_nothing_is_written(model, tmp_path, monkeypatch):

@@ -16,7 +16,6 @@ from components.data.formats.labels import Labels
 from components.data.media.files import is_video
 from components.data.media.images import read_frame
 from components.data.media.resize import Crop, fit_image
-from components.data.media.video import VideoReader
 from components.data.sources.instance_crops import POINT_BOX
 from components.data.store.reader import FrameStore
 from registry.data.loader import evenly_spaced
@@ -120,7 +119,8 @@ def _read_whole_frames(store: FrameStore, frames: Frames) -> Iterator[tuple[Fram
         if all(files := [frames[key].file for key in keys]):
             images = (read_frame(file) for file in files if file)
         elif is_video(Path(recording)) and all(key.name.isdecimal() for key in keys):
-            images = VideoReader(recording).pick(int(key.name) for key in keys)
+            clip, _ = frames[keys[0]].views[0]
+            images = store.open_video(clip).pick(int(key.name) for key in keys)
         else:
             raise OSError(f"the whole frames of '{recording}' cannot be read")
         for key, image in zip(keys, images):
