@@ -29,6 +29,7 @@ from zoo.fewshot.schedule import Stage, StageMaker
 from zoo.training.process_pool import worker_environments
 
 MEASURED_SECONDS = 0.25  # for each figure
+MAX_TIMED_CALLS = 5  # so that a resumed fit with little left to do makes only a dozen steps more
 # Seconds that do not depend on the steps: starting a worker process, a training of the network on
 # the pixels, and a training of a head, which loads the backbone.
 WORKER_SECONDS, PIXEL_RUN_SECONDS, HEAD_RUN_SECONDS = 8.0, 1.0, 2.5
@@ -154,7 +155,7 @@ def time_call(function: Callable[[], Any]) -> float:
     function()
     synchronize(device)
     start, count = time.perf_counter(), 0
-    while count < 1 or (count < 10 and time.perf_counter() - start < MEASURED_SECONDS):
+    while count < 1 or (count < MAX_TIMED_CALLS and time.perf_counter() - start < MEASURED_SECONDS):
         function()
         synchronize(device)
         count += 1
