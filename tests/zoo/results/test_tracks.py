@@ -66,6 +66,13 @@ def test_what_was_saved_is_loaded(ending, tmp_path):
     assert_same(zoo.Tracks.load(file), tracks.individual(0), ())
 
 
+def test_npz_keeps_the_fields_that_are_not_at_their_defaults(tmp_path):
+    tracks = awkward_tracks(2, tmp_path)
+    tracks = replace(tracks, tracked=False, calibrated=True, individuals=("bob", "ann"))
+    tracks.save(tmp_path / "result.npz")
+    assert_same(zoo.Tracks.load(tmp_path / "result.npz"), tracks, ALL)
+
+
 def test_what_is_unknown_stays_unknown(tmp_path):
     tracks = replace(make_tracks(2), scores=None, fps=None, times=None, tracked=False)
     tracks.xy[4:6] = np.nan  # COCO would move an untracked instance to the first column
