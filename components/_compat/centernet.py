@@ -1,4 +1,4 @@
-"""What ``detectors/centernet`` offered in release 0.3.0, when it was ``pipelines/centernet``."""
+"""Detectors as they were in release 0.3.0: pipelines, such as ``pipelines/centernet``."""
 
 from __future__ import annotations
 
@@ -9,6 +9,15 @@ from numpy.typing import NDArray
 from torch import nn
 
 from registry.protocols import role_defaults
+
+
+def check_is_detector(part: Any) -> None:
+    """Raise ValueError unless a part is a detector, or a pipeline that served as one in 0.3.0."""
+    if not (hasattr(part, "find_instances") or hasattr(part, "detect")):
+        raise ValueError(
+            f"instance_detector must be one of detectors, but {type(part).__name__} has no method "
+            "find_instances(frames, min_score, zoom)."
+        )
 
 
 class ReleasedCenterNet(nn.Module):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import fields, replace
 from typing import Any
 
@@ -10,6 +10,7 @@ import torch
 from torch import Tensor
 from torch.nn import functional as F
 
+from components._compat.centernet import check_is_detector
 from components.ops.confidence import MIN_SCORE
 from components.ops.flips import flip_order
 from components.ops.gaussians import spatial_softmax
@@ -23,9 +24,11 @@ from registry.protocols import (
     HeatmapPrior,
     InstanceDetector,
     OnlineTracker,
+    Pipeline,
     Tracker,
 )
 from registry.roles import PIPELINES
+from registry.thresholds import PredictThresholds
 
 GUIDE_RADIUS = 0.08  # within which a landmark moves freely; the image is 2 wide
 MAX_GUIDE_PENALTY = 5.0  # on a logit, so that a far peak still wins if nothing is near
@@ -55,8 +58,11 @@ class Ensemble(Detector):
         min_mean_score: ``predict`` says that a recording with a lower mean score needs labels.
         instance_detector: such as ``detectors/centernet``. The commands and ``zoo.predict`` cut the
             images for this pipeline out of whole frames with it; its own methods take such crops.
+            A pipeline with ``single`` and ``detect``, as detectors were in 0.3.0, also fits.
         tracker: gives the detector's instances their identities in a video of several animals. None
             means ``trackers/appearance`` with its defaults.
+        predict_thresholds: those values of :class:`registry.thresholds.PredictThresholds` that
+            differ from the defaults, by name.
 
     Attributes:
         tta_skip_confidence: the default of that argument of :meth:`predict`.
@@ -65,6 +71,7 @@ class Ensemble(Detector):
     """
 
     decode_over_time = True
+    predict_options = frozenset({"guides", "tta_skip_confidence"})
     tta_skip_confidence: float | None = None
 
     def __init__(
@@ -79,18 +86,27 @@ class Ensemble(Detector):
         tta_flip_pairs: Sequence[Sequence[int]] | None = None,
         calibration: tuple[float, float, float] = UNCALIBRATED,
         min_mean_score: float = 0.0,
-        instance_detector: InstanceDetector | None = None,
+        instance_detector: InstanceDetector | Pipeline | None = None,
         tracker: Tracker | OnlineTracker | None = None,
+        predict_thresholds: Mapping[str, Any] | None = None,
     ) -> None:
         super().__init__(encoder=encoder, bottleneck=bottleneck, tta_rotations=tta_rotations)
         if not 0 <= feature_weight <= 1:
             raise ValueError(f"feature_weight={feature_weight} must be from 0 to 1.")
+        if instance_detector is not None:
+            check_is_detector(instance_detector)
         self.feature_encoder, self.prior = feature_encoder, prior
         self.feature_weight = 0.0 if feature_encoder is None else feature_weight
         self.tta_flip_pairs, self.calibration = tta_flip_pairs, calibration
         self.min_mean_score, self.instance_detector = min_mean_score, instance_detector
         self.tracker = tracker
+        self.predict_thresholds = PredictThresholds.from_mapping(predict_thresholds)
         self.fills = self.infers = self.infers | {"landmarks.score"}
+
+    @property
+    def calibrated(self) -> bool:
+        """Whether the scores were calibrated on held-out labels."""
+        return tuple(self.calibration) != UNCALIBRATED
 
     def forward(self, batch: Batch) -> Outputs:
         """Detect the landmarks of the driving image."""

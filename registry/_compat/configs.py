@@ -45,6 +45,11 @@ def component_name(name: Any) -> Any:
     return tables.COMPONENTS.get(name, name) if isinstance(name, str) else name
 
 
+def former_names(role: str) -> list[str]:
+    """Return the names of a role whose components are now registered under other names."""
+    return [name for name in tables.COMPONENTS if name.startswith(f"{role}/")]
+
+
 def adapted_arguments(name: Any) -> set[str]:
     """Return the arguments of a registered name that an adapter takes care of."""
     return tables.ADAPTERS[name][0] if isinstance(name, str) and name in tables.ADAPTERS else set()

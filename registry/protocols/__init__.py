@@ -20,8 +20,14 @@ from registry.protocols.data import (
     Transform,
     Warp,
 )
-from registry.protocols.instances import InstanceDetector, OnlineTracker, Tracker
-from registry.protocols.lookup import PROTOCOLS, get_role, required_methods, role_defaults
+from registry.protocols.instances import InstanceDetector, OnlineTracker, TopDownModel, Tracker
+from registry.protocols.lookup import (
+    PROTOCOLS,
+    get_role,
+    required_methods,
+    role_defaults,
+    with_defaults,
+)
 from registry.protocols.metrics import Competitors, Metric
 from registry.protocols.networks import (
     AppearanceEncoder,
@@ -74,12 +80,14 @@ __all__ = [
     "Reader",
     "ShapePrior",
     "Spline",
+    "TopDownModel",
     "Tracker",
     "Transform",
     "Warp",
     "get_role",
     "required_methods",
     "role_defaults",
+    "with_defaults",
 ]
 
 keep_old_names(__name__)

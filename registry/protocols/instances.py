@@ -7,11 +7,14 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, ClassVar, Protocol
 
 from registry.protocols.networks import Network
+from registry.thresholds import DEFAULT_THRESHOLDS, PredictThresholds
 
 if TYPE_CHECKING:  # registering a dataset must not import torch
     import numpy as np
     from numpy.typing import NDArray
+    from torch import Tensor
 
+    from registry.contract import Outputs
     from registry.instances import Detections, Identities, Instances
 
 
@@ -24,10 +27,24 @@ class InstanceDetector(Network, Protocol):
     Attributes:
         single: whether a frame is expected to show only one animal, unless the user gives a number.
         fills: fields of Outputs that ``forward`` fills, such as ``extra.center_logits``.
+        resolves_contacts: whether it and the pose network have learned to part animals that touch.
+            Each of several poses is then guided by the frame before, and a point that two share is
+            given to one of them.
+        any_size: whether it is meant for other cameras than those of its training, so that all
+            sizes of animals are tried without a preference.
+        crop_sides: the least, typical and largest side of a crop in the training frames, in
+            pixels; None if unknown. With them, the size of the animals is measured more finely.
+        input_side: the side to which it resizes a typical crop, in pixels; None if it has none.
+            ``distill`` trains a detector further if it has both, takes ``crop_sides`` and
+            ``single`` as arguments, and fills ``extra.center_logits`` and ``extra.log_sides``.
     """
 
     single: bool = False
     fills: tuple[str, ...] = ()
+    resolves_contacts: bool = False
+    any_size: bool = False
+    crop_sides: tuple[float, float, float] | None = None
+    input_side: float | None = None
 
     @abstractmethod
     def find_instances(
@@ -85,3 +102,42 @@ class OnlineTracker(Protocol):
         Args:
             num_individuals: as for :meth:`Tracker.track`.
         """
+
+
+class TopDownModel(Network, Protocol):
+    """What ``zoo.predict``, ``annotate`` and ``distill`` read of a pipeline that finds keypoints.
+
+    A top-down model detects the animals first, and then finds the keypoints in a crop of each.
+    ``pipelines/ensemble`` is one. Any pipeline may set any of these attributes, and a
+    :class:`zoo.Model` has the defaults of the others.
+
+    Attributes:
+        instance_detector: finds the animals in whole frames. Without one, each frame is one crop.
+        tracker: follows several animals through a video; None means ``trackers/appearance``.
+        min_mean_score: a recording with a lower mean score needs labels; None if its scores do not
+            tell that.
+        calibrated: whether a score is the probability that its keypoint is right.
+        decode_over_time: whether the points of a video are chosen among the peaks of
+            ``landmarks.prob``, such that they move smoothly.
+        tta_rotations: the most passes through its network that one crop takes.
+        predict_options: the keyword arguments that ``predict`` takes, of these two. ``guides``
+            (B, K, 2) in [-1, 1] are the expected keypoints. Above ``tta_skip_confidence``, it may
+            skip test-time augmentation.
+        tta_skip_confidence: its own default for that argument, which then also applies to videos.
+        predict_thresholds: the settings of the stages around its networks. If the pipeline takes a
+            mapping as an argument of this name, its packages store all of the values.
+    """
+
+    instance_detector: InstanceDetector | None = None
+    tracker: Tracker | OnlineTracker | None = None
+    min_mean_score: float | None = None
+    calibrated: bool = False
+    decode_over_time: bool = False
+    tta_rotations: int = 1
+    predict_options: frozenset[str] = frozenset()
+    tta_skip_confidence: float | None = None
+    predict_thresholds: PredictThresholds = DEFAULT_THRESHOLDS
+
+    @abstractmethod
+    def predict(self, images: Tensor) -> Outputs:
+        """Crops (B, 3, S, S) in [0, 1] -> Outputs with ``landmarks``."""

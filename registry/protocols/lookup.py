@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, TypeVar
 
 from registry.protocols.data import (
     ClipDataset,
@@ -33,6 +33,8 @@ from registry.protocols.networks import (
     ShapePrior,
 )
 from registry.protocols.training import Hook, Loss, Pipeline
+
+Part = TypeVar("Part")
 
 PROTOCOLS: dict[str, tuple[type, ...]] = {
     "encoders": (Encoder, AppearanceEncoder),
@@ -68,6 +70,20 @@ def role_defaults(role: str) -> dict[str, Any]:
                 members = {k: v for k, v in vars(base).items() if not k.startswith("_")}
                 defaults |= {k: v for k, v in members.items() if not _is_abstract(v)}
     return defaults
+
+
+def with_defaults(part: Part, protocol: type) -> Part:
+    """Give an object those optional attributes of a protocol that it lacks, and return it.
+
+    Registering does this for the class of a component. This function serves objects that were never
+    registered, and attributes that may be submodules, which a default in the class would hide.
+    """
+    for name in protocol.__annotations__:
+        if not hasattr(part, name):
+            owner = part if hasattr(part, "__dict__") else type(part)  # a class with slots
+            setter = type.__setattr__ if isinstance(owner, type) else object.__setattr__
+            setter(owner, name, getattr(protocol, name))
+    return part
 
 
 def _is_abstract(value: Any) -> bool:

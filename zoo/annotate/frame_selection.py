@@ -62,7 +62,7 @@ def select_frames(
     seen = {data.file(clip) for clip, _ in labelled}
     unseen = {file: clips for file, clips in recordings.items() if file not in seen}
     selected: list[FrameId] = []
-    min_mean_score: float | None = getattr(model, "min_mean_score", None)
+    min_mean_score: float | None = None if model is None else model.min_mean_score
     budget = None if min_mean_score is None else MAX_PREDICTED_FRAMES
     if model is not None and min_mean_score and len(recordings) > 1:
         clips, num_predicted = _find_low_scores(data, unseen | recordings, labelled, model)

@@ -27,7 +27,7 @@ def read_window(data: FrameStore, frame: FrameId) -> Array | None:
 
 def uses_detector(model: Model | None, data: FrameStore) -> bool:
     """Return whether a model looks for the instances in the frames of a set."""
-    return data.has_whole_frames and getattr(model, "instance_detector", None) is not None
+    return data.has_whole_frames and model is not None and model.instance_detector is not None
 
 
 def detect_instances(model: Model, data: FrameStore, frame: FrameId) -> tuple[Array, Array]:

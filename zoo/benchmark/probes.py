@@ -92,7 +92,7 @@ def few_label_model(ref: str, substitute: str = "") -> dict[str, Any]:
         cfg = load_config("named_frames", {"rotation": 180})
         zoo.save(build(cfg["model"]).eval(), substitute, name="untrained", license="mit", cfg=cfg)
         return {"ref": substitute, "detector": False}
-    return {"ref": ref, "detector": getattr(model, "instance_detector", None) is not None}
+    return {"ref": ref, "detector": model.instance_detector is not None}
 
 
 def latency(ref: str, video: str) -> dict[str, float]:

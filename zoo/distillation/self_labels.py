@@ -28,13 +28,12 @@ class SelfLabeller:
     """Labels the frames of one recording.
 
     Args:
-        model: a loaded ``pipelines/ensemble`` with a detector.
+        model: a loaded model with a detector.
         frames: of the recording; the size of the animals is measured on the first few.
     """
 
     def __init__(self, model: Any, frames: Sequence[Frame]) -> None:
-        size, self.pose = model.preprocess.image_size, PoseEstimator(model)
-        self.detection = TopDown(model.instance_detector, size, None, model.min_mean_score)
+        self.detection, self.pose = TopDown.of_model(model), PoseEstimator(model)
         self.zoom = choose_zoom(self.detection, self.pose, frames[:NUM_ZOOM_FRAMES])
         self._names, pairs = model.keypoints["names"], model.keypoints["flip_pairs"]
         self._mirrored_order = flip_order(model.keypoints["count"], pairs) if pairs else None

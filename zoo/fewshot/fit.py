@@ -167,7 +167,8 @@ def _fit(
     with Status() as status, budget.counting():
         status.show("looking at the frames", budget.seconds_left())
         with log_to(log):
-            old, keep_frames = getattr(initial, "instance_detector", None), model is not None
+            old = None if initial is None else initial.instance_detector
+            keep_frames = model is not None
             detector = learn_detector(store, recipe, out / TRIALS_DIR, old, schedule, keep_frames)
         whole = store
         if detector is not None and detector.crops is not None:

@@ -51,7 +51,7 @@ def choose_sizes(maker: StageMaker, store: FrameStore, scale: float) -> dict[str
 def sizes_of(model: Any) -> dict[str, int]:
     """Return the recipe's variables as a model from ``fit`` has them; none for another model."""
     encoder = getattr(model, "encoder", None)
-    if not isinstance(encoder, LightUNet) or not hasattr(model, "min_mean_score"):
+    if not isinstance(encoder, LightUNet) or model.min_mean_score is None:
         return {}
     size = model.preprocess.image_size // (1 if model.feature_encoder is None else 2)
     return {

@@ -6,12 +6,10 @@ from types import SimpleNamespace
 
 import numpy as np
 
-from components.pipelines.detector import Detector
 from registry.contract import Landmarks, Outputs
 from registry.data.out_of_distribution import warn_out_of_distribution
 from registry.runtime import shell
 from registry.runtime.progress import write_line
-from zoo.inference.chain.detection import HIGH_SCORE
 from zoo.inference.chain.loop import Chain, Step
 from zoo.inference.chain.pose import ForwardPass
 from zoo.recordings.frame import Array
@@ -29,7 +27,7 @@ class Diagnostics:
 
     def __init__(self, chain: Chain, recording: Recording) -> None:
         self._chain, self._path = chain, recording.path
-        self._min_mean_score: float = getattr(chain.pose.model, "min_mean_score", 0.0)
+        self._min_mean_score: float = chain.pose.model.min_mean_score or 0.0
         self._to_check = recording.frames_to_check()
         self._num_frames = self._num_surplus = 0
         self.ood_remarks: list[str] = []
@@ -39,8 +37,9 @@ class Diagnostics:
         detection = self._chain.detection
         self._num_frames += len(step.detections)
         if detection.is_top_down and (limit := detection.num_individuals) is not None:
+            high = self._chain.pose.model.predict_thresholds.high_instance_score
             self._num_surplus += sum(
-                bool((found.scores[limit:] >= HIGH_SCORE).any()) for found in step.detections
+                bool((found.scores[limit:] >= high).any()) for found in step.detections
             )
         rows = [i for i in range(len(step.detections)) if first_frame + i in self._to_check]
         if rows and step.first_pass is not None:
@@ -80,10 +79,9 @@ class Diagnostics:
         pose = self._chain.pose
         if pose.model.ood_detector is None:
             return []
-        # These models can be slow, and render nothing that the check would need.
-        is_known = (
-            isinstance(pose.model, Detector) or pose.num_peaks > 1 or self._min_mean_score > 0
-        )
+        # The model can be slow, so it runs again only if the check needs its reconstruction.
+        needs_render = "reconstruction_error" in pose.model.ood_detector.quantiles
+        is_known = not needs_render or pose.num_peaks > 1 or self._min_mean_score > 0
         model = _replay(batch.landmarks, rows) if is_known else pose.model
         return pose.model.ood_detector.remarks(model, batch.images[rows])
 

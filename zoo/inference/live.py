@@ -12,7 +12,7 @@ from numpy.typing import NDArray
 
 from registry.runtime.progress import write_line
 from zoo.inference.chain.detection import TopDown, WholeFrames
-from zoo.inference.chain.zoom import MIN_ZOOM_GAIN, choose_zoom, score_frames
+from zoo.inference.chain.zoom import choose_zoom, score_frames
 from zoo.inference.predict import make_predictor
 from zoo.models.model import Model
 from zoo.recordings.frame import Array, Frame
@@ -145,7 +145,8 @@ class LivePredictor:
         if example.image.ndim == 3:
             swapped = [example._replace(image=np.ascontiguousarray(example.image[..., ::-1]))]
             zoom = choose_zoom(detection, pose, swapped)
-            if score_frames(detection, pose, swapped, zoom) > MIN_ZOOM_GAIN * score:
+            needed = detection.thresholds.min_zoom_gain * score
+            if score_frames(detection, pose, swapped, zoom) > needed:
                 self.zoom = zoom
                 advice = f"It scores better with red and blue exchanged: try bgr={not self._bgr}."
         write_line(

@@ -13,12 +13,13 @@ from typing import Any
 import numpy as np
 
 from components.data.formats.labels import Labels
-from components.ops.stats.calibration import UNCALIBRATED
 from registry.build import build
 from registry.errors import ConfigError
 from registry.instances import Identities, PossibleIdSwitch
 from registry.io.provenance import digest_files
+from registry.protocols import Tracker, with_defaults
 from registry.runtime.progress import write_line
+from registry.thresholds import DEFAULT_THRESHOLDS
 from zoo.inference.anchors import assign_anchors, read_identities, select_recording
 from zoo.inference.chain.appearance import VALUES_PER_KEYPOINT
 from zoo.inference.chain.backend import MIN_PASSES, accelerate
@@ -53,10 +54,7 @@ class Prediction:
 class Predictor:
     """A model with the user's options: detect -> crop -> pose -> track -> decode -> ``Tracks``.
 
-    These optional attributes of the model's pipeline choose the stages: ``instance_detector``
-    finds the animals in whole frames, ``tracker`` follows several of them, ``decode_over_time``
-    chooses the points of a video among the peaks of the heatmaps, and ``min_mean_score`` is the
-    score below which a recording needs labels.
+    The model chooses the stages, by the attributes of :class:`registry.protocols.TopDownModel`.
 
     Args:
         model: a loaded model; it runs on the device that it is on.
@@ -104,32 +102,26 @@ class Predictor:
         self._labels: Labels | None = None
         if identities is not None:
             self._labels = labels = self._read_identities(identities, name, num_individuals)
-            num_individuals = (
-                len(labels.individuals) if num_individuals is None else num_individuals
-            )
-        if (detector := getattr(model, "instance_detector", None)) is not None:
+            if num_individuals is None:
+                num_individuals = len(labels.individuals)
+        if model.instance_detector is not None:
             if num_individuals is not None and num_individuals < 1:
                 raise ConfigError(f"--individuals must be 1 or more, not {num_individuals}.")
-            min_mean_score = getattr(model, "min_mean_score", 0.0)
-            self.top_down = TopDown(
-                detector, preprocess.image_size, num_individuals, min_mean_score
-            )
+            self.top_down = TopDown.of_model(model, num_individuals)
         elif num_individuals is not None:
             raise ConfigError(
                 f"{name} has no detector, so it cannot count animals. Leave out --individuals."
             )
 
     def _read_identities(self, path: str | Path, name: str, count: int | None) -> Labels:
-        has_detector = getattr(self.model, "instance_detector", None) is not None
-        if not (has_detector and getattr(self._tracker, "uses_anchors", False)):
+        if self.model.instance_detector is None or not self._tracker.uses_anchors:
             raise ConfigError(
                 f"{name} needs a detector and a tracker such as {DEFAULT_TRACKER} to use "
                 "--identities. Leave that out, or fit the model again."
             )
         labels = read_identities(path, list(self.model.keypoints["names"]))
-        if (count is None and len(labels.individuals) < 2) or (count or math.inf) < len(
-            labels.individuals
-        ):
+        num_named = len(labels.individuals)
+        if (count is None and num_named < 2) or (count or math.inf) < num_named:
             raise ConfigError(
                 f"'{path}' names the individuals {', '.join(labels.individuals)}. Give the "
                 "number of all animals with --individuals."
@@ -138,8 +130,8 @@ class Predictor:
 
     @cached_property
     def _tracker(self) -> Any:
-        if (tracker := getattr(self.model, "tracker", None)) is not None:
-            return tracker
+        if self.model.tracker is not None:
+            return with_defaults(self.model.tracker, Tracker)
         return build({"type": DEFAULT_TRACKER}, "tracker", "trackers")
 
     @property
@@ -168,18 +160,18 @@ class Predictor:
             sample: given a number, returns up to so many frames, on which the size of the animals
                 is measured. Without it, they are taken to be as large as in training.
         """
-        passes_per_frame = getattr(self.model, "tta_rotations", 1)
+        passes_per_frame = self.model.tta_rotations
         is_long = num_frames is None or num_frames * passes_per_frame >= MIN_PASSES
         model = self._accelerated_model if is_long and not self.amp else self.model
-        decodes = look_ahead and getattr(model, "decode_over_time", False)
+        decodes = look_ahead and model.decode_over_time
         options = video_options(model) if is_video else {}
         pose = PoseEstimator(model, self.batch_size, NUM_PEAKS if decodes else 1, self.amp, options)
         if self.top_down is None or not detect:
             return Chain(WholeFrames(self.preprocess, self.batch_size), pose)
-        detection = replace(self.top_down, detector=model.instance_detector)
+        detection = TopDown.of_model(model, self.top_down.given_count)
         zoom = choose_zoom(detection, pose, sample(NUM_ZOOM_FRAMES) if sample else [])
         use_keyframes = is_video and decodes and detection.num_individuals == 1
-        can_follow = detection.resolves_contacts and pose.takes_guides
+        can_follow = detection.detector.resolves_contacts and pose.takes_guides
         follows = can_follow and is_video and look_ahead and detection.num_individuals != 1
         return Chain(detection, pose, use_keyframes, zoom, follows=follows)
 
@@ -215,17 +207,19 @@ class Predictor:
             detect=not recording.is_prepared,
             sample=recording.sample,
         )
-        if (zoom := chain.zoom) != 1 and not (self.top_down and self.top_down.any_size):
+        if (zoom := chain.zoom) != 1 and not (self.top_down and self.top_down.detector.any_size):
             write_line(
                 f"{recording.path}: the animals seem {zoom:g} times as large as in training."
             )
         tracking = self.make_tracking(chain, is_video or recording.is_numbered())
+        has_several_images = recording.is_images and (recording.expected_length() or 0) > 1
         chain = replace(
             chain,
-            zoom_each=chain.detection.is_top_down and not is_video and len(recording.images) > 1,
-            describes=getattr(tracking.tracker, "uses_appearance", False),
+            zoom_each=chain.detection.is_top_down and not is_video and has_several_images,
+            describes=tracking.tracker is not None and self._tracker.uses_appearance,
         )
         diagnostics, is_anchored = Diagnostics(chain, recording), False
+        thresholds = self.model.predict_thresholds
         points, scores, switches = [], [], list[PossibleIdSwitch]()
         for clip in recording.clips:
             iter_estimates = partial(self._iter_estimates, chain, recording, clip, diagnostics)
@@ -238,7 +232,7 @@ class Predictor:
                 write_line(
                     f"{recording.path}: no animal was found. If it shows one, it needs labels."
                 )
-            if not is_video and not (tracking.tracker and _is_sequence(recording, estimates)):
+            if not is_video and not (tracking.tracker and self._is_sequence(recording, estimates)):
                 tracking = replace(tracking, tracker=None)
                 if len(estimates.counts) > 1 and estimates.counts.max() > 1:
                     write_line(
@@ -247,7 +241,9 @@ class Predictor:
                     )
             identities, is_anchored = self._track(tracking, recording, estimates, proofread)
             individuals = identities.individuals
-            points.append(decode(estimates, individuals, tracking.num_individuals, is_video))
+            points.append(
+                decode(estimates, individuals, tracking.num_individuals, is_video, thresholds)
+            )
             scores.append(estimates.keypoint_scores.mean(axis=1)[individuals >= 0])
             switches += identities.possible_switches
         tracks = self._make_tracks(recording, name, recording.merge_clips(points))
@@ -274,7 +270,7 @@ class Predictor:
         given = proofread
         if labels is not None:
             given = select_recording(labels, self._labels_file, recording, len(estimates.counts))
-        if given is None or not getattr(tracking.tracker, "uses_anchors", False):
+        if given is None or tracking.tracker is None or not self._tracker.uses_anchors:
             if labels is not None:
                 write_line(f"{recording.path}: --identities is ignored, since nothing is tracked.")
             return tracking.track(estimates, fps), False
@@ -328,7 +324,7 @@ class Predictor:
             sizes=recording.frame_sizes(num_frames),
             fps=fps,
             times=times,
-            calibrated=tuple(getattr(self.model, "calibration", UNCALIBRATED)) != UNCALIBRATED,
+            calibrated=bool(self.model.calibrated),
         )
 
     @cached_property
@@ -355,6 +351,8 @@ class Predictor:
             and recording.reader.is_mirrored_or_oblique
         ):
             rest += " as displayed"  # the keys without this are of frames in another orientation
+        if self.model.predict_thresholds != DEFAULT_THRESHOLDS:
+            rest += f" {self.model.predict_thresholds}"
         file = recording.data_file.absolute()
         if file not in self._input_digests:
             self._input_digests[file] = digest_files([file])
@@ -364,8 +362,9 @@ class Predictor:
         appearance_length = chain.describes * VALUES_PER_KEYPOINT * shape[0]
         return ResumeFile(path, key, shape, is_top_down, former_key, appearance_length)
 
-
-def _is_sequence(recording: Recording, estimates: Estimates) -> bool:
-    """Return whether images have one size, and their animals move little from each to the next."""
-    sizes = recording.frame_sizes(len(estimates.counts))
-    return sizes is not None and not np.ptp(sizes, axis=0).any() and is_continuous(estimates)
+    def _is_sequence(self, recording: Recording, estimates: Estimates) -> bool:
+        """Return whether images have one size, and their animals move little between two."""
+        sizes = recording.frame_sizes(len(estimates.counts))
+        if sizes is None or np.ptp(sizes, axis=0).any():
+            return False
+        return is_continuous(estimates, self.model.predict_thresholds.max_sequence_step)

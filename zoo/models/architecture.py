@@ -10,6 +10,7 @@ from typing import Any
 from registry import plugins
 from registry._compat.configs import (
     component_name,
+    former_names,
     translate_architecture,
     translate_key,
     translate_tree,
@@ -36,7 +37,7 @@ MODEL_ROLES = (  # the only roles whose components a package may name
 
 def architectures() -> list[str]:
     """Return the pipelines that packages may use, including those of plugins."""
-    return PIPELINES.names()
+    return sorted({*PIPELINES.names(), *former_names("pipelines")})
 
 
 def get_architecture(cfg: Mapping[str, Any]) -> dict[str, Any]:

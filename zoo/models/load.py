@@ -15,6 +15,7 @@ from registry.config.loader import load_config
 from registry.data.out_of_distribution import load_ood_detector
 from registry.io import checkpoint
 from registry.runtime.device import select_device
+from registry.thresholds import THRESHOLDS_KEY, spell_out_thresholds
 from zoo.catalog.entry import Entry
 from zoo.catalog.model_refs import Access, parse_reference
 from zoo.errors import IntegrityError, UnknownEntryError
@@ -99,7 +100,7 @@ def load(
             ``force``: see :class:`zoo.catalog.model_refs.Access`.
 
     Returns:
-        A :class:`zoo.Model`, only if every check passes. Its ``predict`` takes images of any size.
+        A :class:`zoo.Model`, only if every check passes. Apply it with :func:`zoo.predict`.
 
     Raises:
         ZooError: one of the classes in zoo/errors.py; the text says what to do.
@@ -247,7 +248,11 @@ def _build_from_package(
     package: Package, entry: Entry, overrides: Mapping[str, Any] | None, num_elements: int
 ) -> Model:
     """Return the untrained model of a package whose weights have ``num_elements`` values."""
-    architecture = apply_overrides(package.config["architecture"], overrides)
+    architecture = package.config["architecture"]
+    if any(key.startswith(THRESHOLDS_KEY) for key in overrides or ()):  # an older one has none
+        stored = spell_out_thresholds(architecture["args"].get(THRESHOLDS_KEY))
+        architecture = {**architecture, "args": {**architecture["args"], THRESHOLDS_KEY: stored}}
+    architecture = apply_overrides(architecture, overrides)
     config = {**package.config, "architecture": architecture}
     name = config["name"]
     message = f"'{name}': its architecture is much larger than its weights. Do not use it."

@@ -2,24 +2,32 @@
 
 from __future__ import annotations
 
+import warnings
 from functools import cache
 from pathlib import Path
 from types import new_class
 from typing import TYPE_CHECKING, Any, ClassVar, SupportsIndex, cast
 
+import numpy as np
+import torch
 from torch import Tensor, nn
 
 from registry._compat.signatures import accepts_old_names
 from registry.contract import Outputs
 from registry.data.loader import evenly_spaced
 from registry.data.out_of_distribution import (
+    MAX_UNUSUAL_FRACTION,
     NUM_CHECKED_IMAGES,
     OodDetector,
     warn_out_of_distribution,
 )
+from registry.protocols import TopDownModel, with_defaults
+from zoo._compat.top_down import undeclared_members
 from zoo.catalog.entry import Entry
 from zoo.models.preprocess import Images, Preprocess, PreprocessedImages, to_model_input
 from zoo.package.reader import Package
+
+MAX_CROP_ASPECT = 1.2  # of the longer side of a crop to its shorter one
 
 
 @accepts_old_names
@@ -28,7 +36,8 @@ class Model(nn.Module):
 
     The object is an instance both of this class and of its pipeline's class, so it has the
     pipeline's submodules, state-dict keys and methods (``reconstruct``, ``animate``, ...). It can
-    be copied, pickled, moved with ``to`` and fine-tuned like any module.
+    be copied, pickled, moved with ``to`` and fine-tuned like any module. It also has all
+    attributes of :class:`registry.protocols.TopDownModel`.
 
     Attributes:
         entry: its row of the index; derived from the package or run if it has none.
@@ -44,8 +53,7 @@ class Model(nn.Module):
         frames: how many frames a prediction needs.
 
     Example:
-        ``batch = model.preprocess(["a.jpg", "b.jpg"])``, then
-        ``batch.to_original(model.predict(batch).landmarks.xy)`` gives (2, K, 2) in pixels.
+        ``zoo.predict(model, ["a.jpg", "b.jpg"]).xy`` is (2, individuals, K, 2) in pixels.
     """
 
     entry: Entry
@@ -77,7 +85,7 @@ class Model(nn.Module):
         # object changes its class instead, as with torch.nn.utils.parametrize.
         if not isinstance(pipeline, Model):
             pipeline.__class__ = _model_class(cast(type, type(pipeline)))
-        model = cast(Model, pipeline)
+        model = with_defaults(cast(Model, pipeline), TopDownModel)
         model.entry = entry
         model.keypoints = keypoints
         model.preprocess = preprocess
@@ -86,11 +94,13 @@ class Model(nn.Module):
         return model
 
     def predict(self, images: Images | PreprocessedImages | Tensor, **options: Any) -> Outputs:
-        """Find the landmarks of images. Only models whose pipeline takes images have this method.
+        """Run the network on images as they are; :func:`zoo.predict` gives points in pixels.
 
-        Unless the input is a tensor, up to 16 of the images are compared with the training images,
-        and there is a warning if they are out of distribution. A model from ``fit`` gives no such
-        warning: its calibrated scores say how far its points can be trusted.
+        Only models whose pipeline takes images have this method. It does not look for the animals,
+        not even with the model's own detector. If ``takes_crops`` is true, each image must
+        therefore be a square crop around one animal, and there is a warning if the images are not
+        square or score too low. For other models without calibrated scores, the warning says if
+        up to 16 of the images are out of distribution. A tensor of the model's size is not checked.
 
         Args:
             images: one image or a list of images of any size (paths, PIL images, (H, W, 3) uint8
@@ -108,17 +118,58 @@ class Model(nn.Module):
         """
         batch = images
         if self.preprocess is not None:
+            if not isinstance(images, (Tensor, PreprocessedImages)):
+                images = self.preprocess(images)
             batch = to_model_input(self, images)
-            is_calibrated = getattr(self, "min_mean_score", 0) > 0
+            is_calibrated = bool(self.min_mean_score)
             if self.ood_detector is not None and not (is_calibrated or isinstance(images, Tensor)):
                 sample = batch[evenly_spaced(len(batch), NUM_CHECKED_IMAGES)]
                 warn_out_of_distribution(self.ood_detector.remarks(self, sample))
         outputs: Outputs = super().predict(batch, **options)  # type: ignore[misc]  # the pipeline's
+        if self.takes_crops and (self.min_mean_score or self.instance_detector is not None):
+            _warn_unless_crops(self, images, outputs)
         return outputs
+
+    @property
+    def takes_crops(self) -> bool:
+        """Whether its own methods, and an exported file, expect a crop around one animal."""
+        crop_scale = None if self.ood_detector is None else self.ood_detector.room
+        return self.instance_detector is not None or bool(crop_scale)
 
     def __reduce_ex__(self, protocol: SupportsIndex) -> tuple[Any, ...]:
         # pickle cannot look up a generated class by its name, but it can look up the pipeline's
         return _empty_model, (self.pipeline_class,), self.__getstate__()  # type: ignore[no-untyped-call]
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        super().__setstate__(state)  # type: ignore[no-untyped-call]
+        with_defaults(self, TopDownModel)  # an earlier release may have pickled it
+
+
+def _warn_unless_crops(model: Model, images: Any, outputs: Outputs) -> None:
+    """Warn if more than a few images are stretched, or score less than crops of an animal do."""
+    if model.preprocess is None or torch.compiler.is_compiling():
+        return
+    if isinstance(images, PreprocessedImages):
+        ratios = np.abs(images.affines[:, 0, 0] / images.affines[:, 1, 1])
+    elif images.shape[-2:] == (model.preprocess.image_size,) * 2:
+        return  # the chain passes such crops, and must not wait for the device
+    else:
+        ratios = np.full(len(images), images.shape[-1] / images.shape[-2])
+    is_stretched = np.maximum(ratios, 1 / ratios) > MAX_CROP_ASPECT
+    is_unsure = np.zeros_like(is_stretched)
+    if outputs.landmarks is not None and outputs.landmarks.score is not None:
+        scores = outputs.landmarks.score.float().mean(dim=1).cpu().numpy()
+        is_unsure = scores < (model.min_mean_score or 0)
+    if (is_stretched | is_unsure).mean() > MAX_UNUSUAL_FRACTION:
+        problem = "are not square" if is_stretched.any() else "score too low for that"
+        option = ", crop=True" if model.instance_detector is None else ""
+        warnings.warn(
+            "model.predict expects a square crop around one animal and does not look for it, but "
+            f"{(is_stretched if is_stretched.any() else is_unsure).sum()} of {len(ratios)} images "
+            f"{problem}. For whole frames, use zoo.predict(model, frames{option}).",
+            UserWarning,
+            stacklevel=3,
+        )
 
 
 @cache
@@ -128,6 +179,7 @@ def _model_class(pipeline_class: type) -> type[Model]:
         "pipeline_class": pipeline_class,
         "__module__": pipeline_class.__module__,
         "__doc__": pipeline_class.__doc__,
+        **undeclared_members(pipeline_class),
     }
     if not hasattr(pipeline_class, "predict"):
         attributes["predict"] = property()  # unreadable, so hasattr(model, "predict") is False

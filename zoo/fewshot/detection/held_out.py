@@ -18,6 +18,7 @@ from components.data.store.reader import FrameStore
 from registry.io import checkpoint
 from registry.io.atomic import atomic_write
 from registry.runtime.progress import track_progress
+from registry.thresholds import DEFAULT_THRESHOLDS
 from zoo.fewshot.detection.crops import crop_prefix
 from zoo.fewshot.detection.detector_training import Targets, build_detector, train_detector
 from zoo.fewshot.detection.frames import (
@@ -29,7 +30,6 @@ from zoo.fewshot.detection.frames import (
 )
 from zoo.fewshot.label_table import Array, FrameId
 from zoo.fewshot.recipe import Recipe
-from zoo.inference.chain.detection import MIN_SCORE
 
 # in the folder of the trials
 BOXES_FILE, CROPS_FILE, RUN_DIR = "held_out_boxes.json", "held_out_crops.pth", "half_detector"
@@ -179,7 +179,7 @@ def _find_keys(
 def _detect(detector: Any, store: FrameStore, frames: Frames) -> Boxes:
     boxes = {}
     for key, image in track_progress(iter_whole_frames(store, frames), len(frames), "detecting"):
-        [found] = detector.find_instances([image], MIN_SCORE, 1.0)
+        [found] = detector.find_instances([image], DEFAULT_THRESHOLDS.min_instance_score, 1.0)
         boxes[key] = np.column_stack((found.centers, found.sides))[: 1 if detector.single else None]
     return boxes
 

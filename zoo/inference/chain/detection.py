@@ -13,18 +13,13 @@ import numpy as np
 from components.data.media.grayscale import expand_gray
 from components.data.media.resize import fit_image
 from registry.instances import Detections
-from registry.protocols import InstanceDetector
+from registry.protocols import InstanceDetector, with_defaults
+from registry.thresholds import DEFAULT_THRESHOLDS, PredictThresholds
+from zoo._compat.top_down import with_find_instances
 from zoo.inference.chain.estimates import Estimates
+from zoo.models.model import Model
 from zoo.models.preprocess import Preprocess
 from zoo.recordings.frame import Array, Frame
-
-MIN_SCORE = 0.25  # of an instance
-MIN_SCORE_IF_EXPECTED = 0.15  # while fewer than the known number of animals have been found
-HIGH_SCORE = 0.6  # a detection with this score is taken to be an animal
-MIN_POSE_DISTANCE = 0.1  # two crops with nearer poses show one animal; in sides of a crop
-MIN_POINT_DISTANCE = 0.04  # nearer points are on the same part of a body
-FOLLOWED_TASK_FACTOR = 3  # on the next two, for several animals: one may be hidden for that long
-FRAMES_PER_TASK, MAX_TASK_PIXELS = 16, 2**23  # whole frames that one thread takes at a time
 
 
 class Detection(Protocol):
@@ -103,47 +98,50 @@ class TopDown:
         given_count: the most animals that a frame shows, according to the user. If None, it is one
             if that was so in all training frames, and otherwise unlimited.
         min_mean_score: the model's; a pose with a lower mean score lowers that of its instance.
+        thresholds: the model's.
     """
 
     detector: InstanceDetector
     image_size: int
     given_count: int | None = None
     min_mean_score: float = 0.0
+    thresholds: PredictThresholds = DEFAULT_THRESHOLDS
 
     is_top_down: ClassVar[bool] = True
+
+    @classmethod
+    def of_model(cls, model: Model, given_count: int | None = None) -> TopDown:
+        """Return the stage of a model that has a detector."""
+        assert model.preprocess is not None
+        detector = with_defaults(with_find_instances(model.instance_detector), InstanceDetector)
+        size, expected = model.preprocess.image_size, model.min_mean_score or 0.0
+        return cls(detector, size, given_count, expected, model.predict_thresholds)
 
     @property
     def num_individuals(self) -> int | None:
         """The most instances that a frame keeps; None if there is no limit."""
         return self.given_count or (1 if self.detector.single else None)
 
-    @property
-    def resolves_contacts(self) -> bool:
-        """Whether the model has learned to part animals that touch; see ``detectors/centernet``."""
-        return bool(getattr(self.detector, "resolves_contacts", False))
-
-    @property
-    def any_size(self) -> bool:
-        """Whether the size of the training's animals is no hint; see ``detectors/centernet``."""
-        return bool(getattr(self.detector, "any_size", False))
-
     def frames_per_task(self, size: Sequence[int]) -> int:
         """Return a number that bounds the memory, and does not depend on the batch size."""
-        count = min(FRAMES_PER_TASK, max(MAX_TASK_PIXELS // math.prod(size), 1))
-        is_followed = self.resolves_contacts and (self.given_count or 1) > 1
-        return count * (FOLLOWED_TASK_FACTOR if is_followed else 1)
+        limits = self.thresholds
+        max_pixels = round(limits.max_chunk_megapixels * 1e6)
+        count = min(limits.chunk_frames, max(max_pixels // math.prod(size), 1))
+        is_followed = self.detector.resolves_contacts and (self.given_count or 1) > 1
+        return count * (limits.follow_chunk_factor if is_followed else 1)
 
     def detect(self, frames: Sequence[Frame], zoom: float) -> list[Detections]:
         """Return all detections of each frame, including faint ones."""
         images = [expand_gray(frame.image) for frame in frames]
-        return self.detector.find_instances(images, MIN_SCORE_IF_EXPECTED, zoom)
+        return self.detector.find_instances(images, self.thresholds.min_expected_score, zoom)
 
     def shortlist(self, detections: Detections) -> Detections:
         """Return the clear detections, and faint ones as far as the given number needs them."""
-        count = int((detections.scores >= MIN_SCORE).sum())
+        count = int((detections.scores >= self.thresholds.min_instance_score).sum())
         if (limit := self.num_individuals) is not None:
             # one more may stand in for a duplicate, or for clutter that the training lacked
-            count = max(min(count, limit + (limit > 1 or self.any_size)), self.given_count or 0)
+            has_spare = limit > 1 or self.detector.any_size
+            count = max(min(count, limit + has_spare), self.given_count or 0)
         return detections[:count]
 
     def crop(self, frame: Frame, detections: Detections) -> list[Frame]:
@@ -169,17 +167,17 @@ class TopDown:
         """Return the scores (M,) of a frame's instances, lowered if their keypoints are unclear."""
         if not self.min_mean_score:
             return candidates.scores
-        clarity = candidates.keypoint_scores.mean(axis=1) / self.min_mean_score
-        scores: Array = candidates.scores * np.sqrt(clarity.clip(max=1))
+        relative = candidates.keypoint_scores.mean(axis=1) / self.min_mean_score
+        scores: Array = candidates.scores * np.sqrt(relative.clip(max=1))
         return scores
 
     def choose(self, candidates: Estimates, bonus: Array | float = 1.0) -> Array:
         """Return the row of each animal's best instance; ``bonus`` (M,) multiplies their scores."""
         scores, xy, kept = self.rate(candidates), candidates.xy, list[int]()
-        is_duplicate = lies_on if self.resolves_contacts else _is_near
+        is_duplicate = self.lies_on if self.detector.resolves_contacts else self._is_near
         for index in np.argsort(-scores * bonus, kind="stable"):
             is_new = not is_duplicate(xy[index], xy[kept], candidates.sides[index])
-            if is_new and (self.given_count or scores[index] >= MIN_SCORE):
+            if is_new and (self.given_count or scores[index] >= self.thresholds.min_instance_score):
                 kept.append(index)
         return np.array(kept[: self.num_individuals], int)
 
@@ -187,35 +185,34 @@ class TopDown:
         """Rate and sort the animals of a frame, and give a point that two share to one of them."""
         order = np.argsort(-(scores := self.rate(chosen)), kind="stable")
         peaks, sides = chosen.peaks[order], chosen.sides[order]
-        if self.resolves_contacts:
-            peaks = _assign_shared_points(peaks, sides)
+        if self.detector.resolves_contacts:
+            peaks = _assign_shared_points(peaks, self.thresholds.min_point_distance * sides)
         return Estimates.of_frame(scores[order], sides, peaks)
 
+    def lies_on(self, pose: Array, others: Array, side: float) -> bool:
+        """Return whether a pose (K, 2) in a crop of this side lies on one of others (N, K, 2)."""
+        distances = np.linalg.norm(others[:, None] - pose[:, None], axis=-1) / side
+        # With head and tail exchanged, its points are still on points of the other pose.
+        nearest = np.median(distances.min(axis=-1), axis=-1)
+        is_reversed = nearest < self.thresholds.min_point_distance
+        return bool(is_reversed.any()) or self._is_near(pose, others, side)
 
-def _is_near(pose: Array, others: Array, side: float) -> bool:
-    """Return whether a pose (K, 2) in a crop of this side is one of the others (N, K, 2)."""
-    distances = np.median(np.linalg.norm(others - pose, axis=-1), axis=-1)
-    return bool((distances < MIN_POSE_DISTANCE * side).any())
+    def _is_near(self, pose: Array, others: Array, side: float) -> bool:
+        """Return whether a pose (K, 2) in a crop of this side is one of the others (N, K, 2)."""
+        distances = np.median(np.linalg.norm(others - pose, axis=-1), axis=-1)
+        return bool((distances < self.thresholds.min_pose_distance * side).any())
 
 
-def lies_on(pose: Array, others: Array, side: float) -> bool:
-    """Return whether a pose (K, 2) in a crop of this side lies on one of the others (N, K, 2)."""
-    distances = np.linalg.norm(others[:, None] - pose[:, None], axis=-1) / side
-    # with head and tail exchanged, its points are on other points
-    is_reversed = np.median(distances.min(axis=-1), axis=-1) < MIN_POINT_DISTANCE
-    return bool(is_reversed.any()) or _is_near(pose, others, side)
-
-
-def _assign_shared_points(peaks: Array, sides: Array) -> Array:
+def _assign_shared_points(peaks: Array, min_distances: Array) -> Array:
     """Where two poses have one keypoint in the same place, the less sure one takes its next peak.
 
     Shapes:
-        peaks (M, K, P, 3), sides (M,) -> (M, K, P, 3)
+        peaks (M, K, P, 3), min_distances (M,) in pixels -> (M, K, P, 3)
     """
     if len(peaks) < 2 or peaks.shape[2] < 2:
         return peaks
     xy, scores = peaks[:, :, 0, :2], peaks[:, :, 0, 2]
-    is_shared = np.linalg.norm(xy[:, None] - xy, axis=-1) < MIN_POINT_DISTANCE * sides[:, None]
+    is_shared = np.linalg.norm(xy[:, None] - xy, axis=-1) < min_distances[:, None]
     yields = (is_shared & (scores[:, None] < scores)).any(axis=1) & np.isfinite(peaks[:, :, 1, 2])
     peaks[yields, :-1], peaks[yields, -1] = peaks[yields, 1:], np.nan
     return peaks

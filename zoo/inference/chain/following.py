@@ -14,20 +14,11 @@ import numpy as np
 
 from registry.assignment import match
 from registry.instances import Detections
-from zoo.inference.chain.detection import MIN_SCORE, TopDown, lies_on
+from registry.thresholds import PredictThresholds
+from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.pose import ForwardPass, PoseEstimator
 from zoo.recordings.frame import Array, Frame
-
-DETECTION_INTERVAL = 4  # frames, while all animals are followed without doubt
-CHECK_INTERVAL = 8  # frames, after which a pose is found without guidance too, lest an error last
-MAX_SHIFT = 0.3  # of an animal between two frames, in sides of its crop
-MAX_CALM_SHIFT = 0.08  # the same, for it to be followed without the detector
-# Of a pose's mean score to that in the frame before: below these, it is checked, or it is gone.
-DOUBTFUL_RATIO, LOST_RATIO = 0.8, 0.3
-CONTINUITY_BONUS = 1.5  # on the score of a clear detection that continues a pose
-FOLLOWED_SCORE = 0.24  # of an instance that the detector has not seen; any clear detection wins
-NUM_SPARE_DETECTIONS = 2  # that are tried beyond the number of the missing animals
 
 
 class _Found(NamedTuple):
@@ -41,7 +32,7 @@ class _Found(NamedTuple):
         return self.peaks[:, :, 0, :2]
 
     @property
-    def clarity(self) -> Array:
+    def mean_score(self) -> Array:
         means: Array = self.peaks[:, :, 0, 2].mean(axis=1)
         return means
 
@@ -73,18 +64,24 @@ class Follower:
     detections: list[Detections] = field(default_factory=list)
     first_pass: ForwardPass | None = None
 
+    @property
+    def thresholds(self) -> PredictThresholds:
+        """Those of the model."""
+        return self.detection.thresholds
+
     def run(self, frames: Sequence[Frame]) -> list[Estimates]:
         """Return the instances of each frame."""
         nothing = Detections(*(np.zeros(shape, np.float32) for shape in ((0, 2), 0, 0)))
-        last, found, is_calm = self._estimate(frames[0], nothing), [], False
+        last, found, is_stable = self._estimate(frames[0], nothing), [], False
         for t, frame in enumerate(frames):
-            if is_calm and t % DETECTION_INTERVAL:
+            if is_stable and t % self.thresholds.detection_interval:
                 followed = self._follow(frame, last)
-                if is_calm := self._is_calm(followed, last):
+                if is_stable := self._is_stable(followed, last):
                     self.detections.append(last.crops)
                     found.append(last := followed)
                     continue
-            last, is_calm = self._search(frame, last, check_all=not t % CHECK_INTERVAL)
+            check_all = not t % self.thresholds.check_interval
+            last, is_stable = self._search(frame, last, check_all)
             found.append(last)
         if self.detection.given_count:  # an animal that was found again tells where it came from
             for t in reversed(range(len(frames) - 1)):
@@ -97,29 +94,30 @@ class Follower:
         self.detections.append(detections)
         listed = detections if count else self.detection.shortlist(detections)
         distances = np.linalg.norm(last.crops.centers[:, None] - listed.centers, axis=-1)
-        rows, columns = match((distances / listed.sides) ** 2, MAX_SHIFT**2)
+        rows, columns = match((distances / listed.sides) ** 2, self.thresholds.max_shift**2)
         seen, shifts = last.take(rows), listed.centers[columns] - last.crops.centers[rows]
         # The detector's centres jitter, so only a larger shift is taken for a move.
-        is_fast = distances[rows, columns] > MAX_CALM_SHIFT * seen.crops.sides
+        is_fast = distances[rows, columns] > self.thresholds.max_stable_shift * seen.crops.sides
         guides = seen.xy + (shifts * is_fast[:, None])[:, None]
         found = self._estimate(frame, listed[columns], guides)
-        is_calm = len(rows) == count and self._is_calm(found, seen)
-        self._check(
-            frame, found, check_all | is_fast | (found.clarity < DOUBTFUL_RATIO * seen.clarity)
-        )
+        is_stable = len(rows) == count and self._is_stable(found, seen)
+        has_dropped = found.mean_score < self.thresholds.doubtful_score_ratio * seen.mean_score
+        self._check(frame, found, check_all | is_fast | has_dropped)
         if count:
             found = found.join(self._find_again(frame, last.take(_others(len(last.peaks), rows))))
         kept, new = self._choose(found), listed[_others(len(listed), columns)]
         if count:
             rates = self.detection.rate(kept.to_estimates())
-            missing = count - int((rates >= MIN_SCORE).sum())
+            missing = count - int((rates >= self.thresholds.min_instance_score).sum())
             # A clear detection is tried in any case, since a followed pose may be no animal.
             better = int((new.scores > rates.min(initial=1)).sum())
-            new = new[: max(missing + NUM_SPARE_DETECTIONS if missing else 0, better)]
+            spare = self.thresholds.num_spare_detections if missing else 0
+            new = new[: max(missing + spare, better)]
         if len(new):
-            bonus = np.where(kept.crops.scores >= MIN_SCORE, CONTINUITY_BONUS, 1)
+            is_detected = kept.crops.scores >= self.thresholds.min_instance_score
+            bonus = np.where(is_detected, self.thresholds.continuity_bonus, 1)
             kept = self._choose(kept.join(self._estimate(frame, new)), np.r_[bonus, [1] * len(new)])
-        return kept, is_calm and len(kept.peaks) == count
+        return kept, is_stable and len(kept.peaks) == count
 
     def _follow(self, frame: Frame, last: _Found) -> _Found:
         """Return the poses near those of a neighbouring frame; their crops move with them."""
@@ -127,34 +125,37 @@ class Follower:
         centers = crops.centers + np.median(found.xy - last.xy, axis=1)
         return _Found(Detections(centers, crops.sides, crops.scores), peaks)
 
-    def _is_calm(self, found: _Found, last: _Found) -> bool:
-        """Return whether each pose is that of the same row, nearly as clear and hardly moved."""
-        is_calm = (found.clarity >= DOUBTFUL_RATIO * last.clarity).all()
-        is_calm &= (_moves(found.xy, last.xy) < MAX_CALM_SHIFT * last.crops.sides).all()
-        return bool(is_calm) and len(self._choose(found).peaks) == len(last.peaks)
+    def _is_stable(self, found: _Found, last: _Found) -> bool:
+        """Return whether each pose is that of the same row, nearly as sure and hardly moved."""
+        min_scores = self.thresholds.doubtful_score_ratio * last.mean_score
+        is_stable = (found.mean_score >= min_scores).all()
+        max_moves = self.thresholds.max_stable_shift * last.crops.sides
+        is_stable &= (_moves(found.xy, last.xy) < max_moves).all()
+        return bool(is_stable) and len(self._choose(found).peaks) == len(last.peaks)
 
     def _check(self, frame: Frame, found: _Found, is_doubtful: Array) -> None:
         """Replace doubtful poses by unguided ones, unless these are less clear or of others."""
         rows = np.flatnonzero(is_doubtful)
         free = self._estimate(frame, found.crops[rows])
-        for row, peaks, xy, clarity in zip(rows, free.peaks, free.xy, free.clarity):
+        for row, peaks, xy, mean_score in zip(rows, free.peaks, free.xy, free.mean_score):
             others = np.delete(found.xy, row, axis=0)
-            is_clear = clarity > DOUBTFUL_RATIO * found.clarity[row]
-            if is_clear and not lies_on(xy, others, found.crops.sides[row]):
+            is_clear = mean_score > self.thresholds.doubtful_score_ratio * found.mean_score[row]
+            if is_clear and not self.detection.lies_on(xy, others, found.crops.sides[row]):
                 found.peaks[row] = peaks
 
     def _find_again(self, frame: Frame, lost: _Found) -> _Found:
         """Return those animals of a neighbouring frame that can be seen near their places there."""
         found = self._follow(frame, lost)
-        found.crops.scores[:] = FOLLOWED_SCORE
-        expected = np.maximum(lost.clarity, self.detection.min_mean_score)
-        is_near = _moves(found.xy, lost.xy) < MAX_CALM_SHIFT * lost.crops.sides
-        return found.take(is_near & (found.clarity >= LOST_RATIO * expected))
+        found.crops.scores[:] = self.thresholds.followed_score
+        expected = np.maximum(lost.mean_score, self.detection.min_mean_score)
+        is_near = _moves(found.xy, lost.xy) < self.thresholds.max_stable_shift * lost.crops.sides
+        is_visible = found.mean_score >= self.thresholds.lost_score_ratio * expected
+        return found.take(is_near & is_visible)
 
     def _recover(self, frame: Frame, found: _Found, later: _Found) -> _Found:
         """Look for each animal of the next frame that has no pose near it in this one."""
         moves = _moves(later.xy[:, None], found.xy) / later.crops.sides[:, None]
-        lost = later.take(_others(len(later.peaks), match(moves, MAX_SHIFT)[0]))
+        lost = later.take(_others(len(later.peaks), match(moves, self.thresholds.max_shift)[0]))
         return self._choose(found.join(self._find_again(frame, lost))) if len(lost.peaks) else found
 
     def _choose(self, found: _Found, bonus: Array | float = 1.0) -> _Found:

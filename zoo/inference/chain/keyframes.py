@@ -7,21 +7,19 @@ from collections.abc import Callable
 import numpy as np
 
 from registry.instances import Detections
+from registry.thresholds import PredictThresholds
 from zoo.recordings.frame import Array
-
-MIN_SCORE = 0.4  # of a detection to interpolate from
-MAX_SHIFT = 0.3  # between two keyframes, in sides of a crop
-MIN_RELATIVE_SCORE = 0.9  # of the keypoints in an interpolated crop, to those in the keyframes
 
 
 def detect_in_keyframes(
-    detect: Callable[[int], Detections], num_frames: int
+    detect: Callable[[int], Detections], num_frames: int, thresholds: PredictThresholds
 ) -> tuple[list[Detections], Array]:
     """Detect in the first and the last frame, and bisect wherever a straight path is in doubt.
 
     Args:
         detect: given a frame's index, returns its detections.
         num_frames: T, at least 1.
+        thresholds: those of the model.
 
     Returns:
         The detections of each frame, and (T,) whether it is a keyframe.
@@ -33,7 +31,7 @@ def detect_in_keyframes(
         first, last = spans.pop()
         if last - first < 2:
             continue
-        if _is_steady(keyframes[first], keyframes[last]):
+        if _is_stable(keyframes[first], keyframes[last], thresholds):
             path = _interpolate(keyframes[first], keyframes[last], last - first)
             between |= {first + i: path[i - 1 : i] for i in range(1, last - first)}
         else:
@@ -44,23 +42,25 @@ def detect_in_keyframes(
     return [found[t] for t in frames], np.array([t in keyframes for t in frames])
 
 
-def find_missed_frames(scores: Array, is_keyframe: Array) -> Array:
+def find_missed_frames(scores: Array, is_keyframe: Array, score_ratio: float) -> Array:
     """Return the frames whose interpolated crop may have missed the animal.
 
     Args:
         scores: (T,) the mean score of each frame's keypoints; 0 if it has none.
         is_keyframe: (T,) from :func:`detect_in_keyframes`.
+        score_ratio: a frame is missed at or below this share of the keyframes' scores.
     """
     frames = np.arange(len(scores))
     expected = np.interp(frames, frames[is_keyframe], scores[is_keyframe])
-    return np.flatnonzero(~is_keyframe & (scores <= MIN_RELATIVE_SCORE * expected))
+    return np.flatnonzero(~is_keyframe & (scores <= score_ratio * expected))
 
 
-def _is_steady(first: Detections, last: Detections) -> bool:
+def _is_stable(first: Detections, last: Detections, thresholds: PredictThresholds) -> bool:
     """Return whether two frames each have one clear detection, at nearly the same place."""
-    if any(np.count_nonzero(found.scores >= MIN_SCORE) != 1 for found in (first, last)):
+    min_score, max_shift = thresholds.keyframe_min_score, thresholds.keyframe_max_shift
+    if any(np.count_nonzero(found.scores >= min_score) != 1 for found in (first, last)):
         return False
-    return bool(np.hypot(*(first.centers[0] - last.centers[0])) <= MAX_SHIFT * first.sides[0])
+    return bool(np.hypot(*(first.centers[0] - last.centers[0])) <= max_shift * first.sides[0])
 
 
 def _interpolate(first: Detections, last: Detections, span: int) -> Detections:

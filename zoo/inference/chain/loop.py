@@ -87,12 +87,12 @@ class Chain:
         """Return a frame's instances at another zoom, if only that one shows them clearly."""
         detection = self.detection
         assert isinstance(detection, TopDown)
-        if score_estimates(found) >= (expected := detection.min_mean_score):
+        if score_estimates(detection, found) >= (expected := detection.min_mean_score):
             return found
         if (zoom := choose_zoom(detection, self.pose, [frame])) == self.zoom:
             return found
         [other] = self._estimate([frame], detection.detect([frame], zoom)).estimates
-        return other if score_estimates(other) >= expected else found
+        return other if score_estimates(detection, other) >= expected else found
 
     def _find(self, frames: Sequence[Frame]) -> Step:
         if self.follows and isinstance(self.detection, TopDown):
@@ -100,12 +100,13 @@ class Chain:
             return Step(follower.run(frames), follower.detections, follower.first_pass)
         if not self.use_keyframes or len({frame.image.shape for frame in frames}) > 1:
             return self._estimate(frames, self.detection.detect(frames, self.zoom))
+        thresholds = self.pose.model.predict_thresholds
         detections, is_keyframe = detect_in_keyframes(
-            lambda t: self.detection.detect([frames[t]], self.zoom)[0], len(frames)
+            lambda t: self.detection.detect([frames[t]], self.zoom)[0], len(frames), thresholds
         )
         step = self._estimate(frames, detections)
         scores = np.array([each.keypoint_scores.mean(axis=1).sum() for each in step.estimates])
-        if len(missed := find_missed_frames(scores, is_keyframe)):
+        if len(missed := find_missed_frames(scores, is_keyframe, thresholds.keyframe_score_ratio)):
             again = [frames[t] for t in missed]
             redone = self._estimate(again, self.detection.detect(again, self.zoom))
             for t, found in zip(missed, redone.estimates):

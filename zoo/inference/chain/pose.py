@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import inspect
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
@@ -18,9 +17,6 @@ from registry.contract import Landmarks
 from zoo.inference.chain.temporal_decoding import find_peaks
 from zoo.models.model import Model
 from zoo.recordings.frame import Array, Frame
-
-# Above it, rotations and the prior refine a peak, but pick no other.
-VIDEO_TTA_SKIP_CONFIDENCE = 0.8
 
 
 class ForwardPass(NamedTuple):
@@ -56,7 +52,7 @@ class PoseEstimator:
     @property
     def takes_guides(self) -> bool:
         """Whether the model can be told where to expect the keypoints."""
-        return _has_option(self.model, "guides")
+        return "guides" in self.model.predict_options
 
     def estimate(
         self, crops: Sequence[Frame], guides: Array | None = None
@@ -85,7 +81,9 @@ class PoseEstimator:
         if landmarks.score is not None:
             peaks[:, :, 0, 2] = score = _to_numpy(landmarks.score)
             if self.num_peaks > 1 and landmarks.prob is not None:
-                peaks = find_peaks(xy, score, _to_numpy(landmarks.prob))
+                peaks = find_peaks(
+                    xy, score, _to_numpy(landmarks.prob), self.model.predict_thresholds
+                )
         for instance, crop in zip(peaks, crops):
             assert crop.affine is not None
             points = to_pixels(instance[..., :2].reshape(-1, 2), crop.affine)
@@ -98,15 +96,9 @@ def video_options(model: Model) -> dict[str, Any]:
 
     If the pipeline can, it then spends test-time augmentation only on the unclear frames.
     """
-    name = "tta_skip_confidence"
-    if not _has_option(model, name) or getattr(model, name, None) is not None:
+    if "tta_skip_confidence" not in model.predict_options or model.tta_skip_confidence is not None:
         return {}
-    return {name: VIDEO_TTA_SKIP_CONFIDENCE}
-
-
-def _has_option(model: Model, name: str) -> bool:
-    predict = inspect.signature(model.pipeline_class.predict)  # type: ignore[attr-defined]
-    return name in predict.parameters
+    return {"tta_skip_confidence": model.predict_thresholds.tta_skip_confidence}
 
 
 def _to_numpy(tensor: Tensor) -> Array:

@@ -117,8 +117,8 @@ class ResumeFile:
         rows = np.full((sizes.sum(), self._row_length), np.nan, np.float32)
         rows[sizes.cumsum() - 1, ENDS_FRAME] = 1
         is_instance = np.repeat(estimates.counts > 0, sizes)
-        looks = () if estimates.appearance is None else (estimates.appearance,)
-        columns = estimates.scores, estimates.sides, peaks, *looks
+        appearance = () if estimates.appearance is None else (estimates.appearance,)
+        columns = estimates.scores, estimates.sides, peaks, *appearance
         rows[is_instance, SCORE:] = np.column_stack(columns)
         return rows
 

@@ -11,49 +11,45 @@ import cv2
 import numpy as np
 from numpy.lib.stride_tricks import sliding_window_view
 
+from registry.thresholds import DEFAULT_THRESHOLDS, PredictThresholds
 from zoo.inference.chain.estimates import Estimates
 from zoo.recordings.frame import Array
 
 NUM_PEAKS = 3
-PEAK_RADIUS = 0.05  # of the map's side; what lies within it is one mode
-MIN_RELATIVE_SCORE = 0.05  # of the first peak's; a weaker peak never replaces it
-MIN_STEP_PX = 1.0  # floor of the typical step, for a point at rest
-FREE_STEPS = 2.0  # a move of up to so many typical steps is free, or still peaks would be preferred
-TAIL_EXPONENT = 3.0  # the probability of a longer move falls with this power of its length
-MAX_MOVE_COST = 5.0  # in nats; after a cut or an occlusion, a point can be anywhere
 MIN_POSE_POINTS = 3  # whose median tells how the whole pose has moved
 CHUNK_FRAMES = 1024  # whose moves are in memory at a time
-# A recording is decided in steps of so many frames, each with some earlier and later ones in view.
-STEP_FRAMES, BEHIND_FRAMES, AHEAD_FRAMES = 32, 128, 32
 
 
-def find_peaks(xy: Array, score: Array, prob: Array) -> Array:
+def find_peaks(
+    xy: Array, score: Array, prob: Array, thresholds: PredictThresholds = DEFAULT_THRESHOLDS
+) -> Array:
     """Return each keypoint as the model found it, then the next separate modes of its heatmap.
 
     A mode's score is the keypoint's, times its mass relative to the mass around the keypoint. As
-    only one of them can be right, it is at most 1 - score; so a keypoint with a score above 0.96
-    has no secondary peak.
+    only one of them can be right, it is at most 1 - score; so by default a keypoint with a score
+    above 0.96 has no secondary peak.
 
     Args:
         xy: (B, K, 2) in [-1, 1].
         score: (B, K), the probability that ``xy`` is right.
         prob: (B, K, h, w), each map summing to 1.
+        thresholds: those of the model.
 
     Returns:
         (B, K, NUM_PEAKS, 3) float32: x, y in [-1, 1] and score; NaN for absent or weak modes.
     """
     peaks = np.full((*score.shape, NUM_PEAKS, 3), np.nan, np.float32)
     peaks[:, :, 0, :2], peaks[:, :, 0, 2] = xy, score
-    if (is_open := 1 - score > MIN_RELATIVE_SCORE * score).any():
-        peaks[is_open] = _add_secondary_peaks(peaks[is_open], prob[is_open])
+    if (is_open := 1 - score > thresholds.min_peak_ratio * score).any():
+        peaks[is_open] = _add_secondary_peaks(peaks[is_open], prob[is_open], thresholds)
     return peaks
 
 
-def _add_secondary_peaks(peaks: Array, prob: Array) -> Array:
+def _add_secondary_peaks(peaks: Array, prob: Array, thresholds: PredictThresholds) -> Array:
     """Fill in and return peaks (M, NUM_PEAKS, 3), given the first ones and the maps (M, h, w)."""
     height, width = prob.shape[-2:]
     size = np.array([width, height])
-    radius = max(round(PEAK_RADIUS * max(height, width)), 1)
+    radius = max(round(thresholds.peak_radius * max(height, width)), 1)
     maps = np.zeros((len(prob), height + 2 * radius, width + 2 * radius), np.float32)
     maps[:, radius:-radius, radius:-radius] = prob
     modes = _local_maxima(maps)
@@ -81,13 +77,17 @@ def _add_secondary_peaks(peaks: Array, prob: Array) -> Array:
         exists = modes[index, row, column] > 0
         mass, centroid = take(np.stack((column, row), axis=-1) - radius)
         scaled = np.minimum(first_score * np.minimum(mass / first_mass, 1), 1 - first_score)
-        keep = exists & (scaled > MIN_RELATIVE_SCORE * first_score)
+        keep = exists & (scaled > thresholds.min_peak_ratio * first_score)
         peaks[keep, rank] = np.column_stack((centroid, scaled))[keep]
     return peaks
 
 
 def decode(
-    estimates: Estimates, individuals: Array, num_individuals: int | None, is_video: bool
+    estimates: Estimates,
+    individuals: Array,
+    num_individuals: int | None,
+    is_video: bool,
+    thresholds: PredictThresholds,
 ) -> Array:
     """Return x, y and score (T, N, K, 3) of each individual; NaN where it is absent.
 
@@ -96,6 +96,7 @@ def decode(
         individuals: (M,), the individual of each instance; -1 leaves it out.
         num_individuals: N; None for as many as occur, and at least 1.
         is_video: whether to choose among the peaks over time; if not, the first are taken.
+        thresholds: those of the model.
     """
     num_frames, shape, frames = len(estimates.counts), estimates.peaks.shape[1:], estimates.frames
     count = num_individuals or int(individuals.max(initial=0)) + 1
@@ -105,35 +106,39 @@ def decode(
         if len(rows) != num_frames or not rows.all():  # else a long recording is spared a copy
             track_peaks = np.full((num_frames, *shape), np.nan, np.float32)
             track_peaks[frames[rows]] = estimates.peaks[rows]
-        points[:, individual] = choose_in_windows(track_peaks) if is_video else track_peaks[:, :, 0]
+        points[:, individual] = (
+            choose_in_windows(track_peaks, thresholds) if is_video else track_peaks[:, :, 0]
+        )
     return points
 
 
-def choose_in_windows(peaks: Array) -> Array:
+def choose_in_windows(peaks: Array, thresholds: PredictThresholds = DEFAULT_THRESHOLDS) -> Array:
     """Apply :func:`choose_peaks` in a sliding window, so that it adapts to the local motion.
 
     Shapes:
         (T, K, P, 3), NaN without an animal -> (T, K, 3)
     """
     chosen: Array = peaks[:, :, 0].copy()
-    for start in range(0, len(peaks), STEP_FRAMES):
-        first, stop = max(start - BEHIND_FRAMES, 0), start + STEP_FRAMES
+    for start in range(0, len(peaks), thresholds.decode_frames):
+        first = max(start - thresholds.decode_frames_behind, 0)
+        stop = start + thresholds.decode_frames
         if not np.isnan(peaks[start:stop, :, 1:, 2]).all():  # else there is no choice
-            window = _choose_between_gaps(peaks[first : stop + AHEAD_FRAMES])
+            last = stop + thresholds.decode_frames_ahead
+            window = _choose_between_gaps(peaks[first:last], thresholds)
             chosen[start:stop] = window[start - first : stop - first]
     return chosen
 
 
-def _choose_between_gaps(peaks: Array) -> Array:
+def _choose_between_gaps(peaks: Array, thresholds: PredictThresholds) -> Array:
     """Apply :func:`choose_peaks` to each run of frames that show the animal."""
     chosen: Array = peaks[:, :, 0].copy()
     shown = np.flatnonzero(np.isfinite(chosen[..., 0]).any(axis=1))
     for run in np.split(shown, np.flatnonzero(np.diff(shown) > 1) + 1):
-        chosen[run] = choose_peaks(peaks[run])
+        chosen[run] = choose_peaks(peaks[run], thresholds)
     return chosen
 
 
-def choose_peaks(peaks: Array) -> Array:
+def choose_peaks(peaks: Array, thresholds: PredictThresholds = DEFAULT_THRESHOLDS) -> Array:
     """Return each keypoint's most probable path through its peaks in consecutive frames.
 
     A path costs the negative logarithms of its scores, plus a heavy-tailed cost of each move. Moves
@@ -151,7 +156,7 @@ def choose_peaks(peaks: Array) -> Array:
     peak_costs[..., 0] = 0
     total = peak_costs[0].astype(np.float64)
     previous = np.zeros((num_frames, num_points, num_peaks), np.uint8)
-    for t, move_costs in enumerate(_iter_move_costs(peaks[..., :2]), start=1):
+    for t, move_costs in enumerate(_iter_move_costs(peaks[..., :2], thresholds), start=1):
         costs = total[:, None] + move_costs
         previous[t] = costs.argmin(axis=-1)
         total = costs.min(axis=-1) + peak_costs[t]
@@ -170,7 +175,7 @@ def _local_maxima(maps: Array) -> Array:
     return highest.reshape(maps.shape)
 
 
-def _iter_move_costs(xy: Array) -> Iterator[Array]:
+def _iter_move_costs(xy: Array, thresholds: PredictThresholds) -> Iterator[Array]:
     """Yield the costs (K, to, from) of the T - 1 moves between peaks (T, K, P, 2)."""
     pose_moves = np.zeros((len(xy) - 1, 2), xy.dtype)
     if xy.shape[1] >= MIN_POSE_POINTS:
@@ -187,11 +192,12 @@ def _iter_move_costs(xy: Array) -> Iterator[Array]:
     # From the nearest earlier peak: a swap between two peaks is no motion.
     nearest = [np.fmin.reduce(lengths(chunk)[:, :, 0], axis=-1) for chunk in chunks]
     steps = np.nan_to_num(np.concatenate(nearest))
-    typical = np.maximum(np.median(steps, axis=0), MIN_STEP_PX)
-    free = FREE_STEPS * np.maximum(typical, _sustained(steps))
+    typical = np.maximum(np.median(steps, axis=0), thresholds.min_step_px)
+    # Short moves cost nothing, since otherwise peaks that stand still would be preferred.
+    free = thresholds.free_steps * np.maximum(typical, _sustained(steps))
     for chunk in chunks:
         excess = np.maximum(lengths(chunk) / free[chunk, :, None, None], 1)
-        yield from np.fmin(TAIL_EXPONENT * np.log(excess), MAX_MOVE_COST)
+        yield from np.fmin(thresholds.tail_exponent * np.log(excess), thresholds.max_move_cost)
 
 
 def _sustained(motion: Array) -> Array:

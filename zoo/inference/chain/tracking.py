@@ -16,19 +16,18 @@ from registry.tracking import start_online, track_recording
 from zoo.inference.chain.estimates import Estimates
 from zoo.recordings.frame import Array
 
-MAX_SEQUENCE_STEP = 0.4  # of an animal from one image to the next, in sides of its crop
 NUM_COMPARED_FRAMES, MIN_STEPS = 200, 3
 
 
-def is_continuous(estimates: Estimates) -> bool:
-    """Return whether most poses are near one of the frame before, as in a video."""
+def is_continuous(estimates: Estimates, max_step: float) -> bool:
+    """Return whether most poses are within ``max_step`` crop sides of one in the frame before."""
     bounds, steps = np.r_[0, estimates.counts.cumsum()], []
     for t in evenly_spaced(len(estimates.counts) - 1, NUM_COMPARED_FRAMES):
         before, after = np.arange(*bounds[t : t + 2]), np.arange(*bounds[t + 1 : t + 3])
         offsets = estimates.xy[before, None] - estimates.xy[after]
         distances = np.linalg.norm(offsets, axis=-1).mean(axis=-1) / estimates.sides[after]
         steps += distances[match(np.nan_to_num(distances, nan=1))].tolist()
-    return len(steps) >= MIN_STEPS and bool(np.percentile(steps, 75) < MAX_SEQUENCE_STEP)
+    return len(steps) >= MIN_STEPS and bool(np.percentile(steps, 75) < max_step)
 
 
 @dataclass(frozen=True)

@@ -12,6 +12,7 @@ from registry.contract import Landmarks
 from registry.errors import ConfigError
 from registry.plugins import find_plugin
 from registry.protocols import Critic, Pipeline, Prior
+from registry.thresholds import THRESHOLDS_KEY, spell_out_thresholds
 from registry.typecheck import get_arguments
 from zoo.package.backbones import get_references
 from zoo.package.golden_outputs import probe_landmarks
@@ -41,6 +42,8 @@ def inference_config(model: Any) -> Any:
     resolved = {**model, **{k: v for k, v in defaults.items() if k not in model}}
     if cls.fetches_weights:
         resolved["weights"] = "random"
+    if THRESHOLDS_KEY in resolved:
+        resolved[THRESHOLDS_KEY] = spell_out_thresholds(resolved[THRESHOLDS_KEY])
     resolved |= dict.fromkeys(training_only_arguments(cls))
     return {key: inference_config(value) for key, value in resolved.items()}
 
