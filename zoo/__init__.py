@@ -51,6 +51,7 @@ if TYPE_CHECKING:
     from zoo.hub.upload import push as push
     from zoo.inference.live import LivePredictor as LivePredictor
     from zoo.inference.predict import predict as predict
+    from zoo.inference.predict import predict_recordings as predict_recordings
     from zoo.models.architecture import architectures as architectures
     from zoo.models.doctor import doctor as doctor
     from zoo.models.export import export as export
@@ -79,6 +80,7 @@ _LAZY_IMPORTS = {
     "info": "zoo.models.info",
     "load": "zoo.models.load",
     "predict": "zoo.inference.predict",
+    "predict_recordings": "zoo.inference.predict",
     "pull": "zoo.models.pull",
     "push": "zoo.hub.upload",
     "save": "zoo.models.publishing.save",

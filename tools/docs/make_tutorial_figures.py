@@ -171,7 +171,7 @@ def draw_method(variables: dict[str, Any]) -> None:
     draw_method_score()
     panel = read(max(Path("work_dirs/my_method/panels").glob("*.png")))
     save("method-panel.jpg", [panel[: -3 * 128]])
-    heatmaps = variables["model"].predict(variables["batch"]).landmarks.prob[2, :5].numpy()
+    heatmaps = variables["model"].predict(variables["images"]).landmarks.prob[2, :5].numpy()
     heatmaps = plt.get_cmap("magma")(heatmaps / heatmaps.max((1, 2), keepdims=True), bytes=True)
     save("method-heatmaps.jpg", [variables["puppets"].image(2 * 32), *heatmaps[..., :3]])
     images = []

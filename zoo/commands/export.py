@@ -1,4 +1,8 @@
-"""Write a model to a file that works without this library."""
+"""Write a model to a file that works without this library.
+
+The file holds the network that finds the landmarks. For a model from fit, it
+takes square crops around one animal: the detector of animals is left out.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +29,7 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "--part",
         choices=("detector", "renderer"),
         default="detector",
-        help="the part of the model to export (default: detector)",
+        help="detector (default) finds the landmarks of an image; renderer draws images",
     )
     parser.add_argument(
         "--images", nargs="+", metavar="FILE", help="also verify the export on these images"
@@ -46,4 +50,5 @@ def run(ref: str, out: str, format: Any, images: Sequence[str], **options: Any) 
     exported = export(model, out, format, images=batch, **options)
     differences = ", ".join(f"{name} {value:.2g}" for name, value in exported.differences.items())
     line = f"{exported.path}: {', '.join(exported.inputs)} -> {', '.join(exported.outputs)}"
+    line += "; each image is a crop around one subject" * exported.takes_crops
     return CommandResult(exported, [line, f"maximum difference from the model: {differences}"])

@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import copy
+import os
 import tempfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 import numpy as np
 import torch
+from numpy.typing import NDArray
 
 from components.data.store.reader import is_prepared
+from components.visualization.images import write_png
 from registry.runtime.device import fast_bfloat16, select_device
 from registry.runtime.distributed import init_independent_ranks
 from registry.runtime.progress import write_line
@@ -21,13 +24,17 @@ from zoo.inference.corrections import keep_corrections, read_swaps
 from zoo.inference.predictor import Predictor
 from zoo.models.load import best_device, load
 from zoo.models.model import Model
+from zoo.models.preprocess import ImageLike
 from zoo.recordings.cropping import crop_recording, list_croppable
+from zoo.recordings.in_memory import ImageList, is_path
 from zoo.recordings.inputs import open_recordings
 from zoo.recordings.recording import Recording, check_exists, recording_name
 from zoo.results.output_folder import OutputFolder
 from zoo.results.overlays import write_overlays
 from zoo.results.track_formats import FORMATS_WITH_TIMES, check_formats
 from zoo.results.tracks import Tracks
+
+Source = ImageLike | NDArray[Any] | torch.Tensor | Iterable[ImageLike | NDArray[Any] | torch.Tensor]
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,7 +59,7 @@ class PredictionResult:
 
 def predict(
     model: Model | str | Path,
-    source: str | Path,
+    source: Source,
     *,
     crop: bool = False,
     fps: float | None = None,
@@ -63,7 +70,7 @@ def predict(
     num_individuals: int | None = None,
     identities: str | Path | None = None,
 ) -> Tracks:
-    """Find the landmarks in every frame of a recording. No result is written to disk.
+    """Find the landmarks of images or of a video, in their pixels. No result is written to disk.
 
     Frames are streamed, so only the points stay in memory. Of a damaged video, the readable frames
     are used, with a warning. A model from ``fit`` finds and tracks its animals with its detector,
@@ -72,8 +79,11 @@ def predict(
 
     Args:
         model: from ``zoo.load``, or a reference as it takes them.
-        source: a video, an image, a folder of images, or a set made by ``keypoint-zoo prepare``.
-            For a set with several recordings, use :func:`predict_recordings`.
+        source: the path of a video, an image, a folder of images, or a set made by
+            ``keypoint-zoo prepare``; or one image, a stack or a list of images, which are treated
+            like the files of a folder. An image is a path, a PIL image, a NumPy array (H, W, 3) or
+            a tensor (3, H, W), in RGB or gray, of integers or of floats in [0, 1]. For several
+            recordings, use :func:`predict_recordings`.
         crop: first crop to the moving subjects, for a model that was trained on such crops and has
             no detector. The crops go to a temporary folder; points are in pixels of the frame.
         fps: frame rate of a source without timestamps, such as a folder or a raw stream. A
@@ -98,29 +108,32 @@ def predict(
     Raises:
         ZooError, ConfigError: the model does not exist, or does not take images.
         OSError, ValueError: the source cannot be read, or holds several recordings.
+        TypeError: the source is none of these things.
 
     Example:
         ``tracks = zoo.predict("named-treadmill", "clip.mp4", crop=True)``; then
         ``tracks.xy[:, 0, tracks.names.index("nose")]`` is the path of the nose, (T, 2).
     """
-    check_exists(path := Path(source))
+    given = _check_source(source)
     options: dict[str, Any] = {"fps": fps, "min_score": min_score, "smooth": smooth}
     options["identities"] = identities
     predictor = make_predictor(
         model, device, batch_size=batch_size, num_individuals=num_individuals, **options
     )
-    with _open_temporarily(predictor, path, crop) as (recording, *others):
+    if isinstance(given, ImageList):
+        return _predict_images(predictor, given, crop)
+    with _open_temporarily(predictor, given, crop) as (recording, *others):
         if others:
             raise ValueError(
-                f"'{path}' holds several recordings. Give one of them, or use "
-                "zoo.inference.predict.predict_recordings, which yields the tracks of each."
+                f"'{given}' holds several recordings. Give one of them, or use "
+                "zoo.predict_recordings, which yields the tracks of each."
             )
         return predictor.run(recording, recording_name(recording.path)).tracks
 
 
 def predict_recordings(
     model: Model | str | Path,
-    source: str | Path,
+    source: str | Path | Iterable[Source],
     *,
     crop: bool = False,
     fps: float | None = None,
@@ -131,20 +144,27 @@ def predict_recordings(
     num_individuals: int | None = None,
     identities: str | Path | None = None,
 ) -> Iterator[Tracks]:
-    """Yield the tracks of each recording of a prepared set, or of a folder that is cropped.
+    """Yield the tracks of each of several recordings; the model is loaded only once.
 
-    Arguments and errors are those of :func:`predict`. ``Tracks.source`` names the recording.
+    ``source`` is a list of what :func:`predict` takes, such as the paths of videos; or a prepared
+    set, or a folder of videos that is cropped. The other arguments and the errors are those of
+    :func:`predict`. ``Tracks.source`` names the recording.
     """
-    check_exists(path := Path(source))
+    is_one = isinstance(source, (str, os.PathLike)) or hasattr(source, "shape")
+    sources = [_check_source(each) for each in ([source] if is_one else cast(Any, source))]
     options: dict[str, Any] = {"fps": fps, "min_score": min_score, "smooth": smooth}
     options["identities"] = identities
     predictor = make_predictor(
         model, device, batch_size=batch_size, num_individuals=num_individuals, **options
     )
-    with _open_temporarily(predictor, path, crop) as recordings:
-        while recordings:  # each is let go, with its timestamps, when it is done
-            recording = recordings.pop(0)
-            yield predictor.run(recording, recording_name(recording.path)).tracks
+    for given in sources:
+        if isinstance(given, ImageList):
+            yield _predict_images(predictor, given, crop)
+            continue
+        with _open_temporarily(predictor, given, crop) as recordings:
+            while recordings:  # each is let go, with its timestamps, when it is done
+                recording = recordings.pop(0)
+                yield predictor.run(recording, recording_name(recording.path)).tracks
 
 
 def predict_to_files(
@@ -230,6 +250,31 @@ def make_predictor(model: Model | str | Path, device: str | None, **options: Any
         if target != next(model.parameters()).device:
             model = copy.deepcopy(model).to(target)
     return Predictor(model, **options)
+
+
+def _check_source(source: Source) -> Path | ImageList:
+    """Return an existing path or checked images, before a model is loaded for them."""
+    if isinstance(source, (list, tuple)) and len(source) == 1 and is_path(source[0]):
+        source = source[0]
+    if not isinstance(source, (str, os.PathLike)):
+        return ImageList(source)
+    check_exists(path := Path(source))
+    return path
+
+
+def _predict_images(predictor: Predictor, images: ImageList, crop: bool) -> Tracks:
+    if not crop:
+        return predictor.run(images, images.path.name).tracks
+    if images.is_single_image:
+        raise ValueError("crop=True finds what moves, and this is one image. Leave it out.")
+    with tempfile.TemporaryDirectory() as temporary:
+        folder = Path(temporary, images.path.name)  # the subjects are followed through files
+        for t, frame in enumerate(images.iter_frames(0, 0)):
+            write_png(folder / f"{t:06d}.png", frame.image)
+        [recording] = _crop_and_open(predictor, folder, Path(temporary, "crops"))
+        tracks = predictor.run(recording, folder.name).tracks
+    frames = images.frame_names(folder.name, len(tracks.xy))
+    return replace(tracks, frames=frames, source=images.media())
 
 
 def _open(predictor: Predictor, path: Path) -> list[Recording]:

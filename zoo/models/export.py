@@ -21,6 +21,7 @@ from torch import Tensor, nn
 
 from registry.errors import did_you_mean
 from registry.io.atomic import atomic_write
+from registry.runtime.progress import write_line
 from zoo._compat.torchscript import read_torchscript, write_torchscript
 from zoo.errors import INCOMPATIBLE, IntegrityError, ZooError
 from zoo.models.model import Model
@@ -56,6 +57,7 @@ class ExportResult:
     differences: dict[str, float]  # output -> maximum absolute difference on any image compared
     inputs: tuple[str, ...]  # names, in order
     outputs: tuple[str, ...]
+    takes_crops: bool = False  # whether each image must be a square crop around one subject
 
 
 class Detector(nn.Module):
@@ -100,6 +102,9 @@ def export(
     CPU in float32 (``torch.export.passes.move_to_device_pass`` moves a .pt2). It describes its
     inputs and outputs in the metadata or extra file ``keypoint-zoo.json``.
 
+    The file holds only the network that finds the landmarks, without the model's detector of
+    animals and its tracker. If it therefore takes crops, a line on stderr says so.
+
     Args:
         model: a :class:`zoo.Model` or a plain pipeline; it is not changed.
         out: the file, ``.onnx``, ``.pt2`` or ``.pt``; replaced only if the new file passes.
@@ -125,6 +130,8 @@ def export(
     size = _get_image_size(model, images)
     test_images = _generate_images(size) if images is None else images.detach().float().cpu()
     generator = torch.Generator().manual_seed(0)
+    has_detector = getattr(model, "instance_detector", None) is not None  # also a plain pipeline
+    takes_crops = has_detector or (isinstance(model, Model) and model.takes_crops)
     with torch.no_grad():
         net = _wrap_for_export(model, part, test_images)
         description = {
@@ -133,6 +140,7 @@ def export(
             "outputs": net.outputs,
             "image_size": size,
             "range": [0, 1],
+            "takes_crops": takes_crops,
             "keypoints": getattr(model, "keypoints", None),
         }
         batches = _make_test_batches(net.inputs, test_images, generator)
@@ -162,7 +170,13 @@ def export(
                     f"{differences[worst]:.2g}, more than {TOLERANCE[part]:g}. Nothing was written."
                 )
             draft.replace(target)
-    return ExportResult(out, differences, net.inputs, net.outputs)
+    if takes_crops:
+        reason = " The model's detector, which finds these crops, is not exported." * has_detector
+        write_line(
+            f"{out} takes square crops around one subject each, not whole frames, and gives "
+            f"points in [-1, 1] of the crop.{reason}"
+        )
+    return ExportResult(out, differences, net.inputs, net.outputs, takes_crops)
 
 
 def _wrap_for_export(model: nn.Module, part: str, test_images: Tensor) -> Detector | Renderer:

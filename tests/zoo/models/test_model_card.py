@@ -297,7 +297,7 @@ def test_only_what_says_it_is_on_the_hub_is_linked(stated, expected):
 @pytest.mark.parametrize(
     ("task", "tag", "call"),
     [
-        ("keypoint-detection", "keypoint-detection", "model.predict("),
+        ("keypoint-detection", "keypoint-detection", "zoo.predict("),
         ("motion-transfer", "image-to-video", "model.transfer("),
         ("forecasting", "video-to-video", "model.forecast("),
         ("pose-regression", "keypoint-detection", "model.bottleneck("),

@@ -21,11 +21,9 @@ from zoo.package.backbones import get_references
 
 USAGE_EXAMPLES = {
     "keypoint-detection": """\
-image = np.zeros((120, 160, 3), np.uint8)  # yours: RGB, any size; or a list of images
-ready = model.preprocess(image)
-outputs = model.predict(ready)  # or predict(image), if you do not need pixels
-outputs.landmarks.xy  # (1, {count}, 2): (x, y) in [-1, 1] of the network's input
-ready.to_original(outputs.landmarks.xy)  # the same in pixels of the image
+image = np.zeros((120, 160, 3), np.uint8)  # yours: RGB, any size; or a list of images, or a path
+tracks = zoo.predict(model, image)
+tracks.xy  # (1, 1, {count}, 2): frames, individuals, landmarks, and x and y in pixels of the image
 """,
     "motion-transfer": """\
 picture = np.zeros((120, 160, 3), np.uint8)  # yours: RGB, any size
@@ -87,7 +85,8 @@ def _render_crop_advice(config: Mapping[str, Any], reference: str) -> str:
             "This model finds its subjects in whole frames, and tracks them in a video:\n\n"
             f"```bash\nkeypoint-zoo predict {shlex.quote(single_line(reference))} clip.mp4 "
             "--out results\n```\n\n"
-            "So does `zoo.predict`. `model.predict` takes square crops around one subject:\n\n"
+            "`model.predict` and an exported file take only square crops around one subject. In "
+            "Python, use `zoo.predict`:\n\n"
         )
     if (crop_scale := get_crop_scale(config)) is None:
         return ""
@@ -98,5 +97,5 @@ def _render_crop_advice(config: Mapping[str, Any], reference: str) -> str:
         "what moves in front of a static camera:\n\n"
         f"```bash\nkeypoint-zoo predict {shlex.quote(single_line(reference))} clip.mp4 --crop "
         "--out results\n```\n\n"
-        "`model.predict` does not look for the subject, so give it such crops:\n\n"
+        "Without that option, give it such crops:\n\n"
     )
