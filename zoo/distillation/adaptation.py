@@ -14,7 +14,6 @@ from components.data.formats.coco import write_coco
 from components.data.formats.labels import Labels, make_labels
 from components.data.media.resize import resize_by_halving, to_normalized
 from components.data.store.reader import FrameStore, is_prepared
-from components.detectors.centernet import CenterNet
 from components.visualization.images import write_png
 from registry.config.loader import load_config
 from registry.data.loader import evenly_spaced
@@ -24,7 +23,9 @@ from registry.io import checkpoint, provenance
 from registry.io.atomic import atomic_write
 from registry.runtime.progress import track_progress, write_line
 from zoo.distillation.self_labels import SelfLabeller
+from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES
+from zoo.models.model import Model
 from zoo.recordings.frame import Array, Frame
 from zoo.recordings.inputs import open_recordings
 from zoo.recordings.recording import Recording
@@ -36,21 +37,33 @@ MAX_CROP_SHARE = 0.9  # of a frame's longer side; a larger crop shows that the f
 SINGLE_SHARE = 0.95  # of the frames have at most one animal, if the recording is of one
 OVERSAMPLING = 1.4  # frames are written this much larger than the detector sees them
 SUMMARY_FILE = "found.json"  # written last, so that its folder is complete
+DETECTOR_OUTPUTS = ("extra.center_logits", "extra.log_sides")  # which its losses read
 # The configs are made for new networks, and would erase what these ones know.
 KEYPOINT_OPTIONS = {"train.iterations": 500, "train.batch_size": 8, "train.lr": 0.002}
+NO_SCORES = {"data.fit": None, "data.test": None, "data.optional": ()}
 DETECTOR_OPTIONS = {"train.iterations": 300, "train.lr": 0.002}
+
+
+class TooFewAnimalsError(ConfigError):
+    """The model is sure of too few animals in the recordings to learn from them."""
+
+
+def can_be_adapted(model: Model) -> bool:
+    """Return whether a model is top-down, with a detector that can be trained further."""
+    if model.instance_detector is None or model.min_mean_score is None:
+        return False
+    detector = TopDown.of_model(model).detector
+    has_sizes = detector.crop_sides is not None and detector.input_side is not None
+    return has_sizes and set(DETECTOR_OUTPUTS) <= set(detector.fills)
 
 
 def open_whole_frames(model: Any, data: Path) -> list[Recording]:
     """Return the recordings of a video, folder or prepared set; none if it holds crops.
 
     Args:
-        model: a loaded model; only one with a ``detectors/centernet`` can be adapted.
+        model: a loaded model with a detector.
         data: the input.
     """
-    detector = getattr(model, "instance_detector", None)
-    if not isinstance(detector, CenterNet) or not hasattr(model, "min_mean_score"):
-        return []
     if is_prepared(data) and FrameStore(data, cache=False).crop_scale:
         return []
     if data.is_dir() and not is_prepared(data) and any(path.is_dir() for path in data.iterdir()):
@@ -68,6 +81,11 @@ def open_whole_frames(model: Any, data: Path) -> list[Recording]:
     return [] if shares and np.median(shares) > MAX_CROP_SHARE else recordings
 
 
+def check_options(model: Model, options: Mapping[str, Any]) -> None:
+    """Raise ConfigError unless the config that adapts the keypoints takes these overrides."""
+    load_config("named_frames", {**_get_variables(model), **NO_SCORES, **options})
+
+
 def prepare_adaptation(
     model: Any,
     node: Mapping[str, Any],
@@ -81,18 +99,15 @@ def prepare_adaptation(
         model, node: a loaded ``pipelines/ensemble``, and its config.
         recordings: from :func:`open_whole_frames`.
         folder: for the labelled images. The weights that the config starts from go beside it.
-        options: overrides of that config.
+        options: overrides of that config, which :func:`check_options` accepts.
 
     Raises:
-        ConfigError: the model finds too few animals, or the folder is of other recordings.
+        TooFewAnimalsError: the model finds too few animals.
+        ConfigError: the folder is of other recordings.
     """
-    node = {**node, "feature_encoder": None, "tta_flip_pairs": None}
-    size = model.preprocess.image_size // (1 if model.feature_encoder is None else 2)
-    keypoints, rotation = model.keypoints, 180 if model.tta_rotations > 1 else 15
-    variables = {"image_size": size, "num_landmarks": keypoints["count"], "rotation": rotation}
-    variables |= {"keypoint_names": keypoints["names"], "flip_pairs": keypoints["flip_pairs"]}
-    load_config("named_frames", {**variables, **options})  # a mistake shows before the long part
-
+    node = {**node, **{key: None for key in ("feature_encoder", "tta_flip_pairs") if key in node}}
+    variables = _get_variables(model)
+    size, rotation = variables["image_size"], variables["rotation"]
     files = [file for each in recordings for file in each.images or [each.path]]
     inputs = {"DATA": provenance.digest_files(files)}
     provenance.check_unchanged(folder, inputs, "Give another --out.")
@@ -101,7 +116,9 @@ def prepare_adaptation(
         _write_labelled_images(model, recordings, folder, size)
     found = json.loads((folder / SUMMARY_FILE).read_bytes())
 
-    node["instance_detector"] = {**node["instance_detector"], **found, "any_size": False}
+    node["instance_detector"] = {**node["instance_detector"], **found}
+    if model.instance_detector.any_size:
+        node["instance_detector"]["any_size"] = False
     if not (file := folder.with_name(f"{folder.name}_init") / "last.pth").is_file():
         weights = {k: v for k, v in model.state_dict().items() if not k.startswith("feature_")}
         adapted = _adapt_detector(model, node["instance_detector"], folder, rotation)
@@ -116,13 +133,23 @@ def prepare_adaptation(
         "model": node,
         "data.train.root": str((folder / "crops").absolute()),
         "data.train.annotations": str((folder / "crops.csv").absolute()),
-        "data.fit": None,
-        "data.test": None,
-        "data.optional": (),
+        **NO_SCORES,
         "losses.annotated.deviation": 0.03,
         "train.init": dict.fromkeys(parts, file.parent.name),
     }
     return load_config("named_frames", {**variables, **KEYPOINT_OPTIONS, **own, **options})
+
+
+def _get_variables(model: Any) -> dict[str, Any]:
+    """Return the variables of ``named_frames`` that describe the model's network on the pixels."""
+    has_backbone = "feature_encoder" in dict(model.named_children())  # which sees twice the size
+    return {
+        "image_size": model.preprocess.image_size // (2 if has_backbone else 1),
+        "num_landmarks": model.keypoints["count"],
+        "rotation": 180 if model.tta_rotations > 1 else 15,
+        "keypoint_names": model.keypoints["names"],
+        "flip_pairs": model.keypoints["flip_pairs"],
+    }
 
 
 def _adapt_detector(
@@ -179,9 +206,9 @@ def _write_labelled_images(
         write_png(folder / f"frames/{len(frames):04d}.png", reduced)
         frames.append((labels.boxes, scale))
     if len(points) < MIN_ANIMALS:
-        raise ConfigError(
+        raise TooFewAnimalsError(
             f"the model is sure of only {len(points)} animals in {len(frames)} frames, too few to "
-            "learn from. Give a longer recording, or label some frames and use fit --init."
+            "adapt it. Give a longer recording, or label some frames and use fit --init."
         )
     write_line(f"the model is sure of {len(points)} animals in {len(frames)} frames")
     names, xy = model.keypoints["names"], np.stack(list(points.values()))

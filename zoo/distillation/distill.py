@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import math
+import shutil
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -15,19 +16,29 @@ from registry.config.sections import parse_section
 from registry.errors import ConfigError
 from registry.io import checkpoint, provenance
 from registry.runtime.device import select_device, use_device
+from registry.runtime.progress import write_line
 from registry.training.job import Job
 from registry.training.runner import train_and_evaluate
 from registry.training.work_dir import lock_work_dir
-from zoo.distillation.adaptation import SUMMARY_FILE, open_whole_frames, prepare_adaptation
+from zoo.distillation.adaptation import (
+    SUMMARY_FILE,
+    TooFewAnimalsError,
+    can_be_adapted,
+    check_options,
+    open_whole_frames,
+    prepare_adaptation,
+)
+from zoo.distillation.resuming import reconcile_with_run
 from zoo.models.load import load
 from zoo.models.model import Model
 from zoo.models.publishing.as_part import describe_as_part
-from zoo.recordings.recording import check_exists
+from zoo.recordings.recording import Recording, check_exists
 
 BASE_CONFIG = "distilled_frames"
 TEACHER_DIR = "teacher"  # in the run's folder; holds the teacher's weights for train.init
 ADAPTATION_DIR = "adaptation"  # in the same; holds the images that the teacher has labelled
 STUDENT_OPTIONS = ("model", "width", "input_size", "image_size")  # ask for a new network
+NEW_STUDENT_NOTE = "A new network is trained instead. It has no detector, and takes crops."
 MAX_INPUT_SIZE = 128  # of the student
 SIZE_MULTIPLE = 16  # that its U-Net needs
 
@@ -48,8 +59,9 @@ def distill(
     Usually, a new network is trained with the config ``distilled_frames``. A teacher with a
     detector, such as ``named-rodent``, is adapted instead if ``data`` shows whole frames: its
     detector and its small network go on learning from the points that it is sure of, the latter
-    with the config ``named_frames``. Options that shape a network, such as ``width``, always train
-    a new one.
+    with the config ``named_frames``. Options that shape a network, such as ``width``, or that
+    only ``distilled_frames`` has, always train a new one. So does a teacher that is sure of too few
+    animals, unless its detector is made for any size. A line on stderr says why.
 
     Args:
         teacher: a model, as for ``zoo.load``.
@@ -64,29 +76,93 @@ def distill(
         The finished job, with its ``work_dir``, the ``rows`` of its scores and its ``summary``.
 
     Raises:
-        ConfigError: the teacher has no landmarks, or is sure of too few animals to be adapted,
+        ConfigError: the teacher has no landmarks, or is sure of too few animals and so refused,
             or ``out`` holds another model, or has learned from another teacher or other images.
     """
     model, out = load(teacher), Path(out)
     overrides = dict(options if isinstance(options, Mapping) else parse_options(options))
     check_exists(data := Path(data).absolute())
-    is_new_student = (out / "last.pth").is_file() and not (out / ADAPTATION_DIR).is_dir()
-    is_new_student |= any(key.partition(".")[0] in STUDENT_OPTIONS for key in overrides)
-    recordings = [] if is_new_student else open_whole_frames(model, data)
-    if not recordings:
-        cfg = _build_config(model, teacher, {"data.train.root": str(data), **overrides})
+    recordings = _find_recordings_to_adapt(model, teacher, data, out, overrides)
+    student_options = {"data.train.root": str(data), **overrides}
+    cfg = None if recordings else _build_config(model, teacher, student_options)
     with lock_work_dir(out, "--out"):
         provenance.check_owner(out, "distill")
         _save_teacher(model, out)
-        if recordings:
-            node, outer = describe_as_part(teacher, model.package, "teacher")
-            with use_device(device):
-                model.to(select_device())
-                cfg = prepare_adaptation(model, node, recordings, out / ADAPTATION_DIR, overrides)
-            cfg = load_config({**cfg, "plugins": outer["plugins"]})
+        if cfg is None:
+            try:
+                cfg = _adapt(model, teacher, recordings, out / ADAPTATION_DIR, overrides, device)
+            except TooFewAnimalsError as error:
+                # A detector for any size is made for whole frames, which a student cannot replace.
+                if model.instance_detector.any_size:
+                    raise
+                write_line(f"{error} {NEW_STUDENT_NOTE}")
+                shutil.rmtree(out / ADAPTATION_DIR)
+                cfg = _build_config(model, teacher, student_options)
+        cfg = reconcile_with_run(cfg, out)
     return train_and_evaluate(
         cfg, out, resume="auto", device=device, init_root=out, command="distill"
     )
+
+
+def _find_recordings_to_adapt(
+    model: Model, ref: str | Path, data: Path, out: Path, options: Mapping[str, Any]
+) -> list[Recording]:
+    """Return the recordings to adapt a model to; none if it is to teach a new network.
+
+    If the model has a detector, a line on stderr says why it is not adapted.
+    """
+    has_student = (out / "last.pth").is_file() and not (out / ADAPTATION_DIR).is_dir()
+    if model.instance_detector is None or has_student:
+        return []
+    if not can_be_adapted(model):
+        reason = "its detector cannot be trained further"
+    elif key := _find_student_option(model, ref, options):
+        reason = f"the option {key} is one of {BASE_CONFIG}"
+    elif recordings := open_whole_frames(model, data):
+        return recordings
+    else:
+        reason = f"'{data.name}' holds crops or several clips, and no recording of whole frames"
+    write_line(f"{ref} is not adapted, since {reason}. {NEW_STUDENT_NOTE}")
+    return []
+
+
+def _find_student_option(model: Model, ref: str | Path, options: Mapping[str, Any]) -> str | None:
+    """Return an option that only makes sense for a new network, if there is one.
+
+    Raises:
+        ConfigError: neither config takes the options.
+    """
+    for key in options:
+        if key.partition(".")[0] in STUDENT_OPTIONS:
+            return key
+    earlier: dict[str, Any] = {}
+    for key, value in options.items():
+        earlier[key] = value
+        try:
+            check_options(model, earlier)
+        except ConfigError as error:
+            try:
+                _build_config(model, ref, options)
+            except ConfigError:
+                raise error from None
+            return key
+    return None
+
+
+def _adapt(
+    model: Model,
+    ref: str | Path,
+    recordings: Sequence[Recording],
+    folder: Path,
+    options: Mapping[str, Any],
+    device: str | None,
+) -> dict[str, Any]:
+    """Adapt the model's detector, and return the config that adapts its keypoints."""
+    node, outer = describe_as_part(ref, model.package, "teacher")
+    with use_device(device):
+        model.to(select_device())
+        cfg = prepare_adaptation(model, node, recordings, folder, options)
+    return load_config({**cfg, "plugins": outer["plugins"]})
 
 
 def _build_config(model: Model, ref: str | Path, options: Mapping[str, Any]) -> dict[str, Any]:

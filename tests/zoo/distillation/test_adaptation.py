@@ -94,6 +94,7 @@ def test_distill_adapts_a_model_with_a_detector_to_whole_frames(tmp_path):
     with pytest.raises(ConfigError, match="another teacher"):
         distill("named-mouse", video, out, options=SHORT)
     assert (out / "last.pth").read_bytes() == weights
+    out = out.rename(tmp_path / "moved")
     distill("named-rodent", video, out, options=SHORT)
     torch.testing.assert_close(zoo.load(out).state_dict(), adapted.state_dict())
 
@@ -121,11 +122,39 @@ def test_crops_are_not_taken_for_whole_frames(tmp_path):
     assert not adaptation.open_whole_frames(zoo.load("named-rodent"), tmp_path)
 
 
-def test_a_model_with_another_detector_is_not_adapted(tmp_path):
-    clip(video := tmp_path / "clip.mp4", 1)
+def test_a_model_with_another_detector_is_not_adapted():
     model = zoo.load("named-rodent")
+    assert adaptation.can_be_adapted(model)
     model.instance_detector = torch.nn.Identity()
-    assert not adaptation.open_whole_frames(model, video)
+    assert not adaptation.can_be_adapted(model)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("options", "reason"),
+    [({}, "too few to adapt it"), ({"losses.distillation.weight": 2}, "losses.distillation")],
+)
+def test_a_teacher_that_is_not_adapted_says_so_and_teaches(options, reason, tmp_path, capsys):
+    clip(video := tmp_path / "clip.mp4", 4)
+    short = {"train.iterations": 1, "train.batch_size": 2, "train.amp": False, **options}
+    distill("named-mouse", video, tmp_path / "new", options=short)
+    assert reason in capsys.readouterr().err
+    assert type(zoo.load(tmp_path / "new")).__name__ == "Distillation"
+
+    (moved := tmp_path / "moved").mkdir()
+    video, out = video.rename(moved / "clip.mp4"), (tmp_path / "new").rename(moved / "new")
+    distill("named-mouse", video, out, options={**short, "train.iterations": 2})
+    assert "from iteration 1 to 2" in capsys.readouterr().err
+    clip(other := tmp_path / "other.mp4", 4, seed=1)
+    with pytest.raises(ConfigError, match="has changed"):
+        distill("named-mouse", other, out, options=short)
+
+
+def test_a_mistake_in_the_options_is_refused_before_any_work(tmp_path):
+    clip(video := tmp_path / "clip.mp4", 1)
+    with pytest.raises(ConfigError, match="Did you mean 'iterations'"):
+        distill("named-rodent", video, tmp_path / "out", options={"train.iteration": 1})
+    assert not (tmp_path / "out").exists()
 
 
 def test_keypoints_match_whatever_their_spelling():
