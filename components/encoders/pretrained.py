@@ -77,7 +77,7 @@ class Pretrained(nn.Module):
             self.register_buffer(key, value, persistent=False)
         self.out_channels = backbone.out_channels
         self._settings = f"{name} {backbone.layers} {input_size} {self.mean} {self.std}"
-        if amp and fast_bfloat16("cpu"):  # only the host's features are cached
+        if amp and fast_bfloat16("cpu", backward=False):  # only the host's features are cached
             self._settings += " bfloat16"
         self._key_memo: tuple[Any, str] = (None, "")
         self.train()
@@ -105,7 +105,9 @@ class Pretrained(nn.Module):
             shrinks = min(image.shape[-2:]) > self.input_size
             image = F.interpolate(image, size, mode="bilinear", antialias=shrinks)
         device, image = image.device.type, (image - self.mean) / self.std
-        is_mixed = self.amp and fast_bfloat16(device)
+        is_mixed = self.amp and fast_bfloat16(
+            device, backward=image.requires_grad or not self.frozen
+        )
         with torch.autocast(device, torch.bfloat16) if is_mixed else nullcontext():
             first, *others = self.backbone(image)
         resized = (F.interpolate(maps, first.shape[-2:], mode="bilinear") for maps in others)

@@ -21,6 +21,7 @@ WORLD_SIZE_VARIABLES = ("WORLD_SIZE", "SLURM_STEP_NUM_TASKS", "OMPI_COMM_WORLD_S
 
 _requested: ContextVar[torch.device | None] = ContextVar("device", default=None)
 _working_gpus: set[torch.device] = set()
+_cpu_runs_bfloat16: dict[bool, bool] = {}  # with the backward pass? -> did the probe succeed?
 
 
 def select_device(name: str | None = None) -> torch.device:
@@ -160,11 +161,16 @@ def use_device(name: str | None) -> Iterator[torch.device]:
         yield device
 
 
-def fast_bfloat16(device: str) -> bool:
+def fast_bfloat16(device: str, *, backward: bool = True) -> bool:
     """Return whether a device has native bfloat16 arithmetic.
 
     A CPU without instructions for it emulates them, which took 3 to 10 times as long as float32.
     NVIDIA GPUs below compute capability 8 emulate it too. MPS computes in float32.
+
+    Args:
+        device: such as ``cpu`` or ``cuda:0``.
+        backward: whether gradients are needed. Some CPUs, such as Intel's Core Ultra 200, have
+            only the forward pass, and no flag tells them apart, so a CPU is tried.
     """
     device_type = torch.device(device).type
     if device_type == "cuda":
@@ -175,7 +181,28 @@ def fast_bfloat16(device: str) -> bool:
         return False
     # with AVX-512 alone, oneDNN claims to support it
     emulated = torch.cpu._is_avx512_supported() and not torch.cpu._is_avx512_bf16_supported()
-    return bool(supported()) and not emulated
+    if emulated or not supported():
+        return False
+    if not _cpu_runs_bfloat16:
+        _cpu_runs_bfloat16.update({key: _probe_cpu_bfloat16(key) for key in (False, True)})
+    return _cpu_runs_bfloat16[backward]
+
+
+def _probe_cpu_bfloat16(backward: bool) -> bool:
+    """Return whether oneDNN computes a small convolution in bfloat16, and its gradients.
+
+    The operators are called directly, so that the caller's autograd mode does not matter.
+    """
+    images = torch.ones(2, 8, 8, 8, dtype=torch.bfloat16, device="cpu")
+    weight = images.new_ones(8, 8, 3, 3)
+    geometry = ([1, 1], [1, 1], [1, 1], False, [0, 0], 1)  # stride, padding, dilation, ...
+    try:
+        output = torch.ops.aten.convolution(images, weight, None, *geometry)
+        if backward:
+            torch.ops.aten.convolution_backward(output, images, weight, [8], *geometry, [True] * 3)
+    except RuntimeError:
+        return False
+    return True
 
 
 def synchronize(device: str) -> None:

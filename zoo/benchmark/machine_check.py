@@ -122,9 +122,12 @@ def _check_device(name: str | None) -> Outcome:
     from registry.runtime.device import default_device, fast_bfloat16, select_device
 
     device, reason = default_device() if name is None else (select_device(name), "it was asked for")
+    bfloat16 = "native" if fast_bfloat16(str(device), backward=False) else "not used"
+    if bfloat16 == "native" and not fast_bfloat16(str(device)):
+        bfloat16 = "native for inference, but not for training"
     facts = [
         f"{device}, because {reason}",
-        f"bfloat16 is {'native' if fast_bfloat16(str(device)) else 'not used'}",
+        f"bfloat16 is {bfloat16}",
         f"{torch.get_num_threads()} of {os.cpu_count()} CPU threads",
     ]
     if torch.version.cuda:

@@ -217,7 +217,7 @@ def predict_to_files(
     predictor = make_predictor(
         ref, None, batch_size=batch_size, num_individuals=num_individuals, **options
     )
-    predictor.amp = amp and fast_bfloat16(best_device())
+    predictor.amp = amp and fast_bfloat16(best_device(), backward=False)
     if amp and not predictor.amp:
         write_line("--amp is ignored: this device would only emulate bfloat16, which is slower.")
     folder = OutputFolder(Path(out), paths)

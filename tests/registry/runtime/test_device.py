@@ -6,11 +6,13 @@ from types import SimpleNamespace
 import pytest
 import torch
 from torch import nn
+from torch.utils._python_dispatch import TorchDispatchMode
 from torch.utils._pytree import tree_leaves
 
 from components.hooks import summary
 from components.metrics._base import to_numpy
 from components.ops.image.quality import psnr, ssim
+from registry import load_config
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.runtime import device, distributed
@@ -98,6 +100,48 @@ def test_emulated_bfloat16_is_not_used_on_a_gpu(monkeypatch, native):
 
     monkeypatch.setattr(torch.cuda, "is_bf16_supported", supported)
     assert fast_bfloat16("cuda:0") is native
+
+
+class ForwardOnlyBfloat16(TorchDispatchMode):
+    """oneDNN on a CPU with AVX2 VNNI 2, such as Intel's Core Ultra 200."""
+
+    def __torch_dispatch__(self, func, types, args=(), kwargs=None):
+        if func is torch.ops.aten.convolution_backward.default and args[1].dtype == torch.bfloat16:
+            raise RuntimeError("DNNL does not support bf16/f16 backward on the platform")
+        return func(*args, **kwargs or {})
+
+
+@pytest.fixture
+def claims_bfloat16(monkeypatch):
+    monkeypatch.setattr(torch.ops.mkldnn, "_is_mkldnn_bf16_supported", lambda: True, raising=False)
+    monkeypatch.setattr(torch.cpu, "_is_avx512_supported", lambda: False)
+    monkeypatch.setattr(device, "_cpu_runs_bfloat16", {})
+
+
+def test_the_probe_of_bfloat16_works_without_autograd_and_draws_no_numbers(claims_bfloat16):
+    state = torch.get_rng_state()
+    with torch.inference_mode():
+        assert fast_bfloat16("cpu")
+    assert torch.equal(torch.get_rng_state(), state)
+
+
+def test_bfloat16_of_the_forward_pass_alone_serves_inference_only(claims_bfloat16):
+    with ForwardOnlyBfloat16():
+        assert fast_bfloat16("cpu", backward=False)
+        assert not fast_bfloat16("cpu")
+
+
+@pytest.mark.slow
+def test_the_first_command_trains_where_only_the_forward_pass_has_bfloat16(
+    claims_bfloat16, tmp_path
+):
+    options = {"train.iterations": 1, "train.batch_size": 2, "train.panels_every": 0}
+    cfg = load_config("keypointgan_puppets", options)
+    assert cfg["train"]["amp"]
+    del cfg["evaluate"], cfg["train"]["init"]  # which would train another config first
+    with ForwardOnlyBfloat16():
+        runner.train(cfg, tmp_path, device="cpu")
+    assert checkpoint.load(tmp_path / "last.pth")["iteration"] == 1
 
 
 @pytest.mark.parametrize("score", [psnr, ssim, lambda x, _: torch.from_numpy(to_numpy(x))])

@@ -297,10 +297,10 @@ def test_bfloat16_is_used_where_it_is_fast_and_hardly_moves_points(tmp_path, mon
         )
 
     exact = points("exact")
-    monkeypatch.setattr(predict_module, "fast_bfloat16", lambda device: False)
+    monkeypatch.setattr(predict_module, "fast_bfloat16", lambda device, backward: False)
     np.testing.assert_array_equal(points("emulated", amp=True), exact)
     assert "--amp is ignored" in capsys.readouterr().err
-    monkeypatch.setattr(predict_module, "fast_bfloat16", lambda device: True)
+    monkeypatch.setattr(predict_module, "fast_bfloat16", lambda device, backward: True)
     assert 0 < np.abs(points("fast", amp=True) - exact).mean() < 0.1
 
 
