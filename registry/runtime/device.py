@@ -62,8 +62,8 @@ def select_device(name: str | None = None) -> torch.device:
 def default_device() -> tuple[torch.device, str]:
     """Return the device that is used unless another is requested, and the reason for it.
 
-    That is CUDA if it works, and otherwise the CPU; MPS is used only on request. If there is a GPU
-    that cannot be used, one line on stderr says so, and the process stays on the CPU.
+    That is the first GPU that works, and otherwise the CPU; MPS is used only on request. If the
+    first GPU cannot be used, one line on stderr says so.
     """
     if not torch.cuda.is_available():
         if torch.backends.mps.is_available():
@@ -71,8 +71,8 @@ def default_device() -> tuple[torch.device, str]:
         if torch.version.cuda is None:
             return torch.device("cpu"), "this torch was built without CUDA"
         return torch.device("cpu"), "torch finds no NVIDIA GPU with a driver that is recent enough"
-    if not _is_one_of_several() and (problem := _default_gpu_problem()):
-        return torch.device("cpu"), problem
+    if not _is_one_of_several() and (fallback := _find_fallback()):
+        return fallback
     return torch.device("cuda"), "CUDA is available"
 
 
@@ -82,7 +82,7 @@ def check_gpu(device: torch.device) -> None:
     Raises:
         ConfigError: it is full, or torch's kernels do not run on it.
     """
-    if problem := _find_gpu_problem(device):
+    if problem := find_gpu_problem(device):
         raise ConfigError(f"{problem}, or use --device cpu.")
 
 
@@ -95,13 +95,17 @@ def _is_one_of_several() -> bool:
 
 
 @cache
-def _default_gpu_problem() -> str | None:
-    if problem := _find_gpu_problem(torch.device("cuda")):
-        write_line(f"computing on the CPU, because {problem}.")
-    return problem
+def _find_fallback() -> tuple[torch.device, str] | None:
+    """Return the device that replaces the default GPU, and why; None if that one works."""
+    if (problem := find_gpu_problem(torch.device("cuda"))) is None:
+        return None
+    others = (torch.device("cuda", index) for index in range(1, torch.cuda.device_count()))
+    device = next((gpu for gpu in others if not find_gpu_problem(gpu)), torch.device("cpu"))
+    write_line(f"computing on {'the CPU' if device.type == 'cpu' else device}, because {problem}.")
+    return device, problem
 
 
-def _find_gpu_problem(device: torch.device) -> str | None:
+def find_gpu_problem(device: torch.device) -> str | None:
     """Return why a GPU cannot be used and what to do, without a full stop; None if it works."""
     if device in _working_gpus:  # what this process allocates later does not make it full
         return None

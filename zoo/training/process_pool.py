@@ -11,12 +11,15 @@ from typing import Any
 import torch
 
 from registry.errors import ConfigError, RunError
-from registry.runtime.device import select_device, use_device
+from registry.runtime.device import find_gpu_problem, select_device, use_device
 from registry.runtime.progress import write_line
 from registry.runtime.workers import exit_with_parent
 from registry.training.runner import Interrupted
 
 MAX_CPU_WORKERS = 4  # each needs nearly 1 GB of memory
+UNUSABLE_GPU = 75  # exit status of a worker that has not begun its jobs
+
+_left_out: set[str] = set()  # GPUs, as in CUDA_VISIBLE_DEVICES, on which a worker could not begin
 
 
 def worker_environments() -> list[dict[str, str]]:
@@ -32,12 +35,17 @@ def worker_environments() -> list[dict[str, str]]:
         others = visible.split(",")[:count] if visible else [str(i) for i in range(count)]
         # this process keeps its GPU until it ends, and a GPU may admit only one process
         del others[torch.cuda.current_device()]
-        return [{}, *({"CUDA_VISIBLE_DEVICES": device} for device in others)]
+        return [
+            {},
+            *({"CUDA_VISIBLE_DEVICES": device} for device in others if device not in _left_out),
+        ]
     return [{"OMP_NUM_THREADS": "1"}] * min(torch.get_num_threads(), MAX_CPU_WORKERS)
 
 
 def run_in_processes(function: Callable[[Sequence[Any]], None], jobs: Sequence[Any]) -> None:
     """Split jobs round-robin between processes; this one takes the share of its own GPU.
+
+    A GPU that is full or unsupported is left out from then on, and the others divide its share.
 
     Args:
         function: importable function that takes a list of jobs; it may train.
@@ -53,6 +61,7 @@ def run_in_processes(function: Callable[[Sequence[Any]], None], jobs: Sequence[A
         function(jobs)
         return
     processes, device = [], select_device().type
+    assigned = []  # the GPU and the jobs of each process
     shares = [jobs[i :: len(environments)] for i in range(len(environments))]
     try:
         for share, environment in zip(shares, environments):
@@ -64,6 +73,7 @@ def run_in_processes(function: Callable[[Sequence[Any]], None], jobs: Sequence[A
             process = multiprocessing.get_context("spawn").Process(target=_worker, args=worker_args)
             process.start()
             processes.append(process)
+            assigned.append((environment.get("CUDA_VISIBLE_DEVICES", ""), share))
             _restore_environment(previous)
         if not environments[0]:
             function(shares[0])
@@ -76,8 +86,15 @@ def run_in_processes(function: Callable[[Sequence[Any]], None], jobs: Sequence[A
             process.terminate()  # after Ctrl-C: it writes its checkpoint
         for process in processes:
             process.join()
-    if any(process.exitcode for process in processes):
-        raise RunError("a process ended early. The same command continues.")
+    remaining: list[Any] = []
+    for process, (gpu, share) in zip(processes, assigned):
+        if gpu and process.exitcode == UNUSABLE_GPU:
+            _left_out.add(gpu)
+            remaining += share
+        elif process.exitcode:
+            raise RunError("a process ended early. The same command continues.")
+    if remaining:
+        run_in_processes(function, remaining)
 
 
 def _restore_environment(previous: Mapping[str, str | None]) -> None:
@@ -94,6 +111,10 @@ def _worker(
     exit_with_parent()
     if hasattr(os, "setsid"):
         os.setsid()  # Ctrl-C reaches the parent alone, which then ends this process once
+    # Only its own process tries a GPU, since trying takes memory there until the process ends.
+    if device == "cuda" and (problem := find_gpu_problem(torch.device(device))):
+        write_line(f"leaving out a GPU, because {problem}.")
+        sys.exit(UNUSABLE_GPU)
     try:
         with use_device(device):
             function(jobs)

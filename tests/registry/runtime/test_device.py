@@ -26,7 +26,7 @@ from zoo.training.process_pool import worker_environments
 def one_gpu(monkeypatch):
     monkeypatch.setattr(torch.cuda, "is_available", lambda: True)
     monkeypatch.setattr(torch.cuda, "device_count", lambda: 1)
-    monkeypatch.setattr(device, "_find_gpu_problem", lambda _: None)
+    monkeypatch.setattr(device, "find_gpu_problem", lambda _: None)
 
 
 @pytest.fixture
@@ -136,6 +136,7 @@ def test_the_first_command_trains_where_only_the_forward_pass_has_bfloat16(
     claims_bfloat16, tmp_path
 ):
     options = {"train.iterations": 1, "train.batch_size": 2, "train.panels_every": 0}
+    options |= {"train.evaluate_every": 0, "train.measure_images": False}
     cfg = load_config("keypointgan_puppets", options)
     assert cfg["train"]["amp"]
     del cfg["evaluate"], cfg["train"]["init"]  # which would train another config first

@@ -47,8 +47,8 @@ def gpu(monkeypatch):
     monkeypatch.setattr(torch.cuda, "mem_get_info", lambda _: (Gpu.state, 2**34))
     monkeypatch.setattr(torch.cuda, "memory_reserved", lambda _: 0)
     monkeypatch.setattr(device, "_working_gpus", set())
-    forgetful = cache(device._default_gpu_problem.__wrapped__)
-    monkeypatch.setattr(device, "_default_gpu_problem", forgetful)
+    forgetful = cache(device._find_fallback.__wrapped__)
+    monkeypatch.setattr(device, "_find_fallback", forgetful)
     return Gpu
 
 
@@ -71,6 +71,13 @@ def test_a_working_gpu_is_tried_once_and_its_own_tensors_do_not_make_it_full(gpu
     gpu.state = 0
     assert select_device("cuda").type == select_device().type == "cuda"
     assert (gpu.probed, capsys.readouterr().err) == (["cuda"], "")
+
+
+def test_by_default_a_full_gpu_is_left_for_a_free_one(gpu, monkeypatch, capsys):
+    monkeypatch.setattr(device, "_probe_gpu", lambda each: 2**33 if each.index == 1 else 0)
+    assert select_device() == select_device() == torch.device("cuda:1")
+    (line,) = capsys.readouterr().err.splitlines()
+    assert line.startswith("computing on cuda:1, because the GPU")
 
 
 def test_the_cpu_on_request_does_not_touch_the_gpu(gpu):
