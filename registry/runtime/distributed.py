@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import os
 import platform
+import re
 import subprocess
+import time
 from datetime import timedelta
 
 import torch
@@ -20,6 +22,7 @@ RENDEZVOUS_TIMEOUT = timedelta(minutes=10)  # until all processes have started
 # Never reached: a process that waits for the first one to evaluate must not time out. Dead and
 # hanging processes are detected by Heartbeat.
 COLLECTIVE_TIMEOUT = timedelta(days=30)
+SLURM_PORTS = range(10_000, 29_500)  # below torch's default, and those that the system hands out
 
 
 _heartbeat: Heartbeat | None = None
@@ -102,12 +105,18 @@ def init_distributed(launcher: str) -> None:
         if local_size != os.environ["WORLD_SIZE"]:
             raise ConfigError("--launcher mpi on several nodes: set MASTER_ADDR to the first node.")
     os.environ.setdefault("MASTER_ADDR", platform.node())
-    os.environ.setdefault("MASTER_PORT", "29500")
+    os.environ.setdefault("MASTER_PORT", str(default_port(launcher)))
     global _heartbeat
     backend = "cpu:gloo,cuda:nccl" if select_device().type == "cuda" else "gloo"
     try:
         store, rank, world_size = next(rendezvous("env://", timeout=RENDEZVOUS_TIMEOUT))
+        if launcher == "slurm":
+            _check_same_job(store, rank)
+    except RunError:
+        raise
     except (RuntimeError, ValueError) as error:
+        if re.search("EADDRINUSE|address already in use", str(error), re.IGNORECASE):
+            raise _port_in_use() from error
         raise RunError(
             f"the processes did not find each other within {RENDEZVOUS_TIMEOUT} at "
             f"{os.environ['MASTER_ADDR']}:{os.environ['MASTER_PORT']} ({shorten_error(error)}). "
@@ -122,3 +131,34 @@ def init_distributed(launcher: str) -> None:
     )
     if world_size > 1:
         _heartbeat = Heartbeat(rank, world_size)
+
+
+def default_port(launcher: str) -> int:
+    """Return torch's usual port, or in a Slurm job one of its own, since jobs may share a node."""
+    job, step = _slurm_ids(launcher)
+    return SLURM_PORTS[(job * 101 + step) % len(SLURM_PORTS)] if job else 29500
+
+
+def _slurm_ids(launcher: str) -> tuple[int, int]:
+    """Return the numbers of the job and its step, or 0; only srun gives all processes one step."""
+    job = os.environ.get("SLURM_JOB_ID", "")
+    step = os.environ.get("SLURM_STEP_ID", "") if launcher == "slurm" else ""
+    return int(job) if job.isdecimal() else 0, int(step) if step.isdecimal() else 0
+
+
+def _check_same_job(store: dist.Store, rank: int) -> None:
+    """Raise RunError if this process has reached another job, with which it would hang."""
+    own, deadline = str(_slurm_ids("slurm")), time.monotonic() + RENDEZVOUS_TIMEOUT.total_seconds()
+    if rank == 0:
+        store.set("slurm_job", own)
+    while not store.check(["slurm_job"]) and time.monotonic() < deadline:
+        time.sleep(0.02)  # unlike the store's own waiting, this lets signals through
+    if not store.check(["slurm_job"]) or store.get("slurm_job").decode() != own:
+        raise _port_in_use()
+
+
+def _port_in_use() -> RunError:
+    return RunError(
+        f"another program uses port {os.environ['MASTER_PORT']} of {os.environ['MASTER_ADDR']}. "
+        "Set MASTER_PORT to a free port, the same for all processes."
+    )
