@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
-from functools import partial
+from collections.abc import Callable, Iterator
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any
 
@@ -67,6 +67,8 @@ class H36M:
         layout="S1 ... S11, each with 'Videos/Directions 1.54138969.mp4', "
         "'MyPoseFeatures/D2_Positions/Directions 1.54138969.cdf' and "
         "'MySegmentsMat/ground_truth_bb/Directions 1.54138969.mat'",
+        # 30 sequences of each subject from 4 cameras; S11's Directions.54138969 is broken
+        counts={"train": (600, 0), "prior": (600, 0), "test": (239, 0)},
     )
     keypoint_names = JOINT_NAMES
     edges = (
@@ -108,37 +110,56 @@ class H36M:
         """Yield ``S1/directions_1.54138969`` and, with ``/prior``, its poses."""
         for subject, name, path, is_test in self.videos:
             xy = read_pose(path)
-            boxes = self._boxes(path, xy)
             stop = len(xy) if is_test else (len(xy) + 1) // 2
             clip_frames = {name: np.arange(0, stop, self.test_stride if is_test else self.stride)}
             if not is_test:
                 clip_frames[f"{name}/prior"] = np.arange(stop, len(xy), self.stride)
             for clip, frames in clip_frames.items():
                 is_prior = clip != name
-                yield RawClip(
+                yield _MaskedClip(
+                    partial(read_boxes, path, frames, xy[frames]),
                     name=clip,
                     images=None if is_prior else _frame_loader(path, frames),
                     split="test" if is_test else "prior" if is_prior else "train",
                     identity=subject,
                     file=f"{subject}/Videos/{path.stem}.mp4",
                     frames=[f"{t:06d}" for t in frames],
-                    boxes=boxes[frames],
                     xy=xy[frames],
                 )
 
-    def _boxes(self, path: Path, xy: Array) -> Array:
-        """Return squares (T, 4) around the subject."""
-        boxes = squares_around(xy, FALLBACK_BOX_SCALE)
-        file = path.parents[2] / "MySegmentsMat" / "ground_truth_bb" / f"{path.stem}.mat"
-        if not file.is_file():
-            return boxes
-        with import_optional("h5py", "the boxes of Human3.6M").File(file) as masks:
-            released = np.array(
-                [_mask_to_box(masks[reference][()].T) for reference in masks["Masks"][()].ravel()]
-            )
-        valid = released[: len(boxes), 2] > 0
-        boxes[: len(released)][valid] = to_squares(released[: len(boxes)][valid])
+
+class _MaskedClip(RawClip):
+    """A clip whose boxes are read on first use, so by the process that reads its images.
+
+    The masks of the whole release take an hour to read, and a finished clip needs none.
+    """
+
+    _read_boxes: Callable[[], Array]
+
+    def __init__(self, read_boxes: Callable[[], Array] | None = None, **fields: Any) -> None:
+        super().__init__(**fields)
+        if read_boxes is not None:
+            del vars(self)["boxes"]
+            vars(self)["_read_boxes"] = read_boxes
+
+    @cached_property
+    def boxes(self) -> Array:  # type: ignore[override]
+        return self._read_boxes()
+
+
+def read_boxes(path: Path, frames: Array, xy: Array) -> Array:
+    """Return squares (T, 4) around the subject in T frames of a pose file, with joints ``xy``."""
+    boxes = squares_around(xy, FALLBACK_BOX_SCALE)
+    file = path.parents[2] / "MySegmentsMat" / "ground_truth_bb" / f"{path.stem}.mat"
+    if not file.is_file():
         return boxes
+    with import_optional("h5py", "the boxes of Human3.6M").File(file) as masks:
+        references = masks["Masks"][()].ravel()
+        wanted = references[frames[frames < len(references)]]
+        released = np.reshape([_mask_to_box(masks[each][()].T) for each in wanted], (-1, 4))
+    valid = released[:, 2] > 0
+    boxes[: len(released)][valid] = to_squares(released[valid])
+    return boxes
 
 
 def read_pose(path: Path) -> Array:

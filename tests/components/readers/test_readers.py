@@ -8,7 +8,9 @@ import pytest
 
 from components.data.formats.detect_format import read_labels
 from components.data.store.reader import FrameStore
+from components.data.store.validate import validate_store
 from components.data.store.writer import prepare
+from components.readers import h36m as h36m_reader
 from components.readers.bair import BAIR
 from components.readers.cat_head import CatHead
 from components.readers.deeplabcut import DeepLabCut
@@ -73,6 +75,16 @@ def test_h36m_halves_strides_boxes_and_names(release):
     low, high = lost.xy[0].min(0), lost.xy[0].max(0)
     np.testing.assert_allclose(lost.boxes[0, :2] + lost.boxes[0, 2:] / 2, (low + high) / 2)
     assert lost.boxes[0, 2] == pytest.approx(1.25 * (high - low).max())
+
+
+def test_h36m_reads_only_the_masks_of_frames_that_it_stores(release, tmp_path, monkeypatch):
+    read, original = [], h36m_reader._mask_to_box
+    monkeypatch.setattr(h36m_reader, "_mask_to_box", lambda m: read.append(1) or original(m))
+    reader = H36M(raw=str(release("h36m")), stride=4, test_stride=8)
+    for _ in range(2):  # the second call finds every clip finished
+        prepare(reader, tmp_path, origin={"reader": "h36m"}, image_size=16)
+        assert len(read) == 3 * 14  # one frame of each clip that has a file of masks
+    assert "train has 15 of the 600 clips of the release." in validate_store(tmp_path).remarks
 
 
 def test_3dhp_poses_and_test_frames(release):
