@@ -32,9 +32,14 @@ your computer, and choose the `.whl` file that this writes when the next cell as
 Jupyter, install keypoint-zoo beforehand. This notebook is untested on Colab itself."""
 SETUP_CODE = """\
 # ruff: noqa
+import os
+import sysconfig
 from importlib.util import find_spec
 
 from IPython.display import Image, Video
+
+# Lines with "!" use the PATH of Jupyter's server, which may lack this kernel's environment.
+os.environ["PATH"] = sysconfig.get_path("scripts") + os.pathsep + os.environ["PATH"]
 
 if find_spec("zoo") is None:
     from google.colab import files
