@@ -28,7 +28,7 @@ ADVICE_BY_ERRNO = {
     errno.EFBIG: "The file system or `ulimit -f` allows no larger file; write elsewhere.",
     errno.EIO: "The disk, or the connection to it, has a fault; write elsewhere.",
 }
-_temporary_locks: dict[Path, int] = {}  # temporary file -> descriptor that holds its lock
+MAX_STEM_BYTES = 180  # in the name of a temporary file; file systems allow 255 for all of it
 
 
 class WriteError(OSError):
@@ -53,26 +53,19 @@ def atomic_write(path: str | os.PathLike[str], *, sync: bool = False) -> Iterato
     """
     path = Path(path)
     # Random, because PIDs repeat across containers. The suffix stays: libraries infer the format.
-    temporary = path.with_name(f".{path.stem}.{os.urandom(4).hex()}.part{path.suffix}")
+    temporary = path.with_name(f".{shorten(path.stem)}.{os.urandom(4).hex()}.part{path.suffix}")
     with _exit_on_signals(), contextlib.ExitStack() as stack:
         try:
             path.parent.mkdir(parents=True, exist_ok=True)
-            if locks.WINDOWS:  # a lock on the file itself would keep the block from writing it
-                stack.enter_context(locks.exclusive_lock(_lock_file_for(temporary)))
-            else:
-                _create_locked(temporary)
+            # On Windows and SMB, a lock on the file itself would keep the block from writing it.
+            stack.enter_context(locks.exclusive_lock(_lock_file_for(temporary)))
             yield temporary
-            if not temporary.exists() or (
-                temporary in _temporary_locks and not temporary.stat().st_mtime
-            ):
+            if not temporary.exists():
                 raise OSError(f"cannot write '{path}': nothing was written.")
             if sync:
                 with temporary.open("r+b") as file:
                     os.fsync(file.fileno())
             rename_with_retry(os.replace, temporary, path)
-            if path in _temporary_locks:  # the temporary file of an enclosing block
-                locks.release(_temporary_locks[path])
-                _temporary_locks[path] = _temporary_locks.pop(temporary)
         except Exception as error:
             translated = _translate_error(error, path, temporary)
             if translated is error:
@@ -81,7 +74,13 @@ def atomic_write(path: str | os.PathLike[str], *, sync: bool = False) -> Iterato
         finally:
             with contextlib.suppress(FileNotFoundError, PermissionError):  # Windows: still open
                 temporary.unlink()
-            locks.release(_temporary_locks.pop(temporary, -1))
+
+
+def shorten(name: str) -> str:
+    """Cut a name, so that a file name with a prefix and a suffix can be made of it."""
+    while len(os.fsencode(name)) > MAX_STEM_BYTES:
+        name = name[:-1]
+    return name
 
 
 def rename_with_retry(rename: Callable[[Path, Path], None], source: Path, target: Path) -> None:
@@ -106,24 +105,8 @@ def rename_with_retry(rename: Callable[[Path, Path], None], source: Path, target
 
 
 def _lock_file_for(temporary: Path) -> Path:
-    """Return the lock file that shows, on Windows, that a temporary file's writer is alive."""
+    """Return the lock file that shows that a temporary file's writer is alive."""
     return temporary.with_name(f"{temporary.name}.claim")
-
-
-def _create_locked(temporary: Path) -> None:
-    """Create and lock a temporary file; the lock shows that its writer is alive.
-
-    Its mtime is set to 0, so that :func:`atomic_write` can tell whether anything was written.
-    """
-    while True:
-        descriptor = _temporary_locks[temporary] = locks.open_lock_file(
-            temporary, os.O_RDWR | os.O_CREAT
-        )
-        locks.lock(descriptor, wait=True)
-        os.utime(descriptor, (0, 0))
-        if locks.is_same_file(descriptor, temporary):
-            return
-        locks.release(descriptor)  # deleted as stale before it was locked
 
 
 @contextlib.contextmanager
@@ -143,15 +126,15 @@ def _translate_error(error: Exception, path: Path, temporary: Path | None = None
         path.name
     ):  # a nested atomic_write: name the final file
         path = path.with_name(nested[1] + (nested[2] or ""))
-    code = None
-    if isinstance(error, OSError) and error.filename in (None, str(path), str(temporary)):
+    code, hidden = None, [str(temporary), str(_lock_file_for(temporary))] if temporary else []
+    if isinstance(error, OSError) and error.filename in (None, str(path), *hidden):
         code = error.errno
     elif match := re.search(r"\(os error (\d+)\)", str(error)):  # from a Rust library
         code = int(match[1])
     if code not in ADVICE_BY_ERRNO:
         code = _probe_disk(temporary) if temporary else None  # most libraries hide errno
     if code is None:
-        if isinstance(error, OSError) and error.filename == str(temporary):
+        if isinstance(error, OSError) and error.filename in hidden:
             error.filename = str(path)
         return error
     write_error = WriteError(f"cannot write '{path}': {os.strerror(code)}. {ADVICE_BY_ERRNO[code]}")
@@ -188,9 +171,13 @@ def find_stale_files(folder: str | os.PathLike[str], *, remove: bool = False) ->
         )
         for file in candidates:
             lock_file = _lock_file_for(file)
-            in_use = os.path.exists(lock_file) and not locks.is_stale(lock_file)
-            if not in_use and locks.is_stale(file, remove=remove):
+            if not os.path.exists(lock_file):  # earlier releases locked the file itself
+                if locks.is_stale(file, remove=remove):
+                    stale.append(file)
+            elif locks.is_stale(lock_file):
                 stale.append(file)
+                if remove:
+                    file.unlink(missing_ok=True)
     return stale
 
 

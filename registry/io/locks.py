@@ -1,10 +1,14 @@
-"""Advisory file locks, which the kernel releases when their holder dies.
+"""Lock files, which their holder releases even when it is killed.
 
-A lock also excludes other threads of the same process, other containers, and other machines that
-share a file system with locks. Forked processes, such as those that load data, do not keep it.
+A lock is always taken on a file of its own, which only its holder writes. So it does not matter
+whether locks are advisory or, as on Windows and SMB shares, mandatory. It also excludes other
+threads of the same process, other containers, and other machines that share the file system. Forked
+processes, such as those that load data, do not keep it.
 
 The locks are filelock's ``lock_descriptor``: ``flock``, or ``LockFileEx`` on Windows. Its class
-``FileLock`` is not used, because it owns the file and leaves it behind on Unix.
+``FileLock`` is not used, because it leaves its file behind on Unix, and fails on NFS without a lock
+service. On such a file system, each process appends a line to the lock file, and the first one that
+is still alive holds it. That can only be told on the same machine.
 """
 
 from __future__ import annotations
@@ -12,10 +16,12 @@ from __future__ import annotations
 import contextlib
 import os
 import platform
+import re
 import stat
 import sys
 import time
 from collections.abc import Iterator
+from itertools import takewhile
 from pathlib import Path
 
 from filelock import lock_descriptor
@@ -25,6 +31,8 @@ from registry.errors import ConfigError
 LOCKS_SUPPORTED = True  # every supported system has locks, though a file system may not
 WINDOWS = sys.platform == "win32"  # where an open file can be neither renamed nor deleted
 STALE_AGE_S = 3600.0  # without locks, a file of this age in seconds counts as stale
+# A line of a lock file. After the tab are the start time of the process, and its descriptor.
+HOLDER_PATTERN = re.compile(r"^(process (\d{1,9}) on host (.*), since .*)\t(\d*) (\d+)$", re.M)
 _held: set[int] = set()  # descriptors of this process
 _warned = False
 
@@ -53,32 +61,31 @@ def exclusive_lock(file: Path, busy: str = "") -> Iterator[bool]:
         ConfigError: the lock is taken and ``busy`` is given.
         OSError: the file cannot be created.
     """
-    folders = [file.parent, *file.parent.parents]
-    created = [folder for folder in folders if not folder.exists()]
-    descriptor = _acquire(file, busy)
+    created = list(takewhile(lambda folder: not folder.exists(), file.parents))
+    descriptor, has_locks = _acquire(file, busy)
     try:
-        if descriptor is None:
+        if busy and not has_locks:
             _warn_no_locks(file.parent)
-        yield descriptor is not None
+        yield has_locks
     finally:
-        if descriptor is not None:
-            _remove(descriptor, file)
+        _remove(descriptor, file)
         with contextlib.suppress(OSError):
             for folder in created:
                 folder.rmdir()
 
 
-def _acquire(file: Path, busy: str) -> int | None:
-    """Create and lock a file; return its descriptor, or None if the file system has no locks."""
+def _acquire(file: Path, busy: str) -> tuple[int, bool]:
+    """Create and lock a file; return its descriptor, and whether the file system has locks."""
     failures = 0
     while True:
         try:
             file.parent.mkdir(parents=True, exist_ok=True)
-            descriptor = open_lock_file(file, os.O_RDWR | os.O_CREAT)
+            descriptor = open_lock_file(file, os.O_RDWR | os.O_CREAT | os.O_APPEND)
         except (FileNotFoundError, FileExistsError, PermissionError) as error:
-            # Its holder has just removed the folder, or Windows is still deleting the file.
+            # Its holder has just removed the folder, or Windows or SMB is still deleting the file.
             failures += 1
-            if failures > 100 or (isinstance(error, PermissionError) and not WINDOWS):
+            is_final = isinstance(error, PermissionError) and not (WINDOWS or os.path.lexists(file))
+            if failures > 100 or is_final:
                 raise
             time.sleep(0.005)
             continue
@@ -86,22 +93,82 @@ def _acquire(file: Path, busy: str) -> int | None:
             acquired = lock(descriptor, wait=not busy)
             if acquired is False:
                 raise ConfigError(busy.replace("{}", _read_holder(descriptor)))
-            if acquired and is_same_file(descriptor, file):
-                now = time.strftime("%Y-%m-%d %H:%M")
-                with contextlib.suppress(OSError):  # on a full disk, the holder is not recorded
-                    os.ftruncate(descriptor, 0)
-                    text = f"process {os.getpid()} on host {platform.node()}, since {now}"
-                    os.write(descriptor, text.encode())
-                return descriptor
+            if acquired is None:
+                _queue(descriptor, file, busy)
+            if is_same_file(descriptor, file):  # otherwise its holder has removed it meanwhile
+                if acquired:
+                    with contextlib.suppress(OSError):
+                        os.ftruncate(descriptor, 0)
+                    _append_holder(descriptor)
+                return descriptor, bool(acquired)
         except BaseException:
             release(descriptor)
             raise
         release(descriptor)
-        if acquired is None:
-            with contextlib.suppress(OSError):
-                file.unlink()
-            return None
-        # otherwise its holder has removed it meanwhile: try again
+
+
+def _queue(descriptor: int, file: Path, busy: str) -> None:
+    """Without locks: return once no living process is before this one in a file, or it is gone."""
+    is_queued = False
+    while is_same_file(descriptor, file):
+        if (holder := _find_living_holder(descriptor)) is None:
+            if is_queued:
+                return
+            _append_holder(descriptor)  # then look again, since another may have been faster
+            is_queued = True
+        elif busy:
+            raise ConfigError(busy.replace("{}", holder))
+        else:
+            time.sleep(0.01)
+
+
+def _append_holder(descriptor: int) -> None:
+    pid, now = os.getpid(), time.strftime("%Y-%m-%d %H:%M")
+    holder = f"process {pid} on host {platform.node()}, since {now}"
+    with contextlib.suppress(OSError):  # on a full disk, the holder is not recorded
+        os.write(descriptor, f"{holder}\t{_start_time(pid)} {descriptor}\n".encode())
+
+
+def _read_holders(descriptor: int) -> list[re.Match[str]]:
+    with contextlib.suppress(OSError):  # SMB lets nobody else read a locked file
+        os.lseek(descriptor, 1, os.SEEK_SET)  # and Windows nobody its first byte
+        text = "p" + os.read(descriptor, 1 << 16).decode("utf-8", "replace")
+        return list(HOLDER_PATTERN.finditer(text))
+    return []
+
+
+def _read_holder(descriptor: int) -> str:
+    return next((h[1] for h in _read_holders(descriptor) if h[1].isprintable()), "another process")
+
+
+def _find_living_holder(descriptor: int) -> str | None:
+    """Describe the first process of this machine in a lock file that lives; None if that is us."""
+    for holder in _read_holders(descriptor):
+        text, pid, host, start, its_descriptor = holder.groups()
+        if host != platform.node() or _start_time(int(pid)) != start:
+            continue
+        if (int(pid), int(its_descriptor)) == (os.getpid(), descriptor):
+            break
+        if int(pid) != os.getpid() or int(its_descriptor) in _held:
+            return text
+    return None
+
+
+def _start_time(pid: int) -> str | None:
+    """Return what tells a process from later ones of its number, or ''; None if it has ended."""
+    if sys.platform == "linux":
+        with contextlib.suppress(OSError):
+            fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()
+            return None if fields[0] == b"Z" else fields[19].decode()
+    if pid == os.getpid():
+        return ""
+    if sys.platform == "win32":  # where os.kill would end the process
+        return None
+    try:
+        os.kill(pid, 0)
+    except OSError as error:
+        return "" if isinstance(error, PermissionError) else None
+    return ""
 
 
 def _remove(descriptor: int, file: Path) -> bool:
@@ -129,12 +196,6 @@ def is_lock_file(file: Path) -> bool:
     return False
 
 
-def _read_holder(descriptor: int) -> str:
-    os.lseek(descriptor, 1, os.SEEK_SET)  # Windows lets nobody else read the locked first byte
-    text = "p" + os.read(descriptor, 200).decode("utf-8", "replace")
-    return text if text.startswith("process ") and text.isprintable() else "another process"
-
-
 def _warn_no_locks(folder: Path) -> None:
     global _warned
     if not _warned:
@@ -143,7 +204,7 @@ def _warn_no_locks(folder: Path) -> None:
 
         progress.write_line(
             f"note: the file system of '{folder}' has no locks, so nothing keeps a second process "
-            "from writing there. Start only one at a time."
+            "from writing there if it runs on another machine. Use one machine at a time."
         )
 
 
@@ -179,7 +240,8 @@ def is_same_file(descriptor: int, file: Path) -> bool:
 def is_stale(file: Path, *, remove: bool = False) -> bool:
     """Return whether a file exists and no live process locks it; ``remove`` deletes it if so.
 
-    Where the file system has no locks, a file counts as stale after an hour without a change.
+    Where the file system has no locks, a file that names no process of this machine counts as
+    stale after an hour without a change.
     """
     try:
         status = os.lstat(file)
@@ -194,7 +256,12 @@ def is_stale(file: Path, *, remove: bool = False) -> bool:
         return False
     try:
         locked = lock(descriptor)
-        stale = expired if locked is None else locked and is_same_file(descriptor, file)
+        if locked is not None:
+            stale = locked and is_same_file(descriptor, file)
+        elif {holder[3] for holder in _read_holders(descriptor)} == {platform.node()}:
+            stale = _find_living_holder(descriptor) is None
+        else:
+            stale = expired
         if stale and remove:
             locked_file, descriptor = descriptor, -1  # released by _remove, and only once
             return _remove(locked_file, file)

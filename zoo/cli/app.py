@@ -54,11 +54,13 @@ exit status:
 
 
 COMMAND_NAMES = tuple(name for names in COMMANDS.values() for name in names)
-# Environment of OpenCV, which reads it on import. Its log is silenced because our errors
+# Environment that libraries read on import. OpenCV's log is silenced because our errors
 # name the problem, and a small file must not decode to a huge image.
 DECODER_ENV = {
     "OPENCV_LOG_LEVEL": "SILENT",
     "OPENCV_IO_MAX_IMAGE_PIXELS": str(1 << 28),
+    # HDF5 would not even read a file on NFS without a lock service. We write only private files.
+    "HDF5_USE_FILE_LOCKING": "FALSE",
 }
 PARSER_OPTIONS: dict[str, Any] = {
     "formatter_class": argparse.RawDescriptionHelpFormatter,

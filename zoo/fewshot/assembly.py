@@ -13,7 +13,6 @@ from typing import Any
 
 import numpy as np
 import torch
-from filelock import FileLock
 from torch import nn
 
 from components.ops.flips import flip_order
@@ -25,6 +24,7 @@ from registry.data import out_of_distribution
 from registry.data.loader import evenly_spaced
 from registry.io import checkpoint
 from registry.io.atomic import atomic_write
+from registry.io.locks import exclusive_lock
 from registry.runtime.device import select_device
 from zoo.fewshot.batch_norm import correct_batch_norm
 from zoo.fewshot.config_options import mirrored_pairs
@@ -35,7 +35,7 @@ from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, TRAINED_PARTS
 
 NUM_BATCH_NORM_FRAMES = 24
 RUN_LOGS = ("log.txt", "scalars.jsonl", "curve.png", "training.png")
-FIRST_FEATURE_WEIGHT, FIRST_MODEL_LOCK = 0.75, ".first_model.lock"
+FIRST_FEATURE_WEIGHT, FIRST_MODEL_LOCK = 0.75, ".first_model.claim"
 ASSEMBLED_KEY = "assembled"  # marks a checkpoint as written by `fit`, and not trained since
 
 
@@ -100,7 +100,7 @@ class Assembler:
         """
         plan, folder = self.plan, self.plan.final.folder(0)
         # the two networks finish in different processes
-        with FileLock(folder.with_name(FIRST_MODEL_LOCK)):
+        with exclusive_lock(folder.with_name(FIRST_MODEL_LOCK)):
             state = checkpoint.load(file) if (file := folder / "last.pth").is_file() else {}
             is_trained = state.get("iteration") == plan.schedule.stages[0].iterations
             is_better = plan.schedule.history or (self.out / "metrics.json").is_file()

@@ -440,7 +440,7 @@ def write_doubtful(tracks: Tracks, target: Path) -> None:
 
 @contextlib.contextmanager
 def _staged_write(target: Path) -> Iterator[Path]:
-    """Like `atomic_write`, for HDF5 libraries, which want the lock that its file already holds."""
+    """Like `atomic_write`, for HDF5 libraries, which fail on a file system without locks."""
     with atomic_write(target) as temporary, tempfile.TemporaryDirectory() as folder:
         staged = Path(folder, target.name)
         yield staged

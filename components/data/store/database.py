@@ -84,6 +84,34 @@ class Connection(sqlite3.Connection):
             self.close()
 
 
+def open_database(file: Path, mode: str = "rwc", *, lock: bool = True) -> sqlite3.Connection:
+    """Open a file with SQLite; a server's threads may share the connection.
+
+    Args:
+        file: of the database.
+        mode: "ro" to read, or "rwc" to write and create.
+        lock: use SQLite's own locks, with which readers and a writer take turns.
+    """
+    uri = f"{file.absolute().as_uri()}?mode={mode}&nolock={int(not lock)}"
+    uri = uri if uri.startswith("file:///") else uri.replace("file://", "file:////", 1)  # UNC
+    return sqlite3.connect(uri, uri=True, check_same_thread=False, factory=Connection)
+
+
+def can_lock(file: Path, statement: str) -> bool:
+    """Return whether SQLite gets the locks for a statement at once.
+
+    It never does on NFS without a lock service, and on some SMB shares it gets none for writing.
+    """
+    mode = "ro" if statement.startswith("SELECT") else "rwc"
+    with contextlib.closing(open_database(file, mode)) as database:
+        try:
+            database.execute("PRAGMA busy_timeout = 20")
+            database.execute(statement)
+        except sqlite3.OperationalError:
+            return False
+    return True
+
+
 def connect(root: str | os.PathLike[str]) -> sqlite3.Connection:
     """Open a prepared set for reading; one connection per process.
 
@@ -93,9 +121,9 @@ def connect(root: str | os.PathLike[str]) -> sqlite3.Connection:
     """
     path = Path(root, STORE_FILE).absolute()
     try:
-        # read-only; a server's threads share the connection
-        uri = f"{path.as_uri()}?mode=ro"
-        database = sqlite3.connect(uri, uri=True, check_same_thread=False, factory=Connection)
+        is_written = path.with_name(f"{STORE_FILE}-journal").exists
+        lock = is_written() or can_lock(path, "SELECT 1 FROM sqlite_master") or is_written()
+        database = open_database(path, "ro", lock=lock)
         row = database.execute("SELECT value FROM about WHERE key = 'format'").fetchone()
     except sqlite3.OperationalError as error:
         if path.with_name(f"{STORE_FILE}-journal").exists():

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import json
-import sqlite3
 import uuid
 import zlib
 from collections.abc import Iterable, Iterator
@@ -20,6 +19,7 @@ from components.data.media.grayscale import squeeze_gray
 from components.data.media.resize import fit_image, source_window
 from components.data.motion.frame_cache import CachedVideoFrames
 from components.data.sources.find_clips import RecordedClip
+from components.data.store.database import open_database
 from registry.raw import RawClip
 
 JPEG_OPTIONS = (cv2.IMWRITE_JPEG_QUALITY, 95, cv2.IMWRITE_JPEG_SAMPLING_FACTOR, 0x111111)  # 4:4:4
@@ -49,7 +49,7 @@ class RowBuffer:
         self._rows.append(row)
         if self._file is None or len(self._rows) < MAX_BUFFERED_ROWS:
             return
-        with contextlib.closing(sqlite3.connect(self._file)) as spool:
+        with contextlib.closing(open_database(self._file, lock=False)) as spool:
             spool.execute("PRAGMA journal_mode = OFF")  # the file is discarded after a crash
             spool.execute("PRAGMA synchronous = OFF")
             with spool:
@@ -63,7 +63,7 @@ class RowBuffer:
     def drain(self) -> Iterator[Row]:
         """Yield all rows in order, once, and delete the spool file."""
         if self._file is not None and self._num_spooled:
-            with contextlib.closing(sqlite3.connect(self._file)) as spool:
+            with contextlib.closing(open_database(self._file, lock=False)) as spool:
                 yield from spool.execute("SELECT * FROM spool ORDER BY rowid")
             self._file.unlink()
         yield from self._rows

@@ -27,7 +27,8 @@ from components.data.store.database import (
     OPTIONAL_TABLES,
     STORE_FILE,
     TABLES,
-    Connection,
+    can_lock,
+    open_database,
 )
 from components.data.store.encode import EncodedClip, encode_clip
 from components.data.store.repeat import Comparison
@@ -40,6 +41,7 @@ from registry.runtime.progress import progress_bar, write_line
 from registry.runtime.work_sharing import Mapper, init_work_sharing, map_distributed, map_local
 from registry.runtime.workers import exit_with_parent
 
+SPOOL_DIR = ".spool"
 PAGE_BYTES = 8192  # an image of 128 x 128 pixels takes one or two pages
 CLIPS_PER_TRANSACTION = 32  # an interruption loses at most this many clips
 
@@ -96,7 +98,7 @@ def prepare(
         raise ConfigError(f"fit={fit!r} must be one of {', '.join(FIT_MODES)}.")
     size = image_size or reader.image_size
     out = Path(out)
-    spool_dir, suffix = out.absolute() / ".spool", ".png" if reader.lossless else ".jpg"
+    spool_dir, suffix = out.absolute() / SPOOL_DIR, ".png" if reader.lossless else ".jpg"
     encode = partial(encode_clip, size=size, fit=fit, suffix=suffix, spool_dir=spool_dir)
     rank, world_size = init_work_sharing(launcher)
     if rank:
@@ -209,8 +211,9 @@ def _set_up_worker() -> None:
 
 def _open_for_writing(out: Path, about: dict[str, Any]) -> sqlite3.Connection:
     """Create the set, or reopen it for writing after checking that `about` matches."""
-    # rolls back the transaction of a killed writer
-    database = sqlite3.connect(out / STORE_FILE, factory=Connection)
+    with _spool_folder(out / SPOOL_DIR):  # no other process can be in the way in a new file
+        lock = can_lock(out / SPOOL_DIR / f"{os.urandom(4).hex()}.sqlite", "CREATE TABLE probe (a)")
+    database = open_database(out / STORE_FILE, lock=lock)  # rolls back a killed writer's changes
     # survives a kill at any time; only a power failure could cost the last clips
     database.execute("PRAGMA synchronous = NORMAL")
     if not database.execute("SELECT count(*) FROM sqlite_master").fetchone()[0]:

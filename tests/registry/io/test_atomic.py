@@ -188,13 +188,13 @@ def test_a_dead_writers_file_is_a_leftover_and_a_living_ones_is_not(tmp_path, mo
     with subprocess.Popen(words, env=ENV, stdout=subprocess.PIPE, start_new_session=True) as writer:
         try:
             assert writer.stdout.readline() == b"begun\n"
-            (there,) = tmp_path.iterdir()
+            there, _ = files = sorted(tmp_path.iterdir())  # and its lock file
             assert find_stale_files(tmp_path, remove=True) == []
             assert there.read_text() == "half"
             writer.kill()
             writer.wait()
-            assert find_stale_files(tmp_path) == [there]
-            assert find_stale_files(tmp_path, remove=True) == [there]
+            assert find_stale_files(tmp_path) == files
+            assert find_stale_files(tmp_path, remove=True) == files
             assert list(tmp_path.iterdir()) == []
         finally:
             os.killpg(writer.pid, signal.SIGKILL)

@@ -71,12 +71,19 @@ def finished(tmp_path_factory):
     return folder / "work"
 
 
+@pytest.fixture(params=[True, False], ids=["locks", "no locks"])
+def has_locks(request, monkeypatch):
+    if not request.param:
+        monkeypatch.setattr(locks, "lock", lambda *_, **__: None)
+    return request.param
+
+
 @posix_only
-def test_one_holds_it_and_the_error_says_who(tmp_path):
+def test_one_holds_it_and_the_error_says_who(tmp_path, has_locks):
     file = tmp_path / "new" / "deep" / ".claim"
     who = rf"taken by process {os.getpid()} on host \S+, since \d{{4}}-\d\d-\d\d \d\d:\d\d\."
     with locks.exclusive_lock(file, BUSY) as held:
-        assert held
+        assert held == has_locks
         with pytest.raises(ConfigError, match=who), locks.exclusive_lock(file, BUSY):
             pytest.fail("two hold it")  # of one process, too
         assert code_of(forked(lambda: locks.exclusive_lock(file, BUSY).__enter__())) == 2
@@ -88,7 +95,7 @@ def test_one_holds_it_and_the_error_says_who(tmp_path):
 
 
 @posix_only
-def test_those_who_wait_come_one_after_the_other(tmp_path):
+def test_those_who_wait_come_one_after_the_other(tmp_path, has_locks):
     """The file is removed at every release, under the eyes of those who wait for it."""
     file, number = tmp_path / "folder" / ".claim", tmp_path / "number"
     number.write_text("0")
@@ -111,7 +118,7 @@ def test_those_who_wait_come_one_after_the_other(tmp_path):
 
 
 @posix_only
-def test_a_killed_holder_lets_go_although_its_loader_processes_live(tmp_path):
+def test_a_killed_holder_lets_go_although_its_loader_processes_live(tmp_path, has_locks):
     file, loader = tmp_path / ".claim", tmp_path / "loader"
 
     def hold():
@@ -143,11 +150,20 @@ def test_without_locks_it_is_said_once_and_work_resumes(tmp_path, monkeypatch, c
     for _ in range(2):
         with locks.exclusive_lock(tmp_path / "a" / ".claim", BUSY) as held:
             assert not held
-            assert not (tmp_path / "a" / ".claim").exists()
-    fragment = capsys.readouterr().err
-    assert (
-        fragment.count("has no locks, so nothing keeps a second process from writing there.") == 1
-    )
+    assert capsys.readouterr().err.count("has no locks, so nothing keeps a second process") == 1
+
+
+def test_without_locks_a_holder_on_another_machine_does_not_block(tmp_path, monkeypatch):
+    """Nobody can tell whether it lives, and a job that was killed there must resume here."""
+    monkeypatch.setattr(locks, "lock", lambda *_, **__: None)
+    file = tmp_path / ".claim"
+    with locks.exclusive_lock(file):
+        text = file.read_text().replace(" on host ", " on host other-")
+    file.write_text(text)
+    assert not locks.is_stale(file)
+    with locks.exclusive_lock(file, BUSY):
+        pass
+    assert not file.exists()
 
 
 @pytest.mark.slow
