@@ -59,6 +59,7 @@ nav:
       - How fit works: guides/fit.md
       - Evaluation: guides/evaluation.md
       - Components and plugins: guides/components.md
+      - Coming from mmpose: guides/mmpose.md
       - GPUs and clusters: guides/distributed.md
       - Models and the Hub: guides/publishing.md
       - Troubleshooting: guides/troubleshooting.md

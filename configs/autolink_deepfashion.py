@@ -11,51 +11,30 @@ Hardware: one GPU, 16 GB or more; hours are not published.
 Text differs: as listed in autolink_celeba.py.
 """
 
-image_size = 128
+_base_ = "autolink_taichi.py"
+
 num_landmarks = 16
-width = 64
 
 model = dict(
-    type="pipelines/reconstruction",
-    encoder=dict(type="encoders/autolink", num_landmarks=num_landmarks, width=width),
-    bottleneck=dict(type="bottlenecks/gaussian", grid="corners"),
-    rasterizer=dict(
-        type="rasterizers/edge_graph",
-        num_landmarks=num_landmarks,
-        image_size=image_size,
-        thickness=1e-3,
-        rate=512.0,
-        grid="corners",
-    ),
-    appearance_encoder=dict(type="encoders/faded_image"),
-    decoder=dict(type="decoders/inpainting_unet", width=width),
-)
-losses = dict(
-    perceptual=dict(
-        type="losses/perceptual",
-        weights="torchvision",
-        backbone="vgg16",
-        relu=True,
-        taps=("conv1_2", "conv2_2", "conv3_3", "conv4_3"),
-        tap_weights=(1, 1, 1, 1),
-        distance="l1",
-        input_size=224,
-    ),
+    encoder=dict(num_landmarks=num_landmarks), rasterizer=dict(num_landmarks=num_landmarks)
 )
 data = dict(
     train=dict(
-        type="datasets/deepfashion", root="data/deepfashion", image_size=image_size, views=("full",)
-    ),
-    test=dict(
+        _delete_=True,
         type="datasets/deepfashion",
         root="data/deepfashion",
-        image_size=image_size,
+        image_size=_base_.image_size,
+        views=("full",),
+    ),
+    test=dict(
+        _delete_=True,
+        type="datasets/deepfashion",
+        root="data/deepfashion",
+        image_size=_base_.image_size,
         split="test",
         views=("full",),
     ),
     transforms=[
         dict(type="transforms/mask_patches", input_key="driving", cells=16, mask_ratio=0.8)
     ],
-    workers=8,
 )
-train = dict(iterations=20_001, batch_size=64, lr=1e-4, amp=True, checkpoint_every=2000)

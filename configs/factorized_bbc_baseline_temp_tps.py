@@ -13,83 +13,12 @@ torchvision's.
 Text differs: as listed in factorized_bbc.py, for the parts that are here.
 """
 
-image_size = 128
-num_landmarks = 30
-width = 64
+_base_ = "factorized_bbc.py"
 
-model = dict(
-    type="pipelines/reconstruction",
-    encoder=dict(
-        type="encoders/unet",
-        num_landmarks=num_landmarks,
-        stem_width=6,
-        widths=(8 * width, 4 * width, 2 * width),
-    ),
-    bottleneck=dict(type="bottlenecks/gaussian", covariance="fitted", grid="left_edge"),
-    rasterizer=dict(type="rasterizers/gaussian", image_size=image_size, grid="left_edge"),
-    appearance_encoder=dict(
-        type="encoders/part_appearance",
-        num_landmarks=num_landmarks,
-        features=24,
-        out_channels=32,
-        widths=(width,),
-        reduction="mean",
-    ),
-    decoder=dict(
-        type="decoders/spade",
-        num_landmarks=num_landmarks,
-        appearance_channels=32,
-        width=width,
-        hidden=2 * width,
-    ),
-)
-losses = dict(
-    perceptual=dict(
-        type="losses/perceptual",
-        weights="torchvision",
-        relu=True,
-        input_range="signed",
-        taps=("conv1_2", "conv2_2", "conv3_2", "conv4_2", "input"),
-        tap_weights=(1 / 32, 1 / 16, 1 / 8, 1 / 4, 1.0),
-        weight=5.0,
-    ),
-)
+del _base_.model.compositor
 data = dict(
-    train=dict(type="datasets/bbc_pose", root="data/bbc_pose", image_size=image_size),
-    fit=dict(
-        type="datasets/bbc_pose",
-        root="data/bbc_pose",
-        image_size=image_size,
-        crop="square",
-        pair_range=None,
-    ),
-    test=dict(
-        type="datasets/bbc_pose",
-        root="data/bbc_pose",
-        image_size=image_size,
-        crop="square",
-        split="test",
-    ),
     transforms=[
         dict(type="transforms/color_jitter"),
         dict(type="transforms/tps_and_temporal", source_warp=dict(type="warps/tps_uniform")),
-    ],
-    workers=8,
-)
-train = dict(
-    iterations=200_000,
-    batch_size=16,
-    lr=1e-4,
-    weight_decay=5e-6,
-    checkpoint_every=5000,
-)
-evaluate = dict(
-    metrics=dict(
-        accuracy=dict(type="metrics/regression", radius_px=6, accuracy_scale=0.5),
-        accuracy_frame=dict(type="metrics/regression", radius_px=6),
-        accuracy_corner=dict(
-            type="metrics/regression", radius_px=6, accuracy_scale=0.5, origin="corner"
-        ),
-    ),
-    crop="gt",
+    ]
 )

@@ -12,91 +12,12 @@ range of sources, which are the text's; crops of 300 pixels (here the release's 
 of 0.08, 18 pixels to half the height (0.008, as in official configurations).
 """
 
-image_size = 128
-num_landmarks = 16
-width = 64
+_base_ = "factorized_h36m.py"
 
-model = dict(
-    type="pipelines/reconstruction",
-    encoder=dict(
-        type="encoders/unet",
-        num_landmarks=num_landmarks,
-        stem_width=6,
-        widths=(8 * width, 4 * width, 2 * width),
-    ),
-    bottleneck=dict(
-        type="bottlenecks/gaussian", covariance="fixed", variance=0.008, grid="left_edge"
-    ),
-    rasterizer=dict(type="rasterizers/gaussian", image_size=image_size, grid="left_edge"),
-    appearance_encoder=dict(
-        type="encoders/part_appearance",
-        num_landmarks=num_landmarks,
-        features=24,
-        out_channels=32,
-        widths=(width,),
-        reduction="mean",
-    ),
-    decoder=dict(
-        type="decoders/spade",
-        num_landmarks=num_landmarks,
-        appearance_channels=32,
-        width=width,
-        hidden=2 * width,
-    ),
-)
-losses = dict(
-    perceptual=dict(
-        type="losses/perceptual",
-        weights="torchvision",
-        relu=True,
-        input_range="signed",
-        taps=("conv1_2", "conv2_2", "conv3_2", "conv4_2", "input"),
-        tap_weights=(1 / 32, 1 / 16, 1 / 8, 1 / 4, 1.0),
-        weight=1.0,
-    ),
-)
+del _base_.model.compositor
 data = dict(
-    train=dict(
-        type="datasets/simple_h36m",
-        root="data/simple_h36m",
-        image_size=image_size,
-        role="all",
-        use_mask=False,
-        sample_window=(3, 60),
-    ),
-    fit=dict(
-        type="datasets/simple_h36m",
-        root="data/simple_h36m",
-        image_size=image_size,
-        role="all",
-        use_mask=False,
-        sample_window=(0, 0),
-        sampling="frame",
-    ),
-    test=dict(
-        type="datasets/simple_h36m",
-        root="data/simple_h36m",
-        image_size=image_size,
-        split="test",
-        use_mask=False,
-    ),
     transforms=[
         dict(type="transforms/color_jitter"),
         dict(type="transforms/tps_and_temporal", source_warp=dict(type="warps/tps_uniform")),
-    ],
-    workers=8,
-)
-train = dict(
-    iterations=200_000,
-    batch_size=16,
-    lr=1e-4,
-    weight_decay=5e-6,
-    clip=1.0,
-    checkpoint_every=5000,
-)
-evaluate = dict(
-    metrics=dict(
-        regression=dict(type="metrics/regression"), containment=dict(type="metrics/containment")
-    ),
-    crop="gt",
+    ]
 )

@@ -12,80 +12,12 @@ Official checkpoint: keypoint-zoo convert fomm fashion.pth.tar --config fomm-fas
 Text differs: as listed in fomm_vox.py.
 """
 
-image_size = 256
-num_landmarks = 10
-width = 32
-critic_width = 64
+_base_ = "fomm_bair.py"
 
-model = dict(
-    type="pipelines/motion_transfer",
-    encoder=dict(
-        type="encoders/keypoint_hourglass",
-        num_landmarks=num_landmarks,
-        stride=4,
-        width=width,
-        max_width=1024,
-        depth=5,
-        padding=0,
-    ),
-    bottleneck=dict(
-        type="bottlenecks/affine", num_landmarks=num_landmarks, temperature=0.1, grid="corners"
-    ),
-    motion=dict(
-        type="motions/dense_motion",
-        num_landmarks=num_landmarks,
-        stride=4,
-        width=2 * width,
-        max_width=1024,
-        depth=5,
-        variance=0.01,
-        grid="corners",
-        align_corners=False,
-    ),
-    decoder=dict(
-        type="decoders/occlusion_aware",
-        width=2 * width,
-        max_width=512,
-        num_down_blocks=2,
-        blocks=6,
-        align_corners=False,
-    ),
-    image_critic=dict(
-        type="critics/feature_patch",
-        widths=(critic_width, 2 * critic_width, 4 * critic_width, 8 * critic_width),
-    ),
-)
-losses = dict(
-    perceptual=dict(
-        type="losses/perceptual",
-        weights="torchvision",
-        relu=True,
-        distance="l1",
-        taps=("conv1_1", "conv2_1", "conv3_1", "conv4_1", "conv5_1"),
-        tap_weights=(10, 10, 10, 10, 10),
-        scales=(1, 0.5, 0.25, 0.125),
-    ),
-    equivariance=dict(type="losses/equivariance_points", weight=10.0),
-    jacobian=dict(type="losses/equivariance_jacobian", weight=10.0),
-    adversarial=dict(type="losses/adversarial", scores="image_critic", weight=1.0),
-    features=dict(type="losses/feature_matching", weights=(10, 10, 10, 10)),
-    critic=dict(type="losses/critic", scores="image_critic", weight=2.0),
-)
+del _base_.model.image_critic.spectral
 data = dict(
-    train=dict(
-        type="datasets/frames",
-        root="data/fashion",
-        split="train",
-        pair="random",
-        image_size=image_size,
-    ),
-    test=dict(
-        type="datasets/frames",
-        root="data/fashion",
-        split="test",
-        image_size=image_size,
-        pair="first",
-    ),
+    train=dict(root="data/fashion"),
+    test=dict(root="data/fashion"),
     transforms=[
         dict(type="transforms/flip_pair"),
         dict(
@@ -103,15 +35,9 @@ data = dict(
             driving_warp=dict(type="warps/tps_l1", affine_sd=0.05, warp_sd=0.005),
         ),
     ],
-    workers=8,
 )
 train = dict(
     iterations=92_500,
     batch_size=27,
-    lr=2e-4,
-    betas=(0.5, 0.999),
-    sync_batch_norm=True,
     lr_factors=((55_500, 1.0), (55_500, 0.1), (83_250, 0.1), (83_250, 0.01)),
-    checkpoint_every=5000,
 )
-evaluate = dict(metrics=dict(l1=dict(type="metrics/l1")), crop="none")

@@ -8,63 +8,25 @@ Expects data/treadmill. This command prepares it, in the folder of its --work:
 python tools/zoo/make_entry.py fomm-treadmill-warp RECORDINGS
 """
 
-image_size = 128
+_base_ = "forecast_video_warp.py"
+
 num_landmarks = 16
-width = 16
 motion_width = 20
 
+del _base_.model.image_pipeline.encoder.encoder.levels
+del _base_.data.optional
 model = dict(
-    type="pipelines/forecast",
     image_pipeline=dict(
-        type="pipelines/motion_transfer",
         working_size=64,
-        joint=True,
-        encoder=dict(
-            type="encoders/anchored",
-            num_landmarks=num_landmarks,
-            encoder=dict(type="encoders/light_unet", num_landmarks=num_landmarks, width=width),
-        ),
-        bottleneck=dict(type="bottlenecks/affine", num_landmarks=num_landmarks, temperature=0.33),
-        motion=dict(type="motions/layered", num_landmarks=num_landmarks, width=motion_width),
-        decoder=dict(type="decoders/layered", num_landmarks=num_landmarks, width=width),
+        encoder=dict(num_landmarks=num_landmarks, encoder=dict(num_landmarks=num_landmarks)),
+        bottleneck=dict(num_landmarks=num_landmarks),
+        motion=dict(num_landmarks=num_landmarks, width=motion_width),
+        decoder=dict(num_landmarks=num_landmarks),
     ),
-    predictor=dict(
-        type="predictors/lstm", num_landmarks=num_landmarks, width=64, depth=1, state="points"
-    ),
-    train_context=10,
-    steps=10,
+    predictor=dict(num_landmarks=num_landmarks),
 )
-losses = dict(state=dict(type="losses/state", distance="l1"))
 data = dict(
-    train=dict(
-        type="datasets/clips",
-        length=20,
-        frame_dataset=dict(
-            type="datasets/frames", root="data/treadmill/train", image_size=image_size
-        ),
-    ),
-    test=dict(
-        type="datasets/clips",
-        length=20,
-        frame_dataset=dict(
-            type="datasets/frames", root="data/treadmill/test", image_size=image_size
-        ),
-    ),
+    train=dict(frame_dataset=dict(root="data/treadmill/train")),
+    test=dict(frame_dataset=dict(root="data/treadmill/test")),
 )
-train = dict(
-    init=dict(image_pipeline="fomm_treadmill_warp:pipeline"),
-    panels_every=500,
-    iterations=700,
-    batch_size=32,
-    lr=3e-3,
-    clip=1.0,
-    lr_factors=((400, 1.0), (700, 0.02)),
-)
-evaluate = dict(
-    metrics=dict(
-        state=dict(type="metrics/state_error"),
-        psnr=dict(type="metrics/psnr"),
-        ssim=dict(type="metrics/ssim"),
-    ),
-    batch_size=8,
-)
+train = dict(init=dict(image_pipeline="fomm_treadmill_warp:pipeline"))

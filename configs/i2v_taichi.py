@@ -12,99 +12,19 @@ Text differs: as listed in monkeynet_taichi.py; Lee et al., who take this GRU ov
 other 32 frames" (here the given one is counted).
 """
 
-image_size = 64
-num_landmarks = 10
-width = 32
-critic_width = 32
+_base_ = "i2v_nemo.py"
 
 model = dict(
-    type="pipelines/forecast",
     image_pipeline=dict(
-        type="pipelines/motion_transfer",
-        through_critic=True,
-        joint=True,
-        encoder=dict(
-            type="encoders/monkeynet",
-            num_landmarks=num_landmarks,
-            width=width,
-            max_width=1024,
-            depth=5,
-        ),
-        bottleneck=dict(
-            type="bottlenecks/monkeynet", temperature=0.1, min_eigenvalue=0.001, grid="corners"
-        ),
-        motion=dict(
-            type="motions/monkeynet",
-            num_landmarks=num_landmarks,
-            width=width,
-            max_width=1024,
-            depth=5,
-            normaliser=100.0,
-            grid="corners",
-            align_corners=True,
-        ),
-        decoder=dict(
-            type="decoders/monkeynet",
-            num_landmarks=num_landmarks,
-            width=width,
-            max_width=1024,
-            depth=5,
-            blocks=4,
-            resize="nearest",
-            align_corners=True,
-        ),
-        rasterizer=dict(
-            type="rasterizers/gaussian",
-            image_size=image_size,
-            kernel="exponential",
-            scale=2.0,
-            grid="corners",
-            normaliser=100.0,
-        ),
-        image_critic=dict(
-            type="critics/feature_patch",
-            num_landmarks=num_landmarks,
-            pool_last=True,
-            widths=(2 * critic_width, 4 * critic_width, 8 * critic_width, 8 * critic_width),
-        ),
-    ),
-    predictor=dict(
-        type="predictors/gru", num_landmarks=num_landmarks, width=1024, state="covariance", delay=1
-    ),
-    train_context=1,
-    steps=31,
+        encoder=dict(max_width=1024), motion=dict(max_width=1024), decoder=dict(max_width=1024)
+    )
 )
-losses = dict(state=dict(type="losses/state", distance="l1"))
 data = dict(
-    train=dict(
-        type="datasets/clips",
-        length=32,
-        frame_dataset=dict(
-            type="datasets/frames", root="data/taichi64", split="train", image_size=image_size
-        ),
-    ),
-    test=dict(
-        type="datasets/clips",
-        length=32,
-        frame_dataset=dict(
-            type="datasets/frames", root="data/taichi64", split="test", image_size=image_size
-        ),
-    ),
-    workers=8,
+    train=dict(frame_dataset=dict(root="data/taichi64")),
+    test=dict(frame_dataset=dict(root="data/taichi64")),
 )
 train = dict(
     init=dict(image_pipeline="monkeynet_taichi:pipeline"),
     iterations=13_000,
-    batch_size=256,
-    lr=1e-3,
     lr_factors=((6_500, 1.0), (13_000, 0.02)),
-)
-evaluate = dict(
-    metrics=dict(
-        l1=dict(type="metrics/l1"),
-        ssim=dict(type="metrics/ssim"),
-        state=dict(type="metrics/state_error"),
-    ),
-    crop="none",
-    batch_size=8,
 )

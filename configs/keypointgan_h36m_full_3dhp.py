@@ -8,10 +8,9 @@ Hardware: one GPU; hours and iterations are not published; 400 000 is our choice
 Text differs: as listed in keypointgan_h36m.py; pairs before or after.
 """
 
-image_size = 128
+_base_ = "keypointgan_h36m_full.py"
+
 num_landmarks = 28
-width = 32
-critic_width = 64
 edges = (
     *((23, 4), (24, 23), (25, 24), (27, 25), (18, 4), (19, 18), (20, 19), (22, 20)),
     *((5, 4), (7, 5), (9, 5), (10, 9), (11, 10), (14, 5), (15, 14), (16, 15)),
@@ -22,125 +21,23 @@ flip_pairs = (
 )
 
 model = dict(
-    type="pipelines/reconstruction",
-    encoder=dict(type="encoders/image_to_skeleton", width=width),
-    bottleneck=dict(
-        type="bottlenecks/skeleton_regressor",
-        grid="corners",
-        encoder=dict(
-            type="encoders/stem",
-            takes="pose_image",
-            width=width,
-            norm="instance",
-            out_channels=num_landmarks,
-        ),
-    ),
-    isolate_bottleneck=True,
-    reference_bottleneck=dict(
-        type="bottlenecks/skeleton_regressor",
-        grid="corners",
-        encoder=dict(
-            type="encoders/stem",
-            takes="pose_image",
-            width=width,
-            norm="instance",
-            out_channels=num_landmarks,
-        ),
-    ),
+    bottleneck=dict(encoder=dict(out_channels=num_landmarks)),
+    reference_bottleneck=dict(encoder=dict(out_channels=num_landmarks)),
     flip_pairs=flip_pairs,
-    rasterizer=dict(
-        type="rasterizers/skeleton",
-        edges=edges,
-        image_size=image_size,
-        sigma=0.2,
-        squared=False,
-        grid="corners",
-    ),
-    appearance_encoder=dict(type="encoders/stem", width=width, out_channels=8 * width),
-    decoder=dict(
-        type="decoders/conditional",
-        width=width,
-        appearance_channels=8 * width,
-        pose_encoder=dict(
-            type="encoders/stem", takes="pose_image", width=width, out_channels=8 * width
-        ),
-    ),
-    prior=dict(
-        type="priors/unpaired_poses",
-        image_size=image_size,
-        history=50,
-        critic=dict(type="critics/multiscale_patch", width=critic_width, scales=3),
-    ),
+    rasterizer=dict(edges=edges),
 )
-losses = dict(
-    perceptual=dict(
-        type="losses/perceptual",
-        weights="torchvision",
-        relu=False,
-        weight=10.0,
-        taps=("input", "conv1_2", "conv2_2", "conv3_2", "conv4_2", "conv5_2"),
-    ),
-    adversarial=dict(type="losses/adversarial", weight=10.0),
-    critic=dict(type="losses/critic"),
-    redraw=dict(type="losses/redraw", weight=0.1),
-    points=dict(type="losses/prior_points", weight=0.9),
-)
-data = dict(
-    train=dict(
-        type="datasets/frames",
-        root="data/h36m",
-        split="train",
-        image_size=image_size,
-        pair_range=(0, 1000),
-    ),
-    prior=dict(type="datasets/poses", source="data/mpi_3dhp", split="prior", fit="box"),
-    test=dict(
-        type="datasets/frames",
-        root="data/h36m",
-        split="test",
-        image_size=image_size,
-        pair="same",
-        labelled_only=True,
-    ),
-    workers=8,
-)
+data = dict(prior=dict(source="data/mpi_3dhp", fit="box"))
 train = dict(
-    iterations=400_000,
-    batch_size=16,
-    lr=2e-4,
-    betas=(0.5, 0.999),
-    clip=1.0,
-    checkpoint_every=5000,
     init=dict(
         bottleneck="keypointgan_3dhp_regressor",
         reference_bottleneck="keypointgan_3dhp_regressor:bottleneck",
-    ),
+    )
 )
 evaluate = dict(
     metrics=dict(
         direct=dict(
-            type="metrics/keypoint_error",
-            normaliser="pixels",
             flip_pairs=flip_pairs,
             landmarks=(4, 23, 24, 25, 18, 19, 20, 3, 5, 6, 7, 9, 10, 11, 14, 15, 16),
-            activities=(
-                "waiting_",
-                "posing_",
-                "greeting_",
-                "directions_",
-                "discussion_",
-                "walking_",
-                "eating_",
-                "phoning_",
-                "purchases_",
-                "sitting_",
-                "sittingdown_",
-                "smoking_",
-                "takingphoto_",
-                "walkingdog_",
-                "walktogether_",
-            ),
         )
-    ),
-    crop="gt",
+    )
 )

@@ -10,43 +10,7 @@ released file.
 Hardware: one small GPU; the paper states no hours. keypointgan_h36m_text.py runs it by itself.
 """
 
-image_size = 128
-num_landmarks = 32
-width = 32
-edges = (
-    *((1, 11), (2, 1), (3, 2), (5, 3), (6, 11), (7, 6), (8, 7), (10, 8)),
-    *((13, 11), (15, 13), (17, 13), (18, 17), (19, 18), (25, 13), (26, 25), (27, 26)),
-)
+_base_ = "keypointgan_h36m_regressor.py"
 
-model = dict(
-    type="pipelines/pose_autoencoder",
-    rasterizer=dict(
-        type="rasterizers/skeleton",
-        edges=edges,
-        image_size=image_size,
-        sigma=0.2,
-        squared=True,
-        grid="corners",
-    ),
-    bottleneck=dict(
-        type="bottlenecks/skeleton_regressor",
-        grid="corners",
-        softmax="spatial",
-        encoder=dict(
-            type="encoders/stem", takes="pose_image", width=width, out_channels=num_landmarks
-        ),
-    ),
-)
-losses = dict(points=dict(type="losses/prior_points"))
-data = dict(
-    prior=dict(type="datasets/simple_h36m", root="data/simple_h36m", role="prior"),
-    workers=8,
-)
-train = dict(
-    iterations=580_000,
-    batch_size=16,
-    lr=2e-4,
-    betas=(0.5, 0.999),
-    clip=1.0,
-    checkpoint_every=5000,
-)
+del _base_.model.bottleneck.encoder.norm
+model = dict(rasterizer=dict(squared=True), bottleneck=dict(softmax="spatial"))

@@ -9,51 +9,23 @@ Hardware: one small GPU; the paper states no hours.
 Text differs: as listed in keypointgan_h36m_regressor.py.
 """
 
-image_size = 128
+_base_ = "keypointgan_h36m_regressor.py"
+
 num_landmarks = 14
-width = 32
 edges = (
     *((0, 13), (1, 13), (3, 1), (5, 3), (2, 13), (4, 2), (6, 4)),
     *((7, 13), (9, 7), (11, 9), (8, 13), (10, 8), (12, 10)),
 )
 
 model = dict(
-    type="pipelines/pose_autoencoder",
-    rasterizer=dict(
-        type="rasterizers/skeleton",
-        edges=edges,
-        image_size=image_size,
-        sigma=0.2,
-        squared=False,
-        grid="corners",
-    ),
-    bottleneck=dict(
-        type="bottlenecks/skeleton_regressor",
-        grid="corners",
-        encoder=dict(
-            type="encoders/stem",
-            takes="pose_image",
-            width=width,
-            norm="instance",
-            out_channels=num_landmarks,
-        ),
-    ),
+    rasterizer=dict(edges=edges), bottleneck=dict(encoder=dict(out_channels=num_landmarks))
 )
-losses = dict(points=dict(type="losses/prior_points"))
 data = dict(
     prior=dict(
+        _delete_=True,
         type="datasets/poses",
         source="data/penn_action",
         split="prior",
         midpoints=(("neck", "left_shoulder", "right_shoulder"),),
-    ),
-    workers=8,
-)
-train = dict(
-    iterations=580_000,
-    batch_size=16,
-    lr=2e-4,
-    betas=(0.5, 0.999),
-    clip=1.0,
-    checkpoint_every=5000,
+    )
 )

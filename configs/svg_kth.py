@@ -10,61 +10,13 @@ Text differs: (recalled, no copy at hand) VGGs as encoder and decoder (here stri
 which it has for digits); the LSTM returns the next vector (here its change).
 """
 
-image_size = 64
-width = 64
-vector = 128
+_base_ = "svg_bair.py"
+
 context = 10
 
-model = dict(
-    type="pipelines/next_frames",
-    context=context,
-    samples=9,
-    predictor=dict(
-        type="predictors/svg",
-        train_context=context,
-        encoder=dict(
-            type="encoders/embedding", out_channels=vector, image_size=image_size, width=width
-        ),
-        predictor=dict(
-            type="predictors/learned_prior", num_landmarks=vector // 2, latent=24, state="points"
-        ),
-        decoder=dict(
-            type="decoders/embedding",
-            pose_channels=vector,
-            appearance_channels=0,
-            image_size=image_size,
-            width=width,
-        ),
-    ),
-)
-losses = dict(
-    frames=dict(type="losses/frames"),
-    divergence=dict(type="losses/divergence", weight=1e-6),
-)
+model = dict(context=context, predictor=dict(train_context=context, predictor=dict(latent=24)))
+losses = dict(divergence=dict(weight=1e-6))
 data = dict(
-    train=dict(
-        type="datasets/clips",
-        length=20,
-        frame_dataset=dict(
-            type="datasets/frames", root="data/kth", split="train", image_size=image_size
-        ),
-    ),
-    test=dict(
-        type="datasets/clips",
-        length=40,
-        frame_dataset=dict(
-            type="datasets/frames", root="data/kth", split="test", image_size=image_size
-        ),
-    ),
-    workers=8,
-)
-train = dict(iterations=180_000, batch_size=16, lr=2e-3, checkpoint_every=5000)
-evaluate = dict(
-    metrics=dict(
-        psnr=dict(type="metrics/psnr"),
-        ssim=dict(type="metrics/ssim"),
-        lpips=dict(type="metrics/lpips"),
-    ),
-    crop="none",
-    batch_size=8,
+    train=dict(length=20, frame_dataset=dict(root="data/kth")),
+    test=dict(length=40, frame_dataset=dict(root="data/kth")),
 )

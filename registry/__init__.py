@@ -33,6 +33,8 @@ from registry.roles import (
 )
 
 if TYPE_CHECKING:
+    from mmengine.config import Config
+
     from registry.training.job import Job
 
 __all__ = [
@@ -66,7 +68,7 @@ __all__ = [
 
 @explain_system_libraries()
 def train(
-    cfg: Mapping[str, Any] | str | Path,
+    cfg: Mapping[str, Any] | Config | str | Path,
     work_dir: str | Path | None = None,
     *,
     resume: str | Path | None = None,

@@ -6,14 +6,16 @@ import inspect
 import math
 import os
 from collections.abc import Mapping, Sequence
-from typing import Any, Literal, get_args, get_origin
+from copy import deepcopy
+from types import UnionType
+from typing import Any, Literal, Union, get_args, get_origin
 
 from registry._compat.configs import component_name, translate_component
 from registry._compat.import_paths import keep_old_names
 from registry._compat.signatures import accepts_old_names
 from registry.errors import ConfigError, did_you_mean, format_error
 from registry.roles import ROLES, Role
-from registry.typecheck import check_arguments, get_constructor_hints
+from registry.typecheck import check_arguments, get_constructor_hints, is_shipped
 
 
 @accepts_old_names
@@ -33,8 +35,11 @@ def build(cfg: Any, path: str = "model", slot: Any = None) -> Any:
     Raises:
         ConfigError: unknown name, wrong role, unknown or missing argument, failing constructor.
     """
+    if is_setting(cfg, slot):
+        return deepcopy(cfg)
     if isinstance(cfg, Mapping) and "type" in cfg:
         slot = _current_slot(cfg["type"], slot)
+        cfg = {**cfg, "type": registered_name(cfg["type"], path, slot)}
         try:
             cfg = translate_component(cfg)
         except ConfigError as error:
@@ -42,13 +47,12 @@ def build(cfg: Any, path: str = "model", slot: Any = None) -> Any:
         cls = resolve(cfg["type"], path, slot)
         arguments = {key: value for key, value in cfg.items() if key != "type"}
         check_arguments(cls, arguments, path, cfg["type"])
-        slots = get_slots(cls)
         kwargs = {
-            key: build(value, f"{path}.{key}", slots.get(key, PlainSlot))
+            key: build(value, f"{path}.{key}", get_slot(cls, key))
             for key, value in arguments.items()
         }
         try:
-            return cls(**kwargs)
+            return _construct(cls, kwargs)
         except KeyboardInterrupt:
             raise
         except BaseException as error:  # a plugin's constructor may even call exit()
@@ -64,6 +68,32 @@ def build(cfg: Any, path: str = "model", slot: Any = None) -> Any:
     if isinstance(cfg, (list, tuple)):
         return type(cfg)(build(value, f"{path}[{i}]", slot) for i, value in enumerate(cfg))
     return cfg
+
+
+def _construct(cls: Any, kwargs: dict[str, Any]) -> Any:
+    """Call a constructor, which may take some arguments by position only."""
+    parameters = inspect.signature(cls).parameters.values()
+    args = [kwargs.pop(p.name, p.default) for p in parameters if p.kind is p.POSITIONAL_ONLY]
+    return cls(*args, **kwargs)
+
+
+def is_component(node: Any) -> bool:
+    """Return whether a node has a registered name, and is no setting like ``dict(type="BN")``."""
+    if not isinstance(node, Mapping) or "type" not in node:
+        return False
+    name = node["type"]
+    return (
+        not isinstance(name, str)
+        or "/" in name
+        or any(name in role.module_dict for role in ROLES.values())
+    )
+
+
+def is_setting(node: Any, slot: Any) -> bool:
+    """Return whether a third-party argument gets a node as it is, unbuilt; see :func:`get_slot`."""
+    if slot is OpenSlot and isinstance(node, Mapping) and "type" in node:
+        return not is_component(node) and not any(r.find(node["type"]) for r in ROLES.values())
+    return slot is RawSlot
 
 
 def build_model(cfg: Mapping[str, Any], *, to_fill: bool = False) -> Any:
@@ -116,13 +146,38 @@ def without_pretrained(node: Any, path: str = "model") -> Any:
         return node
     node = translate_component(node) if "type" in node else node
     copy = {key: without_pretrained(value, f"{path}.{key}") for key, value in node.items()}
-    if "type" in copy and getattr(resolve(copy["type"], path), "fetches_weights", False):
+    if is_component(copy) and getattr(resolve(copy["type"], path), "fetches_weights", False):
         copy["weights"] = "random"
     return copy
 
 
 class PlainSlot:
     """The slot of an argument that does not take a component."""
+
+
+class OpenSlot:
+    """The slot of a third-party argument: a registered component is built, other dicts are kept."""
+
+
+class RawSlot:
+    """The slot of a third-party argument that gets its dict unbuilt, such as ``norm_cfg``."""
+
+
+def get_slot(cls: Any, argument: str) -> Any:
+    """Return what an argument of a constructor accepts, as the ``slot`` of :func:`build`."""
+    if protocols := get_slots(cls).get(argument):
+        return protocols
+    if is_shipped(cls):
+        return PlainSlot
+    hint = get_constructor_hints(cls).get(argument)  # an ordinary class need not annotate its parts
+    candidates = [hint, *get_args(hint)] if get_origin(hint) in (Union, UnionType) else [hint]
+    takes_dict = any(
+        isinstance(kind := get_origin(item) or item, type)
+        and issubclass(kind, Mapping)
+        and get_args(item)[1:] in ((), (Any,))
+        for item in candidates
+    )
+    return RawSlot if takes_dict or argument.endswith("_cfg") else OpenSlot
 
 
 def get_slots(cls: Any) -> dict[str, tuple[type, ...]]:
@@ -149,36 +204,18 @@ def resolve(name: Any, path: str, slot: Any = None) -> Any:
     """Return the class registered as ``name``; only registered names are ever looked up.
 
     Args:
-        name: ``role/name``.
+        name: ``role/name``, or the name of a class; see :func:`registered_name`.
         path: where it is in a config, for error messages.
         slot: as in :func:`build`.
 
     Raises:
-        ConfigError: not a ``role/name`` string, an unknown name, or not what ``slot`` accepts.
+        ConfigError: an unknown name, or not what ``slot`` accepts.
     """
-    if slot is PlainSlot:
-        raise ConfigError(
-            f"{path}: this argument does not take a component. To take one, annotate it with a "
-            "protocol from registry.protocols, as in 'encoder: Encoder'."
-        )
-    accepted, name = _accepted_roles(_current_slot(name, slot)), component_name(name)
-    if not isinstance(name, str) or "/" not in name:
-        raise ConfigError(
-            f"{path}: type {name!r} is not a registered name. Names look like "
-            f"'{accepted[0][0] if accepted else 'encoders'}/...'; import paths are not accepted."
-        )
-    prefix = name.split("/")[0]
-    if prefix not in ROLES:
-        raise ConfigError(
-            f"{path}: unknown role '{prefix}' in '{name}'.{did_you_mean(prefix, ROLES)}"
-        )
-    roles = list(dict.fromkeys(role for role, _ in accepted))
-    if roles and prefix not in roles:
-        raise ConfigError(
-            f"{path}: must be one of {' or '.join(roles)}, but '{name}' is one of {prefix}."
-        )
+    slot = _current_slot(name, slot)
+    name, accepted = component_name(registered_name(name, path, slot)), _accepted_roles(slot)
+    role = find_role(name, path, slot)
     try:
-        cls = ROLES[prefix].get(name)
+        cls = role.get(name)
     except ConfigError as error:
         raise ConfigError(f"{path}: {error}") from error
     protocols = [protocol for _, protocol in accepted if protocol is not None]
@@ -187,6 +224,66 @@ def resolve(name: Any, path: str, slot: Any = None) -> Any:
         names = " or ".join(protocol.__name__ for protocol in protocols)
         raise ConfigError(f"{path}: '{name}' does not fit {names}: {mismatches[0]}.")
     return cls
+
+
+def registered_name(name: Any, path: str, slot: Any = None) -> str:
+    """Return the name under which a component is registered: ``encoders/unet`` for ``UNet``.
+
+    A class that was registered without a name keeps that of the class.
+
+    Raises:
+        ConfigError: no role that ``slot`` accepts has such a class.
+    """
+    if slot is PlainSlot:
+        raise ConfigError(
+            f"{path}: this argument does not take a component. To take one, annotate it with a "
+            "protocol from registry.protocols, as in 'encoder: Encoder'."
+        )
+    if isinstance(name, str) and "/" in name:
+        return name
+    return str(find_role(name, path, slot).find(name))
+
+
+def find_role(name: Any, path: str, slot: Any = None) -> Role:
+    """Return the registry that has a name, of those that ``slot`` accepts.
+
+    Raises:
+        ConfigError: it belongs to another role, to several or to none.
+    """
+    accepted = list(dict.fromkeys(role for role, _ in _accepted_roles(slot)))
+    if not isinstance(name, str) or ("/" not in name and not name.isidentifier()):
+        raise ConfigError(
+            f"{path}: type {name!r} is not a registered name. Names look like "
+            f"'{accepted[0] if accepted else 'encoders'}/...'; import paths are not accepted."
+        )
+    if "/" in name:
+        owners = [name.partition("/")[0]]
+        if owners[0] not in ROLES:
+            hint = did_you_mean(owners[0], ROLES)
+            raise ConfigError(f"{path}: unknown role '{owners[0]}' in '{name}'.{hint}")
+    else:
+        roles = [ROLES[role] for role in accepted or ROLES]
+        # a user's class goes before a built-in one of the same name
+        owners = [role.name for role in roles if name in role.module_dict]
+        owners = owners or [role.name for role in roles if role.find(name)]
+        owners = owners or [role.name for role in ROLES.values() if role.find(name)][:1]
+        if not owners:
+            hint = did_you_mean(name, [known for role in roles for known in role.class_names()])
+            advice = " Register its class in `registry`, and name its module in custom_imports."
+            kind = roles[0].singular if accepted else "component"
+            raise ConfigError(
+                f"{path}: there is no {kind} '{name}'.{hint if 'Did you' in hint else advice}"
+            )
+        if len({ROLES[role].get(name) for role in owners}) > 1:
+            raise ConfigError(
+                f"{path}: '{name}' is one of {' and one of '.join(owners)}. Give its full name, "
+                f"or register it under one, such as '{owners[0]}/mine/{name.lower()}'."
+            )
+    if accepted and owners[0] not in accepted:
+        raise ConfigError(
+            f"{path}: must be one of {' or '.join(accepted)}, but '{name}' is one of {owners[0]}."
+        )
+    return ROLES[owners[0]]
 
 
 def _current_slot(name: Any, slot: Any) -> Any:
@@ -198,7 +295,7 @@ def _current_slot(name: Any, slot: Any) -> Any:
 
 def _accepted_roles(slot: Any) -> list[tuple[str, Any]]:
     """Return the roles that a slot accepts, each with its protocol if it names one."""
-    if slot is None:
+    if slot in (None, OpenSlot):
         return []
     from registry.protocols import PROTOCOLS, get_role
 
@@ -229,9 +326,11 @@ def protocol_mismatch(cls: Any, protocol: Any) -> str:
         expected_call = f"{method_name}({', '.join(expected)})"
         if implementation is None:
             return f"it has no {expected_call}"
-        if name == "__len__":
-            continue
         parameters = list(inspect.signature(implementation).parameters.values())[1:]
+        takes_any = bool(parameters) and parameters[0].kind is parameters[0].VAR_POSITIONAL
+        # nn.Module's own forward takes anything, and only raises
+        if name == "__len__" or (takes_any and implementation.__name__ != "_forward_unimplemented"):
+            continue
         actual = [p.name for p in parameters if p.kind is not p.VAR_KEYWORD]
         positional = [p for p in parameters[len(expected) :] if p.kind < p.VAR_POSITIONAL]
         extra_required = [p.name for p in positional if p.default is p.empty]
@@ -251,7 +350,14 @@ def protocol_mismatch(cls: Any, protocol: Any) -> str:
     return ""
 
 
-def _build_registered(cfg: dict[str, Any], *, registry: Role, path: str | None = None) -> Any:
+def _build_registered(
+    cfg: dict[str, Any],
+    default_args: Mapping[str, Any] | None = None,
+    *,
+    registry: Role,
+    path: str | None = None,
+) -> Any:
+    cfg = {**default_args, **cfg} if default_args else cfg
     return build(cfg, path or registry.singular, registry.name)
 
 

@@ -12,7 +12,7 @@ docstrings and error messages are generated from these. ``extra`` holds plugins'
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, fields, is_dataclass
 from typing import Any, TypeVar
 
@@ -415,8 +415,14 @@ class Judgement:
     __repr__ = summarize_fields
 
 
-def as_encoding(output: Encoding | Appearance | Tensor) -> Encoding:
-    """Return an encoder's output as an Encoding; a plain tensor (B, C, h, w) is its ``maps``."""
+def as_encoding(output: Encoding | Appearance | Tensor | Sequence[Tensor]) -> Encoding:
+    """Return an encoder's output as an Encoding.
+
+    A plain tensor (B, C, h, w) is its ``maps``, and so is the last of a tuple or list of them, as
+    the backbones of mmpose return.
+    """
+    if isinstance(output, Sequence):
+        output = output[-1]
     if isinstance(output, Tensor):
         return Encoding(maps=output)
     if isinstance(output, Appearance):

@@ -168,6 +168,16 @@ def import_local(modules: Sequence[str], saved_dirs: Iterable[Path] = ()) -> Non
             importlib.import_module(module)
 
 
+def try_import(module: str, saved_dirs: Iterable[Path] = ()) -> bool:
+    """Import an optional module as :func:`import_local` does; warn and return False if it fails."""
+    try:
+        import_local([module], saved_dirs)
+    except ConfigError as error:
+        warnings.warn(f"{error}", stacklevel=2)
+        return False
+    return True
+
+
 @contextmanager
 def plugin_context(prefix: str, advice: str = "") -> Iterator[None]:
     """Run third-party code, with its stdout sent to stderr and warning filters restored.

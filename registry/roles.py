@@ -1,8 +1,9 @@
 """One registry per role; a component's name is the path of the file that defines it.
 
 ``type="encoders/unet"`` is ``components/encoders/unet.py``. Looking up a name imports
-that file; names with a third part (``encoders/acme/convnext``) come from plugins. These are
-flat mmengine registries: no parents, no scope switching, no dotted import paths.
+that file; names with a third part (``encoders/acme/convnext``) come from plugins. As in mmengine,
+the name of a class works too. The registries are flat: no parents, no scope switching, no dotted
+import paths.
 """
 
 from __future__ import annotations
@@ -68,6 +69,24 @@ class Role(Registry):  # type: ignore[misc]
         files = pkgutil.iter_modules(package.submodule_search_locations) if package else ()
         return [f"{self.name}/{file.name}" for file in files if file.name[0] != "_"]
 
+    def class_names(self) -> list[str]:
+        """Return the names without a role: those of users' classes, and of the built-in ones."""
+        built_in = (name.partition("/")[2].title().replace("_", "") for name in self.built_in())
+        return [*(name for name in self.module_dict if "/" not in name), *built_in]
+
+    def find(self, class_name: str) -> str | None:
+        """Return the registered name of a class, or None; nothing is imported."""
+        if class_name in self.module_dict:
+            return class_name
+        for name in self.built_in():
+            if name.partition("/")[2].replace("_", "") == class_name.replace("_", "").lower():
+                return name
+        owners = [name for name, cls in self.module_dict.items() if cls.__name__ == class_name]
+        return str(owners[0]) if len(owners) == 1 else None
+
+    def __contains__(self, key: str) -> bool:
+        return key in self.names() or self.find(key) is not None
+
     @explain_system_libraries()
     def get(self, key: str) -> Any:
         """Return the class registered under ``key``.
@@ -75,6 +94,7 @@ class Role(Registry):  # type: ignore[misc]
         Raises:
             ConfigError: the name is unknown, its file registers another, or its plugin is broken.
         """
+        key = key if "/" in key else self.find(key) or key
         if key in COMPONENTS:
             return ROLES[COMPONENTS[key].partition("/")[0]].get(COMPONENTS[key])
         if key in RETIRED_COMPONENTS and key.startswith(f"{self.name}/"):
@@ -127,8 +147,8 @@ class Role(Registry):  # type: ignore[misc]
                     f"'{name}' cannot be registered by {module.__module__}: it is {module_path}."
                 )
         super()._register_module(module, module_name, force)
-        for name in names:
-            adapt_component(name, module, self.get)
+        for name in names or [module.__name__]:
+            adapt_component(name, module, self.get, self.name)
         for name, value in role_defaults(self.name).items():
             if not hasattr(module, name):
                 setattr(module, name, value)

@@ -40,6 +40,11 @@ LIMITS: dict[str, tuple[float, float]] = {
 }
 
 
+def is_shipped(cls: Any) -> bool:
+    """Return whether a class is part of this library, and so bound by its conventions."""
+    return str(cls.__module__).startswith(("components.", "registry."))
+
+
 def get_constructor_hints(cls: Any) -> dict[str, Any]:
     """Return the constructor's annotations; empty if some name exists for type checkers only."""
     try:
@@ -58,7 +63,7 @@ def get_arguments(cls: Any) -> dict[str, Parameter] | None:
     parameters = current_signature(cls).parameters
     if any(p.kind is p.VAR_KEYWORD for p in parameters.values()):
         return None
-    return dict(parameters)
+    return {key: p for key, p in parameters.items() if p.kind is not p.VAR_POSITIONAL}
 
 
 def check_arguments(cls: Any, arguments: Mapping[str, Any], path: str, name: str = "") -> None:
@@ -85,7 +90,11 @@ def check_arguments(cls: Any, arguments: Mapping[str, Any], path: str, name: str
             name and isinstance(arguments[key], Mapping) and "type" in arguments[key]
         ):
             continue  # a component is checked when it is built
+        if name and not is_shipped(cls) and (arguments[key] is None or "/" not in name):
+            continue  # the annotations of an ordinary class are often loose: `size: int = None`
         low, high = LIMITS.get(key, (-MAX_NUMBER if name else 0, MAX_NUMBER))
+        if not is_shipped(cls):  # its depth may be that of a ResNet-101
+            high = max(high, MAX_COUNT)
         if name and low == 1 and current_signature(cls).parameters[key].default == 0:
             low = 0
         argument_path = f"{path}.{key}" if path else key
@@ -132,9 +141,9 @@ def check_type(value: Any, hint: Any, path: str, owner: str, limits: tuple[float
         return check_arguments(section, value, path)
     elif origin is Mapping:
         for key, item in value.items():
-            check_item(item, type_args[1], f".{key}")
+            check_item(item, type_args[1] if type_args else Any, f".{key}")
         return None
-    elif origin is tuple and type_args[-1:] != (...,):
+    elif origin is tuple and type_args[-1:] not in ((), (...,)):
         if len(value) == len(type_args):
             for i, item in enumerate(value):
                 check_item(item, type_args[i], f"[{i}]")

@@ -7,7 +7,7 @@ from torch import Tensor, nn
 
 from components.layers.blocks import conv_norm_relu, init_normal, upsample2
 from components.layers.conv import Conv2d
-from registry.contract import Appearance, need
+from registry.contract import Appearance, as_encoding, need
 from registry.protocols import Encoder
 from registry.roles import DECODERS
 
@@ -53,7 +53,7 @@ class Conditional(nn.Module):
         self.pose_encoder = pose_encoder
 
     def forward(self, drawn: Tensor, appearance: Appearance | None = None) -> Tensor:
-        x = need(self.pose_encoder(drawn), "maps")
+        x = need(as_encoding(self.pose_encoder(drawn)), "maps")
         if appearance is not None:
             x = torch.cat((x, need(appearance, "image", "an image encoder")), dim=1)
         return (self.climb(x) + 1) / 2

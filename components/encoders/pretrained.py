@@ -1,4 +1,4 @@
-"""The feature maps of a pretrained vision transformer or ConvNet of timm."""
+"""The feature maps of a pretrained vision transformer or ConvNet."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.data.landmark_cache import fingerprint
-from components.layers.pretrained.backbone import describe_backbone, load_backbone
+from components.layers.pretrained.backbone import describe_backbone, fixed_input_size, load_backbone
 from components.ops.backend.tracing import is_exporting
 from registry.contract import Encoding
 from registry.data.feature_cache import active_feature_cache
@@ -30,8 +30,7 @@ class Pretrained(nn.Module):
     training and evaluation, except on CUDA; see :mod:`registry.data.feature_cache`.
 
     Args:
-        name: model name in timm, such as ``resnet18`` or ``convnext_tiny``.
-        weights: as in ``encoders/timm_features``.
+        name, weights: as in ``encoders/timm_features``.
         layers: indices of a transformer's blocks, or of a ConvNet's stages.
         input_size: side to which images are resized; a multiple of the patch size or stride.
         frozen: never train the backbone or update its batch statistics.
@@ -62,14 +61,12 @@ class Pretrained(nn.Module):
         frozen: bool = True,
         amp: bool = False,
     ) -> None:
-        import timm  # slow to import
-
         super().__init__()
         if not layers:
             raise ValueError("layers is empty; name at least one, such as layers=(-1,).")
         # such a model has a position grid, which is resampled once, when it is built
-        fixed_size = getattr(timm.models.get_pretrained_cfg(name), "fixed_input_size", False)
-        backbone: Any = load_backbone(name, weights, input_size if fixed_size else None, layers)
+        image_size = input_size if fixed_input_size(name) else None
+        backbone: Any = load_backbone(name, weights, image_size, layers)
         self.backbone = backbone.requires_grad_(not frozen)
         self.input_size, self.frozen, self.amp = input_size, frozen, amp
         for key in ("mean", "std"):

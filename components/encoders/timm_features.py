@@ -1,4 +1,4 @@
-"""Any timm backbone as a pose encoder, with a light head that upsamples to half the size."""
+"""Any backbone as a pose encoder, with a light head that upsamples to half the size."""
 
 from __future__ import annotations
 
@@ -22,10 +22,13 @@ class TimmFeatures(nn.Module):
 
     Args:
         num_landmarks: K.
-        name: model name in timm: ``resnet18``, ``convnext_atto``, ``vit_small_patch16_dinov3``.
-        weights: ``timm`` downloads the pretrained ones once, and so does
-            ``hf:OWNER/REPO[@REVISION]`` from that Hub repository; a ``.safetensors`` or ``.pth``
-            file of the whole model as saved by timm; ``random`` trains from scratch.
+        name: model name in timm: ``resnet18``, ``convnext_atto``, ``vit_small_patch16_dinov3``;
+            or one of another library: ``torchvision:resnet18``,
+            ``transformers:microsoft/resnet-50``.
+        weights: the library's name (``timm``, ``torchvision``, ``transformers``) downloads its
+            pretrained ones once, and so does ``hf:OWNER/REPO[@REVISION]`` from that Hub
+            repository; a ``.safetensors`` or ``.pth`` file of the whole model as that library
+            saves it; ``random`` trains from scratch.
         frozen: never train the backbone or update its batch statistics.
         width: channels of the head and of ``features``.
         image_size: side of the images, a multiple of the patch size, for transformers, whose

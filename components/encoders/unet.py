@@ -25,6 +25,7 @@ class UNet(nn.Module):
         down_widths: widths of the downsampling modules of one convolution and a pooling, (64, 128,
             256, 512), for the U-Net of the paper's text; None for that of the official code, set by
             ``stem_width``.
+        out_channels: the usual name of ``num_landmarks``, for maps that are no landmarks.
 
     Shapes:
         (B, 3, H, W) -> Encoding with maps (B, K, H/2, W/2), features (B, 4 stem_width, H/2, W/2) of
@@ -39,12 +40,16 @@ class UNet(nn.Module):
     def __init__(
         self,
         *,
-        num_landmarks: int,
+        num_landmarks: int | None = None,
         stem_width: int = 6,
         widths: Sequence[int] = (512, 256, 128),
         down_widths: Sequence[int] | None = None,
+        out_channels: int | None = None,
     ) -> None:
         super().__init__()
+        if (num_landmarks is None) == (out_channels is None):
+            raise ValueError("give either num_landmarks or out_channels, the number of its maps.")
+        num_landmarks = num_landmarks or out_channels or 0
         self.net = (
             AdditiveUNet(inputs=3, first=stem_width, downs=4, widths=widths, outputs=num_landmarks)
             if down_widths is None

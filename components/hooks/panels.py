@@ -57,3 +57,4 @@ class Panels(Hook):  # type: ignore[misc]
         pipeline.train(was_training)
         panel = draw_panel(batch, predictions, pipeline.limbs(), pipeline.blank)
         write_png(self.job.work_dir / "panels" / f"{iteration:07d}.png", panel)
+        self.job.dashboards.add_image("panel", panel, iteration)

@@ -30,7 +30,7 @@ class Progress(Hook):  # type: ignore[misc]
     The first value is the one that falls when training goes well: ``pixel_error``, if the model
     draws images, the mean absolute difference of render and target, colours in [0, 1]. A loss that
     is divided by its own running mean need not fall; ``undivided_NAME`` is the error before the
-    division. TensorBoard, if it is installed, gets the same numbers.
+    division. The backends of the config's ``visualizer`` get the same numbers, and ``lr``.
 
     Args:
         every: iterations between records, which are means over these iterations; 0 for none.
@@ -46,7 +46,7 @@ class Progress(Hook):  # type: ignore[misc]
         self.count = 0
         self.records: list[dict[str, Any]] = []
         self.bar: Any = None  # on a terminal
-        self.tensorboard: Any = None  # a SummaryWriter, if TensorBoard is installed
+        self.job: Any = None
 
     def before_train(self, runner: Any) -> None:
         """Open the files; a resumed run drops the records after its checkpoint and appends."""
@@ -67,12 +67,7 @@ class Progress(Hook):  # type: ignore[misc]
         text = "".join(json.dumps(record) + "\n" for record in self.records)
         with atomic_write(self.scalars) as temporary:
             temporary.write_text(text, encoding="utf-8")
-        try:
-            from torch.utils.tensorboard import SummaryWriter
-        except ImportError:
-            pass  # the tensorboard extra is not installed; scalars.jsonl holds the same numbers
-        else:
-            self.tensorboard = SummaryWriter(str(self.folder / "tensorboard"))
+        self.job = runner.job
         self.lr_milestones = [point[0] for point in runner.job.settings.lr_factors]
         self.start_time, self.start_iter = time.monotonic(), runner.iter
         self.last_record_time = self.last_print_time = self.last_plot_time = self.start_time
@@ -118,7 +113,8 @@ class Progress(Hook):  # type: ignore[misc]
         if record_due:
             self.log(text)
             self.record(
-                {"iteration": iteration, "seconds_per_iteration": round(seconds, 4), **means}
+                {"iteration": iteration, "seconds_per_iteration": round(seconds, 4), **means},
+                {"lr": runner.optim_wrapper.optimizer.param_groups[0]["lr"]},
             )
             self.sums, self.count, self.last_record_time = {}, 0, now
             if now - self.last_plot_time >= REPORT_INTERVAL_S:
@@ -126,7 +122,7 @@ class Progress(Hook):  # type: ignore[misc]
                 self.draw()
 
     def close(self) -> None:
-        """End the bar, draw the curve and close TensorBoard: training ended or was stopped."""
+        """End the bar and draw the curve: training ended or was stopped."""
         if self.bar is not None:
             self.bar.close()
             self.bar = None
@@ -137,9 +133,6 @@ class Progress(Hook):  # type: ignore[misc]
         except WriteError:
             if not failing:
                 raise
-        if self.tensorboard is not None:
-            self.tensorboard.close()
-            self.tensorboard = None
 
     def draw(self) -> None:
         """Write ``curve.png``."""
@@ -155,15 +148,15 @@ class Progress(Hook):  # type: ignore[misc]
             self.folder / "curve.png", plot_curves(lines, title, sorted(set(self.lr_milestones)))
         )
 
-    def record(self, values: dict[str, Any]) -> None:
-        """Append one line of numbers to ``scalars.jsonl`` (and TensorBoard)."""
+    def record(self, values: dict[str, Any], extra: dict[str, float] | None = None) -> None:
+        """Append one line of numbers to ``scalars.jsonl``; the dashboards also get ``extra``."""
         self.records.append(values)
         with translate_disk_errors(self.scalars), self.scalars.open("a", encoding="utf-8") as file:
             file.write(json.dumps(values) + "\n")
-        if self.tensorboard is not None:
-            for name, value in values.items():
-                if name != "iteration":
-                    self.tensorboard.add_scalar(name, value, values["iteration"])
+        # a config may add a second of these hooks, with a folder of its own
+        if self.job is not None and self is self.job.progress:
+            numbers = {name: value for name, value in values.items() if name != "iteration"}
+            self.job.dashboards.add_scalars({**numbers, **(extra or {})}, values["iteration"])
 
     def say(self, text: str) -> None:
         """Print a line above the bar and keep it in ``log.txt``."""

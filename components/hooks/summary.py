@@ -16,6 +16,7 @@ from components.visualization.images import write_png
 from components.visualization.panels import draw_training_images
 from components.visualization.predictions import draw_dataset_frames, draw_test_errors
 from registry._compat.import_paths import keep_old_names
+from registry.config.runner_keys import as_list
 from registry.data import out_of_distribution
 from registry.evaluation.results_table import format_results, summarize_results
 from registry.roles import HOOKS
@@ -23,6 +24,7 @@ from registry.runtime import shell
 from registry.runtime.device import select_device
 from registry.runtime.progress import progress_bar, write_line
 from registry.training.lr_schedule import lr_factor
+from registry.training.optimizer import get_optimizer_config
 
 RESIZE_DESCRIPTIONS = {"stretch": "stretched", "pad": "padded", "crop": "cropped"}
 
@@ -54,7 +56,9 @@ class Summary(Hook):  # type: ignore[misc]
             job: a finished job, with ``rows``.
         """
         images = self._write_images(job)
-        done = f"{job.work_dir}: {job.settings.iterations} iterations done"
+        done = f"{job.work_dir}: {job.iteration} iterations done"
+        if job.iteration < job.settings.iterations:
+            done += f" of {job.settings.iterations}, as a hook has stopped the run"
         pixel_error = list(describe_pixel_error(job.progress.records))
         files = {
             "training.png": "the first images that training saw, changed by the transforms",
@@ -111,6 +115,8 @@ def summarize_setup(job: Any, start: int) -> Iterator[str]:
     yield f"training {job.work_dir} {span} on {describe_device(job.module.pipeline)}"
     yield f"  data: {'; '.join(data)}"
     yield f"  log: {job.work_dir / 'log.txt'}"
+    if classes := list(describe_mmengine_optimizer(job.cfg)):
+        yield f"  learning rate {settings.lr:g}, {', '.join(classes)}"
     if settings.lr_factors and settings.lr_factors[-1][0] > settings.iterations:
         yield describe_lr_schedule(settings)
     if job.lr_change_note:
@@ -145,7 +151,7 @@ def describe_setup(job: Any, start: int) -> Iterator[str]:
             )
             yield f"data.{name}: {description}"
     yield f"iterations {start} to {settings.iterations}, {settings.batch_size} items each"
-    yield describe_lr_schedule(settings)
+    yield ", ".join([describe_lr_schedule(settings), *describe_mmengine_optimizer(job.cfg)])
     if job.lr_change_note:
         yield job.lr_change_note
     files = [f"log in {work_dir}/log.txt", f"curve in {work_dir}/curve.png"]
@@ -200,6 +206,14 @@ def describe_lr_schedule(settings: Any) -> str:
         final_factor = lr_factor(points, settings.iterations)
         text += f": at the end of the run, which comes before, times {final_factor:g}"
     return text
+
+
+def describe_mmengine_optimizer(cfg: Any) -> Iterator[str]:
+    """Yield the optimizer and the schedulers that mmengine's keys name, if any."""
+    if optimizer := get_optimizer_config(cfg):
+        yield f"optimizer {optimizer['type']}"
+    if schedulers := as_list(cfg.get("param_scheduler")):
+        yield f"schedule {' and '.join(node['type'] for node in schedulers)}"
 
 
 def describe_peak_memory() -> str:

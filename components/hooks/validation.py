@@ -5,7 +5,9 @@ from __future__ import annotations
 import json
 from typing import Any
 
+import torch
 from mmengine.hooks import Hook
+from torch import distributed as dist
 
 from registry.errors import ConfigError
 from registry.evaluation.evaluator import (
@@ -37,9 +39,9 @@ class Validation(Hook):  # type: ignore[misc]
     def before_train(self, runner: Any) -> None:
         """Find the best score so far."""
         self.job = job = runner.job
-        if job.data.val is None or runner.rank != 0:
+        if job.data.val is None:
             self.every = 0
-        if not self.every:
+        if not self.every or runner.rank != 0:
             return
         self.metrics, notes = applicable_metrics(build_metrics(job.cfg), job.datasets, "val")
         if not self.metrics:
@@ -61,6 +63,16 @@ class Validation(Hook):  # type: ignore[misc]
         iteration = batch_idx + 1
         if not self.every or (iteration % self.every and iteration != runner.max_iters):
             return
+        runner.call_hook("before_val")
+        runner.call_hook("before_val_epoch")
+        scores = [self._evaluate(iteration) if runner.rank == 0 else {}]
+        if runner.distributed and self.job.cfg.get("custom_hooks"):
+            dist.broadcast_object_list(scores, device=torch.device("cpu"))
+        runner.call_hook("after_val_epoch", metrics=scores[0])
+        runner.call_hook("after_val")
+
+    def _evaluate(self, iteration: int) -> dict[str, float]:
+        """Log and return the scores by protocol, and save the weights if they are the best."""
         job, pipeline = self.job, self.job.evaluated()
         was_training = pipeline.training
         device = next(pipeline.parameters()).device
@@ -77,3 +89,4 @@ class Validation(Hook):  # type: ignore[misc]
             self.best = score
             # each process has only its own state: best.pth is for evaluation, last.pth for resuming
             self.job.save_weights(iteration, "best.pth")
+        return {name: row["value"] for name, row in results.items()}

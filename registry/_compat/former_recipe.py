@@ -2,6 +2,7 @@
 
 Some had a random VGG in their loss, and so needed no download. ``keypointgan_puppets`` lacked
 ``losses/frame_difference``, and had another critic, optimizer and schedule.
+``discovery_frames`` had no second view, and used more frames.
 """
 
 from __future__ import annotations
@@ -60,8 +61,8 @@ def config_to_resume(
             with_stored_losses,
             "losses: this run began with a random VGG, and keeps it",
         )
-    elif ADDED_LOSS in (cfg.get("losses") or {}):
-        restore = with_stored_recipe
+    elif ADDED_LOSS in (cfg.get("losses") or {}) or _has_second_view(cfg):
+        restore = without_second_view if _has_second_view(cfg) else with_stored_recipe
         message = "this run began with an earlier version of its config, and keeps those settings"
     else:  # other checkpoints, which may be large, are not read twice
         return cfg
@@ -72,6 +73,32 @@ def config_to_resume(
     if former is not cfg:
         say(message)
     return former
+
+
+def as_stored(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return a config as it was when a stored run began, if it is comparable; else ``cfg``."""
+    return without_second_view(with_stored_losses(cfg, stored), stored)
+
+
+def _has_second_view(cfg: Mapping[str, Any]) -> bool:
+    """Return whether a config has the loss that 0.4.0 added to ``discovery_frames``."""
+    loss = (cfg.get("losses") or {}).get("equivariance") or {}
+    is_discovery = (cfg.get("model") or {}).get("type") == "pipelines/feature_reconstruction"
+    return is_discovery and bool(loss.get("optional"))
+
+
+def without_second_view(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return ``discovery_frames`` as 0.3.0 had it if a stored run is of that; else ``cfg``."""
+    if not _has_second_view(cfg) or "equivariance" in (stored.get("losses") or {}):
+        return cfg
+    shipped = load_config(SHIPPED_CONFIG_DIR / "discovery_frames.py")["data"]
+    data, stored_data = dict(cfg["data"]), stored.get("data") or {}
+    for key in ("transforms", "train_size"):
+        if data.get(key) == shipped[key]:  # no option has changed it
+            del data[key]
+            data |= {key: stored_data[key]} if key in stored_data else {}
+    losses = {name: loss for name, loss in cfg["losses"].items() if name != "equivariance"}
+    return {**cfg, "losses": losses, "data": data}
 
 
 def with_stored_recipe(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> Mapping[str, Any]:

@@ -11,15 +11,16 @@ from registry._compat.configs import adapted_arguments, translate_component
 from registry._compat.signatures import alias_attributes, table_key, with_old_keywords
 
 
-def adapt_component(name: str, cls: Any, lookup: Callable[[str], Any]) -> None:
+def adapt_component(name: str, cls: Any, lookup: Callable[[str], Any], role: str) -> None:
     """Adapt a class that is being registered to programs written for earlier releases.
 
     Args:
         name: its registered name.
         cls: the class; changed in place.
         lookup: returns the class of a registered name of the same role.
+        role: the name of its registry.
     """
-    if name.startswith("encoders/") and not hasattr(cls, "in_channels"):
+    if role == "encoders" and not hasattr(cls, "in_channels"):
         cls.in_channels = _ChannelsFromTakes()
     alias_attributes(cls, tables.ATTRIBUTES.get(table_key(cls), {}))
     if renamed := tables.ARGUMENTS.get(name):

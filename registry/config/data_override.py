@@ -1,6 +1,6 @@
 """Using another dataset with a method: ``--data FILE``, ``load_config(ref, data=FILE)``.
 
-The file is a config, literal Python like any other, that may hold nothing but data::
+The file is a config like any other, that may hold nothing but data::
 
     image_size = 64
     data = dict(
@@ -31,6 +31,7 @@ from collections.abc import Collection, Mapping
 from copy import deepcopy
 from typing import Any
 
+from registry.config.runner_keys import RUNNER_KEYS
 from registry.errors import ConfigError, did_you_mean
 
 TRAINING_DATASETS = ("train", "prior")
@@ -58,7 +59,7 @@ def check_data_file(
     if "model" in data_cfg:
         return
     for key in data_cfg:
-        if key in ("train", "losses"):
+        if key in ("train", "losses", *RUNNER_KEYS):
             raise ConfigError(
                 f"--data: {path}: '{key}' would be ignored: a file without 'model' provides only "
                 "'data' and 'evaluate'. Remove it, and change other settings with --cfg-options."

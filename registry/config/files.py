@@ -1,81 +1,43 @@
-"""Find config files by name or path, and read them: literal Python or a saved ``config.json``."""
+"""Read a config as plain values: a Python or YAML file, or a saved ``config.json``."""
 
 from __future__ import annotations
 
-import ast
 import json
-from collections.abc import Mapping
-from functools import lru_cache
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from difflib import get_close_matches
 from pathlib import Path
 from typing import Any
-
-from mmengine.config import Config
 
 from registry import plugins
 from registry._compat import configs as compat
 from registry._compat.tables import VARIABLES
+from registry.config.inheritance import BASE_KEY, MERGED_KEYS, ConfigFile
+from registry.config.locations import SHIPPED_CONFIG_DIR as SHIPPED_CONFIG_DIR
+from registry.config.locations import config_name as config_name
+from registry.config.locations import find_config as find_config
+from registry.config.locations import locate_config as locate_config
 from registry.config.options import apply_option
+from registry.config.runner_keys import UNSUPPORTED_KEYS, check_keys, unsupported_key_error
 from registry.config.sections import SECTION_NAMES
+from registry.config.syntax import YAML_SUFFIXES, read_json
 from registry.errors import ConfigError, did_you_mean, format_error
 from registry.typecheck import check_json_types
 
-MAX_CONFIG_BYTES = 2**24
-ROOT = Path(__file__).resolve().parents[2]
-# zoo/configs in an installed wheel, configs in a checkout
-SHIPPED_CONFIG_DIR = (
-    ROOT / "zoo" / "configs" if (ROOT / "zoo" / "configs").is_dir() else ROOT / "configs"
-)
 RESOLVED_CONFIG_MESSAGE = (
     "{} is a resolved config, in which '{}' has no effect. Override it in the .py config, or "
     "override the full key (such as model.encoder.width)."
 )
 
 
-def find_config(ref: str | Path) -> Path:
-    """Return the file of a shipped config's name or of a path.
-
-    Raises:
-        ConfigError: it does not exist; similar names and files are suggested.
-    """
-    file = locate_config(ref)
-    replacement = compat.replaced_config(file)
-    return replacement[0] if replacement else file
-
-
-def locate_config(ref: str | Path) -> Path:
-    """Return a path for :func:`read_config`; it may name a config of an earlier release."""
-    path = Path(ref)
-    is_name = not path.suffix and str(ref) == path.name
-    file = SHIPPED_CONFIG_DIR / f"{ref}.py" if is_name else path
-    if is_readable(file):
-        return file
-    shipped = [config.stem for config in SHIPPED_CONFIG_DIR.glob("*.py")]
-    siblings = [str(config) for config in path.parent.glob("*.py")] if path.parent.is_dir() else []
-    hint = did_you_mean(str(ref), [*siblings, *shipped] if is_name else siblings)
-    if "Did you mean" not in hint and path.stem in shipped:
-        hint = f" Did you mean the shipped config '{path.stem}'?"
-    raise ConfigError(f"there is no config '{ref}'.{hint}")
-
-
-def is_readable(file: Path) -> bool:
-    """Return whether a config exists as a file, or as an alias from an earlier release."""
-    return file.is_file() or compat.replaced_config(file) is not None
-
-
-def config_name(ref: str | Path) -> str:
-    """Return a config's name: the stem of its file, or the folder's name for ``config.json``.
-
-    Example:
-        >>> config_name("configs/factorized_video.py"), config_name("work_dirs/mice/config.json")
-        ('factorized_video', 'mice')
-    """
-    path = Path(ref)
-    return path.absolute().parent.name if path.suffix == ".json" else path.stem
-
-
 def describe_source(source: Path | Mapping[str, Any]) -> str:
     """Return how error messages refer to a config."""
     return str(source) if isinstance(source, Path) else "the config"
+
+
+def is_resolved(source: Path | Mapping[str, Any]) -> bool:
+    """Return whether a config is plain values, as runs save it, and not a file that is run."""
+    return isinstance(source, Mapping) or source.suffix == ".json"
 
 
 def read_config(source: Path | Mapping[str, Any], variables: dict[str, Any]) -> dict[str, Any]:
@@ -89,23 +51,15 @@ def read_config(source: Path | Mapping[str, Any], variables: dict[str, Any]) -> 
         return _read_replacement(*replacement, variables)
     if isinstance(source, Path) and source.suffix == ".json" and variables:
         raise ConfigError(RESOLVED_CONFIG_MESSAGE.format(source, next(iter(variables))))
-    try:
+    with _reading(label):
         if isinstance(source, Mapping):
             cfg: Any = source
-        elif source.suffix == ".json":
-            cfg = json.loads(_read_text(source), object_pairs_hook=_reject_duplicate_keys)
         else:
-            text = _substitute_variables(source, variables)
-            # shipped configs are literal, but for mmengine's {{$VARIABLE}} in an option
-            is_constant = source.parent == SHIPPED_CONFIG_DIR and "{{" not in text
-            with plugins.plugin_context(label):  # a config is a program: anything can fail in it
-                cfg = (_execute_once if is_constant else _execute)(text)
-    except ConfigError:
-        raise
-    except (OSError, ValueError, SyntaxError, RecursionError, MemoryError) as error:
-        raise ConfigError(f"{label}: {format_error(error)}") from error
+            cfg = read_json(source) if is_resolved(source) else _evaluate(source, variables)
     if not isinstance(cfg, Mapping):
         raise ConfigError(f"{label} is not a config: it has no sections.")
+    if BASE_KEY in cfg:  # reading a run must never execute a file
+        raise ConfigError(f"{label}: only a .py or .yaml config can have a {BASE_KEY}.")
     try:
         check_json_types(cfg)
     except ConfigError as error:
@@ -115,17 +69,118 @@ def read_config(source: Path | Mapping[str, Any], variables: dict[str, Any]) -> 
         if not isinstance(cfg.get(key, expected()), expected):
             subject = f"the section '{key}'" if expected is dict else f"'{key}'"
             raise ConfigError(f"{label}: {subject} must be a {type_name}, not {cfg[key]!r}.")
-    normalized: dict[str, Any] = json.loads(
-        json.dumps(cfg)
-    )  # tuples become lists, as in config.json
+    normalized = json.loads(json.dumps(cfg))  # tuples become lists, as in config.json
     return compat.translate_config(normalized)
 
 
-def _execute(text: str) -> Any:
-    return Config.fromstring(text, ".py").to_dict()
+def read_bases(file: Path) -> dict[str, Any]:
+    """Return what a Python or YAML config inherits, as its bases have it; empty without a base."""
+    bases = _parse(file).bases
+    return {key: value for base in bases for key, value in read_config(base.path, {}).items()}
 
 
-_execute_once = lru_cache(maxsize=512)(_execute)  # read_config returns a copy
+def inherited_files(file: Path) -> list[Path]:
+    """Return a Python or YAML config and all files that it inherits from, the nearest first."""
+    if is_resolved(file):
+        return [file]
+    return [config.path for config in _parse(file).walk()]
+
+
+def find_configs_with(value: str, folders: Iterable[Path] = (SHIPPED_CONFIG_DIR,)) -> list[str]:
+    """Return the names of the Python configs in which a string is a value, also by inheritance."""
+    names = []
+    for file in sorted(file for folder in folders for file in folder.glob("*.py")):
+        text = file.read_text(encoding="utf-8")
+        if BASE_KEY in text:  # only these are run, which takes a hundred times as long
+            text = json.dumps(read_config(file, {}))
+        if f'"{value}"' in text or f"'{value}'" in text:
+            names.append(file.stem)
+    return names
+
+
+def unused_variables(path: Path) -> set[str]:
+    """Return the names that a file and its bases assign but do not use."""
+    file = _parse(path)
+    unused = file.assigned_names() - file.used_names()
+    return unused | {VARIABLES[name] for name in unused if name in VARIABLES}
+
+
+def move_custom_imports(cfg: dict[str, Any], saved_dirs: Sequence[Path] = ()) -> None:
+    """Add the modules of mmengine's ``custom_imports`` to ``plugins``, in place.
+
+    Args:
+        cfg: a config.
+        saved_dirs: see :func:`registry.plugins.import_local`.
+
+    Raises:
+        ConfigError: ``custom_imports`` is malformed.
+    """
+    imports = cfg.pop("custom_imports", None)
+    if not imports:
+        return
+    if not isinstance(imports, Mapping):
+        raise ConfigError(f"custom_imports must be dict(imports=[...]), not {imports!r}.")
+    check_keys(imports, ("imports", "allow_failed_imports"), "custom_imports")
+    modules = imports.get("imports") or []
+    modules = modules if isinstance(modules, list) else [modules]
+    if imports.get("allow_failed_imports"):
+        modules = [module for module in modules if plugins.try_import(module, saved_dirs)]
+    known = cfg.get("plugins", [])
+    cfg["plugins"] = [*known, *(module for module in modules if module not in known)]
+
+
+@contextmanager
+def _reading(label: str) -> Iterator[None]:
+    try:
+        yield
+    except ConfigError:
+        raise
+    except (OSError, ValueError, SyntaxError, RecursionError, MemoryError) as error:
+        raise ConfigError(f"{label}: {format_error(error)}") from error
+
+
+def _parse(path: Path) -> ConfigFile:
+    with _reading(str(path)):
+        return ConfigFile.parse(find_config(path))
+
+
+def _evaluate(path: Path, variables: Mapping[str, Any]) -> dict[str, Any]:
+    """Run a Python or YAML config; dicts that only serve to write its sections are left out."""
+    file = ConfigFile.parse(path)
+    assigned = file.assigned_names()
+    for key in variables:
+        if assigned.isdisjoint((key, *compat.old_variables(key))):
+            if key in UNSUPPORTED_KEYS:
+                raise unsupported_key_error(key)
+            hint = did_you_mean(key, sorted(assigned))
+            raise ConfigError(f"--cfg-options: there is no key '{key}' in {path}.{hint}")
+        if path.suffix in YAML_SUFFIXES and not file.bases and key not in MERGED_KEYS:
+            raise ConfigError(RESOLVED_CONFIG_MESSAGE.format(path, key))
+    cfg = file.evaluate(variables)
+    if path.parent == SHIPPED_CONFIG_DIR:
+        return cfg
+    used = file.used_names()
+    inherited = {name for base in file.bases for name in base.assigned_names()}
+    for key in cfg.keys() - used - {*MERGED_KEYS}:
+        if key in assigned:
+            _check_unused_variable(key, cfg[key], inherited, path)
+    helpers = {key for key in used - {*MERGED_KEYS} if isinstance(cfg.get(key), Mapping)}
+    return {key: value for key, value in cfg.items() if key not in helpers}
+
+
+def _check_unused_variable(key: str, value: Any, inherited: set[str], path: Path) -> None:
+    """Raise ConfigError for a variable that looks like a setting, but would be ignored."""
+    if key in UNSUPPORTED_KEYS:
+        raise ConfigError(f"{path}: {unsupported_key_error(key)}")
+    if key in inherited or VARIABLES.get(key) in inherited or isinstance(value, Mapping):
+        return  # a dict is reported as an unknown section
+    has_parts = isinstance(value, list) and any(
+        isinstance(v, Mapping) and "type" in v for v in value
+    )
+    # a complete config may note any other value, and a recipe's are read by fit
+    if inherited or has_parts or get_close_matches(key, MERGED_KEYS, cutoff=0.9):
+        hint = did_you_mean(key, sorted({*MERGED_KEYS, *inherited}))
+        raise ConfigError(f"{path}: nothing reads the variable '{key}'.{hint}")
 
 
 def _read_replacement(
@@ -139,72 +194,3 @@ def _read_replacement(
         if "." in key and key.partition(".")[0] not in variables:
             apply_option(cfg, key, value)
     return cfg
-
-
-def _read_text(file: Path) -> str:
-    """Return the text of a config.
-
-    Raises:
-        OSError: it cannot be read.
-        ConfigError: it is not UTF-8, or too large.
-    """
-    with file.open("rb") as stream:
-        content = stream.read(MAX_CONFIG_BYTES + 1)
-    if len(content) > MAX_CONFIG_BYTES or b"\0" in content:
-        raise ConfigError(f"{file} is not a config, but a binary or very large file.")
-    try:
-        return content.decode("utf-8-sig")
-    except UnicodeDecodeError as error:
-        line = content[: error.start].count(b"\n") + 1
-        raise ConfigError(f"{file}: line {line} is not UTF-8. Save the file as UTF-8.") from None
-
-
-def _reject_duplicate_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
-    """Return a JSON object as a dict.
-
-    Raises:
-        ValueError: a key occurs twice.
-    """
-    result = dict(pairs)
-    if len(result) < len(pairs):
-        keys = [key for key, _ in pairs]
-        duplicate = next(key for key in keys if keys.count(key) > 1)
-        raise ValueError(f"the key {duplicate!r} occurs twice in the same dict. Keep one.")
-    return result
-
-
-def _substitute_variables(path: Path, variables: dict[str, Any]) -> str:
-    """Return a config's source code with the values of ``variables`` substituted."""
-    tree = ast.parse(_read_text(path))
-    assignments: dict[str, Any] = {}
-    for node in tree.body:
-        if isinstance(node, (ast.Assign, ast.AnnAssign, ast.AugAssign)):
-            for target in node.targets if isinstance(node, ast.Assign) else [node.target]:
-                if isinstance(target, ast.Name):
-                    if target.id in assignments:
-                        raise ConfigError(
-                            f"{path}: line {node.lineno} assigns '{target.id}' a second time. "
-                            "Keep one assignment."
-                        )
-                    assignments[target.id] = node
-    has_imports = any(isinstance(node, (ast.Import, ast.ImportFrom)) for node in ast.walk(tree))
-    if has_imports or "_base_" in assignments:
-        raise ConfigError(
-            f"{path}: a config must be self-contained. Remove its imports and _base_."
-        )
-    for key, value in variables.items():
-        key = next((name for name in (key, *compat.old_variables(key)) if name in assignments), key)
-        if key not in assignments:
-            raise ConfigError(
-                f"--cfg-options: there is no key '{key}' in {path}.{did_you_mean(key, assignments)}"
-            )
-        assignments[key].value = ast.parse(repr(value), mode="eval").body
-    return ast.unparse(tree)
-
-
-def unused_variables(path: Path) -> set[str]:
-    """Return the names that a file assigns but does not use."""
-    nodes = [node for node in ast.walk(ast.parse(_read_text(path))) if isinstance(node, ast.Name)]
-    used = {node.id for node in nodes if isinstance(node.ctx, ast.Load)}
-    unused = {node.id for node in nodes} - used
-    return unused | {VARIABLES[name] for name in unused if name in VARIABLES}

@@ -27,6 +27,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from registry.config.runner_keys import RUNNER_KEYS
 from registry.errors import ConfigError
 
 OPTION_PREFIX = "origins."
@@ -67,7 +68,8 @@ def shared_options(
             explicit[key.removeprefix(prefix)] = value
             continue
         if "." not in key:
-            init_keys = [key] if key in init_cfg and not isinstance(init_cfg[key], Mapping) else []
+            is_variable = key not in RUNNER_KEYS and not isinstance(init_cfg.get(key, {}), Mapping)
+            init_keys = [key] if is_variable else []
         else:
             init_keys = [key] if key == "train.seed" else _map_key(key, cfg, name, init_cfg)
         shared |= dict.fromkeys(init_keys, value)

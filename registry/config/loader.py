@@ -1,9 +1,9 @@
 """Load a config: read its file, apply options and resolve the configs that it starts from.
 
-A config is one literal Python file. It holds top-level variables (``image_size = 64``) and the
-sections ``model``, ``losses``, ``data``, ``train`` and ``evaluate``. An unknown key or a value of
-the wrong type is an error that names its path. ``image_size=128`` on the command line changes every
-use of that variable.
+A config is a Python or YAML file, which may inherit from others. It holds top-level variables
+(``image_size = 64``) and the sections ``model``, ``losses``, ``data``, ``train`` and ``evaluate``.
+An unknown key or a value of the wrong type is an error that names its path. ``image_size=128`` on
+the command line changes every use of that variable.
 """
 
 from __future__ import annotations
@@ -13,42 +13,63 @@ from copy import deepcopy
 from pathlib import Path
 from typing import Any
 
+from mmengine.config import Config
+
 from registry import plugins
 from registry._compat import configs as compat
 from registry._compat.signatures import accepts_old_names
 from registry._compat.tables import VARIABLES
 from registry.config import data_override, init_from
+from registry.config.class_names import check_changed_types, with_registered_names
 from registry.config.files import (
     RESOLVED_CONFIG_MESSAGE,
-    SHIPPED_CONFIG_DIR,
     describe_source,
-    find_config,
-    is_readable,
-    locate_config,
+    inherited_files,
+    is_resolved,
+    move_custom_imports,
+    read_bases,
     read_config,
     unused_variables,
 )
-from registry.config.options import apply_option, expand_key, rescale_lr_schedule
-from registry.config.sections import SECTION_NAMES, validate
+from registry.config.inheritance import MERGED_KEYS, without_merge_marks
+from registry.config.locations import SHIPPED_CONFIG_DIR, is_readable, locate_config
+from registry.config.options import (
+    OPEN_KEYS,
+    apply_option,
+    expand_key,
+    options_between,
+    rescale_lr_schedule,
+)
+from registry.config.runner_keys import (
+    RUNNER_KEYS,
+    UNSUPPORTED_KEYS,
+    check_runner_keys,
+    drop_replaced_settings,
+    unsupported_key_error,
+)
+from registry.config.sections import validate
 from registry.errors import ConfigError, did_you_mean
 
+IMPORT_KEYS = ("plugins", "custom_imports")
 MAX_INIT_DEPTH = 10  # init configs that start from each other
 
 
 @accepts_old_names
 def load_config(
-    ref: str | Path | Mapping[str, Any],
+    ref: str | Path | Mapping[str, Any] | Config,
     options: Mapping[str, Any] | None = None,
     *,
     data: str | Path | None = None,
 ) -> dict[str, Any]:
-    """Read a shipped config, a ``.py`` file or a saved ``config.json``; apply ``options`` strictly.
+    """Read a shipped config, a config file or a run's ``config.json``; apply ``options`` strictly.
 
     Args:
-        ref: name of a shipped config (``factorized_video``), path of a file (anything with a
-            suffix or a slash), or a resolved config itself, as checkpoints hold it.
+        ref: name of a shipped config (``factorized_video``), path of a ``.py``, ``.yaml`` or
+            ``.json`` file (anything with a suffix or a slash), a resolved config as checkpoints
+            hold it, or mmengine's ``Config``, whose changes since ``fromfile`` count as options.
         options: dotted key -> value, as from ``--cfg-options``. An undotted key (``image_size``)
-            overrides a top-level variable, and so every use of it. A dict replaces a component.
+            overrides a top-level variable, and so every use of it. A dict replaces a component,
+            or adds a loss or a metric under a new name; None removes a loss or a metric.
             ``train.iterations`` alone also rescales ``train.lr_factors``.
             An argument that a dataset lacks is passed to its ``frame_dataset`` if that has it:
             ``data.train.root`` works for clips of frames as it does for frames.
@@ -65,16 +86,43 @@ def load_config(
             ``type``.
     """
     data_file = None if data is None else locate_config(data)
+    options = without_merge_marks(options or {})
+    if isinstance(ref, Config):
+        ref, changes = _split_config_object(ref)
+        options = changes | options
     source: Any = ref
     if not isinstance(ref, Mapping):
         source = locate_config(ref)
-    elif data_file is None and (variables := [key for key in options or {} if "." not in key]):
-        raise ConfigError(RESOLVED_CONFIG_MESSAGE.format("this", variables[0]))
+    elif data_file is None and (variables := _variables(options)):
+        raise ConfigError(RESOLVED_CONFIG_MESSAGE.format("this", next(iter(variables))))
     files = [file for file in (source, data_file) if isinstance(file, Path)]
     saved_dirs = [file.absolute().parent for file in files if file.suffix == ".json"]
-    return compat.with_old_variables(
-        _resolve_config(source, dict(options or {}), data_file, saved_dirs)
-    )
+    return compat.with_old_variables(_resolve_config(source, options, data_file, saved_dirs))
+
+
+def _split_config_object(config: Config) -> tuple[Path | dict[str, Any], dict[str, Any]]:
+    """Return the file of a ``Config`` and its changes as options; without a file, its values."""
+    values = without_merge_marks(config.to_dict())
+    file = Path(config.filename or "")
+    if file.is_file() and not is_resolved(file):
+        with plugins.plugin_context(str(file)):
+            original = Config.fromfile(file, import_custom_modules=False, lazy_import=False)
+        written = without_merge_marks(original.to_dict())
+        if written.keys() <= values.keys():  # no option can remove a top-level key
+            return file, options_between(written, values)
+    for key in values.keys() & UNSUPPORTED_KEYS.keys():
+        raise unsupported_key_error(key)
+    if "origins" not in values and isinstance(values.get("train"), Mapping):
+        names = init_from.init_config_names(values)
+        files = {name: _find_init_config(name, [file.parent]) for name in names}
+        if origins := {name: load_config(path) for name, path in files.items() if path}:
+            values["origins"] = origins
+    return values, {}
+
+
+def _variables(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the options that replace what a file assigns."""
+    return {k: v for k, v in options.items() if "." not in k and k not in OPEN_KEYS}
 
 
 def _resolve_config(
@@ -94,19 +142,28 @@ def _resolve_config(
     """
     options = _translate_variables(options, source, data)
     cfg = _read_with_data(data, source, options, bool(chain))
-    folder = source.parent if isinstance(source, Path) and source.suffix == ".py" else None
-    embedded = cfg.pop("origins", {}) if folder is None else {}
-    plugins.import_local(cfg.get("plugins", ()), saved_dirs)
-    original_train = deepcopy(cfg.get("train"))
-    cfg, options = _apply_options(cfg, options)
+    files = [] if isinstance(source, Mapping) or is_resolved(source) else inherited_files(source)
+    inherited = read_bases(files[0]) if len(files) > 1 else {}
+    embedded = cfg.pop("origins", {})
+    _import_plugins(cfg, options, saved_dirs)
+    before = with_registered_names(cfg)
+    cfg, options = _apply_options(deepcopy(before), options)
+    check_changed_types(inherited, cfg, describe_source(source))
+    named = [key.split(".")[1] for key in options if key.startswith("train.")]
+    drop_replaced_settings(cfg, before, named)
+    _drop_removed_parts(cfg)
     _require_overridden_datasets(cfg, options)
+    # a run of 0.4.0 may have saved keys that it ignored, and must still open
+    if files or any(key.startswith(RUNNER_KEYS) for key in options):
+        check_runner_keys(cfg)
     validate(cfg, describe_source(source))
     overrides_schedule = any(key.startswith("train.lr_factors") for key in options)
     if "train.iterations" in options and not overrides_schedule:
-        rescale_lr_schedule(cfg["train"], original_train)
+        rescale_lr_schedule(cfg["train"], before.get("train"))
 
+    folders = [file.parent for file in files]
     init_sources: dict[str, Any] = {
-        name: _find_init_config(name, folder) if folder else embedded.get(name)
+        name: embedded.get(name, _find_init_config(name, folders) if files else None)
         for name in init_from.init_config_names(cfg)
     }
     _check_init_options(options, init_sources)
@@ -120,7 +177,12 @@ def _resolve_config(
             raise ConfigError(f"origins.{name} must be a config, not {init_source!r}.")
         original = _read_with_data(data, source, {}, bool(chain))
         init_original = _read_with_data(data, init_source, {}, True)
-        shared = init_from.shared_options(options, original, name, init_original)
+        changed = (
+            {}
+            if is_resolved(init_source)
+            else _changed_by_child(inherited, original, init_original)
+        )
+        shared = init_from.shared_options(changed | options, original, name, init_original)
         try:
             init_cfg = _resolve_config(init_source, shared, data, saved_dirs, (*chain, name))
         except ConfigError as error:
@@ -131,6 +193,35 @@ def _resolve_config(
     return {**cfg, "origins": init_configs} if init_configs else cfg
 
 
+def _changed_by_child(
+    base: Mapping[str, Any], cfg: Mapping[str, Any], init_cfg: Mapping[str, Any]
+) -> dict[str, Any]:
+    """Return the variables that a child has changed, of those its base and init config share."""
+    shared = [key for key in base.keys() & init_cfg.keys() if base[key] == init_cfg[key]]
+    return {k: cfg[k] for k in shared if k not in MERGED_KEYS and cfg.get(k, base[k]) != base[k]}
+
+
+def _import_plugins(
+    cfg: dict[str, Any], options: Mapping[str, Any], saved_dirs: Sequence[Path]
+) -> None:
+    """Import the modules that a config and its options name, and list them in its ``plugins``."""
+    for key, value in options.items():
+        if key.partition(".")[0] in IMPORT_KEYS:
+            apply_option(
+                cfg, key, [value] if key == "plugins" and isinstance(value, str) else value
+            )
+    move_custom_imports(cfg, saved_dirs)
+    plugins.import_local(cfg.get("plugins", ()), saved_dirs)
+
+
+def _drop_removed_parts(cfg: dict[str, Any]) -> None:
+    """Remove the losses and metrics that a child or an option has set to None."""
+    for parts in (cfg.get("losses"), cfg.get("evaluate", {}).get("metrics")):
+        if isinstance(parts, dict):
+            for name in [name for name, part in parts.items() if part is None]:
+                del parts[name]
+
+
 def _apply_options(
     cfg: dict[str, Any], options: Mapping[str, Any]
 ) -> tuple[dict[str, Any], dict[str, Any]]:
@@ -138,10 +229,11 @@ def _apply_options(
     expanded = {expand_key(cfg, key): value for key, value in options.items()}
     applied = {}
     for key, value in expanded.items():
-        if "." in key and not key.startswith(init_from.OPTION_PREFIX):
+        section = key.partition(".")[0]
+        if ("." in key or key in RUNNER_KEYS) and section not in ("origins", *IMPORT_KEYS):
             key = compat.translate_key(cfg, key)  # an earlier option may have changed a type
             apply_option(cfg, key, value)
-            cfg = compat.translate_config(cfg)
+            cfg = with_registered_names(compat.translate_config(cfg))
         applied[key] = value
     return cfg, applied
 
@@ -165,7 +257,7 @@ def _check_init_options(options: Mapping[str, Any], init_sources: Mapping[str, A
                 "trained weights are used as they are. Remove the option."
             )
         key = target.removeprefix(f"{name}.")
-        if "." not in key and isinstance(init_sources[name], Mapping):
+        if _variables({key: None}) and isinstance(init_sources[name], Mapping):
             raise ConfigError(RESOLVED_CONFIG_MESSAGE.format(f"origins.{name}", key))
 
 
@@ -185,9 +277,13 @@ def _translate_variables(
     return {renames.get(key, key): value for key, value in options.items()}
 
 
-def _find_init_config(name: str, folder: Path) -> Path | None:
-    """Return the file of a ``train.init`` config: in ``folder``, otherwise a shipped one."""
-    files = (folder / f"{name}.py", SHIPPED_CONFIG_DIR / f"{name}.py")
+def _find_init_config(name: str, folders: Sequence[Path]) -> Path | None:
+    """Return the file of a ``train.init`` config: in one of ``folders``, else a shipped one."""
+    files = (
+        folder / f"{name}{suffix}"
+        for folder in (*folders, SHIPPED_CONFIG_DIR)
+        for suffix in (".py", ".yaml", ".yml")
+    )
     return next((file for file in files if is_readable(file)), None)
 
 
@@ -211,12 +307,12 @@ def _read_with_data(
     Raises:
         ConfigError: a file cannot be read or has the wrong structure.
     """
-    variables = {key: value for key, value in options.items() if "." not in key}
+    variables = _variables(options)
     if data is None:
         return read_config(source, variables)
     method_cfg, data_cfg = read_config(source, {}), read_config(data, {})
-    unused = unused_variables(find_config(data)) if data.suffix == ".py" else set()
-    data_override.check_data_file(data_cfg, SECTION_NAMES, unused, str(data))
+    unused = unused_variables(data) if data.suffix == ".py" else set()
+    data_override.check_data_file(data_cfg, MERGED_KEYS, unused, str(data))
     cfg = read_config(
         source, {k: v for k, v in variables.items() if k in method_cfg or k not in data_cfg}
     )
@@ -228,6 +324,7 @@ def _read_with_data(
             if key in data_cfg and key not in method_cfg
         }
         data_cfg = read_config(data, data_only | shared)
+    move_custom_imports(data_cfg, [data.absolute().parent] if is_resolved(data) else ())
     merged = data_override.replace_data(cfg, data_cfg, is_init_config=is_init_config)
     sections: dict[str, Any] = {
         key: variables[key] for key in ("data", "evaluate") if key in variables

@@ -3,15 +3,23 @@
 from __future__ import annotations
 
 import ast
+import re
 from collections.abc import Mapping, Sequence
+from copy import deepcopy
+from difflib import get_close_matches
 from typing import Any
 
 from registry._compat import configs as compat
-from registry.build import resolve
-from registry.config.sections import SECTIONS
+from registry.build import find_role, is_component, resolve
+from registry.config.runner_keys import RUNNER_KEYS, UNSUPPORTED_KEYS, unsupported_key_error
+from registry.config.sections import SECTION_NAMES, SECTIONS
 from registry.errors import ConfigError, did_you_mean
 from registry.runtime import shell
 from registry.typecheck import get_arguments
+
+# An option may add these top-level keys, and anything in them; they are checked as a whole.
+OPEN_KEYS = (*RUNNER_KEYS, "custom_imports", "plugins")
+NAMED_PARTS = ("losses", "evaluate.metrics")  # dicts of components under names of the user's choice
 
 
 def parse_options(pairs: Sequence[str], of: str = "--cfg-options") -> dict[str, Any]:
@@ -42,13 +50,25 @@ def format_option(key: str, text: str) -> str:
     return shell.quote(f"{key}={text if _parse_value(text) == text else repr(text)}")
 
 
+class _DictCalls(ast.NodeTransformer):
+    """Turns ``dict(a=1)``, as configs write it, into a literal."""
+
+    def visit_Call(self, node: ast.Call) -> ast.AST:
+        if ast.unparse(node.func) != "dict" or node.args or not all(k.arg for k in node.keywords):
+            return node
+        keys = [ast.Constant(keyword.arg) for keyword in node.keywords]
+        return ast.Dict([*keys], [self.visit(keyword.value) for keyword in node.keywords])
+
+
 def _parse_value(text: str) -> Any:
     keywords = {"true": True, "false": False, "none": None}
     if text.lower() in keywords:
         return keywords[text.lower()]
     try:
-        value = ast.literal_eval(text)
-    except (ValueError, SyntaxError):
+        value = ast.literal_eval(_DictCalls().visit(ast.parse(text.lstrip(" \t"), mode="eval")))
+    except (ValueError, SyntaxError, TypeError):
+        if re.fullmatch(r"\[[^][]*,[^][]*\]", text):  # mmengine's list without quotes
+            return [_parse_value(part.strip()) for part in text[1:-1].removesuffix(",").split(",")]
         parts = text.removesuffix(",").split(",")
         return [_parse_value(part) for part in parts] if "," in text else text
     return list(value) if isinstance(value, tuple) else value
@@ -79,15 +99,27 @@ def expand_key(cfg: Mapping[str, Any], key: str) -> str:
 def apply_option(cfg: dict[str, Any], dotted_key: str, value: Any) -> None:
     """Set one dotted key in place; raise ConfigError if the config has no such key."""
     *parents, last = dotted_key.split(".")
+    section = dotted_key.partition(".")[0]
+    if section in UNSUPPORTED_KEYS and section not in cfg:
+        raise unsupported_key_error(section)
+    if ".".join(parents[:-1]) in NAMED_PARTS and last == "type":
+        named = cfg.get("losses") if section == "losses" else cfg.get(section, {}).get("metrics")
+        if parents[-1] not in (named or {}):  # losses.NAME.type=... begins a new one
+            return apply_option(cfg, ".".join(parents), {"type": value})
+    adds_part = ".".join(parents) in NAMED_PARTS and isinstance(value, Mapping) and "type" in value
+    is_open = section in OPEN_KEYS or adds_part
     node: Any = cfg
     for depth, key in enumerate(parents):
         prefix = ".".join(parents[: depth + 1])
+        if is_open and isinstance(node, dict) and node.get(key) is None:
+            node[key] = {}
         if isinstance(node, list) and key.isdigit() and int(key) < len(node):
             node = node[int(key)]
         elif isinstance(node, dict) and isinstance(node.get(key), (dict, list)):
             node = node[key]
         else:
-            candidates = node if isinstance(node, dict) else map(str, range(len(node)))
+            candidates = [*node] if isinstance(node, dict) else [*map(str, range(len(node)))]
+            candidates += OPEN_KEYS if node is cfg and get_close_matches(key, OPEN_KEYS) else ()
             raise ConfigError(
                 f"--cfg-options: there is no key '{prefix}'.{did_you_mean(key, candidates)}"
             )
@@ -100,14 +132,18 @@ def apply_option(cfg: dict[str, Any], dotted_key: str, value: Any) -> None:
             )
         node[int(last)] = value
         return
+    if is_open:
+        node[last] = deepcopy(value)
+        return
     known_keys = _known_keys(node, parent_path)
     adapted = compat.adapted_arguments(node.get("type"))
     if known_keys is not None and last not in known_keys | adapted:
         raise ConfigError(
             f"--cfg-options: there is no key '{dotted_key}'.{did_you_mean(last, known_keys)}"
         )
-    if last == "type" and compat.component_name(value) != node["type"]:
-        arguments = get_arguments(resolve(value, parent_path))
+    if last == "type" and is_component(node) and compat.component_name(value) != node["type"]:
+        role = None if "/" in str(value) else find_role(node["type"], parent_path).name
+        arguments = get_arguments(resolve(value, parent_path, role))
         stale = [k for k in node if k != "type" and arguments is not None and k not in arguments]
         if stale:
             raise ConfigError(
@@ -120,12 +156,42 @@ def apply_option(cfg: dict[str, Any], dotted_key: str, value: Any) -> None:
 
 def _known_keys(node: Mapping[str, Any], path: str) -> set[str] | None:
     """Return the keys that an override may set in ``node``; None if its class accepts any."""
-    if "type" in node:
+    if is_component(node):
         arguments = get_arguments(resolve(node["type"], path))
         return None if arguments is None else {"type", *arguments}
+    if "type" in node:  # the settings of a third-party class, or a name that building reports
+        return None
     if path in SECTIONS:
         return set(SECTIONS[path].__dataclass_fields__)
     return set(node)
+
+
+def options_between(
+    old: Mapping[str, Any], new: Mapping[str, Any], path: str = ""
+) -> dict[str, Any]:
+    """Return the options that turn one config into another, each as deep as it can be.
+
+    Example:
+        >>> options_between({"train": {"lr": 1, "seed": 0}}, {"train": {"lr": 2, "seed": 0}})
+        {'train.lr': 2}
+    """
+    options: dict[str, Any] = {}
+    for key, value in new.items():
+        previous: Any = old.get(key)
+        if key in old and previous == value:
+            continue
+        is_edit = (
+            isinstance(value, Mapping)
+            and isinstance(previous, Mapping)
+            and previous.get("type") == value.get("type")
+            and previous.keys() <= value.keys()
+            and (previous.keys() == value.keys() or "type" in value or not path)
+            and (path or key in SECTION_NAMES)
+        )
+        options |= (
+            options_between(previous, value, f"{path}{key}.") if is_edit else {path + key: value}
+        )
+    return options
 
 
 def rescale_lr_schedule(train: dict[str, Any], original: Any) -> None:

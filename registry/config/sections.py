@@ -7,6 +7,12 @@ from dataclasses import dataclass, field
 from typing import Annotated, Any, Literal
 
 from registry._compat.signatures import accepts_old_names
+from registry.config.runner_keys import (
+    RUNNER_KEYS,
+    UNSUPPORTED_KEYS,
+    effective_train_section,
+    unsupported_key_error,
+)
 from registry.errors import ConfigError, did_you_mean
 from registry.typecheck import Part, check_arguments
 
@@ -77,7 +83,8 @@ class Train:
         fsdp: with several processes, shard the weights, their gradients and
             Adam's moments; for backbones that do not fit otherwise. Not with ``ema``, ``muon`` or
             ``sync_batch_norm``.
-        lr, betas, weight_decay: of Adam, for every parameter group.
+        lr, betas, weight_decay: of Adam, for every parameter group. For another optimizer, set
+            mmengine's ``optim_wrapper`` instead.
         muon: train convolution kernels with Muon instead, at this multiple of ``lr``.
         clip: maximum gradient norm of each parameter group; None for no clipping.
         clip_each: clip the norm of each tensor separately instead.
@@ -193,11 +200,21 @@ def validate(cfg: Mapping[str, Any], path: str) -> None:
     if "model" not in cfg or "train" not in cfg:
         raise ConfigError(f"{path}: a config needs the sections 'model' and 'train'.")
     for key, value in cfg.items():
-        if isinstance(value, Mapping) and key not in SECTION_NAMES:
-            raise ConfigError(f"{path}: unknown section '{key}'.{did_you_mean(key, SECTION_NAMES)}")
+        if isinstance(value, Mapping) and key not in (*SECTION_NAMES, *RUNNER_KEYS):
+            if key in UNSUPPORTED_KEYS:
+                raise ConfigError(f"{path}: {unsupported_key_error(key)}")
+            hint = did_you_mean(key, (*SECTION_NAMES, *RUNNER_KEYS, "custom_imports"))
+            raise ConfigError(f"{path}: unknown section '{key}'.{hint}")
     sections = {key: cfg[key] for key in SECTION_NAMES if key in cfg}
     if is_recipe(cfg):
         sections["train"] = {"iterations": 1, "batch_size": 1, "lr": 0.0, **cfg["train"]}
+        for key in filter(cfg.get, RUNNER_KEYS):
+            raise ConfigError(
+                f"{path}: a recipe trains nothing itself, so '{key}' has no effect. Move it to "
+                "the config of a part, which train.init names."
+            )
+    else:
+        sections["train"] = effective_train_section(cfg)
     check_arguments(Sections, sections, "")
 
 
@@ -217,4 +234,4 @@ def parse_section(cfg: Mapping[str, Any], name: str) -> Any:
             "train: this config is a recipe, which only names the configs that train its parts. "
             "Run it with keypoint-zoo fit DATA --config FILE."
         )
-    return SECTIONS[name](**cfg.get(name, {}))
+    return SECTIONS[name](**effective_train_section(cfg) if name == "train" else cfg.get(name, {}))

@@ -150,8 +150,9 @@ def _iter_problems(state: Mapping[Any, Any]) -> Iterator[str]:
     for key in ("iteration", "ema_count", "batch"):
         if not _is_count(state.get(key, 0)):
             yield f"'{key}' must be a number of at least 0"
+    config = None
     if "config" in state:
-        text, config = state["config"], None
+        text = state["config"]
         with suppress(ValueError, RecursionError):
             config = json.loads(text) if isinstance(text, str) else None
         if not isinstance(config, dict):
@@ -160,7 +161,11 @@ def _iter_problems(state: Mapping[Any, Any]) -> Iterator[str]:
         return
     if missing := [key for key in RESUME_KEYS if key not in state]:
         yield f"it has no '{missing[0]}'"
-    yield from _iter_optimizer_problems(state["optimizer"])
+    wrapper = config.get("optim_wrapper") if config else None
+    is_adam = not (isinstance(wrapper, dict) and wrapper.get("optimizer"))
+    yield from _iter_optimizer_problems(state["optimizer"], is_adam)
+    if not isinstance(state.get("hooks", {}), dict):
+        yield "'hooks' must be a dict"
     if not isinstance(state["ranks"], list) or not state["ranks"]:
         yield "'ranks' must be a list with an item for each process"
     for rank, rank_state in enumerate(state["ranks"]):
@@ -201,7 +206,7 @@ def _is_dense_tensor(value: Any) -> bool:
     )
 
 
-def _iter_optimizer_problems(optimizer: Any) -> Iterator[str]:
+def _iter_optimizer_problems(optimizer: Any, is_adam: bool) -> Iterator[str]:
     if not isinstance(optimizer, dict) or not {"state", "param_groups"} <= optimizer.keys():
         yield "'optimizer' must have 'state' and 'param_groups'"
         return
@@ -210,7 +215,10 @@ def _iter_optimizer_problems(optimizer: Any) -> Iterator[str]:
         isinstance(group, dict) and isinstance(group.get("params"), list) for group in groups
     ):
         yield "the optimizer's 'param_groups' must be a list of dicts with 'params'"
-    if not isinstance(state, dict) or not all(
+    if not is_adam:
+        if not isinstance(state, dict) or not all(isinstance(v, dict) for v in state.values()):
+            yield "the optimizer's 'state' must hold a dict for each parameter"
+    elif not isinstance(state, dict) or not all(
         _is_count(key)
         and isinstance(parameter_state, dict)
         and parameter_state.keys()

@@ -11,8 +11,9 @@ by :func:`check_form`.
 
 from __future__ import annotations
 
+import logging
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
 import torch
@@ -21,8 +22,7 @@ from torch import nn
 from registry._compat.configs import translate_component
 from registry._compat.import_paths import keep_old_names
 from registry._compat.signatures import current_signature
-from registry._compat.tables import RETIRED_COMPONENTS
-from registry.build import build, protocol_mismatch, resolve
+from registry.build import build, find_role, protocol_mismatch, registered_name, resolve
 from registry.docstrings import get_docstring
 from registry.protocols import PROTOCOLS
 from registry.testing.assertions import (
@@ -34,6 +34,8 @@ from registry.testing.data_checks import check_dataset, check_reader, check_tran
 from registry.testing.instance_checks import check_detector, check_tracker
 from registry.testing.metric_checks import check_metric
 from registry.testing.network_checks import NETWORK_OUTPUTS, check_network
+
+log = logging.getLogger(__name__)
 
 ROLES_WITHOUT_SHAPES = ("pipelines", "hooks", "datasets", "readers", "metrics", "losses")
 ROLES_WITHOUT_SOURCE = ("datasets", "readers", "transforms", "warps", "metrics", "hooks")
@@ -69,8 +71,11 @@ def check(name: str, /, **arguments: Any) -> Report:
     checked as a network if it has trainable parameters. A tracker must keep two simulated animals
     apart that are far from each other.
 
+    Our conventions for names, constructors and docstrings bind built-in components. For others they
+    are advice, which is logged at the level INFO.
+
     Args:
-        name: ``encoders/stem``, ``encoders/acme/convnext``.
+        name: ``encoders/stem``, ``encoders/acme/convnext``, or the name of a class.
         arguments: of its constructor, as in a config; parts are dicts with a ``type``.
 
     Returns:
@@ -80,11 +85,14 @@ def check(name: str, /, **arguments: Any) -> Report:
         AssertionError: a test failed; the text says which.
         ConfigError: the name is unknown, or it cannot be built from ``arguments``.
     """
-    arguments = translate_component({**arguments, "type": name})
+    arguments = translate_component({**arguments, "type": registered_name(name, "check")})
     name = arguments.pop("type")
-    role = name.split("/")[0]
+    role = find_role(name, "check").name
     cls = resolve(name, "check")
     check_form(name, cls)
+    if not _is_built_in(name):
+        for problem in find_style_problems(name, cls):
+            log.info("%s: advice, as for built-in components: %s", name, problem)
     passed_steps.set(passed := ["form"])
     node = {"type": name, **arguments}
     with torch.random.fork_rng(devices=[]):
@@ -103,45 +111,47 @@ def check(name: str, /, **arguments: Any) -> Report:
 
 
 def check_form(name: str, cls: Any) -> None:
-    """Check a class without building it: its name, constructor, methods and docstring.
+    """Check a class without building it: its methods and, if it is built in, our conventions.
 
     Raises:
         AssertionError: one of them is wrong.
     """
-    role, *_, base_name = name.split("/")
-    built_in = name.count("/") == 1 and name not in RETIRED_COMPONENTS
-    require(
-        cls.__name__.lower() == base_name.replace("_", "").lower(),
-        f"{name}: the class {cls.__name__} must be named {base_name.title().replace('_', '')}",
-    )
-    if built_in:
-        module = f"components.{role}.{base_name}"
-        require(cls.__module__ == module, f"{name}: it is in {cls.__module__}, not in {module}")
+    role = find_role(name, "check").name
     mismatches = [protocol_mismatch(cls, protocol) for protocol in PROTOCOLS[role]]
     require(not all(mismatches), f"{name}: {mismatches[0]}; see registry/protocols/")
-    has_constructor = cls.__init__ is not nn.Module.__init__
+    if _is_built_in(name):
+        for problem in find_style_problems(name, cls):
+            require(False, f"{name}: {problem}")
+
+
+def _is_built_in(name: str) -> bool:
+    return name in find_role(name, "check").built_in()
+
+
+def find_style_problems(name: str, cls: Any) -> Iterator[str]:
+    """Yield how a class departs from the conventions for names, constructors and docstrings."""
+    role, base_name = find_role(name, "check").name, name.split("/")[-1]
+    if cls.__name__.lower() != base_name.replace("_", "").lower():
+        yield f"the class {cls.__name__} must be named {base_name.title().replace('_', '')}"
+    if _is_built_in(name) and cls.__module__ != (module := f"components.{role}.{base_name}"):
+        yield f"it is in {cls.__module__}, not in {module}"
+    has_constructor = cls.__init__ not in (nn.Module.__init__, object.__init__)
     for parameter in current_signature(cls).parameters.values() if has_constructor else ():
-        require(
-            parameter.kind is parameter.KEYWORD_ONLY,
-            f"{name}: argument '{parameter}' must be named and keyword-only; put a * before it",
-        )
-        require(
-            not re.search(r"\b([Dd]ict|\w*Mapping|Config(Dict)?)\b", str(parameter.annotation)),
-            f"{name}: argument '{parameter}' is a config; take finished parts and numbers",
-        )
+        if parameter.kind is not parameter.KEYWORD_ONLY:
+            yield f"argument '{parameter}' must be named and keyword-only; put a * before it"
+        if re.search(r"\b([Dd]ict|\w*Mapping|Config(Dict)?)\b", str(parameter.annotation)):
+            yield f"argument '{parameter}' is a config; take finished parts and numbers"
     doc = get_docstring(cls)
     summary = " ".join(doc.split("\n\n")[0].split())
-    require(
-        summary.endswith(".") and not re.search(r"[.!?] [A-Z]", summary),
-        f"{name}: the docstring must begin with one sentence and a blank line, not {summary!r}",
-    )
-    if role not in ROLES_WITHOUT_SHAPES:
-        require(bool(re.search(r"^Shapes:", doc, re.M)), f"{name}: its docstring has no 'Shapes:'")
-    if role not in ROLES_WITHOUT_SOURCE and built_in:
-        require(
-            bool(re.search(r"^Source: (none\b|\w+ \w+ \S)", doc, re.M)),
-            f"{name}: its docstring has no line such as 'Source: paper eq 1; paper fig 2', "
-            "or 'Source: none' if it follows no paper",
+    if not summary.endswith(".") or re.search(r"[.!?] [A-Z]", summary):
+        yield f"the docstring must begin with one sentence and a blank line, not {summary!r}"
+    if role not in ROLES_WITHOUT_SHAPES and not re.search(r"^Shapes:", doc, re.M):
+        yield "its docstring has no 'Shapes:'"
+    needs_source = role not in ROLES_WITHOUT_SOURCE and _is_built_in(name)
+    if needs_source and not re.search(r"^Source: (none\b|\w+ \w+ \S)", doc, re.M):
+        yield (
+            "its docstring has no line such as 'Source: paper eq 1; paper fig 2', "
+            "or 'Source: none' if it follows no paper"
         )
 
 

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 import torch
 from torch import Tensor
 
-from registry.build import build, build_model, without_pretrained
+from registry.build import build, build_model, is_component, without_pretrained
 from registry.config.input_size import get_image_size
 from registry.config.sections import Data, Train, parse_section
 from registry.contract import MissingFieldError
@@ -28,7 +28,8 @@ from registry.evaluation.evaluator import (
     update_metric,
 )
 from registry.runtime.device import select_device
-from registry.training.step import TrainModule, build_optimizer
+from registry.training.optimizer import build_optimizer, build_schedulers, get_optimizer_config
+from registry.training.step import TrainModule, build_optim_wrapper
 
 if TYPE_CHECKING:
     from registry.evaluation.evaluator import Metrics
@@ -76,10 +77,10 @@ def dry_run(
             components |= {name: part for name, part in module.named_modules() if name}
             for name in settings.init:
                 get_submodule(module.pipeline, name)
-            build_optimizer(module.pipeline, settings)
             module(**arrays)
             if metrics:
                 _try_metrics(module.pipeline, metrics, datasets, cfg)
+            _try_optimizer(module.pipeline, cfg, settings)
             return
         except (ConfigError, MissingFieldError, OSError):  # these already say what and where
             raise
@@ -113,6 +114,22 @@ def get_submodule(pipeline: Any, name: str) -> Any:
         hint = did_you_mean(name, ["pipeline", *dict(pipeline.named_children())])
         raise ConfigError(f"train.init: the model has no part '{name}'.{hint}")
     return modules[name]
+
+
+def _try_optimizer(pipeline: Any, cfg: Mapping[str, Any], settings: Train) -> None:
+    """Build optimizer and schedulers; one of mmengine's optimizers also takes a step."""
+    optimizer = build_optimizer(pipeline, settings, cfg.get("optim_wrapper"))
+    wrapper = build_optim_wrapper(optimizer, settings, cfg.get("optim_wrapper"))
+    build_schedulers(cfg.get("param_scheduler"), wrapper, settings.iterations)
+    if node := get_optimizer_config(cfg):
+        for parameter in pipeline.parameters():
+            parameter.grad = torch.zeros_like(parameter) if parameter.requires_grad else None
+        try:
+            optimizer.step()
+        except Exception as error:
+            raise ConfigError(
+                f"optim_wrapper.optimizer: {node['type']} cannot take a step: {format_error(error)}"
+            ) from error
 
 
 def _try_metrics(pipeline: Any, metrics: Metrics, datasets: LazyDatasets, cfg: Any) -> None:
@@ -177,8 +194,7 @@ def _describe_component(cfg: Any, path: str) -> str | None:
             node = node[key]
         else:
             return None
-    is_component = isinstance(node, Mapping) and "type" in node
-    return f"{'.'.join(keys)} ({node['type']})" if is_component else None
+    return f"{'.'.join(keys)} ({node['type']})" if is_component(node) else None
 
 
 def _suggest_sizes(cfg: Mapping[str, Any], arrays: Mapping[str, Any], size: int) -> list[int]:

@@ -31,8 +31,11 @@ from registry.evaluation.evaluator import (
 from registry.field_checks import check_losses, check_metrics, training_fields
 from registry.io import checkpoint, provenance
 from registry.runtime import progress
+from registry.training.custom_hooks import load_hook_state, save_hook_state
+from registry.training.dashboards import Dashboards
 from registry.training.dry_run import dry_run, get_submodule
 from registry.training.lr_schedule import lr_factor
+from registry.training.optimizer import get_optimizer_config, resumed_groups
 from registry.training.resume_checks import check_optimizer_state, check_resumable
 from registry.training.step import TrainModule
 
@@ -56,6 +59,8 @@ class Job:
         scored: whether any metric has data to be computed on.
         lr_change_note: a line on how resuming changes the learning rate, if it does.
         progress: the hook that logs and prints progress.
+        dashboards: the visualisation backends, which get losses, scores and panels.
+        iteration: the number of iterations done, as of the last checkpoint.
         rows: the scores, see :meth:`score`.
         metrics: the metrics after evaluation on the test set, by protocol.
         summary: the result as text; ``train_and_evaluate`` fills ``rows`` and ``summary``.
@@ -67,6 +72,7 @@ class Job:
     progress: Any
     rows: Sequence[dict[str, Any]] = ()
     summary: str = ""
+    iteration = 0
     sharded = False
     _unsharded: nn.Module | None = None  # the first process's copy of a sharded pipeline
 
@@ -81,6 +87,7 @@ class Job:
         self.init_root = init_root or work_dir.parent  # holds the runs named in train.init
         self.settings: Train = parse_section(cfg, "train")
         self.data: Data = parse_section(cfg, "data")
+        self.dashboards = Dashboards(cfg.get("visualizer"), work_dir)
         self.state: dict[str, Any] | None = None  # of the checkpoint, until it is restored
         self.lr_change_note = ""
         if resume is not None:
@@ -198,10 +205,13 @@ class Job:
             rows = evaluate(self.evaluated(), self.cfg, "last", self.datasets, self.metrics)
         write_metrics(rows, self.work_dir / "metrics.json")
         provenance.record_scores(self.work_dir)
+        self.dashboards.add_scalars(_name_scores(rows), self.iteration)
         return rows
 
     def set_lr(self, optimizer: torch.optim.Optimizer, iteration: int) -> None:
         """Set each group's learning rate, which depends only on the iteration."""
+        if self.cfg.get("param_scheduler"):  # mmengine's hook sets it
+            return
         factor = lr_factor(self.settings.lr_factors, iteration)
         for group in optimizer.param_groups:
             group["lr"] = group["initial_lr"] * factor
@@ -215,6 +225,7 @@ class Job:
             dist.all_gather_object(rank_states, rank_state)
         model = self._gather_state(self.module.state_dict())
         optimizer = self._gather_state(runner.optim_wrapper.optimizer.state_dict())
+        self.iteration = iteration
         if runner.rank == 0:
             state = {
                 "iteration": iteration,
@@ -225,6 +236,8 @@ class Job:
                 "optimizer": optimizer,
                 "ranks": rank_states,
                 "batch": self.settings.batch_size * runner.world_size,
+                "hooks": save_hook_state(runner, model, iteration),
+                "stopped_early": runner.train_loop.stop_training,
             }
             checkpoint.save(state, self.work_dir / "last.pth")
         if dist.is_initialized():
@@ -249,19 +262,23 @@ class Job:
         for index, moments in state["optimizer"]["state"].items():
             # sharding is a collective call, so all ranks must use the same order
             for key, value in moments.items():
-                if key != "step":
+                if key != "step" and getattr(value, "shape", None) == parameters[index].shape:
                     moments[key] = self._match_layout(parameters[index], value)
         if self.ema is not None:
             self.ema.module.load_state_dict(state["ema"])
             self.ema.n_averaged.fill_(state["ema_count"])
         groups = optimizer.state_dict()["param_groups"]  # rates and betas may change on resuming
+        if get_optimizer_config(self.cfg):
+            groups = resumed_groups(state["optimizer"]["param_groups"], groups)
         optimizer.load_state_dict({**state["optimizer"], "param_groups": groups})
         rank_states = state["ranks"]
         rank_state = rank_states[runner.rank % len(rank_states)]
         self.module.load_state_dict(rank_state["buffers"], strict=False)
+        load_hook_state(runner, state)
         if runner.rank < len(rank_states):  # an added process keeps its freshly seeded generator
             checkpoint.set_rng_state(rank_state["random"])
-        return int(state["iteration"])
+        self.iteration = int(state["iteration"])
+        return self.iteration
 
     def _match_layout(self, reference: Tensor, saved: Tensor) -> Tensor:
         """Return a saved tensor with the memory layout, or the sharding, of ``reference``.
@@ -289,7 +306,7 @@ class Job:
         buffers = {name: model_state[name] for name, _ in self._local_buffers()}
         saved_buffers = state["ranks"][get_rank() % len(state["ranks"])]["buffers"]
         checkpoint.check_state_dict(saved_buffers, buffers, f"{file}, 'ranks'")
-        check_optimizer_state(state["optimizer"], pipeline, self.settings, file)
+        check_optimizer_state(state["optimizer"], pipeline, self.settings, file, self.cfg)
 
     def _keep_global_batch_size(self, state: Mapping[str, Any], file: Path) -> None:
         """Divide the batch of a resumed run between the processes, whose number may have changed.
@@ -317,6 +334,11 @@ class Job:
         for name, _ in self.module.named_buffers():
             if name in saved:
                 yield name, saved[name].cpu()
+
+
+def _name_scores(rows: Sequence[Mapping[str, Any]]) -> dict[str, float]:
+    """Return the test scores as ``test_PROTOCOL``, like the ``val_PROTOCOL`` of validation."""
+    return {f"test_{row['protocol']}": row["value"] for row in rows if row["value"] is not None}
 
 
 def _show_status(text: str) -> None:

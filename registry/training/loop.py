@@ -15,6 +15,7 @@ from registry.errors import RunError, as_run_error
 from registry.runtime.allocator import keep_freed_memory
 from registry.runtime.distributed import get_heartbeat
 from registry.training.job import Job
+from registry.training.optimizer import build_schedulers, get_optimizer_config
 from registry.training.step import defer_finite_check, run_train_step
 
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM)
@@ -48,6 +49,7 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
         self.epoch = 0
         self.max_iters = job.settings.iterations
         self.max_epochs = 1
+        self.stop_training = False  # a hook sets this to end the run early, as in mmengine
         self.stop_signal = 0  # the number of the signal that asked to stop
         self.saved_iter = 0  # the iteration of the last checkpoint
         self.heartbeat = get_heartbeat()
@@ -67,6 +69,9 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
         torch.manual_seed(job.settings.seed + runner.rank)
         if job.resume is not None:
             self.iter = self.saved_iter = job.restore(runner)
+        runner.param_schedulers = build_schedulers(
+            job.cfg.get("param_scheduler"), runner.optim_wrapper, self.max_iters, self.iter
+        )
         self.dataloader.sampler.start = self.iter
         if self.heartbeat is not None:
             self.heartbeat.timeout = job.settings.timeout
@@ -77,8 +82,11 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
         }
         try:
             runner.call_hook("before_train")
+            runner.call_hook("before_train_epoch")  # all iterations are one epoch, as in mmengine
             runner.model.train()
-            self._iterate()
+            if not self.stop_training:
+                self._iterate()
+            runner.call_hook("after_train_epoch")
             runner.call_hook("after_train")
             if self.heartbeat is not None:
                 self.heartbeat.end()
@@ -106,7 +114,8 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
     def _iterate(self) -> None:
         runner, job = self.runner, self.job
         finite_check = defer_finite_check(job.module, runner.optim_wrapper)
-        finite_check.deferred = not job.sharded  # the norms of shards are not plain tensors
+        # the norms of shards are not plain tensors, and only fused Adam can skip a step
+        finite_check.deferred = not job.sharded and not get_optimizer_config(job.cfg)
         self._set_stage("loading data")
         for data in self.dataloader:
             self._set_stage("forward pass")
@@ -127,14 +136,18 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
             self.iter += 1
             interval = job.settings.checkpoint_every
             due = bool(interval) and self.iter % interval == 0
-            stop_signal = self._get_stop_signal()
-            if due or stop_signal or self.iter == self.max_iters:
+            stop_signal = self._agree_on_stop()
+            if due or stop_signal or self.stop_training or self.iter == self.max_iters:
                 self._set_stage("checkpoint", self.iter)
                 finite_check.read()
+                if self.stop_training and job.sharded:
+                    job.gather()
                 job.save(runner, self.iter)
                 self.saved_iter = self.iter
             if stop_signal:
                 raise Interrupted(job.work_dir / "last.pth", stop_signal)
+            if self.stop_training:
+                break
             self._set_stage("loading data")
 
     def _is_due(self, *intervals: int) -> bool:
@@ -160,10 +173,15 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
             raise KeyboardInterrupt(f"interrupted. {self._resume_hint()}")
         self.stop_signal = self.stop_signal or number
 
-    def _get_stop_signal(self) -> int:
-        """Return the signal that any process got, or 0: all must stop at the same iteration."""
+    def _agree_on_stop(self) -> int:
+        """Return the signal that any process got, or 0, and share ``stop_training``.
+
+        All processes must stop at the same iteration.
+        """
         if not dist.is_initialized():
             return self.stop_signal
-        flag = torch.tensor(self.stop_signal)  # on the CPU: also with GPUs, errors are raised here
-        dist.all_reduce(flag, dist.ReduceOp.MAX)
-        return int(flag)
+        # on the CPU: also with GPUs, errors are raised here
+        flags = torch.tensor([self.stop_signal, int(self.stop_training)])
+        dist.all_reduce(flags, dist.ReduceOp.MAX)
+        self.stop_training = bool(flags[1])
+        return int(flags[0])

@@ -11,13 +11,15 @@ from pathlib import Path
 from typing import Any
 
 from registry._compat.former_recipe import replaces_random_vgg
-from registry.build import build, resolve
+from registry.build import build, is_component, resolve
 from registry.config import init_from
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
 from registry.io import checkpoint, provenance
 from registry.io.downloads import MissingWeightsError
+from registry.training.custom_hooks import build_hooks
+from registry.training.dashboards import Dashboards
 from registry.training.resume_checks import untrained_init_configs
 from registry.training.work_dir import digest_training_data
 from registry.typecheck import get_arguments
@@ -126,7 +128,7 @@ def _pretrained_components(node: Any, path: str) -> Iterator[tuple[str, Mapping[
         return
     for key, value in node.items():
         yield from _pretrained_components(value, f"{path}.{key}")
-    if "type" in node:
+    if is_component(node):
         parameters = get_arguments(resolve(node["type"], path)) or {}
         for argument in WEIGHT_ARGUMENTS:
             source = node.get(argument, getattr(parameters.get(argument), "default", None))
@@ -135,7 +137,7 @@ def _pretrained_components(node: Any, path: str) -> Iterator[tuple[str, Mapping[
 
 
 def _check_data(runs: Mapping[str, Mapping[str, Any]]) -> None:
-    """Build each distinct dataset, and the additional hooks, of several runs."""
+    """Build the distinct datasets, the hooks and the visualisation backends of several runs."""
     checked = []
     for prefix, cfg in runs.items():
         data = parse_section(cfg, "data")
@@ -146,4 +148,8 @@ def _check_data(runs: Mapping[str, Mapping[str, Any]]) -> None:
             if not (unused or node in checked or datasets.absence(split)):
                 checked.append(node)
                 build(node, f"{prefix}data.{split}", "datasets")
-        build(list(parse_section(cfg, "train").hooks), f"{prefix}train.hooks", "hooks")
+        try:
+            build_hooks(cfg)
+            Dashboards(cfg.get("visualizer"), Path())
+        except ConfigError as error:
+            raise ConfigError(f"{prefix}{error}") from error

@@ -10,16 +10,15 @@ from typing import Any
 
 import torch
 
-from registry._compat.configs import (
-    matches_groups,
-    translate_config,
-    with_stored_losses,
-)
+from registry._compat.configs import matches_groups, translate_config
+from registry._compat.former_recipe import as_stored
 from registry.config import init_from
+from registry.config.runner_keys import as_list, effective_train_section
 from registry.config.sections import Train, parse_section
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.training.lr_schedule import lr_factor
+from registry.training.optimizer import build_optimizer, get_optimizer_config
 
 # Keys of the train section that must not change when a run is resumed.
 FIXED_ON_RESUME = ("batch_size", "seed", "ema", "muon")
@@ -52,7 +51,15 @@ def config_difference(
 
     def relevant_values(cfg: Mapping[str, Any]) -> dict[str, Any]:
         values: dict[str, Any] = {name: cfg.get(name) for name in ("model", "losses")}
-        data, settings = (dict(cfg.get(name) or {}) for name in ("data", "train"))
+        data, settings = dict(cfg.get("data") or {}), effective_train_section(cfg)
+        wrapper = cfg.get("optim_wrapper") or {}
+        # the optimizer's state and its groups depend on these
+        optimizer = {k: v for k, v in get_optimizer_config(cfg).items() if k != "lr"}
+        values["optim_wrapper.optimizer"] = optimizer
+        values["optim_wrapper.paramwise_cfg"] = wrapper.get("paramwise_cfg") or {}
+        if whole_run:
+            values["optim_wrapper.clip_grad"] = wrapper.get("clip_grad")
+            values["param_scheduler"] = as_list(cfg.get("param_scheduler"))
         for key in ("train", "prior", "prior_size", "annotated", "transforms"):
             values[f"data.{key}"] = data.get(key)
         for field in fields(Train):
@@ -63,7 +70,7 @@ def config_difference(
                 values[f"train.{field.name}"] = settings.get(field.name, default)
         return values
 
-    new = with_stored_losses(new, old)
+    new = as_stored(new, old)
     old_values, new_values = (
         json.loads(json.dumps(relevant_values(translate_config(cfg)))) for cfg in (old, new)
     )
@@ -98,10 +105,12 @@ def untrained_init_configs(
                 f"train.init: {folder} was trained with a different {changed}. Move that folder "
                 "away, or use a --work-dir in another folder."
             )
-        if not last.is_file() or (
-            checkpoint.load(last).get("iteration") != init_cfg["train"]["iterations"]
-        ):
-            yield name, folder, dict(with_stored_losses(init_cfg, saved_cfg))
+        if not last.is_file() or not _is_finished(checkpoint.load(last), init_cfg):
+            yield name, folder, dict(as_stored(init_cfg, saved_cfg))
+
+
+def _is_finished(state: Mapping[str, Any], cfg: Mapping[str, Any]) -> bool:
+    return bool(state.get("stopped_early") or state.get("iteration") == cfg["train"]["iterations"])
 
 
 def check_resumable(
@@ -143,6 +152,15 @@ def check_resumable(
             f"{file} was trained with a different {changed}. Resume with its own config "
             f"({work_dir}/config.json), or start a new run in another --work-dir."
         )
+    schedulers = [as_list(config.get("param_scheduler")) for config in (saved_cfg, cfg)]
+    lengthened = dict(saved_cfg.get("train") or {}).get("iterations") != max_iters
+    if json.dumps(schedulers[0]) != json.dumps(schedulers[1]) or (
+        lengthened and any("end" not in node for node in schedulers[1])
+    ):
+        return (
+            f"param_scheduler or its end has changed; from iteration {iteration} on, the learning "
+            "rate is what the new schedule gives there"
+        )
     if json.dumps(old_schedule) == json.dumps(new_schedule):
         return ""
     return (
@@ -152,18 +170,22 @@ def check_resumable(
 
 
 def check_optimizer_state(
-    state: Mapping[str, Any], pipeline: Any, settings: Train, file: str
+    state: Mapping[str, Any], pipeline: Any, settings: Train, file: str, cfg: Mapping[str, Any]
 ) -> None:
     """Check the optimizer state of a checkpoint against the parameters of a pipeline.
 
     Raises:
         ConfigError: the groups differ, or a tensor is missing or of another shape or type.
     """
-    groups = {name: list(params) for name, params in pipeline.parameter_groups().items()}
+    groups = build_optimizer(pipeline, settings, cfg.get("optim_wrapper")).param_groups
     saved_sizes = [(group.get("name"), len(group["params"])) for group in state["param_groups"]]
-    if not matches_groups(saved_sizes, [(name, len(params)) for name, params in groups.items()]):
+    if not matches_groups(saved_sizes, [(group["name"], len(group["params"])) for group in groups]):
         raise ConfigError(f"{file}: its optimizer has other parameter groups than the model.")
-    parameters = dict(enumerate(p for params in groups.values() for p in params))
+    parameters = dict(enumerate(p for group in groups for p in group["params"]))
+    if get_optimizer_config(cfg):  # only the optimizer itself knows the form of its state
+        if not state["state"].keys() <= parameters.keys():
+            raise ConfigError(f"{file}: its optimizer has other parameters than the model.")
+        return
     for index, moments in state["state"].items():
         parameter = parameters.get(index, torch.tensor([]))
         names = ("momentum",) if settings.muon and parameter.ndim == 4 else checkpoint.ADAM_MOMENTS

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import logging
 import os
 import tempfile
 import time
@@ -25,12 +26,14 @@ from mmengine.hooks import Hook
 from mmengine.logging import MessageHub, MMLogger
 from mmengine.model import MMDistributedDataParallel
 from mmengine.runner import Runner
+from mmengine.visualization import Visualizer
 
 from registry._compat.former_recipe import OFFLINE_MESSAGE, config_to_resume, config_to_start
 from registry.build import build
 from registry.config import init_from
 from registry.config.loader import load_config
-from registry.config.sections import parse_section
+from registry.config.runner_keys import RUNNER_KEYS, check_runner_keys
+from registry.config.sections import SECTION_NAMES, parse_section
 from registry.data import out_of_distribution
 from registry.data.feature_cache import use_feature_cache
 from registry.data.loader import train_loader
@@ -41,13 +44,15 @@ from registry.runtime.device import select_device, use_device
 from registry.runtime.distributed import init_distributed
 from registry.runtime.process_state import allow_open_files
 from registry.training.activation_checkpoint import enable_checkpointing
+from registry.training.custom_hooks import build_hooks
 from registry.training.dry_run import dry_run
 from registry.training.job import Job, log_rank_zero
 from registry.training.loop import Interrupted, TrainLoop
+from registry.training.optimizer import build_optimizer
 from registry.training.precompute import fill_feature_cache, prepare_training_data
 from registry.training.preflight import check_inputs
 from registry.training.resume_checks import untrained_init_configs
-from registry.training.step import build_optim_wrapper, build_optimizer
+from registry.training.step import build_optim_wrapper
 from registry.training.weight_average import WeightAverage
 from registry.training.work_dir import (
     default_work_dir,
@@ -79,7 +84,7 @@ def wrap_distributed(model: torch.nn.Module, *, sync_batch_norm: bool) -> Any:
 class _QuietRunner(Runner):  # type: ignore[misc]
     """mmengine's Runner without its dumps: the resolved config is already saved as JSON.
 
-    It has no visualizer either, which would import matplotlib: the hooks draw with OpenCV.
+    It gets a visualizer only for a user's hooks, because that imports matplotlib.
     """
 
     def setup_env(self, env_cfg: Any) -> None:
@@ -112,8 +117,22 @@ class _QuietRunner(Runner):  # type: ignore[misc]
         pass
 
 
+class _LogHandler(logging.StreamHandler):  # type: ignore[type-arg]
+    """Sends what hooks tell ``runner.logger`` to the terminal and to ``log.txt``."""
+
+    def __init__(self, progress: Any) -> None:
+        super().__init__()
+        self.setLevel(logging.INFO)
+        self.progress = progress
+
+    def emit(self, record: logging.LogRecord) -> None:
+        # mmengine's backend for MLflow says this of a local database too
+        if get_dist_info()[0] == 0 and "mlflow server is running" not in record.getMessage():
+            self.progress.say(record.getMessage())
+
+
 def train_and_evaluate(
-    cfg: Mapping[str, Any] | str | Path,
+    cfg: Mapping[str, Any] | Config | str | Path,
     work_dir: str | Path | None = None,
     *,
     resume: str | Path | None = None,
@@ -125,7 +144,8 @@ def train_and_evaluate(
     """Train, evaluate and draw: all that ``keypoint-zoo train`` does, except printing the result.
 
     Args:
-        cfg: resolved, from :func:`registry.load_config`; or the path or name of a config.
+        cfg: resolved, from :func:`registry.load_config`; the path or name of a config; or
+            mmengine's ``Config``.
         work_dir: as in :func:`train`; also gets metrics.json and held_out.gif (training_frames.gif
             without other frames). Default for a path or name: that of ``default_work_dir``.
         resume, launcher, device: as in :func:`train`.
@@ -141,14 +161,14 @@ def train_and_evaluate(
         ConfigError: the config, the data or the checkpoint is wrong.
         Interrupted: Ctrl-C; ``work_dir/last.pth`` resumes.
     """
-    if isinstance(cfg, Mapping):
-        if work_dir is None:
+    if not work_dir:
+        name = cfg.filename if isinstance(cfg, Config) else cfg
+        if not isinstance(name, (str, Path)):
             raise ConfigError("a resolved config has no name. Give work_dir=.")
-    else:
-        work_dir = work_dir or default_work_dir(cfg)
-        cfg = load_config(cfg)
-    with _training_context(Path(work_dir), launcher, device):
-        job = _train(cfg, Path(work_dir), resume, launcher, init_root, command)
+        work_dir = default_work_dir(name)
+    cfg = _resolve(cfg)
+    with _training_context(Path(work_dir), launcher, device) as cleanup:
+        job = _train(cfg, Path(work_dir), resume, launcher, cleanup, init_root, command)
         summary = build({"type": "hooks/summary"}, "train")
         job.rows = job.score()
         if get_dist_info()[0] == 0:
@@ -158,7 +178,7 @@ def train_and_evaluate(
 
 
 def train(
-    cfg: Mapping[str, Any],
+    cfg: Mapping[str, Any] | Config,
     work_dir: str | Path,
     *,
     resume: str | Path | None = None,
@@ -184,24 +204,44 @@ def train(
         ConfigError: the config, the data or the checkpoint is wrong.
         Interrupted: Ctrl-C; ``work_dir/last.pth`` resumes.
     """
-    with _training_context(Path(work_dir), launcher, device):
-        return _train(cfg, Path(work_dir), resume, launcher)
+    cfg = _resolve(cfg)
+    with _training_context(Path(work_dir), launcher, device) as cleanup:
+        return _train(cfg, Path(work_dir), resume, launcher, cleanup)
+
+
+def _resolve(cfg: Any) -> Mapping[str, Any]:
+    """Load a config; a resolved one is checked again, as a program may have added to it."""
+    resolved = load_config(cfg)
+    check_runner_keys(resolved)
+    return resolved
 
 
 @contextlib.contextmanager
-def _training_context(work_dir: Path, launcher: str, device: str | None) -> Iterator[None]:
-    """Select the device, join the process group and lock the run's folder."""
+def _training_context(
+    work_dir: Path, launcher: str, device: str | None
+) -> Iterator[contextlib.ExitStack]:
+    """Select the device, join the process group and lock the run's folder.
+
+    Yields:
+        What is closed at the end, while the folder is still locked.
+    """
     with use_device(device):
         init_distributed(launcher)
-        with lock_work_dir(work_dir), allow_open_files(OPEN_FILES), _restore_globals():
-            yield
+        with (
+            lock_work_dir(work_dir),
+            allow_open_files(OPEN_FILES),
+            _restore_globals(),
+            contextlib.ExitStack() as cleanup,
+        ):
+            yield cleanup
 
 
 @contextlib.contextmanager
 def _restore_globals() -> Iterator[None]:
-    """Give the caller back its random state, and its current logger and message hub of mmengine."""
+    """Give the caller back its random state, and the current instances of mmengine."""
     rng_state = checkpoint.get_rng_state()
-    instances = [(kind._instance_dict, set(kind._instance_dict)) for kind in (MMLogger, MessageHub)]
+    kinds = (MMLogger, MessageHub, Visualizer)
+    instances = [(kind._instance_dict, set(kind._instance_dict)) for kind in kinds]
     try:
         yield
     finally:
@@ -216,6 +256,7 @@ def _train(
     work_dir: Path,
     resume: str | Path | None,
     launcher: str,
+    cleanup: contextlib.ExitStack,
     init_root: Path | None = None,
     command: str = "train",
 ) -> Job:
@@ -262,13 +303,13 @@ def _train(
     if settings.compile:
         job.module.pipeline.compile()
     job.progress = progress
-    optimizer = build_optimizer(job.module.pipeline, settings)
+    optimizer = build_optimizer(job.module.pipeline, settings, cfg.get("optim_wrapper"))
     hooks = [
         build({"type": "hooks/summary"}, "train"),  # first: its lines come before the bar
         job.progress,
         build({"type": "hooks/panels", "every": settings.panels_every}, "train"),
         build({"type": "hooks/validation", "every": settings.evaluate_every}, "train"),
-        *build(list(settings.hooks), "train.hooks", "hooks"),
+        *build_hooks(cfg),
     ]
     if rank == 0:
         for run_dir in (
@@ -284,7 +325,7 @@ def _train(
         fill_feature_cache(job, rank, world_size)
     if settings.fsdp and world_size > 1:
         job.shard()
-        optimizer = build_optimizer(job.module.pipeline, settings)
+        optimizer = build_optimizer(job.module.pipeline, settings, cfg.get("optim_wrapper"))
     loader = train_loader(
         job.datasets,
         iterations=settings.iterations,
@@ -301,6 +342,8 @@ def _train(
         if job.state is None or job.state["iteration"] < settings.iterations:
             remove_results(work_dir)
         save_config(cfg, work_dir)
+    cleanup.callback(job.dashboards.close)
+    job.dashboards.open(runner.cfg)
     # images that are augmented anew every time would only fill the disk
     with use_feature_cache(job.feature_cache if job.data.views else None):
         runner.train()
@@ -319,7 +362,8 @@ def make_runner(
     """Return mmengine's Runner around a job; hooks find the job as ``runner.job``."""
     settings = job.settings
     wrapper = {"type": "MMDistributedDataParallel"}
-    cfg: dict[str, Any] = {"model_wrapper_cfg": None if job.sharded else wrapper}
+    cfg = {key: job.cfg[key] for key in (*SECTION_NAMES, *RUNNER_KEYS) if key in job.cfg}
+    cfg |= {"work_dir": str(job.work_dir), "model_wrapper_cfg": None if job.sharded else wrapper}
     if settings.sync_batch_norm and select_device().type == "cuda":
         cfg["sync_bn"] = "torch"  # wrap_model converts the layers if there are several processes
 
@@ -327,14 +371,10 @@ def make_runner(
         # a closure: mmengine deep-copies the arguments in a loop's config, including the model
         return TrainLoop(runner, dataloader, job)
 
-    default_hooks = (
-        "runtime_info",
-        "timer",
-        "sampler_seed",
-        "logger",
-        "param_scheduler",
-        "checkpoint",
-    )
+    removed_hooks = ["sampler_seed", "logger", "checkpoint"]
+    has_custom_hooks = bool(job.cfg.get("custom_hooks"))
+    if not has_custom_hooks:  # these fill the message hub, and make a GPU wait in every step
+        removed_hooks += ["runtime_info", "timer"]
     # mmengine makes a folder for its log
     with (
         tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder,
@@ -347,8 +387,8 @@ def make_runner(
             work_dir=folder,
             train_dataloader=loader,
             train_cfg={"type": loop},
-            optim_wrapper=build_optim_wrapper(optimizer, settings),
-            default_hooks=dict.fromkeys(default_hooks),
+            optim_wrapper=build_optim_wrapper(optimizer, settings, job.cfg.get("optim_wrapper")),
+            default_hooks=dict.fromkeys(removed_hooks),
             custom_hooks=hooks,
             launcher="pytorch" if world_size > 1 else "none",
             cfg=Config(cfg),
@@ -357,7 +397,12 @@ def make_runner(
             default_scope=None,  # it would replace the scope of a caller that uses mmengine
             experiment_name=f"{job.work_dir.name}-{os.getpid()}-{next(_RUN_COUNTER)}",
         )
-    runner._work_dir = str(job.work_dir)  # for third-party hooks
+    # for third-party hooks
+    runner._work_dir = runner._log_dir = str(job.work_dir)
+    runner.optim_wrapper.message_hub = runner.message_hub
+    runner.logger.handlers[:] = [_LogHandler(job.progress)]
+    if has_custom_hooks or settings.hooks or job.cfg.get("visualizer"):
+        runner.visualizer = job.dashboards.build_visualizer(runner.experiment_name)
     runner.job = job
     return runner
 

@@ -1,11 +1,11 @@
-"""The module that is trained (pipeline and losses), its optimizer, and one training step."""
+"""The module that is trained (pipeline and losses), and one training step."""
 
 from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, nullcontext
-from functools import partial
+from itertools import groupby
 from typing import Any
 
 import torch
@@ -16,10 +16,9 @@ from torch import Tensor, nn
 from registry.config.sections import Train
 from registry.contract import Batch
 from registry.data.loader import to_batch
-from registry.errors import ConfigError
+from registry.errors import ConfigError, format_error
 from registry.runtime.device import fast_bfloat16 as fast_bfloat16  # also public here
 from registry.training.finite_check import FiniteCheck
-from registry.training.muon import Muon
 from registry.training.rematerialize import Rematerializer
 
 
@@ -103,15 +102,16 @@ class TrainModule(BaseModel):  # type: ignore[misc]
 
 
 class ClippingOptimWrapper(OptimWrapper):  # type: ignore[misc]
-    """Adam's step after clipping, and bfloat16 autocast on any device.
+    """The optimizer's step after clipping, and bfloat16 autocast on any device.
 
     Args:
-        optimizer: Adam.
+        optimizer: with the parameter groups of a pipeline.
         clip: maximum gradient norm; None for no clipping. A group's own ``clip`` overrides it.
         amp: autocast, if the device has native bfloat16.
         clip_each: clip each tensor instead of each parameter group.
         clip_largest: the norm is the largest absolute entry.
         micro_batches: number of losses whose gradients are averaged for one step.
+        clip_grad: mmengine's clipping of all groups together, after ours.
     """
 
     def __init__(
@@ -122,8 +122,9 @@ class ClippingOptimWrapper(OptimWrapper):  # type: ignore[misc]
         clip_each: bool = False,
         clip_largest: bool = False,
         micro_batches: int = 1,
+        clip_grad: Mapping[str, Any] | None = None,
     ) -> None:
-        super().__init__(optimizer, accumulative_counts=micro_batches)
+        super().__init__(optimizer, micro_batches, dict(clip_grad) if clip_grad else None)
         self.micro_batches = micro_batches
         self.norm_type = math.inf if clip_largest else 2.0
         self.clip, self.amp, self.clip_each = clip, amp, clip_each
@@ -146,8 +147,10 @@ class ClippingOptimWrapper(OptimWrapper):  # type: ignore[misc]
         Raises:
             FloatingPointError: a gradient is not finite; the weights are unchanged.
         """
-        for group in self.optimizer.param_groups:
-            params = [p for p in group["params"] if p.grad is not None]
+        # paramwise_cfg divides a group of the pipeline, which is still clipped as one
+        for _, parts in groupby(self.optimizer.param_groups, lambda g: g.get("name", id(g))):
+            group, *others = parts
+            params = [p for g in (group, *others) for p in g["params"] if p.grad is not None]
             clip_groups = [[p] for p in params] if self.clip_each else [params]
             max_norm = group.get("clip", self.clip) or float("inf")
             norms = [
@@ -161,13 +164,33 @@ class ClippingOptimWrapper(OptimWrapper):  # type: ignore[misc]
                 self.finite_check.require({name: total}, "Lower train.lr or set train.clip.")
         # as under torch's GradScaler: fused Adam skips the step if this is 1
         self.optimizer.found_inf = self.finite_check.failed
-        self.optimizer.step(**kwargs)
+        super().step(**kwargs)
 
 
-def build_optim_wrapper(optimizer: torch.optim.Optimizer, settings: Train) -> ClippingOptimWrapper:
-    """Wrap an optimizer with the clipping, precision and accumulation of ``train``."""
+def build_optim_wrapper(
+    optimizer: torch.optim.Optimizer,
+    settings: Train,
+    optim_wrapper: Mapping[str, Any] | None = None,
+) -> ClippingOptimWrapper:
+    """Wrap an optimizer with the settings of ``train``, and the clipping of ``optim_wrapper``.
+
+    Raises:
+        ConfigError: ``clip_grad`` is malformed.
+    """
     options = (settings.clip, settings.amp, settings.clip_each, settings.clip_largest)
-    return ClippingOptimWrapper(optimizer, *options, micro_batches=settings.micro_batches)
+    clip_grad = (optim_wrapper or {}).get("clip_grad")
+    try:
+        wrapper = ClippingOptimWrapper(optimizer, *options, settings.micro_batches, clip_grad)
+        if clip_grad:  # its arguments are first read in a step
+            probe = torch.zeros(1, requires_grad=True)
+            probe.grad = torch.zeros(1)
+            wrapper.clip_func([probe], **wrapper.clip_grad_kwargs)
+    except (AssertionError, TypeError, ValueError) as error:
+        raise ConfigError(
+            f"optim_wrapper.clip_grad: {format_error(error).rstrip('.')}. Write "
+            "dict(max_norm=1.0), or dict(type='value', clip_value=1.0)."
+        ) from error
+    return wrapper
 
 
 def defer_finite_check(module: TrainModule, optim_wrapper: ClippingOptimWrapper) -> FiniteCheck:
@@ -190,34 +213,3 @@ def run_train_step(
         micro_batch = {key: value[index::count] for key, value in data.items()}
         logs.append(model.train_step(micro_batch, optim_wrapper=optim_wrapper))
     return {key: sum(log[key] for log in logs) / len(logs) for key in logs[0]}
-
-
-def build_optimizer(pipeline: Any, settings: Train) -> torch.optim.Optimizer:
-    """Return Adam, or Muon, with the parameter groups of the pipeline.
-
-    Raises:
-        ConfigError: ``train.groups`` names an unknown group, or Adam refuses a value.
-    """
-    groups = pipeline.parameter_groups()
-    for name in settings.groups:
-        if name not in groups:
-            raise ConfigError(
-                f"train.groups: '{name}' must be one of the groups {', '.join(groups)}."
-            )
-    param_groups = []
-    for name, params in groups.items():
-        overrides = settings.groups.get(name, {})
-        lr = overrides.get("lr", settings.lr)
-        param_groups.append({"params": params, "name": name, "initial_lr": lr, **overrides})
-    betas = (settings.betas[0], settings.betas[1])
-    optimizer_class = partial(Muon, factor=settings.muon) if settings.muon else torch.optim.Adam
-    try:
-        return optimizer_class(
-            param_groups,
-            lr=settings.lr,
-            betas=betas,
-            weight_decay=settings.weight_decay,
-            fused=True,
-        )
-    except ValueError as error:
-        raise ConfigError(f"train: {error}.") from error

@@ -23,7 +23,8 @@ from components.steps.relative_motion import relative_motion, resize_visibility
 from registry import build
 from registry.config.sections import Train
 from registry.contract import Batch, Landmarks, Motion, Outputs
-from registry.training.step import ClippingOptimWrapper, build_optimizer
+from registry.training.optimizer import build_optimizer
+from registry.training.step import ClippingOptimWrapper
 from tests.support.official.factorized import outputs_of
 from tests.support.official.golden_file import Golden, official_names, require_all_read
 from tests.support.official.tpsm import model_of, states

@@ -39,7 +39,7 @@ SMALL = {"image_size": 64} | dict.fromkeys(WIDTHS, 4)
 WIDE = ("critics/clip", "predictors/gru", "predictors/lstm")
 LITERAL = (
     *(ast.Constant, ast.Tuple, ast.List, ast.Dict, ast.Starred, ast.Name, ast.keyword),
-    *(ast.BinOp, ast.UnaryOp, ast.operator, ast.unaryop, ast.expr_context),
+    *(ast.Attribute, ast.BinOp, ast.UnaryOp, ast.operator, ast.unaryop, ast.expr_context),
 )
 
 BASELINE = ["encoder", "appearance_encoder", "decoder"]
@@ -249,6 +249,8 @@ def check_is_literal(path):
     tree = ast.parse(text)
     assert ast.get_docstring(tree)
     for statement in tree.body[1:]:
+        if isinstance(statement, ast.Delete):  # of what a variant inherits
+            continue
         assert isinstance(statement, ast.Assign), ast.unparse(statement)
         for node in ast.walk(statement.value):
             if isinstance(node, ast.Call):

@@ -107,7 +107,7 @@ def shorten(node):
     if not isinstance(node, dict):
         return node
     node = {key: shorten(value) for key, value in node.items()}
-    if "iterations" in node and "lr" in node and node["iterations"] > 20:
+    if "iterations" in node and "batch_size" in node and node["iterations"] > 20:
         node["lr_factors"] = []
         node["iterations"] = max(1, node["iterations"] // 1000)
         node["batch_size"] = min(node["batch_size"], 2)

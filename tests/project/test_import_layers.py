@@ -157,7 +157,8 @@ def test_only_tools_print():
 
 def test_one_file_knows_the_runner_of_mmengine():
     def knows(tree):
-        return any(module.startswith("mmengine.runner") for module in imports(tree))
+        modules = (m for m in imports(tree) if not m.startswith("mmengine.runner.priority"))
+        return any(module.startswith("mmengine.runner") for module in modules)
 
     assert files_that(knows, FILES) == {"registry/training/runner.py", "registry/training/loop.py"}
 

@@ -16,10 +16,10 @@ from registry.data.loader import LazyDatasets, train_loader
 from registry.runtime.allocator import keep_freed_memory
 from registry.runtime.device import fast_bfloat16, select_device, synchronize
 from registry.training.activation_checkpoint import enable_checkpointing
+from registry.training.optimizer import build_optimizer, get_optimizer_config
 from registry.training.step import (
     TrainModule,
     build_optim_wrapper,
-    build_optimizer,
     defer_finite_check,
     run_train_step,
 )
@@ -46,9 +46,10 @@ class StepServer:
         self.module.to(self.device, memory_format=torch.channels_last).train()
         if settings.checkpointing:
             enable_checkpointing(self.module.pipeline)
-        optimizer = build_optimizer(self.module.pipeline, settings)
-        self.optim_wrapper = build_optim_wrapper(optimizer, settings)
+        optimizer = build_optimizer(self.module.pipeline, settings, cfg.get("optim_wrapper"))
+        self.optim_wrapper = build_optim_wrapper(optimizer, settings, cfg.get("optim_wrapper"))
         self.finite_check = defer_finite_check(self.module, self.optim_wrapper)
+        self.finite_check.deferred = not get_optimizer_config(cfg)  # as in the training loop
         batch = {"batch_size": settings.batch_size, "seed": settings.seed}
         loader = train_loader(
             LazyDatasets(data), iterations=MAX_ITERATIONS, **batch, rank=0, ranks=1

@@ -193,12 +193,11 @@ def _find_provider(name: str) -> str:
 
 def _find_configs(name: str) -> list[str]:
     """Return the names of the zoo's configs, including those of plugins, that use ``name``."""
+    from registry.config.files import find_configs_with
     from zoo.catalog.index import all_entries
 
     folders = {entry.config.parent for entry in all_entries().values() if entry.config}
-    files = sorted(file for folder in folders for file in folder.glob("*.py"))
-    pattern = re.compile(rf"""["']{re.escape(name)}["']""")
-    return [file.stem for file in files if pattern.search(file.read_text(encoding="utf-8"))]
+    return find_configs_with(name, folders)
 
 
 def _find_citations(source: str) -> dict[str, str]:

@@ -303,10 +303,9 @@ def _format_row(row: Mapping[str, Any]) -> tuple[str, ...]:
 
 def find_configs_using(name: str) -> list[str]:
     """Return the shipped configs that read ``data/<name>``."""
-    from registry.config.files import SHIPPED_CONFIG_DIR
+    from registry.config.files import find_configs_with
 
-    files = sorted(SHIPPED_CONFIG_DIR.glob("*.py"))
-    return [f.stem for f in files if f'"data/{name}"' in f.read_text(encoding="utf-8")]
+    return find_configs_with(f"data/{name}")
 
 
 keep_old_names(__name__)

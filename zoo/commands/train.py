@@ -1,6 +1,6 @@
 """Train a config, evaluate it and visualise the result.
 
-CONFIG is the name of a shipped config, a .py file, or the config.json of a run.
+CONFIG is the name of a shipped config, a .py or .yaml file, or a run's config.json.
 Shipped configs are named METHOD_DATA: imm_puppets trains IMM on generated
 figures, and factorized_video trains on your video. `keypoint-zoo list "*"`
 shows the models that they train, whose names have hyphens instead.

@@ -5,12 +5,11 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from runpy import run_path
 from typing import Any
 
-from registry.config.files import SHIPPED_CONFIG_DIR
+from registry.config.files import SHIPPED_CONFIG_DIR, read_config
 from registry.config.loader import load_config
-from registry.config.sections import SECTION_NAMES, parse_section
+from registry.config.sections import parse_section
 from registry.errors import ConfigError, did_you_mean
 from registry.evaluation.evaluator import evaluate
 from registry.runtime import shell
@@ -130,10 +129,7 @@ def _find_all_protocols(cfg: Mapping[str, Any]) -> dict[str, Any]:
     metrics: dict[str, Any] = {}
     # a metric is named after the first config that has it, preferably one for a paper's dataset
     for file in sorted(SHIPPED_CONFIG_DIR.glob("*.py"), key=_papers_first):
-        sections = {
-            key: value for key, value in run_path(str(file)).items() if key in SECTION_NAMES
-        }
-        other_cfg = json.loads(json.dumps(sections))  # tuples become lists
+        other_cfg = read_config(file, {})
         same_data = _identify_test_data(other_cfg.get("data", {})) == test_data
         for name, metric in other_cfg.get("evaluate", {}).get("metrics", {}).items():
             if metric["type"] == "metrics/keypoint_error":

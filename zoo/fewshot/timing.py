@@ -16,10 +16,10 @@ from registry.build import build, build_model
 from registry.config.sections import parse_section
 from registry.errors import ConfigError
 from registry.runtime.device import select_device, synchronize
+from registry.training.optimizer import build_optimizer
 from registry.training.step import (
     TrainModule,
     build_optim_wrapper,
-    build_optimizer,
     run_train_step,
 )
 from zoo.fewshot.head_training import finetuning_config, training_config

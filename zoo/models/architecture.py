@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import json
 import re
+import sys
 from collections.abc import Mapping, Sequence
+from importlib.util import find_spec
 from typing import Any
 
 from registry import plugins
@@ -15,7 +17,7 @@ from registry._compat.configs import (
     translate_key,
     translate_tree,
 )
-from registry.build import build_model, protocol_mismatch, resolve
+from registry.build import build_model, find_role, get_slot, is_setting, protocol_mismatch, resolve
 from registry.errors import ConfigError
 from registry.protocols import HeatmapPrior
 from registry.roles import PIPELINES, ROLES
@@ -65,9 +67,8 @@ def build_architecture(
     if "type" in args:
         raise IntegrityError(f"'{name}': the arguments of its architecture must not have a 'type'.")
     node = {**args, "type": architecture["type"]}
-    for type_ in metadata.find_types(node):
-        _check_component(type_, name, origins)
-    if node["type"].split("/")[0] != "pipelines":
+    _check_parts(node, None, name, origins)
+    if find_role(node["type"], "architecture").name != "pipelines":
         raise IntegrityError(f"'{name}': its architecture, {node['type']}, is not a pipeline.")
     current_version = resolve(node["type"], "architecture").version
     if architecture["version"] != current_version:
@@ -82,9 +83,32 @@ def build_architecture(
         raise IntegrityError(f"'{name}': its architecture cannot be built: {error}") from error
 
 
-def _check_component(type_: Any, name: str, origins: Sequence[Mapping[str, str]]) -> None:
-    """Check that a component is installed and may be part of a model; others are not imported."""
+def _check_parts(node: Any, slot: Any, name: str, origins: Sequence[Mapping[str, str]]) -> None:
+    """Check every ``type`` of an architecture, outer ones first."""
+    if is_setting(node, slot):
+        for type_ in metadata.find_types(node):
+            # a plugin may hand it to a registry of mmengine, which would import such a name
+            if not str(type_).isidentifier() or type_ in sys.modules or find_spec(str(type_)):
+                raise IntegrityError(f"'{name}': {str(type_)[:80]!r} cannot be part of a model.")
+    elif isinstance(node, Mapping):
+        cls = _check_component(node["type"], name, origins) if "type" in node else None
+        for key, value in node.items():
+            _check_parts(value, get_slot(cls, key) if cls else slot, name, origins)
+    elif isinstance(node, (list, tuple)):
+        for value in node:
+            _check_parts(value, slot, name, origins)
+
+
+def _check_component(type_: Any, name: str, origins: Sequence[Mapping[str, str]]) -> Any:
+    """Return the class of a component that may be part of a model; others are not imported."""
     role = type_.split("/")[0] if isinstance(type_, str) else ""
+    if role == type_ and type_.isidentifier():  # a class that was registered without a name
+        role = next((key for key in ROLES if type_ in ROLES[key].module_dict), "")
+        if not role:
+            raise MissingArchitectureError(
+                f"Entry '{name}' needs the class '{type_[:80]}', which is not registered. Import "
+                "the module that registers it before zoo.load."
+            )
     if role not in MODEL_ROLES:
         raise IntegrityError(
             f"'{name}': {str(type_)[:80]!r} cannot be part of a model. Parts have registered names "
@@ -102,6 +126,7 @@ def _check_component(type_: Any, name: str, origins: Sequence[Mapping[str, str]]
         ) from error
     if role == "priors" and protocol_mismatch(cls, HeatmapPrior):
         raise IntegrityError(f"'{name}': {type_!r} cannot be part of a model; it is for training.")
+    return cls
 
 
 def _install_advice(type_: str, origins: Sequence[Mapping[str, str]]) -> str:

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import json
 import sys
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from registry.config.loader import load_config
+from registry.config.runner_keys import as_list
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from zoo.catalog.entry import Entry
@@ -61,10 +63,23 @@ def open_run(path: str | Path) -> Run:
     if not isinstance(config_json, str):
         raise ConfigError(f"{path} does not hold its config. Give the folder of its run.")
     cfg = json.loads(config_json)
-    for module in cfg.get("plugins", []):
-        if module not in sys.modules:  # a file of weights must not decide what is imported
+    for module in _named_modules(cfg):
+        if not isinstance(module, str) or module not in sys.modules:
+            # a file of weights must not decide what is imported
             raise ConfigError(
                 f"{path}: its config uses the plugin '{module}'. Import it first, or give the "
                 "folder of the run, whose config.json you can read."
             )
     return Run(load_config(cfg), path, state)
+
+
+def _named_modules(cfg: Any) -> Iterator[Any]:
+    """Yield the modules that loading a config would import, also for its init configs."""
+    if not isinstance(cfg, dict):
+        return
+    yield from as_list(cfg.get("plugins"))
+    if isinstance(imports := cfg.get("custom_imports"), dict):
+        yield from as_list(imports.get("imports"))
+    origins = cfg.get("origins")
+    for origin in origins.values() if isinstance(origins, dict) else ():
+        yield from _named_modules(origin)

@@ -9,7 +9,7 @@ from typing import Any
 
 from components.visualization.curves import plot_curves
 from components.visualization.images import write_png
-from registry.config.files import find_config
+from registry.config.files import find_config, inherited_files
 from registry.errors import ConfigError
 from registry.runtime.progress import write_line
 from zoo.errors import ZooError
@@ -39,7 +39,7 @@ def leaderboard(
         ConfigError: there is no such config.
     """
     file = out / "leaderboard.json"
-    config_text = find_config(data).read_text("utf-8")
+    config_text = "".join(path.read_text("utf-8") for path in inherited_files(find_config(data)))
     scores: dict[str, Rows] = {}
     if file.is_file() and (previous := json.loads(file.read_text("utf-8")))["of"] == config_text:
         scores = previous["scores"]

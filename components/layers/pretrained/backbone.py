@@ -1,4 +1,4 @@
-"""Backbones of timm with pretrained weights: timm's own, a Hub repository's, or a file's."""
+"""Backbones of timm, torchvision and transformers, with their own weights or those of a file."""
 
 from __future__ import annotations
 
@@ -11,11 +11,13 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
+from components.layers.pretrained.transformers_backbone import TransformersBackbone, model_file
 from registry.errors import ConfigError, did_you_mean
 from registry.io.downloads import MissingWeightsError, call_with_timeout, hub_file
 
 HUB_PREFIX = "hf:"
 HUB_FILENAME = "model.safetensors"
+OTHER_LIBRARIES = ("torchvision", "transformers")
 # as their model cards state them; timm knows those of its own weights
 HUB_LICENSES = {
     f"facebook/dinov2-{size}": "apache-2.0" for size in ("small", "base", "large", "giant")
@@ -38,13 +40,14 @@ def load_backbone(
 ) -> nn.Module:
     """Return a backbone; called with images, it returns a list of (B, C, h, w), finest first.
 
-    Its ``model`` is timm's network, with timm's parameter names.
+    The ``model`` of a backbone of timm is timm's network, with timm's parameter names.
 
     Args:
-        name: model name in timm.
-        weights: ``timm`` for timm's pretrained ones; ``hf:OWNER/REPO[@REVISION]`` for the
-            ``model.safetensors`` of a Hub repository; a file; or ``random``. For the layouts that
-            are read, see :func:`read_backbone_weights`.
+        name: model name in timm, ``torchvision:MODEL[.WEIGHTS]``, or
+            ``transformers:OWNER/REPO[@REVISION]``.
+        weights: ``timm``, ``torchvision`` or ``transformers`` for that library's pretrained ones;
+            ``hf:OWNER/REPO[@REVISION]`` for the ``model.safetensors`` of a Hub repository; a file;
+            or ``random``. For timm's layouts, see :func:`read_backbone_weights`.
         image_size: side of the images for a transformer; None for a convolutional network.
         layers: indices of the blocks or stages to return, after the network's final normalisation
             where that applies; later ones are removed. None: timm's default ones, as they are.
@@ -52,6 +55,11 @@ def load_backbone(
     Raises:
         ConfigError: the model does not exist, or its weights are unavailable or do not fit.
     """
+    library, _, model_name = name.partition(":")
+    if library in OTHER_LIBRARIES:
+        with torch.inference_mode(False):  # it finds its unused parameters by their gradients
+            return _load_other_backbone(library, model_name, weights, layers)
+
     import timm  # slow to import
 
     # pretrained names include their tags: vit_small_patch16_224.dino
@@ -75,14 +83,7 @@ def load_backbone(
                 "Download them elsewhere and pass the file as weights=, or train from scratch "
                 "with weights='random'."
             ) from error
-    repository = parse_hub_weights(weights)
-    path = hub_file(*repository, HUB_FILENAME) if repository else Path(weights)
-    if not path.is_file():
-        raise MissingWeightsError(
-            f"no weights of timm's '{name}' at '{path}'. Set weights= to 'timm' to download them, "
-            "the path of a .safetensors or .pth file, or 'random' to train from scratch."
-        )
-    state = read_backbone_weights(path)
+    state = read_backbone_weights(_find_weights_file("timm", name, weights))
     file_keys = set(state)
     options |= {"pretrained": True, "pretrained_cfg_overlay": {"state_dict": state}}
     try:
@@ -94,6 +95,44 @@ def load_backbone(
     if missing:
         raise ConfigError(f"{weights}: not the weights of timm's '{name}': no '{missing[0]}'.")
     return backbone
+
+
+def _load_other_backbone(
+    library: str, name: str, weights: str, layers: Sequence[int] | None
+) -> nn.Module:
+    is_file = weights not in (library, "random")
+    state = _read_state_dict(_find_weights_file(library, name, weights)) if is_file else None
+    if library == "torchvision":
+        from components.layers.pretrained.torchvision_backbone import TorchvisionBackbone
+
+        return TorchvisionBackbone(name, weights if state is None else state, layers)
+    if weights == library:
+        state = _read_state_dict(model_file(name, HUB_FILENAME))
+    return TransformersBackbone(name, state, layers)
+
+
+def _find_weights_file(library: str, name: str, weights: str) -> Path:
+    repository = parse_hub_weights(weights)
+    path = hub_file(*repository, HUB_FILENAME) if repository else Path(weights)
+    if not path.is_file():
+        raise MissingWeightsError(
+            f"no weights of {library}'s '{name}' at '{path}'. Set weights= to '{library}' to "
+            "download them, the path of a .safetensors or .pth file, or 'random' to train from "
+            "scratch."
+        )
+    return path
+
+
+def fixed_input_size(name: str) -> int | None:
+    """Return the side of pretraining of a backbone that takes one size only, else None."""
+    if name.partition(":")[0] in OTHER_LIBRARIES:
+        return None
+
+    import timm
+
+    is_known = name in timm.list_models(pretrained="." in name)  # load_backbone reports others
+    cfg: Any = timm.models.get_pretrained_cfg(name) if is_known else None
+    return cfg.input_size[-1] if cfg and cfg.fixed_input_size else None
 
 
 def parse_hub_weights(weights: str) -> tuple[str, str | None] | None:
@@ -112,6 +151,11 @@ def read_backbone_weights(path: Path) -> dict[str, Tensor]:
     Raises:
         ConfigError: the file is damaged, or holds more than tensors.
     """
+    state = _read_state_dict(path)
+    return _rename_dinov2(state) if "encoder.layer.0.layer_scale1.lambda1" in state else state
+
+
+def _read_state_dict(path: Path) -> dict[str, Tensor]:
     import timm
 
     try:
@@ -123,7 +167,7 @@ def read_backbone_weights(path: Path) -> dict[str, Tensor]:
             f"cannot read '{path}' ({type(error).__name__}): it is damaged, or holds more than "
             "tensors. Download it again, as .safetensors if possible."
         ) from error
-    return _rename_dinov2(state) if "encoder.layer.0.layer_scale1.lambda1" in state else state
+    return state
 
 
 def _rename_dinov2(state: Mapping[str, Tensor]) -> dict[str, Tensor]:
@@ -146,10 +190,18 @@ def describe_backbone(name: str, weights: str) -> dict[str, Any]:
     """
     import timm
 
+    library, _, model_name = name.partition(":")
+    if weights == library == "transformers":
+        if Path(model_name).is_dir():
+            return {"name": library, "file": Path(model_name).resolve().name}
+        weights = HUB_PREFIX + model_name
     if repository := parse_hub_weights(weights):
         repo_id = repository[0]
         hub_id = weights.removeprefix(HUB_PREFIX)
         return {"name": repo_id, "license": HUB_LICENSES.get(repo_id), "hub_id": hub_id}
+    if library in OTHER_LIBRARIES:
+        file = None if weights == library else Path(weights).name
+        return {"name": f"{library}/{model_name}", "file": file}
     cfg: Any = timm.models.get_pretrained_cfg(name)
     tag = getattr(cfg, "tag", None)
     return {

@@ -1,4 +1,4 @@
-"""A timm backbone as a fixed feature space for losses."""
+"""A pretrained backbone as a fixed feature space for losses."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.layers.pretrained.backbone import load_backbone
+from components.layers.pretrained.backbone import fixed_input_size, load_backbone
 
 
 class FrozenBackbone(nn.Module):
@@ -35,14 +35,9 @@ class FrozenBackbone(nn.Module):
     def __init__(
         self, name: str, weights: str, layers: Sequence[int], image_size: int | None = None
     ) -> None:
-        import timm  # slow to import
-
         super().__init__()
-        known = name in timm.list_models(pretrained="." in name)  # load_backbone reports others
-        cfg: Any = timm.models.get_pretrained_cfg(name) if known else None
-        self.image_size = (
-            (image_size or cfg.input_size[-1]) if cfg and cfg.fixed_input_size else None
-        )
+        pretrained_size = fixed_input_size(name)
+        self.image_size = (image_size or pretrained_size) if pretrained_size else None
         distinct = sorted(set(layers))
         self.order = [distinct.index(layer) for layer in layers]
         with torch.random.fork_rng(devices=[]):

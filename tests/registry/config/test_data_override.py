@@ -153,10 +153,6 @@ def test_plugins_of_the_file_are_loaded_too(mine, tmp_path, monkeypatch):
             "--data: {path}: 'imagesize' is assigned but never used. Remove it.",
         ),
         (
-            "import os\n" + MINE,
-            "{path}: a config must be self-contained. Remove its imports and _base_.",
-        ),
-        (
             MINE.replace("fit=", "fitt="),
             "data: the section 'data' has no argument 'fitt'. Did you mean 'fit'?",
         ),

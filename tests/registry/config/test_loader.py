@@ -168,9 +168,6 @@ def test_another_type_that_does_not_exist(config):
 @pytest.mark.parametrize(
     ("text", "error"),
     [
-        ("from math import pi", "a config must be self-contained. Remove its imports and _base_."),
-        ("import os", "a config must be self-contained. Remove its imports and _base_."),
-        ('_base_ = "other.py"', "a config must be self-contained. Remove its imports and _base_."),
         ("trian = dict(lr=1)", "unknown section 'trian'. Did you mean 'train'?"),
         ("evaluate = 5", "the section 'evaluate' must be a dict, not 5."),
         ("x = 1 / 0", "ZeroDivisionError: division by zero"),
@@ -261,7 +258,7 @@ def test_values_of_the_fixed_sections_are_checked(config, key, value, text):
             {"prior": {"betas": [1, 1]}},
             ".prior.betas[0] must be a number of at most 0.999999, not 1",
         ),
-        ("losses", {"x": None}, ".x must be a component, a dict with a 'type', not None"),
+        ("losses", {"x": 3}, ".x must be a component, a dict with a 'type', not 3"),
         ("train.hooks", [{}], "[0] must be a component, a dict with a 'type', not {}"),
         ("data.optional", ["train"], "[0] must be one of 'fit', 'test', not 'train'"),
     ],

@@ -89,7 +89,7 @@ def test_wrong_devices_are_refused(one_gpu, monkeypatch, name, message):
 
 def test_unavailable_device_is_refused_before_anything_is_written(apple_silicon, tmp_path):
     with pytest.raises(ConfigError, match="CUDA is not available"):
-        runner.train({}, tmp_path / "run", device="cuda")
+        runner.train("imm_puppets", tmp_path / "run", device="cuda")
     assert not list(tmp_path.iterdir())
 
 

@@ -231,7 +231,7 @@ def test_a_resolved_config_needs_a_folder(tmp_path):
 
 def test_an_interrupted_run_has_its_curve_and_says_how_to_resume(tmp_path, monkeypatch):
     cfg = load_config(write_config(tmp_path))
-    monkeypatch.setattr(TrainLoop, "_get_stop_signal", lambda loop: loop.iter == 5)
+    monkeypatch.setattr(TrainLoop, "_agree_on_stop", lambda loop: loop.iter == 5)
     with pytest.raises(Interrupted) as caught:
         train_and_evaluate(cfg, tmp_path / "work")
     last = tmp_path / "work/last.pth"

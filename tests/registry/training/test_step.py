@@ -119,10 +119,12 @@ def test_synchronised_batch_norm_is_asked_for_on_gpus_alone(
     asked, cuda, expected, monkeypatch, tmp_path
 ):
     monkeypatch.setattr(runner, "select_device", lambda: torch.device("cuda" if cuda else "cpu"))
-    monkeypatch.setattr(runner, "_QuietRunner", lambda **given: SimpleNamespace(rank=1, **given))
+    rest = {"rank": 1, "message_hub": None, "logger": SimpleNamespace(handlers=[])}
+    monkeypatch.setattr(runner, "_QuietRunner", lambda **given: SimpleNamespace(**rest, **given))
     settings = Train(iterations=1, batch_size=1, lr=1.0, sync_batch_norm=asked)
     pipeline = SimpleNamespace(pipeline=None)
     job = SimpleNamespace(settings=settings, module=pipeline, work_dir=tmp_path, sharded=False)
+    job.cfg, job.progress = {}, None
     optimizer = torch.optim.SGD([torch.zeros(1)])
     made = runner.make_runner(job, optimizer, loader=[], hooks=[], world_size=2)
     assert made.launcher == "pytorch"

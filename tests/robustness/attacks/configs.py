@@ -270,7 +270,7 @@ def python_files() -> Iterator[tuple[str, str | bytes, str]]:
     yield "empty", "", "refuse"
     yield "a docstring alone", '"""Nothing."""\n', "refuse"
     yield "a syntax error", good + "\nx = (\n", "refuse"
-    yield "an import", "import os\n" + good, "refuse"
+    yield "an import", "import os\n" + good, "ok"
     yield "_base_", good + "\n_base_ = ['x.py']\n", "refuse"
     yield "exit()", good + "\nexit(0)\n", "refuse"
     yield "SystemExit", good + "\nraise SystemExit('bye')\n", "refuse"

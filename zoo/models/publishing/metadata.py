@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
-from registry.build import build, get_slots, resolve
+from registry.build import build, get_slot, get_slots, is_component, is_setting, resolve
 from registry.config.input_size import get_image_size
 from registry.contract import Landmarks
 from registry.errors import ConfigError
@@ -23,21 +24,23 @@ BACKBONE_KEYS = ("name", "license", "hub_id", "file")
 TRAINING_ONLY_PROTOCOLS = {Critic, Prior}  # not needed for inference
 
 
-def inference_config(model: Any) -> Any:
+def inference_config(model: Any, slot: Any = None) -> Any:
     """Return the ``model`` section as a package stores it.
 
     It has no parts that only training uses, every default is written out, and nothing is
     fetched: all weights are in the package.
     """
+    if is_setting(model, slot):
+        return model
     if isinstance(model, (list, tuple)):
-        return [inference_config(part) for part in model]
+        return [inference_config(part, slot) for part in model]
     if not isinstance(model, Mapping):
         return model
     if "type" not in model:
-        return {key: inference_config(value) for key, value in model.items()}
+        return {key: inference_config(value, slot) for key, value in model.items()}
     cls = resolve(model["type"], "model")
     arguments = get_arguments(cls) or {}
-    defaults = {k: p.default for k, p in arguments.items() if p.default is not p.empty}
+    defaults = {k: p.default for k, p in arguments.items() if _is_storable(p.default)}
     # keep the config's order, in which parts draw their initial weights
     resolved = {**model, **{k: v for k, v in defaults.items() if k not in model}}
     if cls.fetches_weights:
@@ -45,7 +48,16 @@ def inference_config(model: Any) -> Any:
     if THRESHOLDS_KEY in resolved:
         resolved[THRESHOLDS_KEY] = spell_out_thresholds(resolved[THRESHOLDS_KEY])
     resolved |= dict.fromkeys(training_only_arguments(cls))
-    return {key: inference_config(value) for key, value in resolved.items()}
+    return {key: inference_config(value, get_slot(cls, key)) for key, value in resolved.items()}
+
+
+def _is_storable(default: Any) -> bool:
+    """Return whether JSON can hold a default; an ordinary module may have ``norm=nn.GroupNorm``."""
+    try:
+        json.dumps(default)
+    except TypeError:
+        return False
+    return True
 
 
 def pretrained_backbones(cfg: Mapping[str, Any]) -> list[dict[str, str]]:
@@ -126,7 +138,7 @@ def _find_declared_backbones(
     if not isinstance(node, Mapping):
         return
     training_only: list[str] = []
-    if "type" in node:
+    if is_component(node):
         cls = resolve(node["type"], "model")
         training_only = training_only_arguments(cls)
         defaults = {key: p.default for key, p in (get_arguments(cls) or {}).items()}

@@ -15,6 +15,7 @@ import torch
 from torch import Tensor, nn
 
 from registry._compat.signatures import accepts_old_names
+from registry.build import is_component
 from registry.data.out_of_distribution import OodDetector
 from registry.protocols import Pipeline
 from zoo.catalog.model_refs import Access
@@ -111,7 +112,7 @@ def save(
     _check_outputs(original, golden, TOLERANCE, problem)
     parameter_counts = {key: state[key].numel() for key, _ in rebuilt.named_parameters()}
     args = architecture["args"].items()
-    parts = {role: node for role, node in args if isinstance(node, Mapping) and "type" in node}
+    parts = {role: node for role, node in args if is_component(node)}
 
     def describe_part(role: str, node: Mapping[str, Any]) -> dict[str, Any]:
         count = sum(n for key, n in parameter_counts.items() if key.startswith(f"{role}."))

@@ -1,0 +1,95 @@
+"""The convolutional classifiers and Swin transformers of torchvision as backbones."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from torch import Tensor, nn
+from torchvision import models
+
+from components.layers.pretrained.feature_stages import (
+    IMAGENET_NORMALIZATION,
+    PROBE_SIZE,
+    FeatureStages,
+)
+from registry.errors import ConfigError, did_you_mean
+from registry.io.downloads import torchvision_state_dict
+
+
+class TorchvisionBackbone(FeatureStages):
+    """A classifier without its head; a stage is the last output at each resolution.
+
+    Args:
+        name: as in ``torchvision.models.get_model``, optionally with the name of its weights:
+            ``resnet18``, ``resnet50.IMAGENET1K_V1``.
+        weights: ``torchvision`` for those weights, ``random``, or the classifier's state dict.
+        layers: indices of the stages; None: all.
+
+    Raises:
+        ConfigError: there is no such backbone, or the weights are unavailable or do not fit.
+    """
+
+    def __init__(
+        self, name: str, weights: str | Mapping[str, Tensor], layers: Sequence[int] | None
+    ) -> None:
+        architecture, published = name.partition(".")[0], find_weights(name)
+        if weights == "torchvision":
+            torchvision_state_dict(published, name)  # downloads with a timeout and our advice
+        model = models.get_model(
+            architecture, weights=published if weights == "torchvision" else None
+        )
+        trunk = _get_trunk(model, architecture)
+        if not isinstance(weights, str):
+            try:
+                missing = model.load_state_dict(weights, strict=False).missing_keys
+            except RuntimeError as error:  # a shape differs
+                raise ConfigError(f"not the weights of torchvision's '{name}': {error}") from error
+            needed = {id(tensor) for tensor in trunk.state_dict(keep_vars=True).values()}
+            tensors = model.state_dict(keep_vars=True)
+            if key := next((key for key in missing if id(tensors[key]) in needed), None):
+                raise ConfigError(f"not the weights of torchvision's '{name}': no '{key}'.")
+        self.channels_last = isinstance(model, models.SwinTransformer)
+        preprocess = published.transforms()
+        normalization = {key: getattr(preprocess, key) for key in IMAGENET_NORMALIZATION}
+        super().__init__(trunk, normalization, layers, PROBE_SIZE)
+
+    def stages(self, image: Tensor) -> list[Tensor]:
+        stages: list[Tensor] = []
+        x = image
+        for module in self.network:
+            x = module(x)
+            maps = x.permute(0, 3, 1, 2) if self.channels_last else x
+            if stages and stages[-1].shape[-2:] == maps.shape[-2:]:
+                stages.pop()
+            stages.append(maps)
+        return stages
+
+
+def find_weights(name: str) -> Any:
+    """Return the member of torchvision's enum of weights that ``MODEL[.WEIGHTS]`` means.
+
+    Raises:
+        ConfigError: there is none.
+    """
+    architecture, _, tag = name.partition(".")
+    available = models.list_models(module=models)
+    if architecture not in available:
+        hint = did_you_mean(architecture, available)
+        raise ConfigError(f"torchvision has no classifier '{architecture}'.{hint}")
+    members = models.get_model_weights(architecture).__members__
+    if (tag or "DEFAULT") not in members:
+        raise ConfigError(f"torchvision has no weights '{name}'.{did_you_mean(tag, members)}")
+    return members[tag or "DEFAULT"]
+
+
+def _get_trunk(model: Any, name: str) -> nn.Sequential:
+    if isinstance(model, models.ResNet):
+        return nn.Sequential(*list(model.children())[:-2])
+    if isinstance(model, models.RegNet):
+        return nn.Sequential(model.stem, *model.trunk_output)
+    if isinstance(getattr(model, "features", None), nn.Sequential):
+        return nn.Sequential(*model.features)
+    raise ConfigError(
+        f"torchvision's '{name}' is not a sequence of stages. Take that architecture from timm."
+    )

@@ -1,0 +1,192 @@
+"""Evaluate a Python or YAML config with its ``_base_`` files, through mmengine's ``Config``.
+
+mmengine executes each file and merges it into its bases. One thing is added: a variable that a
+child or an option sets also changes the places where the bases use it.
+"""
+
+from __future__ import annotations
+
+import ast
+import tempfile
+from collections.abc import Iterator, Mapping, Sequence
+from copy import deepcopy
+from dataclasses import dataclass
+from functools import lru_cache
+from pathlib import Path
+from typing import Any
+
+from mmengine.config import Config
+
+from registry import plugins
+from registry._compat import configs as compat
+from registry.config.locations import SHIPPED_CONFIG_DIR, locate_base
+from registry.config.runner_keys import RUNNER_KEYS, drop_replaced_settings, find_conflict
+from registry.config.sections import SECTION_NAMES
+from registry.config.syntax import (
+    Assignment,
+    as_source,
+    find_assignments,
+    find_used_names,
+    parse_config,
+    read_text,
+)
+from registry.errors import ConfigError
+from registry.typecheck import check_json_types
+
+BASE_KEY = "_base_"
+MAX_BASE_DEPTH = 20
+# Keys that are merged with those of the bases; all others are variables.
+MERGED_KEYS = (*SECTION_NAMES, *RUNNER_KEYS, "custom_imports")
+
+
+@dataclass(frozen=True, slots=True)
+class ConfigFile:
+    """A Python or YAML config, parsed, with the configs that it inherits from."""
+
+    path: Path
+    tree: ast.Module
+    assignments: Mapping[str, Assignment]
+    bases: Sequence[ConfigFile]
+
+    @classmethod
+    def parse(cls, path: Path, children: Sequence[Path] = ()) -> ConfigFile:
+        """Parse a file and its bases, without running them.
+
+        Raises:
+            ConfigError: a base is missing or inherits from its own child.
+            OSError, SyntaxError, ValueError: a file cannot be read.
+        """
+        chain = [*children, path]
+        if len(chain) > MAX_BASE_DEPTH or any(path.samefile(child) for child in children):
+            raise ConfigError(f"_base_: {' -> '.join(map(str, chain))} never ends.")
+        tree = parse_config(path)
+        if "read_base" in find_used_names(tree):
+            raise ConfigError(
+                f"{path}: read_base() is not supported, as a run's config.json cannot hold "
+                "classes. Write _base_ = ['FILE.py'], and give each type as a string."
+            )
+        assignments = find_assignments(tree, path)
+        bases = []
+        for name in _base_names(assignments.get(BASE_KEY), path):
+            base = locate_base(name, path)
+            try:
+                bases.append(cls.parse(base, chain))
+            except SyntaxError as error:
+                raise ConfigError(f"{base}: line {error.lineno}: {error.msg}") from error
+        return cls(path, tree, assignments, bases)
+
+    def walk(self) -> Iterator[ConfigFile]:
+        """Yield this file, and then all that it inherits from."""
+        yield self
+        for base in self.bases:
+            yield from base.walk()
+
+    def assigned_names(self) -> set[str]:
+        """Return the names that this file or one of its bases assigns."""
+        return {name for file in self.walk() for name in file.assignments} - {BASE_KEY}
+
+    def used_names(self) -> set[str]:
+        """Return the names that this file or one of its bases reads."""
+        return {name for file in self.walk() for name in find_used_names(file.tree)}
+
+    def evaluate(self, variables: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the merged config, in which ``variables`` replace what the files assign."""
+        bases = [base.evaluate(variables) for base in self.bases]
+        cfg: dict[str, Any] = self._execute(variables, bases)
+        changed = {
+            key: cfg[key]
+            for base in bases
+            for key, value in base.items()
+            if key in cfg and key not in MERGED_KEYS and cfg[key] != value
+        }
+        if changed:
+            variables = {**variables, **changed}
+            bases = [base.evaluate(variables) for base in self.bases]
+            cfg = self._execute(variables, bases)
+        if bases:
+            inherited = {key: value for base in bases for key, value in base.items()}
+            drop_replaced_settings(cfg, inherited, self._named_train_keys())
+        elif find_conflict(cfg) and (original := self._find_copied_config()):
+            drop_replaced_settings(cfg, original.evaluate(variables))
+        return cfg
+
+    def _execute(self, variables: Mapping[str, Any], bases: Sequence[Mapping[str, Any]]) -> Any:
+        values = dict(variables)
+        for key, value in variables.items():
+            if key not in self.assignments:
+                values |= dict.fromkeys(compat.old_variables(key), value)
+        values[BASE_KEY] = [f"base{index}.py" for index in range(len(bases))]
+        originals = {name: node.value for name, node in self.assignments.items() if name in values}
+        try:
+            for name in originals:
+                self.assignments[name].value = ast.parse(repr(values[name]), mode="eval").body
+            text = ast.unparse(self.tree)
+        finally:
+            for name, node in originals.items():
+                self.assignments[name].value = node
+        # shipped configs are literal, but for mmengine's {{$VARIABLE}} in an option
+        is_constant = self.path.parent == SHIPPED_CONFIG_DIR and "{{" not in text
+        with plugins.plugin_context(str(self.path)):  # a config is a program: anything can fail
+            execute = _execute_once if is_constant else _execute
+            cfg = deepcopy(execute(text, *map(as_source, bases)))
+        for statement in self.tree.body:
+            for alias in statement.names if isinstance(statement, ast.ImportFrom) else []:
+                cfg.pop(alias.asname or alias.name, None)
+        try:
+            check_json_types(cfg)
+        except ConfigError as error:
+            raise ConfigError(f"{self.path}: {error}") from error
+        return without_merge_marks(cfg)
+
+    def _named_train_keys(self) -> list[str]:
+        """Return the keys that this file writes in its ``train``."""
+        node = self.assignments["train"].value if "train" in self.assignments else None
+        if isinstance(node, ast.Call):
+            return [keyword.arg for keyword in node.keywords if keyword.arg]
+        keys = node.keys if isinstance(node, ast.Dict) else ()
+        return [str(key.value) for key in keys if isinstance(key, ast.Constant)]
+
+    def _find_copied_config(self) -> ConfigFile | None:
+        """Return the shipped config to whose unchanged text this file only appends lines."""
+        lines = read_text(self.path).splitlines()
+        for file in sorted(SHIPPED_CONFIG_DIR.glob("*.py")):
+            shipped = read_text(file).splitlines()
+            if len(shipped) < len(lines) and lines[: len(shipped)] == shipped:
+                return self.parse(file)
+        return None
+
+
+def without_merge_marks(node: Any) -> Any:
+    """Return a config without the keys that mmengine leaves behind when it merges dicts."""
+    if isinstance(node, Mapping):
+        return {
+            key: without_merge_marks(value)
+            for key, value in node.items()
+            if key != "_delete_" and (key, value) != ("_scope_", None)
+        }
+    if isinstance(node, (list, tuple)):
+        return type(node)(map(without_merge_marks, node))
+    return node
+
+
+def _base_names(node: Assignment | None, path: Path) -> list[str]:
+    try:
+        names = ast.literal_eval(node.value) if node and node.value else []
+    except (ValueError, TypeError):
+        names = None
+    names = [names] if isinstance(names, str) else names
+    if not isinstance(names, (list, tuple)) or not all(isinstance(name, str) for name in names):
+        raise ConfigError(f"{path}: _base_ must be the name of a config, or a list of names.")
+    return list(names)
+
+
+def _execute(text: str, *bases: str) -> Any:
+    with tempfile.TemporaryDirectory() as folder:
+        for index, base in enumerate(bases):
+            Path(folder, f"base{index}.py").write_text(base, encoding="utf-8")
+        file = Path(folder, "config.py")
+        file.write_text(text, encoding="utf-8")
+        return Config.fromfile(file, import_custom_modules=False, lazy_import=False).to_dict()
+
+
+_execute_once = lru_cache(maxsize=512)(_execute)

@@ -1,0 +1,64 @@
+"""Build what is in mmengine's own registries, by registered names only and with clear errors."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Mapping
+from typing import Any
+
+from mmengine.registry import Registry
+
+from registry.config.runner_keys import check_has_type
+from registry.errors import ConfigError, did_you_mean, format_error
+
+
+def registered_classes(registry: Registry) -> dict[str, Any]:
+    """Return the classes of one of mmengine's registries by name."""
+    registry.import_from_location()
+    return dict(registry.module_dict)
+
+
+def find_class(registry: Registry, node: Any, path: str) -> Any:
+    """Return the class that a node names, and check the names of its arguments.
+
+    ``registry.get`` would also import any dotted path, and so run code that a saved config names.
+
+    Raises:
+        ConfigError: the class or one of the arguments is unknown.
+    """
+    check_has_type(node, path)
+    classes, name = registered_classes(registry), node["type"]
+    if name not in classes:
+        raise ConfigError(
+            f"{path}: mmengine has no {registry.name} '{name}'.{did_you_mean(name, classes)}"
+        )
+    known = _keyword_names(classes[name])
+    for key in node:
+        if key != "type" and known is not None and key not in known:
+            raise ConfigError(f"{path}: {name} has no argument '{key}'.{did_you_mean(key, known)}")
+    return classes[name]
+
+
+def build_class(registry: Registry, node: Mapping[str, Any], path: str, *args: Any) -> Any:
+    """Call the class that a node names, with ``args`` before the node's arguments.
+
+    Raises:
+        ConfigError: see :func:`find_class`; or the constructor has failed.
+    """
+    cls = find_class(registry, node, path)
+    try:
+        return cls(*args, **{key: value for key, value in node.items() if key != "type"})
+    except Exception as error:
+        raise ConfigError(f"{path}: {node['type']}: {format_error(error)}") from error
+
+
+def _keyword_names(cls: Any) -> set[str] | None:
+    """Return a constructor's arguments, also those that it passes on; None if it takes any."""
+    names: set[str] = set()
+    for base in inspect.getmro(cls)[:-1] if inspect.isclass(cls) else ():
+        if "__init__" in vars(base):
+            parameters = list(inspect.signature(vars(base)["__init__"]).parameters.values())[1:]
+            names |= {p.name for p in parameters if p.kind not in (p.VAR_POSITIONAL, p.VAR_KEYWORD)}
+            if not any(p.kind is p.VAR_KEYWORD for p in parameters):
+                return names
+    return None

@@ -1,0 +1,92 @@
+"""A module that was written without reading our manual trains, loads and is packaged."""
+
+import json
+import logging
+
+import pytest
+import torch
+from torch import nn
+
+import registry
+import zoo
+from registry.io import checkpoint
+from tests.support.runs import THREE_POINTS, write_config
+from zoo.errors import ZooError
+from zoo.models.publishing.package_run import package_run
+
+pytestmark = pytest.mark.usefixtures("short_summaries")
+
+CHILD = """
+_base_ = "base.py"
+model = dict(encoder=dict(_delete_=True, type="Plain", channels=3, norm_cfg=dict(type="BN")))
+data = dict(train=dict(type="Puppets", image_size=32, clips=2, frames_per_clip=8))
+train = dict(iterations=2, batch_size=2, lr=1e-3, panels_every=0)
+"""
+
+
+class Plain(nn.Module):
+    def __init__(self, channels, norm_cfg=None, activation=nn.Tanh, *args):
+        super().__init__()
+        assert norm_cfg in (None, {"type": "BN"})
+        self.layers = nn.Sequential(nn.Conv2d(3, channels, 8, stride=8), activation())
+
+    def forward(self, x):
+        return x, self.layers(x)  # the stages, as mmpose's backbones return them
+
+
+@pytest.fixture(autouse=True)
+def registered():
+    registry.ENCODERS.register_module()(Plain)
+    yield
+    registry.ENCODERS.module_dict.pop("Plain", None)
+
+
+@pytest.fixture
+def job(tmp_path):
+    write_config(tmp_path, "base.py", THREE_POINTS)
+    return registry.train(
+        registry.load_config(write_config(tmp_path, text=CHILD)), tmp_path / "run"
+    )
+
+
+def test_classes_are_built_by_their_names():
+    unet = registry.ENCODERS.build({"type": "UNet", "out_channels": 4, "widths": (8, 8, 8)})
+    assert unet(torch.rand(1, 3, 32, 32)).maps.shape == (1, 4, 16, 16)
+    assert type(registry.ENCODERS.build({"type": "Plain", "channels": 2})) is Plain
+    with pytest.raises(registry.ConfigError, match="Did you mean 'Plain'"):
+        registry.ENCODERS.build({"type": "Plian"})
+
+
+def test_our_conventions_are_advice(caplog):
+    with caplog.at_level(logging.INFO, "registry.testing.checks"):
+        assert "backward" in registry.check("Plain", channels=3).checks
+    assert "keyword-only" in caplog.text
+
+
+def test_its_run_and_its_package_give_the_same_points(job, tmp_path):
+    images = torch.rand(2, 3, 32, 32, generator=torch.Generator().manual_seed(0))
+    expected = job.evaluated().predict(images).landmarks.xy
+    package_run(tmp_path / "run", tmp_path / "package", name="plain", license="mit")
+    for folder in ("run", "package"):
+        torch.testing.assert_close(
+            zoo.load(tmp_path / folder).predict(images).landmarks.xy, expected
+        )
+    overrides = {"encoder.norm_cfg": {"type": "json.loads"}}
+    with pytest.raises(ZooError, match="cannot be part of a model"):
+        zoo.load(tmp_path / "package", overrides=overrides)
+    del registry.ENCODERS.module_dict["Plain"]
+    with pytest.raises(ZooError, match="Import the module that registers it"):
+        zoo.load(tmp_path / "package")
+
+
+def test_a_checkpoint_imports_nothing(job, tmp_path):
+    state = checkpoint.load(tmp_path / "run/last.pth")
+    for extra in (
+        {"custom_imports": {"imports": ["not_imported"]}},
+        {"origins": {"first": {"plugins": ["not_imported"]}}},
+    ):
+        checkpoint.save({**state, "config": json.dumps({**job.cfg, **extra})}, tmp_path / "a.pth")
+        with pytest.raises(
+            (ZooError, registry.ConfigError), match="uses the plugin 'not_imported'"
+        ):
+            zoo.load(tmp_path / "a.pth")
