@@ -88,7 +88,7 @@ class Ensemble(Detector):
         min_mean_score: float = 0.0,
         instance_detector: InstanceDetector | Pipeline | None = None,
         tracker: Tracker | OnlineTracker | None = None,
-        predict_thresholds: Mapping[str, Any] | None = None,
+        predict_thresholds: Mapping[str, float | Sequence[float]] | None = None,
     ) -> None:
         super().__init__(encoder=encoder, bottleneck=bottleneck, tta_rotations=tta_rotations)
         if not 0 <= feature_weight <= 1:

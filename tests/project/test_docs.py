@@ -415,7 +415,8 @@ def test_messages_of_troubleshooting_are_those_of_the_code():
                 elif isinstance(node, ast.JoinedStr):
                     parts = (getattr(part, "value", "...") for part in node.values)
                     strings.append("".join(p if isinstance(p, str) else "..." for p in parts))
-    messages = re.findall(r"^\| `(.+?)` \|", read_page(DOCS / "guides/troubleshooting.md"), re.M)
+    cells = re.findall(r"^\| `(.+?)` \|", read_page(DOCS / "guides/troubleshooting.md"), re.M)
+    messages = [message for cell in cells for message in cell.split("`, `")]
     assert messages
     for message in messages:
         pattern = ".*".join(map(re.escape, message.split("...")))

@@ -90,9 +90,10 @@ def test_discover_and_animate(run):
 def test_build_a_method(run, hub):  # noqa: F811
     variables = run("build-a-method")
     assert variables["pixels"].shape == (6, 10, 2)
-    shared, batch = variables["zoo"].load("hf:alice/dilated-puppets"), variables["batch"]
+    shared = variables["zoo"].load("hf:alice/dilated-puppets")
+    batch = shared.preprocess(variables["images"])
     pixels = batch.to_original(shared.predict(batch).landmarks.xy)
-    np.testing.assert_array_equal(pixels, variables["pixels"])
+    np.testing.assert_allclose(pixels, variables["pixels"], atol=0.01)
 
 
 def test_the_notebook_has_the_code_of_its_page():

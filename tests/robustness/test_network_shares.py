@@ -28,7 +28,7 @@ with pytest.raises(OSError), open("probe", "w") as file:  # the simulation is at
 with pytest.raises(sqlite3.OperationalError):
     sqlite3.connect("probe.sqlite", timeout=0).execute("CREATE TABLE a (b)")
 
-annotated(prepare_walk(Path.cwd()), frames=4)
+annotated(prepare_walk(Path.cwd()), frames=8)
 tiny = "--cfg-options image_size=32 train.iterations=2 train.amp=False"
 train = f"train factorized_video --work-dir run {tiny} data.train.root=set train.batch_size=2"
 with exclusive_lock(Path("run/.claim")):
@@ -36,7 +36,7 @@ with exclusive_lock(Path("run/.claim")):
 for command in (
     f"{train} train.panels_every=0 train.measure_images=False data.workers=0",
     f"fit set --out fitted {tiny} width=4 model.encoder.levels=2 model.feature_encoder=none "
-    "model.instance_detector=none num_unlabelled=4 min_labels_for_split=4",
+    "model.instance_detector=none num_unlabelled=4 min_labels_for_split=8",
     "predict fitted set --out results --format sleap-h5",
 ):
     assert main(command.split()) == 0, command

@@ -1,6 +1,6 @@
 """Turn and mirror a decoded frame as its display matrix says, like the `ffmpeg` program.
 
-Source: libavutil/display.h, and the option `autorotate` in fftools/ffmpeg_filter.c.
+It follows libavutil/display.h, and the option `autorotate` in fftools/ffmpeg_filter.c.
 """
 
 from __future__ import annotations
@@ -39,7 +39,8 @@ class Orientation(NamedTuple):
         """Read the matrix of a frame; PyAV's `rotation` mistakes a mirror for a half turn."""
         try:
             # In PyAV 17, `frame.side_data` makes a reference cycle, which keeps the pixels alive.
-            matrix: Any = SideDataContainer(frame).get("DISPLAYMATRIX")
+            side_data: Any = SideDataContainer(frame)  # type: ignore[call-arg]
+            matrix = side_data.get("DISPLAYMATRIX")
         except ValueError:  # PyAV 17 refuses all side data if it has no name for some of it
             return cls.of_quarter_turns(frame)
         if matrix is None:

@@ -157,7 +157,7 @@ def test_one_pose_is_not_spread_over_several_animals(data):
         answer = session.get_suggestions(0, 9)
         assert (answer["points"], answer["pending"]) == (None, False)
         assert "several animals" in answer["note"]
-        session.model = SimpleNamespace()  # it has no detector, and fails if it is asked
+        session.model = SimpleNamespace(instance_detector=None)  # it fails if it is asked
         assert "finds one animal" in session.handle_request("/points/0/9", None)["note"]
 
 

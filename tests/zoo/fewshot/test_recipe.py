@@ -81,7 +81,7 @@ def test_a_config_beside_the_recipe_is_used_and_must_agree_with_it(tmp_path):
         ({"num_unlabeled": 5}, "Did you mean 'num_unlabelled'"),
         ({"train.iteration": 5}, "Did you mean 'iterations'"),
         ({"model.prior": {"type": "bottlenecks/peak"}}, "must be one of priors"),
-        ({"model.instance_detector": {"type": "pipelines/detector"}}, "must be one of detectors"),
+        ({"model.instance_detector": {"type": "bottlenecks/peak"}}, "must be one of detectors"),
         ({"model.encoder": None}, "cannot be left out"),
         ({"model.feature_encoder": None, "model.feature_weight": 0.5}, "has no effect without"),
         ({"model.instance_detector": None, "input_side": 20}, "has no effect without"),

@@ -160,6 +160,7 @@ def test_a_detector_gives_the_same_landmarks_elsewhere(name, format, outputs, ex
         "outputs": list(outputs),
         "image_size": SIZE,
         "range": [0, 1],
+        "takes_crops": False,
         "keypoints": None,
     }
 
