@@ -12,6 +12,7 @@ import ast
 import csv
 import inspect
 import json
+import pkgutil
 import re
 import runpy
 import shlex
@@ -25,6 +26,7 @@ import pytest
 
 import registry
 import registry.config.loader
+import zoo
 from components.data.media.video_writer import write_video
 from registry.config.options import parse_options
 from tests.support.cases import for_each
@@ -353,6 +355,51 @@ def test_generated_pages_are_up_to_date():
     assert set(pages) == set(GENERATED)
     outdated = [page_id(path) for path, text in pages.items() if read_page(path) != text]
     assert not outdated, "run python tools/docs/generate_reference.py"
+
+
+def api_names():
+    page = read_page(DOCS / "reference/api.md").partition("\n:::")[0]
+    return {*re.findall(r"`((?:zoo|registry|components)\.[\w.]+)`", page), "registry.contract"}
+
+
+def taught_names():
+    """The dotted names that the manual and the example plugin import or mention."""
+    files = [*CURRENT_PAGES, *(ROOT / "examples/plugin").glob("*/*.py")]
+    text = "\n".join(read_page(file) for file in files)
+    package = r"(?:zoo|registry|components)"
+    imports = re.compile(rf"from ({package}[\w.]*) import ([\w, ]+)")
+    names = {f"{m}.{n.strip()}" for m, listed in imports.findall(text) for n in listed.split(",")}
+    return names | {
+        *re.findall(rf"(?<![\w/.-]){package}(?:\.(?!md|py\b)\w+)+", imports.sub("", text))
+    }
+
+
+def returned_classes():
+    functions = [getattr(each, name) for each in (zoo, registry) for name in each.__all__]
+    return {f.__annotations__["return"] for f in functions if inspect.isfunction(f)}
+
+
+def test_the_api_page_lists_all_that_is_public():
+    listed = api_names()
+    exported = {f"{each.__name__}.{name}" for each in (zoo, registry) for name in each.__all__}
+    assert exported - listed == set()
+    for name in taught_names():
+        assert any(f"{name}.".startswith(f"{n}.") or n.startswith(f"{name}.") for n in listed), name
+    classes = {name.rpartition(".")[2] for name in listed} | {"Any", "None", "Path"}
+    assert set(filter(str.isidentifier, returned_classes())) - classes == set()
+
+
+def test_the_api_page_lists_nothing_else():
+    """A row is exported, taught or returned, or else it was on the page of a release."""
+    released = {"Preprocess", "PreprocessedImages", "Access", "score", "score_instances", "errors"}
+    released |= {"select_device", "use_device", "gaussians"}
+    allowed = {*zoo.__all__, *registry.__all__, *returned_classes(), *released}
+    allowed |= {"Role", "PredictThresholds"}  # of registry.ENCODERS and model.predict_thresholds
+    taught = taught_names()
+    for name in api_names():
+        is_taught = any(f"{n}.".startswith(f"{name}.") or name.startswith(f"{n}.") for n in taught)
+        assert is_taught or name.rpartition(".")[2] in allowed, name
+        pkgutil.resolve_name(name)
 
 
 def test_gallery_shows_the_preview_of_every_bundled_model():

@@ -45,7 +45,13 @@ API_MODULES = (
     "components.ops.soft_argmax",
 )
 API_OBJECTS = (
+    "zoo.cli.main",
     "zoo.fewshot.fit.FitResult",
+    "zoo.models.export.ExportResult",
+    "zoo.models.info.ModelInfo",
+    "zoo.models.pull.PullResult",
+    "zoo.hub.upload.PushResult",
+    "zoo.models.verify.VerifyResult",
     "zoo.models.preprocess.Preprocess",
     "zoo.models.preprocess.PreprocessedImages",
     "zoo.catalog.model_refs.Access",
@@ -53,6 +59,17 @@ API_OBJECTS = (
     "zoo.evaluation.instance_scores.score_instances",
     "registry.runtime.device.select_device",
     "registry.runtime.device.use_device",
+    "registry.roles.Role",
+    "registry.thresholds.PredictThresholds",
+    "registry.training.job.Job",
+    "registry.training.runner.train",
+    "components.data.media.frame_iterators.iter_video_frames",
+    "components.data.media.video_writer.write_video",
+    "components.datasets.puppets.Puppets",
+    "components.datasets.rodents.write_clip",
+    "components.ops.backend.transfer.upload",
+    "components.ops.backend.transfer.constant",
+    "components.ops.backend.transfer.indices",
 )
 PREVIEWS = ROOT / "docs/results/previews"
 GROUPS = ("Named keypoints", "Discovered landmarks", "Animation", "Video prediction")
@@ -108,6 +125,10 @@ def summary(obj: object) -> str:
 def api_page() -> Iterator[str]:
     """Yield the blocks of the Python reference: an overview, then directives of mkdocstrings."""
     yield "# Python API"
+    yield (
+        "These names are public, and keep working in later releases. So do the "
+        "[registered names](components.md) and their arguments. Anything else is internal."
+    )
     objects = {
         f"{package.__name__}.{name}": obj
         for package in (zoo, registry)
@@ -116,10 +137,13 @@ def api_page() -> Iterator[str]:
     }
     objects |= {name: pkgutil.resolve_name(name) for name in (*API_OBJECTS, *API_MODULES)}
     yield table(("name", "purpose"), [(f"`{name}`", summary(obj)) for name, obj in objects.items()])
-    yield "The built site shows each of them in full below; in Python, use `help(zoo.load)`."
+    roles = [f"`registry.{name.upper()}`" for name in registry.ROLES]
+    yield f"There is one `Role` for each kind of component: {', '.join(roles)}."
+    yield "`registry.ROLES` holds all of them by their names in lower case."
+    yield "The built site shows each row in full below; in Python, use `help(zoo.load)`."
     for name, obj in objects.items():
         path = name if inspect.ismodule(obj) else f"{obj.__module__}.{obj.__qualname__}"
-        label = name.rpartition(".")[2] if name in API_OBJECTS else name
+        label = ".".join(name.split(".")[-2:]) if name in API_OBJECTS else name
         yield f"::: {path}\n    options:\n      heading: {name}\n      toc_label: {label}"
 
     # These docstrings are completed at import, so mkdocstrings cannot read them from the source.
