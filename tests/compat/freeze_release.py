@@ -2,8 +2,9 @@
 
 CHECKOUT is a folder with that release's source. Its code, not that of this repository, writes
 ``releases/VERSION``: short runs, a package, a flow cache, the landmarks that it computes from them,
-its resolved configs, its example plugin, and its public names, arguments and flags. Run this once
-for each release, and add the files with ``git add -f``.
+a folder of ``fit`` with its data and results, its resolved configs, its example plugin, and its
+public names, arguments and flags. Run this once for each release, and add the files with
+``git add -f``.
 """
 
 import ast
@@ -13,6 +14,7 @@ import inspect
 import io
 import json
 import os
+import pkgutil
 import re
 import runpy
 import shutil
@@ -30,11 +32,12 @@ NARROW_MOTION = ["model.motion.width=4", "model.motion.max_width=8", "model.moti
 NARROW_DECODER = ["model.decoder.width=4", "model.decoder.max_width=8", "model.decoder.blocks=1"]
 FLOW = ["data.train.frame_dataset.clips=2", "data.train.frame_dataset.frames_per_clip=4"]
 FOMM = [*NARROW, *NARROW_MOTION, *NARROW_DECODER, "losses.perceptual.width=2"]
+FOMM_RUN = ["fomm_puppets_flow", *FOMM, *FLOW, "data.train.gaps=1,2", "data.train.flow=flow"]
 LORENZ = ["lorenz_puppets", "width=4", "image_size=64", "num_landmarks=4"]
 # version -> run -> config and options. The run "fomm" is also published.
 RUNS = {
     "0.1.0": {
-        "fomm": ["fomm_puppets_flow", *FOMM, *FLOW, "data.train.gaps=1,2", "data.train.flow=flow"],
+        "fomm": FOMM_RUN,
         "monkeynet": [
             *("monkeynet_puppets", *NARROW, *NARROW_MOTION, *NARROW_DECODER),
             *("model.decoder.depth=2", "model.image_critic.widths=2,2,2,2", "image_size=64"),
@@ -42,9 +45,17 @@ RUNS = {
         "lorenz": LORENZ,
     },
     "0.2.0": {
-        "fomm": ["fomm_puppets_flow", *FOMM, *FLOW, "data.train.gaps=1,2", "data.train.flow=flow"],
+        "fomm": FOMM_RUN,
         "lorenz": LORENZ,
     },
+    "0.3.0": {"fomm": FOMM_RUN},
+    "0.4.0": {"fomm": FOMM_RUN},
+}
+SMALL_FIT = ["image_size=32", "width=4", "train.amp=false", "train.iterations=100"]
+# version -> the options of its fit
+FITS = {
+    "0.3.0": [*SMALL_FIT, "model.encoder.levels=2"],
+    "0.4.0": [*SMALL_FIT, "levels=2", "model.instance_detector.encoder.width=4"],
 }
 
 
@@ -103,6 +114,57 @@ def store_runs(checkout, version, out):
     return expected
 
 
+def write_labelled_frames():
+    """Write the folder ``frames``, of two animals, and ``labels.csv`` for five of them."""
+    import cv2
+    import numpy as np
+
+    Path("frames").mkdir()
+    rows = ["file,individual,head_x,head_y,tail_x,tail_y"]
+    for t in range(10):
+        image = np.full((80, 112, 3), 210, np.uint8)
+        for name, x, y, heading in (("a", 20 + 7 * t, 20 + t, 1), ("b", 92 - 7 * t, 60, -1)):
+            head, tail = (x + 9 * heading, y), (x - 9 * heading, y + t % 3)
+            cv2.line(image, head, tail, (60, 60, 60), 5)
+            cv2.circle(image, head, 4, (0, 0, 160), -1)
+            if t % 2 == 0:
+                rows.append(",".join(map(str, (f"{t}.png", name, *head, *tail))))
+        cv2.imwrite(f"frames/{t}.png", image)
+    Path("labels.csv").write_text("\n".join(rows) + "\n")
+
+
+def tracked_points(ref):
+    """Return the points that a model finds in ``frames``; None stands for a missing one."""
+    import numpy as np
+
+    import zoo
+
+    xy = zoo.predict(ref, "frames", num_individuals=2).xy.astype(float).round(3)
+    return np.where(np.isnan(xy), None, xy).tolist()
+
+
+def store_fit(checkout, version, out):
+    """Store a prepared set, the folder of a ``fit`` on it, its package, and results of it."""
+    Path("project").mkdir()
+    os.chdir("project")
+    write_labelled_frames()
+    settings = ["--size", 32, "--workers", 0, "--set", "autocrop=false", "annotations=labels.csv"]
+    run_command(checkout, "prepare", "video", "frames", "--out", "set", *settings)
+    words = ["set", "--out", "fitted", "--json", "--cfg-options", *FITS[version]]
+    result = json.loads(run_command(checkout, "fit", *words))
+    assert result["has_detector"]
+    publish = ["--name", "frozen-fit", "--license", "apache-2.0", "--hardware", "a CPU"]
+    run_command(checkout, "publish", "fitted", *publish, "--out", "package")
+    run_command(checkout, "predict", "fitted", "frames", "--out", "results", "--individuals", 2)
+    points = tracked_points("fitted")
+    # Logs name the machine, and figures would double the size.
+    for pattern in ("*log*", "training.png", "keypoints.png", "*.gif", "panels/*"):
+        for file in list(Path("fitted").rglob(pattern)):
+            file.unlink()
+    shutil.make_archive(str(out / "fit"), "zip", ".")
+    return {"words": words, "points": points}
+
+
 def parameters(function):
     """Return the names of a function's parameters; ``*`` ends the positional ones."""
     found = inspect.signature(function).parameters.values()
@@ -122,6 +184,22 @@ def surface(checkout):
             names[f"{module.__name__}.{name}"] = (
                 parameters(value) if inspect.isfunction(value) else None
             )
+    page = checkout / "docs/reference/api.md"
+    rows = (
+        re.findall(r"^\| `(\w+\.[\w.]+)` \|", page.read_text("utf-8"), re.M)
+        if page.is_file()
+        else []
+    )
+    for row in rows:
+        members = {row: pkgutil.resolve_name(row)}
+        if inspect.ismodule(module := members[row]):
+            members = {
+                f"{row}.{name}": value
+                for name, value in vars(module).items()
+                if name[0] != "_" and getattr(value, "__module__", "").startswith(row)
+            }
+        for name, value in members.items():
+            names[name] = parameters(value) if inspect.isfunction(value) else None
     registered = {}
     for role in registry.ROLES.values():
         for name in role.names():
@@ -156,6 +234,7 @@ def store_modules(checkout, out):
 
 def main(checkout, version):
     sys.path.insert(0, str(checkout))
+    os.environ.update(HF_HUB_OFFLINE="1", HF_HUB_CACHE="no_cache")  # so that fit uses no backbone
     import registry
 
     assert Path(registry.__file__).parents[1] == checkout
@@ -164,12 +243,15 @@ def main(checkout, version):
     files = sorted((checkout / "configs").glob("[a-z]*.py"))
     configs = {file.stem: registry.load_config(file) for file in files}
     (out / "configs.json.gz").write_bytes(gzip.compress(json.dumps(configs).encode(), mtime=0))
-    store_modules(checkout, out)
+    if version == "0.2.0":  # it did not yet say which of its modules are public
+        store_modules(checkout, out)
     # an archive, so that neither pytest nor a formatter touches its files
     shutil.make_archive(str(out / "plugin"), "zip", checkout / "examples" / "plugin")
     with tempfile.TemporaryDirectory() as temporary:
         os.chdir(temporary)
         frozen = {**surface(checkout), "landmarks": store_runs(checkout, version, out)}
+        if version in FITS:
+            frozen["fit"] = store_fit(checkout, version, out)
         os.chdir(out)
     sections = []
     for title, content in frozen.items():

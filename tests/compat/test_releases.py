@@ -4,10 +4,11 @@ import gzip
 import inspect
 import json
 import os
+import pkgutil
+import re
 import shutil
 import sys
 from functools import cache
-from importlib import import_module
 from pathlib import Path
 
 import cv2
@@ -21,7 +22,7 @@ import zoo.cli
 from registry._compat.configs import adapted_arguments, translate_component
 from registry.build import resolve
 from registry.typecheck import check_arguments, get_arguments
-from tests.compat.freeze_release import images, landmarks
+from tests.compat.freeze_release import FITS, images, landmarks, tracked_points
 from tests.support import processes
 
 pytestmark = pytest.mark.usefixtures("short_summaries")
@@ -79,6 +80,38 @@ def test_a_package_opens_verifies_and_can_be_saved_again(version, tmp_path):
     assert landmarks(zoo.load(tmp_path / "again")) == landmarks(model)
 
 
+@pytest.fixture(params=FITS)
+def project(request, tmp_path, monkeypatch):
+    """Unpack a release's frames, set, fit, package and results; return its record of them."""
+    shutil.unpack_archive(RELEASES / request.param / "fit.zip", tmp_path)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_OFFLINE", True)
+    monkeypatch.setattr("huggingface_hub.constants.HF_HUB_CACHE", str(tmp_path / "no_cache"))
+    return frozen(request.param)["fit"]
+
+
+def assert_same_points(actual, expected):
+    np.testing.assert_allclose(np.array(actual, float), np.array(expected, float), atol=0.05)
+
+
+@pytest.mark.slow
+def test_a_model_of_fit_and_its_results_give_the_same_points(project):
+    for ref in ("fitted", "dir:package"):
+        assert_same_points(tracked_points(ref), project["points"])
+    assert_same_points(zoo.Tracks.load("results/frames_landmarks.csv").xy, project["points"])
+    assert zoo.verify("dir:package", deep=True).ok
+
+
+@pytest.mark.slow
+def test_a_moved_folder_of_fit_is_found_finished(project):
+    files = list(Path("fitted/trials").glob("*/last.pth"))
+    weights = [zoo.load(file).state_dict() for file in files]
+    assert len(weights) == 8
+    assert command("fit", *project["words"]) == 0
+    torch.testing.assert_close([zoo.load(f).state_dict() for f in files], weights, rtol=0, atol=0)
+    assert_same_points(tracked_points("fitted"), project["points"])
+
+
 @each_release
 def test_configs_keep_their_names_variables_and_components(version):
     configs = json.loads(gzip.decompress((RELEASES / version / "configs.json.gz").read_bytes()))
@@ -101,16 +134,15 @@ def test_configs_keep_their_names_variables_and_components(version):
 def test_registered_names_take_their_arguments(version):
     for name, arguments in frozen(version)["registered"].items():
         accepted = get_arguments(registry.ROLES[name.partition("/")[0]].get(name))
-        given = dict.fromkeys(set(arguments) - {"*"} - adapted_arguments(name))
-        current = translate_component({"type": name, **given})
-        assert accepted is None or set(current) - {"type"} <= set(accepted), name
+        for argument in set(arguments) - {"*"} - adapted_arguments(name):
+            current = translate_component({"type": name, argument: None})
+            assert accepted is None or set(current) - {"type"} <= set(accepted), (name, argument)
 
 
 @each_release
 def test_public_names_take_their_arguments(version):
     for path, parameters in frozen(version)["names"].items():
-        module, name = path.split(".")
-        value = getattr(import_module(module), name)
+        value = pkgutil.resolve_name(":".join(path.rsplit(".", 1)))
         if parameters is not None:
             signature = inspect.signature(value)
             signature.bind_partial(*parameters[: parameters.index("*")])
@@ -133,18 +165,15 @@ def test_entries_exist(version):
 
 @pytest.mark.slow
 def test_the_example_plugins_pass_their_own_tests(tmp_path):
-    metadata = tmp_path / "keypoint_zoo_example-0.1.0.dist-info"
-    metadata.mkdir()
-    (metadata / "METADATA").write_text("Name: keypoint-zoo-example\nVersion: 0.1.0\n")
-    (metadata / "entry_points.txt").write_text(
-        "[keypoint_zoo.components]\n"
-        "encoders/example/convnext = keypoint_zoo_example.convnext:ConvNext\n"
-        "[keypoint_zoo.entries]\nexample = keypoint_zoo_example:index\n"
-    )
     for version in VERSIONS:
         plugin = tmp_path / version
         shutil.unpack_archive(RELEASES / version / "plugin.zip", plugin)
-        paths = (tmp_path, plugin, Path(zoo.__file__).parents[1])
+        (metadata := plugin / "keypoint_zoo_example-0.1.0.dist-info").mkdir()
+        (metadata / "METADATA").write_text("Name: keypoint-zoo-example\nVersion: 0.1.0\n")
+        project = (plugin / "pyproject.toml").read_text().replace('"', "")
+        groups = re.findall(r"\[project\.entry-points\.(.+?\n)\n", project, re.S)
+        (metadata / "entry_points.txt").write_text("".join(f"[{group}" for group in groups))
+        paths = (plugin, Path(zoo.__file__).parents[1])
         done = processes.run(
             [sys.executable, "-m", "pytest", "-q", "tests", "-k", "not few_iterations"],
             cwd=plugin,
