@@ -16,7 +16,7 @@ from torch import Tensor, nn
 from registry._compat.configs import with_first_names
 from registry.contract import Batch, Landmarks, Outputs
 from registry.errors import ConfigError
-from registry.io.atomic import atomic_write
+from registry.io.atomic import atomic_write, find_stale_files
 
 if TYPE_CHECKING:
     from registry.protocols import BatchPredictor
@@ -48,6 +48,7 @@ class PredictionCache:
             digest.update(name.encode())
             digest.update(_raw_bytes(value))
         self.predictor, self.folder = predictor, folder / digest.hexdigest()[:16]
+        find_stale_files(self.folder, remove=True)  # its writers share it, so nobody claims it
         self.verified = False
         self.files: set[Path] = set()
         self.entries: dict[bytes, Mapping[str, Tensor]] = {}

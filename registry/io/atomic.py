@@ -11,6 +11,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
+from itertools import islice
 from pathlib import Path
 from types import FrameType
 
@@ -154,16 +155,19 @@ def _probe_disk(file: Path) -> int | None:
     return None
 
 
-def find_stale_files(folder: str | os.PathLike[str], *, remove: bool = False) -> list[Path]:
+def find_stale_files(
+    folder: str | os.PathLike[str], *, remove: bool = False, recursive: bool = True
+) -> list[Path]:
     """Return the temporary files and lock files below a folder whose writers have died.
 
     Args:
         folder: links in it are not followed.
         remove: also delete them.
+        recursive: also search its subfolders.
     """
     stale = []
-    for parent, _, names in os.walk(folder):
-        files = (Path(parent, name) for name in sorted(names))
+    for parent, _, names in islice(os.walk(folder), None if recursive else 1):
+        files = (Path(parent, name) for name in sorted(names) if name.startswith("."))
         candidates = (
             file
             for file in files
@@ -177,7 +181,8 @@ def find_stale_files(folder: str | os.PathLike[str], *, remove: bool = False) ->
             elif locks.is_stale(lock_file):
                 stale.append(file)
                 if remove:
-                    file.unlink(missing_ok=True)
+                    with contextlib.suppress(OSError):  # gone, or another user's
+                        file.unlink()
     return stale
 
 

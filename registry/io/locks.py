@@ -92,6 +92,9 @@ def _acquire(file: Path, busy: str) -> tuple[int, bool]:
         try:
             acquired = lock(descriptor, wait=not busy)
             if acquired is False:
+                time.sleep(0.05)  # `is_stale` holds a lock for a moment
+                acquired = lock(descriptor)
+            if acquired is False:
                 raise ConfigError(busy.replace("{}", _read_holder(descriptor)))
             if acquired is None:
                 _queue(descriptor, file, busy)

@@ -22,13 +22,15 @@ from registry.errors import ConfigError
 from registry.io.atomic import atomic_write
 
 RECORD_FILE = "made_from.json"
-# A file that only this command writes, the most specific first.
+# Files that show which command a folder without a record belongs to, the most specific first. A
+# name after "not" must be absent: other programs write a manifest.json too, and a user may keep a
+# run called teacher in another one.
 COMMAND_MARKS = {
-    "manifest.json": "publish",
-    "trials/settings.json": "fit",
-    "trials/detector.pth": "fit",
-    "teacher/last.pth": "distill",
-    "last.pth": "train",
+    ("manifest.json", "model.safetensors"): "publish",
+    ("trials/settings.json",): "fit",
+    ("trials/detector.pth",): "fit",
+    ("teacher/last.pth", "not teacher/config.json"): "distill",
+    ("last.pth",): "train",
 }
 BLOCK_BYTES, MAX_BLOCKS, MAX_FILES = 2**18, 1024, 2000
 
@@ -57,23 +59,29 @@ def digest_files(files: Sequence[str | Path]) -> str:
 def read_record(folder: Path) -> dict[str, Any]:
     """Return the record of a folder: ``command``, and the digests of its ``inputs`` by name.
 
-    ``scored`` is the digest of the checkpoint that ``metrics.json`` is of. Any key may be absent.
+    ``scored`` is the digest of the checkpoint that ``metrics.json`` is of, and ``outputs`` is that
+    of :func:`registry.io.folders.replace_outputs`. Any key may be absent.
 
     Raises:
         ConfigError: the record is damaged.
     """
     file = folder / RECORD_FILE
-    if not file.is_file():
-        commands = (command for mark, command in COMMAND_MARKS.items() if (folder / mark).is_file())
-        return {"command": command} if (command := next(commands, None)) else {}
     try:
-        record = json.loads(file.read_text(encoding="utf-8"))
+        record = json.loads(file.read_text(encoding="utf-8")) if file.is_file() else {}
     except (ValueError, RecursionError):
         record = None
-    if not isinstance(record, dict) or not isinstance(record.get("inputs", {}), dict):
+    if not isinstance(record, dict) or not all(
+        isinstance(record.get(key, {}), dict) for key in ("inputs", "outputs")
+    ):
         raise ConfigError(
             f"'{file}' is damaged. Copy it again, or delete it if the inputs are unchanged."
         )
+    for marks, command in COMMAND_MARKS.items():
+        if "command" not in record and all(
+            (folder / mark.removeprefix("not ")).is_file() != mark.startswith("not ")
+            for mark in marks
+        ):
+            record["command"] = command
     return record
 
 
@@ -110,13 +118,18 @@ def write_record(folder: Path, command: str, inputs: Mapping[str, str | None]) -
 def record_scores(folder: Path) -> None:
     """Record that a folder's ``metrics.json`` is of its present ``last.pth``."""
     if (folder / "last.pth").is_file():
-        _write(folder, {**read_record(folder), "scored": digest_files([folder / "last.pth"])})
+        update_record(folder, scored=digest_files([folder / "last.pth"]))
 
 
 def has_stale_scores(folder: Path) -> bool:
     """Return whether a folder's ``metrics.json`` is known to be of another ``last.pth``."""
     scored = read_record(folder).get("scored")
     return scored is not None and scored != digest_files([folder / "last.pth"])
+
+
+def update_record(folder: Path, **values: Any) -> None:
+    """Replace keys in the record of a folder, whose lock the caller holds."""
+    _write(folder, {**read_record(folder), **values})
 
 
 def _write(folder: Path, record: Mapping[str, Any]) -> None:

@@ -340,7 +340,7 @@ def _train(
     if rank == 0:
         provenance.write_record(work_dir, command, inputs)
         if job.state is None or job.state["iteration"] < settings.iterations:
-            remove_results(work_dir)
+            remove_results(work_dir, job.state["iteration"] if job.state else 0)
         save_config(cfg, work_dir)
     cleanup.callback(job.dashboards.close)
     job.dashboards.open(runner.cfg)

@@ -18,7 +18,7 @@ from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.io.atomic import atomic_write
-from registry.io.locks import exclusive_lock
+from registry.io.folders import claim_folder
 from registry.io.provenance import digest_files
 from registry.runtime import shell
 from registry.runtime.device import select_device
@@ -31,12 +31,8 @@ def default_work_dir(config: str | Path) -> Path:
 
 
 @contextlib.contextmanager
-def lock_work_dir(work_dir: Path, flag: str = "--work-dir") -> Iterator[None]:
-    """Lock a run's folder against other runs; the first process holds the lock for all.
-
-    Args:
-        work_dir: the folder.
-        flag: with which the user has named it, for the message.
+def lock_work_dir(work_dir: Path) -> Iterator[None]:
+    """Claim a run's folder; the first process holds the claim for all.
 
     Raises:
         ConfigError: another run is writing there; in all processes.
@@ -46,12 +42,8 @@ def lock_work_dir(work_dir: Path, flag: str = "--work-dir") -> Iterator[None]:
     errors: list[Exception | None] = [None]
     with contextlib.ExitStack() as stack:
         if rank == 0:
-            message = (
-                f"another training is writing in '{work_dir}' ({{}}). Wait for it, or give another "
-                f"{flag}."
-            )
             try:
-                stack.enter_context(exclusive_lock(work_dir / ".claim", message))
+                stack.enter_context(claim_folder(work_dir, flag="--work-dir"))
             except (ConfigError, OSError) as error:
                 errors = [error]
         if world_size > 1:
@@ -86,10 +78,12 @@ def find_resume_checkpoint(work_dir: Path, resume: str | Path | None) -> Path | 
     return start
 
 
-def digest_training_data(datasets: LazyDatasets, work_dir: Path) -> dict[str, str]:
-    """Return digests of the files of ``data.train`` and ``data.prior``, if they are known."""
+def digest_training_data(
+    datasets: LazyDatasets, work_dir: Path, splits: Sequence[str] = ("train", "prior")
+) -> dict[str, str]:
+    """Return digests of the files of ``data.train`` and ``data.prior``, or of other splits."""
     digests, results = {}, work_dir.absolute()
-    for name in ("train", "prior"):
+    for name in splits:
         dataset = datasets(name)
         while hasattr(dataset, "frame_dataset"):
             dataset = dataset.frame_dataset
@@ -101,8 +95,11 @@ def digest_training_data(datasets: LazyDatasets, work_dir: Path) -> dict[str, st
     return digests
 
 
-def remove_results(work_dir: Path) -> None:
-    """Delete what describes a run's weights, before training changes them."""
+def remove_results(work_dir: Path, iteration: int | None = None) -> None:
+    """Delete what describes a run's weights, before training goes on from an iteration."""
+    for panel in work_dir.glob("panels/*.png"):
+        if iteration is not None and panel.stem.isdecimal() and int(panel.stem) > iteration:
+            panel.unlink()
     for name in (
         "metrics.json",
         "usual.json",

@@ -11,7 +11,7 @@ from typing import Any
 import numpy as np
 
 from components.data.store.reader import FrameStore
-from registry.io.locks import exclusive_lock
+from registry.io.folders import claim_file
 from registry.runtime.progress import write_line
 from zoo.annotate.instances import first_copies, merged_instances, restore_point
 from zoo.annotate.merging import merge_edit
@@ -115,7 +115,7 @@ class LabelProject:
         """
         with self._store_lock, ExitStack() as stack:
             if not self._is_editing:
-                stack.enter_context(exclusive_lock(self.file.with_name(f".{LABELS_FILE}.claim")))
+                stack.enter_context(claim_file(self.file.with_name(LABELS_FILE), wait=True))
                 self.refresh()
                 self._is_editing = True
                 stack.callback(self._end_edit)

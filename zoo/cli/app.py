@@ -19,6 +19,7 @@ import threading
 import warnings
 from collections.abc import Iterator, Sequence
 from importlib import import_module
+from pathlib import Path
 from typing import Any
 
 from zoo._compat.command_line import add_retired_flags, former_document, translate_words
@@ -147,6 +148,13 @@ def _run_command(words: Sequence[str], received: Sequence[int]) -> int:
             warnings.filterwarnings("always", ".* unlike those that the model was trained on")
             options = _parsed(args)
             run, json_file = options.pop("run"), options.pop("json")
+            if isinstance(json_file, str):
+                from registry.io.folders import check_not_input
+
+                named, json_file = json_file, None  # nor may the error be written there
+                values = (value for value in options.values() if isinstance(value, str))
+                check_not_input(Path(named), values, "--json")
+                json_file = named
             if json_file:  # progress is not part of the document
                 stack.enter_context(contextlib.redirect_stdout(sys.stderr))
             result: CommandResult = run(**options)
@@ -185,9 +193,10 @@ def _run_command(words: Sequence[str], received: Sequence[int]) -> int:
         pass  # no JSON output
     elif isinstance(json_file, str):
         from registry.io.atomic import atomic_write
+        from registry.io.folders import claim_file
 
         try:
-            with atomic_write(json_file) as temporary:
+            with claim_file(Path(json_file), wait=True), atomic_write(json_file) as temporary:
                 temporary.write_text(f"{document}\n", encoding="utf-8")
         except OSError as error:  # the text is still printed
             result = _report_error(error, str(error), USAGE)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+from pathlib import Path
 from typing import Any
 
 from zoo.cli.output import CommandResult
@@ -21,11 +22,12 @@ def run(folder: str, write: bool) -> CommandResult:
     from zoo.models.publishing import model_card
     from zoo.package import reader as package_reader
     from zoo.package import schema
-    from zoo.package.writer import write_package
+    from zoo.package.writer import find_stale_folders, recover, write_package
 
-    package = package_reader.open_package(
-        folder.removeprefix("dir:"), weights=write, edited="README.md"
-    )
+    root = Path(folder.removeprefix("dir:"))
+    if write and find_stale_folders(root.absolute()):  # else a backup might get the new card
+        recover(root.absolute())
+    package = package_reader.open_package(root, weights=write, edited="README.md")
     old_card = (package.root / "README.md").read_text("utf-8", "replace")
     text = model_card.render_card(
         package.config,

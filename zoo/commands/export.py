@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Any
 
 from zoo.cli.output import REF_HELP, CommandResult
@@ -39,9 +40,11 @@ def arguments(parser: argparse.ArgumentParser) -> None:
 def run(ref: str, out: str, format: Any, images: Sequence[str], **options: Any) -> CommandResult:
     """Run the command."""
     from components.data.media.images import read_image
+    from registry.io.folders import check_not_input
     from zoo.models.export import export
     from zoo.models.load import load
 
+    check_not_input(Path(out), [ref, *(images or ())])
     model, batch = load(ref), None
     if images:
         if model.preprocess is None:

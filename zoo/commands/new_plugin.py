@@ -56,9 +56,9 @@ def run(name: str, out: str | None = None) -> CommandResult:
     dashed = normalize_name(name)
     underscored = dashed.replace("-", "_")
     folder = Path(out or f"keypoint-zoo-{dashed}")
-    if folder.is_symlink() or folder.exists():
-        raise FileExistsError(f"{folder} already exists. Give another --out DIR.")
     with staging_folder(folder.absolute()) as staging, translate_disk_errors(folder):
+        if folder.is_symlink() or folder.exists():
+            raise FileExistsError(f"{folder} already exists. Give another --out DIR.")
         files = write_plugin(staging, dashed)
         staging.rename(folder)
     config = f"keypoint_zoo_{underscored}/configs/{underscored}_convnext_regressor.py"

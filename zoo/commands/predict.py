@@ -104,9 +104,9 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
     from registry.runtime.device import use_device
     from zoo.inference.predict import predict_to_files
 
-    results = []
+    results, left_out = [], dict[str, Exception]()
     with use_device(device), _explain_wrong_model(options["ref"]):
-        for result in predict_to_files(**options):
+        for result in predict_to_files(**options, on_error=left_out.__setitem__):
             summary = f"{result.table}: {result.frames} frames, {result.landmarks} landmarks"
             if result.individuals > 1:
                 summary += f", {result.individuals} individuals"
@@ -124,7 +124,9 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
     if overlays := [path for result in results for path in result.drawn]:
         more = f" and {len(overlays) - 1} more" if len(overlays) > 1 else ""
         notice(f"look at the points: {overlays[0]}{more}")
-    has_damaged_input = any(result.frames < result.stated for result in results)
+    if left_out:
+        notice(f"without results, for the reasons above: {', '.join(left_out)}")
+    has_damaged_input = left_out or any(result.frames < result.stated for result in results)
     return CommandResult(results, (), PARTIAL if has_damaged_input else OK)
 
 

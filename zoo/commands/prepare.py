@@ -239,13 +239,14 @@ def _prepare_dataset(
     document["label_findings"] = findings
     if any(finding.is_error for finding in findings):
         return CommandResult(document, lines, FAILED)
-    if reader.own_recordings and result.new:
+    if reader.own_recordings:  # also without new clips: labels may differ, or a call was killed
         from components.data.store.contact_sheets import write_contact_sheets
+        from registry.io.folders import claim_folder
 
-        sheets = write_contact_sheets(folder)
+        with claim_folder(folder):
+            sheets = write_contact_sheets(folder)
         more = f" and {len(sheets) - 1} more" if len(sheets) > 1 else ""
         lines.append(f"check that the pictures show the whole subject: {sheets[0]}{more}")
-    if reader.own_recordings:
         if reader.keypoint_names:
             words = [str(folder), "--out", f"work_dirs/{folder.name}"]
             lines.append(f"next: keypoint-zoo fit {shell.join(words)}")

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from registry.errors import ConfigError, did_you_mean
 from registry.io.atomic import atomic_write
+from registry.io.folders import claim_file
 from zoo.package.schema import check_license
 
 if TYPE_CHECKING:
@@ -151,12 +152,12 @@ def _build_with_weights(
 
 def _write_safetensors(state: dict[str, Tensor], out: Path, license: str, overwrite: bool) -> Path:
     """Write a file of tensors, atomically."""
-    if out.exists() and not overwrite:
-        raise FileExistsError(f"'{out}' already exists. Give another --out.")
     if out.suffix != ".safetensors":
         raise ConfigError(f"--out '{out}': {VGG} writes one file. Give --out NAME.safetensors.")
     from zoo.package.safetensors_io import to_bytes
 
-    with atomic_write(out, sync=True) as temp_path:
+    with claim_file(out, wait=True), atomic_write(out, sync=True) as temp_path:
+        if out.exists() and not overwrite:
+            raise FileExistsError(f"'{out}' already exists. Give another --out.")
         temp_path.write_bytes(to_bytes(state, {"license": license}))
     return out

@@ -14,12 +14,12 @@ from registry.config.loader import load_config
 from registry.config.options import parse_options
 from registry.config.sections import parse_section
 from registry.errors import ConfigError
-from registry.io import checkpoint, provenance
+from registry.io import checkpoint
+from registry.io.folders import claim_folder
 from registry.runtime.device import select_device, use_device
 from registry.runtime.progress import write_line
 from registry.training.job import Job
 from registry.training.runner import train_and_evaluate
-from registry.training.work_dir import lock_work_dir
 from zoo.distillation.adaptation import (
     SUMMARY_FILE,
     TooFewAnimalsError,
@@ -85,8 +85,7 @@ def distill(
     recordings = _find_recordings_to_adapt(model, teacher, data, out, overrides)
     student_options = {"data.train.root": str(data), **overrides}
     cfg = None if recordings else _build_config(model, teacher, student_options)
-    with lock_work_dir(out, "--out"):
-        provenance.check_owner(out, "distill")
+    with claim_folder(out, owner="distill", reentrant=True):
         _save_teacher(model, out)
         if cfg is None:
             try:
@@ -99,9 +98,9 @@ def distill(
                 shutil.rmtree(out / ADAPTATION_DIR)
                 cfg = _build_config(model, teacher, student_options)
         cfg = reconcile_with_run(cfg, out)
-    return train_and_evaluate(
-        cfg, out, resume="auto", device=device, init_root=out, command="distill"
-    )
+        return train_and_evaluate(
+            cfg, out, resume="auto", device=device, init_root=out, command="distill"
+        )
 
 
 def _find_recordings_to_adapt(

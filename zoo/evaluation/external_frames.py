@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import shutil
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -19,6 +18,9 @@ from registry.contract import Batch, Outputs, need
 from registry.data.loader import LazyDatasets, evenly_spaced, iter_batches
 from registry.errors import ConfigError
 from registry.evaluation.evaluator import evaluate
+from zoo.package.writer import staging_folder
+
+MAX_INPUT_CHANGE = 1.0  # in mean grey levels; another decoder differs by less
 
 
 def score_frames(
@@ -40,7 +42,8 @@ def score_frames(
         The rows of a metrics.json; empty if the folder was just created.
 
     Raises:
-        ConfigError: there is no such config, or an image is missing or has another size.
+        ConfigError: there is no such config, an image is missing or has another size, or the test
+            data have changed.
     """
     cfg = load_config(config, options)
     context = cfg["model"].get("train_context")
@@ -51,19 +54,18 @@ def score_frames(
     if dataset is None:
         raise ConfigError(f"{config} has no test data.")
     # renamed at the end, so that an interrupted export is not mistaken for a complete one
-    staging = folder.with_name(f"{folder.name}.part")
-    shutil.rmtree(staging, ignore_errors=True)
-    indices = evenly_spaced(len(dataset), settings.max_items)
-    for arrays in iter_batches(dataset, indices, settings.batch_size):
-        for i, name in enumerate(arrays["name"]):
-            if context:
-                inputs = arrays["frames"][i, :context]
-            else:
-                inputs = [arrays["source"][i], arrays.get("driving", arrays["target"])[i]]
-            (staging / name / "seen").mkdir(parents=True)
-            for index, image in enumerate(inputs):
-                write_png(staging / name / "seen" / f"{index:04d}.png", image.numpy())
-    staging.rename(folder)
+    with staging_folder(folder.absolute()) as staging:
+        indices = evenly_spaced(len(dataset), settings.max_items)
+        for arrays in iter_batches(dataset, indices, settings.batch_size):
+            for i, name in enumerate(arrays["name"]):
+                if context:
+                    inputs = arrays["frames"][i, :context]
+                else:
+                    inputs = [arrays["source"][i], arrays.get("driving", arrays["target"])[i]]
+                for index, image in enumerate(inputs):
+                    write_png(staging / name / "seen" / f"{index:04d}.png", image.numpy())
+        if not folder.exists():  # else another command has written them meanwhile
+            staging.rename(folder)
     return []
 
 
@@ -96,6 +98,9 @@ class _StoredPredictions(nn.Module):
         else:
             target = need(batch, "target")[:, None]
         names = need(batch, "name")
+        first = need(batch, "frames")[:, 0] if self.context else need(batch, "source")
+        for name, image in zip(names, first):
+            self._check_input(self.folder / name / "seen" / "0000.png", image)
         per_item = [
             self._read_samples(self.folder / name / "drawn", target.shape[1:]) for name in names
         ]
@@ -107,6 +112,16 @@ class _StoredPredictions(nn.Module):
         if self.context:
             return Outputs(frames=predicted[:, 0], extra={"samples": predicted[:, 1:]})
         return Outputs(render=predicted[:, 0, 0])
+
+    def _check_input(self, file: Path, image: torch.Tensor) -> None:
+        """Refuse predictions whose stored input differs from the present one, (3, H, W)."""
+        present = image.movedim(0, -1).float().cpu().numpy() * 255
+        stored = read_image(file) if file.is_file() else present
+        if stored.shape == present.shape and np.abs(stored - present).mean() > MAX_INPUT_CHANGE:
+            raise ConfigError(
+                f"the test data have changed since '{file}' was written. Repeat the options of the "
+                "first call, or give another folder."
+            )
 
     def _read_samples(self, root: Path, shape: Sequence[int]) -> Any:
         """Return the forecasts (N, T, H, W, 3) in a folder, or in its subfolders."""

@@ -11,9 +11,9 @@ from typing import Any
 from components.data.store.label_checks import check_crops
 from components.data.store.reader import FrameStore
 from registry.config.options import parse_options
+from registry.io.folders import claim_folder
 from registry.runtime.device import use_device
 from registry.runtime.progress import log_to, write_line
-from registry.training.work_dir import lock_work_dir
 from zoo._compat import released_fit
 from zoo.fewshot import settings, warm_start
 from zoo.fewshot.assembly import Assembler
@@ -123,12 +123,14 @@ def fit(
     with use_device(device):
         if released_fit.has_begun(out):
             is_newer = any(each is not None for each in (init, config, minutes, plan))
-            return released_fit.resume(
-                data, out, labels, model, given, has_newer_arguments=is_newer
-            )
+            # That recipe trains `out` itself, perhaps in another process, which then claims it.
+            with claim_folder(out / TRIALS_DIR):
+                return released_fit.resume(
+                    data, out, labels, model, given, has_newer_arguments=is_newer
+                )
         recipe = load_recipe(config, given)
         check_request(recipe, minutes, plan)
-        with lock_work_dir(out, "--out"):
+        with claim_folder(out, owner="fit"):
             return _fit(recipe, data, out, labels, model, init, Request(minutes, plan, start))
 
 

@@ -13,6 +13,7 @@ from numpy.typing import NDArray
 from components.data.store.reader import FrameStore
 from components.data.store.suspect_labels import SuspectLabel, find_suspects, write_suspects
 from registry.evaluation.evaluator import write_metrics
+from registry.runtime.progress import write_line
 from zoo._compat.fit_outputs import ReleasedFitFields
 from zoo.fewshot import cross_validation as cv
 from zoo.fewshot.assembly import RUN_LOGS
@@ -136,6 +137,8 @@ def summarize(
     write_suspects(out, suspects)
     baselines = cv.mean_baseline_errors([run / "metrics.json" for run in fold_runs])
     rows = {method: cv.error_row(each, names, baselines) for method, each in predictions.items()}
+    if probe is None and (ridge := out / "ridge").is_dir():
+        write_line(f"{ridge} is of an earlier call with --model, and is left as it is.")
     if probe is not None:
         probe.save(method_folder(out, "ridge"))
         by_name = dict(zip(probe.frame_names, probe.cross_predict(folds)))

@@ -43,8 +43,7 @@ SELF_TRAINING_VARIABLES = (
 
 
 def check_folder(out: Path) -> None:
-    """Raise ConfigError if ``fit`` would overwrite a model that it has not made."""
-    provenance.check_owner(out, "fit")
+    """Raise ConfigError if ``fit`` would overwrite a model that was trained further."""
     for file in (out / name / "last.pth" for name in ("", "small", "large")):
         with contextlib.suppress(ConfigError):  # one that is missing or damaged is written again
             state = checkpoint.load(file)

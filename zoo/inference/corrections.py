@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import shutil
 import tempfile
 from collections.abc import Sequence
@@ -14,11 +13,11 @@ import numpy as np
 
 from components.data.formats.labels import Labels
 from registry.io.atomic import atomic_write
+from registry.io.folders import sha256
 from registry.runtime.progress import write_line
 from zoo.inference.anchors import poses_around_swaps
-from zoo.package.backbones import file_sha256
 from zoo.results.output_folder import OutputFolder
-from zoo.results.result_record import DIGESTS_SUFFIX, RECORD_SUFFIX, ResultRecord, read_digests
+from zoo.results.result_record import RECORD_SUFFIX, EarlierResult
 from zoo.results.track_formats import FORMATS
 from zoo.results.tracks import Tracks
 
@@ -26,13 +25,12 @@ TOLERANCE_PX = 1e-3
 
 
 def read_swaps(
-    root: Path, name: str, keypoints: Sequence[str]
+    earlier: EarlierResult, keypoints: Sequence[str]
 ) -> tuple[Sequence[int], Labels | None]:
     """Return the frames at which a person has swapped a result, and the poses around them."""
-    with contextlib.suppress(FileNotFoundError, ValueError):  # a damaged one holds nothing to keep
-        record = ResultRecord.read(root / (name + RECORD_SUFFIX))
-        if record.swap_frames and list(record.tracks.names) == list(keypoints):
-            return record.swap_frames, poses_around_swaps(record.tracks, record.swap_frames)
+    record = earlier.record
+    if record and record.swap_frames and list(record.tracks.names) == list(keypoints):
+        return record.swap_frames, poses_around_swaps(record.tracks, record.swap_frames)
     return (), None
 
 
@@ -49,8 +47,9 @@ def keep_corrections(
 
     Swaps are carried over if the new tracks have the same poses in each frame. Otherwise, and if a
     result was edited in another program, the old files are copied to ``NAME_corrected_N/``. A file
-    without a recorded digest counts as edited unless it equals the new one. A line on stderr says
-    what was done.
+    without a recorded digest counts as edited unless it equals the new one. The result of another
+    recording of the same name is copied to ``NAME_replaced_N/``. A line on stderr says what was
+    done.
 
     Args:
         root, name: the folder and the name of the results, which are about to be overwritten.
@@ -61,10 +60,8 @@ def keep_corrections(
     Returns:
         The tracks to write, and whether they have a person's identities.
     """
-    record_file, record = root / (name + RECORD_SUFFIX), None
-    with contextlib.suppress(FileNotFoundError, ValueError):  # a damaged one holds nothing to keep
-        record = ResultRecord.read(record_file)
-    digests = read_digests(root / (name + DIGESTS_SUFFIX)) if record is None else record.files
+    earlier = EarlierResult.read(root, name)
+    record, digests = earlier.record, earlier.digests
     known = {*digests.values(), *(record.replaced if record else ())}
     carries_over = loses_swaps = False
     if record is not None and record.is_proofread:
@@ -75,12 +72,21 @@ def keep_corrections(
             tracks = replace(tracks, xy=old.xy, scores=old.scores, doubtful=old.doubtful)
     requested = (f"{name}_landmarks{FORMATS[each][0]}" for each in ("csv", *formats))
     files = [file for file in dict.fromkeys((*digests, *requested)) if (root / file).is_file()]
-    edited = {file: sha for file in files if (sha := file_sha256(root / file)) not in known}
-    if edited:  # or written by an earlier release, or by a call that was interrupted
+    edited = {file: sha for file in files if (sha := sha256(root / file)) not in known}
+    is_other = bool(files) and earlier.is_of_another_recording(tracks)
+    if edited or is_other:  # or written by an earlier release, or by a call that was interrupted
         new = _digest_results(name, tracks, formats, size_columns)
         edited = {file: sha for file, sha in edited.items() if sha not in new}
-    if edited or loses_swaps:
-        folder = _copy_aside(root, name, [*files, record_file.name] if record else files)
+        is_other = is_other and sha256(root / files[0]) not in new  # else it is a copy
+    files += [name + RECORD_SUFFIX] if record else []
+    if is_other and not (edited or loses_swaps):
+        folder = _copy_aside(root, f"{name}_replaced", files)
+        write_line(
+            f"{name}: the result of another recording, {earlier.source}, had this name. It is kept "
+            f"in {folder}. Predict both in one command, or give each its own --out."
+        )
+    elif edited or loses_swaps:
+        folder = _copy_aside(root, f"{name}_corrected", files)
         was = "was" if loses_swaps or edited.keys() & digests.keys() else "may have been"
         write_line(
             f"{name}: the new tracks follow your swaps. The earlier result is kept in {folder}."
@@ -99,11 +105,11 @@ def _digest_results(
     """Return the SHA-256 of each file that the tracks would be written as."""
     with tempfile.TemporaryDirectory() as folder:
         OutputFolder(Path(folder), ()).write(name, tracks, formats, size_columns=size_columns)
-        return {file_sha256(file) for file in Path(folder).rglob("*") if file.is_file()}
+        return {sha256(file) for file in Path(folder).rglob("*") if file.is_file()}
 
 
-def _copy_aside(root: Path, name: str, files: Sequence[str]) -> Path:
-    folders = (root / f"{name}_corrected_{number}" for number in count(1))
+def _copy_aside(root: Path, stem: str, files: Sequence[str]) -> Path:
+    folders = (root / f"{stem}_{number}" for number in count(1))
     folder = next(folder for folder in folders if not folder.exists())
     for file in files:
         with atomic_write(folder / file) as temporary:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import copy
 import os
 import tempfile
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, cast
@@ -17,6 +17,7 @@ from numpy.typing import NDArray
 
 from components.data.store.reader import is_prepared
 from components.visualization.images import write_png
+from registry.io.folders import LeftOut, claim_file
 from registry.runtime.device import fast_bfloat16, select_device
 from registry.runtime.distributed import init_independent_ranks
 from registry.runtime.progress import write_line
@@ -31,7 +32,8 @@ from zoo.recordings.inputs import open_recordings
 from zoo.recordings.recording import Recording, check_exists, recording_name
 from zoo.results.output_folder import OutputFolder
 from zoo.results.overlays import write_overlays
-from zoo.results.track_formats import FORMATS_WITH_TIMES, check_formats
+from zoo.results.result_record import EarlierResult
+from zoo.results.track_formats import FORMATS, FORMATS_WITH_TIMES, check_formats
 from zoo.results.tracks import Tracks
 
 Source = ImageLike | NDArray[Any] | torch.Tensor | Iterable[ImageLike | NDArray[Any] | torch.Tensor]
@@ -183,29 +185,34 @@ def predict_to_files(
     launcher: str = "none",
     num_individuals: int | None = None,
     identities: str | Path | None = None,
+    on_error: Callable[[str, Exception], None] | None = None,
 ) -> Iterator[PredictionResult]:
     """Write landmarks and overlays of several inputs; yield each recording when it is finished.
 
     Until then, the points of a video or prepared set are kept in ``NAME_landmarks.unfinished``, so
-    that the same call resumes after an interruption.
+    that the same call resumes after an interruption. An input that cannot be read, or whose results
+    another command is writing, does not stop the others: its error is raised after them.
 
     Args:
         ref: as for ``zoo.load``.
         inputs: images, folders of images, videos, and sets made by ``keypoint-zoo prepare``.
         out: folder for the results, ``NAME_landmarks.*``. An input, or the result of another one,
-            is never overwritten, and corrections of an earlier result are kept.
+            is never overwritten, and corrections of an earlier result are kept. The other formats
+            of an earlier result are written again.
         batch_size, smooth, min_score, fps, num_individuals, identities: as for :func:`predict`.
         formats: keys of `zoo.results.track_formats.FORMATS` to write beside the CSV.
         crop: as for :func:`predict`, but the crops are kept in ``out`` and reused.
         video: also write overlays of videos and prepared sets.
         amp: autocast to bfloat16, unless the device would only emulate it.
         launcher: none, pytorch (torchrun), slurm or mpi; its processes share the inputs.
+        on_error: if any input has succeeded, this is called at the end with each of the others and
+            its error, which is then not raised.
 
     Raises:
         ZooError, ConfigError: the model does not exist, or does not take images.
         OSError, ValueError: an input cannot be read, or a result cannot be written.
     """
-    paths = [Path(path) for path in inputs]
+    paths = list({Path(path).absolute(): Path(path) for path in inputs}.values())
     for path in paths:
         check_exists(path)
     if Path(out).exists() and not Path(out).is_dir():
@@ -220,25 +227,47 @@ def predict_to_files(
     predictor.amp = amp and fast_bfloat16(best_device(), backward=False)
     if amp and not predictor.amp:
         write_line("--amp is ignored: this device would only emulate bfloat16, which is slower.")
-    folder = OutputFolder(Path(out), paths)
-    # All inputs are opened now, so that a bad one does not fail after hours of work on others.
-    opened: list[list[Recording] | None] = []  # None is yet to be cropped
+    folder = OutputFolder(Path(out), [*paths, identities] if identities else paths)
+    left_out = LeftOut(OSError, ValueError)
+    is_batch, has_result = len(paths) > 1, False
+    # All inputs are opened now, so that a bad one is named before hours of work on the others.
+    opened: dict[Path, list[Recording] | None] = {}  # None is yet to be cropped
+    own = paths[rank::world_size]
     for path in paths:
-        if crop and not is_prepared(path):
-            opened.append(None)
-            named = [path, *list_croppable(path)]
-        else:
-            opened.append(recordings := _open(predictor, path))
-            named = [recording.path for recording in recordings]
+        named = [path]
+        with left_out.trying(path, announce=is_batch) if path in own else suppress(*left_out.kinds):
+            if crop and not is_prepared(path):
+                named += list_croppable(path)
+                opened[path] = None
+            else:
+                opened[path] = recordings = _open(predictor, path)
+                named = [recording.path for recording in recordings]
         if world_size > 1:  # a name depends on those before it, and all ranks must agree
             for each in named:
                 folder.result_name(each)
-    for path, pending in list(zip(paths, opened))[rank::world_size]:
-        if pending is None:
+    for path in own:
+        if path not in opened:
+            folder.result_name(path)  # so that no name changes once this input is mended
+        elif opened[path] is None:
             crops = folder.root / f"{folder.result_name(path)}_cropped"
-            path, pending = crops, _crop_and_open(predictor, path, crops)
+            with left_out.trying(path, announce=is_batch), claim_file(crops):
+                path, opened[crops] = crops, _crop_and_open(predictor, path, crops)
+        pending = opened.pop(path, None) or []
+        is_batch |= len(pending) > 1
         while pending:  # each is let go, with its timestamps, when it is done
-            yield _write_results(predictor, path, pending.pop(0), folder, formats, video)
+            name, result = folder.result_name(pending[0].path), None
+            recording = pending.pop(0)
+            with left_out.trying(recording.path, announce=is_batch), folder.claim(name):
+                result = _write_results(predictor, path, recording, folder, formats, video)
+            del recording
+            if result is not None:
+                has_result = True
+                yield result
+    if on_error is None or not has_result:
+        left_out.raise_first()
+    else:
+        for name, error in left_out.errors.items():
+            on_error(name, error)
 
 
 def make_predictor(model: Model | str | Path, device: str | None, **options: Any) -> Predictor:
@@ -309,21 +338,23 @@ def _write_results(
     name, resume_files = folder.result_name(recording.path), {}
     folder.protect(recording.images)
     if not recording.is_images:
-        folder.root.mkdir(parents=True, exist_ok=True)
         for clip in recording.clips:
             stem = f"{name}_{clip}" if recording.is_prepared else name
-            resume_files[clip] = folder.reserve(f"{stem}_landmarks.unfinished")
-    if video and recording.reader is not None:
-        folder.check_free(f"{name}_landmarks.mp4")  # before the work, rather than after it
-    swap_frames, proofread = read_swaps(folder.root, name, predictor.model.keypoints["names"])
+            resume_files[clip] = folder.check_free(f"{stem}_landmarks.unfinished")
+    suffixes = [FORMATS[each][0] for each in ("csv", *formats)]
+    for suffix in [*suffixes, ".mp4"] if video and recording.reader is not None else suffixes:
+        folder.check_free(f"{name}_landmarks{suffix}")  # before the work, rather than after it
+    earlier = EarlierResult.read(folder.root, name)
+    swap_frames, proofread = read_swaps(earlier, predictor.model.keypoints["names"])
     prediction = predictor.run(recording, name, resume_files, proofread)
     # Programs read the CSV by position, and that of a prepared set has no width and height.
     size_columns = not recording.is_prepared
+    renewed = folder.earlier_formats(name, earlier)
     tracks, is_proofread = keep_corrections(
         folder.root,
         name,
         prediction.tracks,
-        formats,
+        (*formats, *renewed),
         size_columns=size_columns,
         is_anchored=prediction.is_proofread,
     )
@@ -335,6 +366,7 @@ def _write_results(
     overlays = (
         write_overlays(recording, tracks, folder, name) if video or recording.is_images else ()
     )
+    folder.remove_outdated_overlays(name, tracks, overlays, size_columns=size_columns)
     table, *files = folder.write(
         name,
         tracks,
@@ -342,6 +374,8 @@ def _write_results(
         size_columns=size_columns,
         is_proofread=is_proofread,
         swap_frames=swap_frames if is_proofread else (),
+        renewed=renewed,
+        earlier=earlier.digests,
     )
     for file in resume_files.values():
         file.unlink()

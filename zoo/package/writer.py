@@ -77,14 +77,14 @@ def write_package(
 
 
 @contextmanager
-def staging_folder(dest: Path) -> Iterator[Path]:
-    """Yield a new folder beside ``dest``, deleted afterwards; other writers of ``dest`` wait.
+def staging_folder(dest: Path, *, wait: bool = True) -> Iterator[Path]:
+    """Claim ``dest`` as ``claim_file`` does, and yield a new folder beside it, deleted afterwards.
 
     Temporary folders left by killed writers of ``dest`` are removed first.
     """
-    from registry.io.locks import exclusive_lock
+    from registry.io.folders import claim_file
 
-    with exclusive_lock(_lock_path(dest)) as locked:
+    with claim_file(dest, wait=wait) as locked:
         _clean_up(dest, locked)
         staging = _temporary_path(dest, "staging")
         staging.mkdir()
@@ -108,10 +108,6 @@ def check_destination(dest: Path, overwrite: bool) -> None:
 def _require_free(dest: Path, overwrite: bool) -> None:
     if problem := _destination_problem(dest, overwrite):
         raise FileExistsError(f"'{dest}' {problem}")
-
-
-def _lock_path(dest: Path) -> Path:
-    return dest.with_name(f".{dest.name}.claim")
 
 
 def _temporary_path(dest: Path, suffix: str) -> Path:
@@ -206,9 +202,10 @@ def find_unfinished(root: Path) -> Sequence[Path]:
 
 def find_stale_folders(dest: Path) -> Sequence[Path]:
     """Return the temporary folders of killed writers; none while a writer holds the lock."""
+    from registry.io.folders import lock_file_of
     from registry.io.locks import is_stale
 
-    lock_file = _lock_path(dest)
+    lock_file = lock_file_of(dest)
     if lock_file.exists() and not is_stale(lock_file):
         return []
     return temporary_folders(dest)
@@ -216,9 +213,9 @@ def find_stale_folders(dest: Path) -> Sequence[Path]:
 
 def recover(dest: Path) -> Sequence[Path]:
     """Restore or delete the temporary folders of killed writers, and return them."""
-    from registry.io.locks import exclusive_lock
+    from registry.io.folders import claim_file
 
-    with exclusive_lock(_lock_path(dest)) as locked:
+    with claim_file(dest, wait=True) as locked:
         return _clean_up(dest, locked)
 
 

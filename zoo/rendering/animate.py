@@ -21,6 +21,7 @@ from components.data.media.video_writer import write_gif, write_video
 from components.steps.relative_motion import pose_distance, relative_motion
 from registry.contract import Landmarks, Outputs
 from registry.errors import ConfigError
+from registry.io.folders import check_not_input, claim_file
 from registry.runtime.progress import track_progress
 from zoo.models.load import best_device, load
 from zoo.recordings.recording import is_single_image
@@ -171,12 +172,13 @@ def animate(
             num_written += 1
 
     times = None if reader is None else uneven_times(reader)
-    if out.suffix.lower() == ".gif":
-        write_gif(out, iter_output_frames(), fps, times=times)
-    else:
-        may_have_audio = reader is not None and driving.suffix.lower() not in SILENT_SUFFIXES
-        sound = driving if may_have_audio else None
-        write_video(out, iter_output_frames(), fps, sound=sound, times=times)
+    with claim_file(out):
+        if out.suffix.lower() == ".gif":
+            write_gif(out, iter_output_frames(), fps, times=times)
+        else:
+            may_have_audio = reader is not None and driving.suffix.lower() not in SILENT_SUFFIXES
+            sound = driving if may_have_audio else None
+            write_video(out, iter_output_frames(), fps, sound=sound, times=times)
     num_unreadable = reader.missing if reader else 0
     return AnimationResult(out, num_written, num_written + num_unreadable, best_index)
 
@@ -196,8 +198,7 @@ def check_paths(out: Path, *inputs: Path) -> None:
     for path in inputs:
         if not path.exists():
             raise FileNotFoundError(f"there is no input '{path}'. Give an image and a video.")
-        if out.exists() and out.samefile(path):
-            raise ValueError(f"--out '{out}' is an input. Give another --out.")
+    check_not_input(out, inputs)
 
 
 def iter_batches(

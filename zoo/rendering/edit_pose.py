@@ -21,6 +21,7 @@ from components.visualization.images import to_uint8, write_png
 from registry._compat.signatures import accepts_old_names
 from registry.contract import Landmarks, Outputs, need
 from registry.errors import ConfigError
+from registry.io.folders import claim_file
 from registry.runtime.threads import take_turns
 from zoo.models.load import best_device, load
 from zoo.rendering.canvas import LAYERS, Canvas, renders_any_size, require_any_size, with_box
@@ -225,7 +226,8 @@ def edit(
         if not 0 <= landmark < len(pixels):
             raise ValueError(f"--move: landmarks are 0 to {len(pixels) - 1}, not {landmark}.")
         pixels[landmark] += offset
-    write_png(Path(out), editor.draw(0, to_normalized(pixels, affine), layer=layer))
+    with claim_file(Path(out), inputs=[image]):
+        write_png(Path(out), editor.draw(0, to_normalized(pixels, affine), layer=layer))
     landmarks: list[list[float]] = pixels.tolist()
     return landmarks
 
@@ -273,5 +275,6 @@ def swap(
     for appearance in indices:
         cells = [make_cell(editor.draw(pose, appearance=appearance)) for pose in indices]
         rows.append(np.hstack([originals[appearance], *cells]))
-    write_png(Path(out), np.vstack(rows))
+    with claim_file(Path(out), inputs=images):
+        write_png(Path(out), np.vstack(rows))
     return len(indices)

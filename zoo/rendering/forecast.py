@@ -15,6 +15,7 @@ from components.data.media.video import VideoReader, iter_frames
 from components.data.media.video_writer import write_gif, write_video
 from components.visualization.images import BORDER_COLOURS, BORDER_WIDTH, add_border, to_uint8
 from registry.errors import ConfigError
+from registry.io.folders import claim_file
 from zoo.models.load import best_device, load
 from zoo.models.preprocess import Preprocess
 from zoo.recordings.recording import is_single_image
@@ -73,7 +74,8 @@ def forecast(
     output = draw(model, with_box(preprocess, box), list(context), frames, border)
     fps = PLAYBACK_FPS if clip.is_dir() or is_single_image(clip) else VideoReader(clip).fps
     write = write_gif if out.suffix.lower() == ".gif" else write_video
-    write(out, output, fps)
+    with claim_file(out):
+        write(out, output, fps)
     return len(context)
 
 

@@ -11,6 +11,7 @@ from typing import Any
 from registry.data.out_of_distribution import predict_command
 from registry.errors import ConfigError
 from registry.evaluation.results_table import RIDGE_KEY
+from registry.io.folders import claim_file
 from zoo.catalog.model_refs import parse_reference
 from zoo.evaluation.evaluate import score
 from zoo.formatting import format_number
@@ -90,7 +91,8 @@ def report(ref: str | Path, out: str | Path | None = None) -> tuple[Path, list[s
             page += [f"<h2>{caption}</h2>", html_image(image, caption)]
     page += ["<h2>Usage</h2>", f"<pre>{html.escape(command)}</pre>"]
     path = Path(out) if out is not None else folder / "report.html"
-    write_text(path, html_page(title, page))
+    with claim_file(path, inputs=[ref, *images]):
+        write_text(path, html_page(title, page))
     return path, findings
 
 

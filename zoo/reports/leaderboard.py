@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+import hashlib
 import json
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -9,9 +11,14 @@ from typing import Any
 
 from components.visualization.curves import plot_curves
 from components.visualization.images import write_png
-from registry.config.files import find_config, inherited_files
+from registry.config.files import find_config
+from registry.config.loader import load_config
+from registry.config.sections import parse_section
+from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
+from registry.io.folders import LeftOut, claim_folder, replace_outputs
 from registry.runtime.progress import write_line
+from registry.training.work_dir import digest_training_data
 from zoo.errors import ZooError
 from zoo.evaluation.evaluate import score
 from zoo.formatting import to_json
@@ -36,36 +43,63 @@ def leaderboard(
         The score rows of each model, and the error message of each model that failed.
 
     Raises:
-        ConfigError: there is no such config.
+        ConfigError: there is no such config, or another command is writing in ``out``.
     """
-    file = out / "leaderboard.json"
-    config_text = "".join(path.read_text("utf-8") for path in inherited_files(find_config(data)))
-    scores: dict[str, Rows] = {}
-    if file.is_file() and (previous := json.loads(file.read_text("utf-8")))["of"] == config_text:
-        scores = previous["scores"]
-    failed = {}
-    for number, ref in enumerate(refs, 1):
-        write_line(f"model {number} of {len(refs)}: {ref}")
-        try:
-            scores[ref] = score(ref, data=data)
-        except (ConfigError, ZooError) as error:
-            failed[ref] = str(error)
-            continue
-        out.mkdir(parents=True, exist_ok=True)
-        write_text(file, json.dumps(to_json({"of": config_text, "scores": scores}), indent=2))
-        plots = {}
-        for title, plot in plot_protocols(scores).items():
-            plots[title] = out / f"{title.partition(' ')[0].replace(':', '.')}.png"
-            write_png(plots[title], plot)
-        title = f"Models on {data}"
-        write_tables(
-            out / "leaderboard",
-            title,
-            leaderboard_tables(scores),
-            leaderboard_warnings(scores),
-            plots,
+    file, config_text = out / "leaderboard.json", find_config(data).read_text("utf-8")
+    left_out = LeftOut(ZooError, OSError, ValueError)
+    with claim_folder(out):
+        inputs = _digest_test_data(data, out)
+        scores = _read_scores(file, config_text, inputs)
+        for number, ref in enumerate(refs, 1):
+            write_line(f"model {number} of {len(refs)}: {ref}")
+            with left_out.trying(ref, announce=False):
+                scores[ref] = score(ref, data=data)
+            if ref not in left_out.errors:
+                document = {"of": config_text, "inputs": inputs, "scores": scores}
+                write_text(file, json.dumps(to_json(document), indent=2))
+                _write_pages(scores, out, f"Models on {data}")
+    return scores, {ref: str(error) for ref, error in left_out.errors.items()}
+
+
+def _digest_test_data(data: str, out: Path) -> dict[str, str]:
+    """Return digests of what the scores on a config depend on, as far as that can be read."""
+    inputs = {}
+    with contextlib.suppress(ConfigError, OSError):  # scoring reports it
+        cfg = load_config(data)
+        settings = json.dumps([cfg.get("data"), cfg.get("evaluate")], sort_keys=True)
+        inputs["the config"] = hashlib.sha256(settings.encode()).hexdigest()
+        inputs |= digest_training_data(
+            LazyDatasets(parse_section(cfg, "data")), out, ("fit", "test")
         )
-    return scores, failed
+    return inputs
+
+
+def _read_scores(file: Path, config_text: str, inputs: Mapping[str, str]) -> dict[str, Rows]:
+    """Return the earlier scores; none, with a line that says why, if they are of other data."""
+    if not file.is_file():
+        return {}
+    try:
+        earlier = json.loads(file.read_text("utf-8"))
+        # Earlier releases recorded only the text of the config.
+        stored = earlier.get("inputs") or {"the config file": earlier["of"]}
+        scores = dict(earlier["scores"])
+    except (ValueError, LookupError, TypeError, AttributeError) as error:
+        raise ConfigError(f"'{file}' is damaged. Delete it, or give another --out.") from error
+    for name, value in {"the config file": config_text, **inputs}.items():
+        if stored.get(name, value) != value:
+            write_line(f"{name} has changed, so these scores are dropped: {', '.join(scores)}")
+            return {}
+    return scores
+
+
+def _write_pages(scores: Mapping[str, Rows], out: Path, title: str) -> None:
+    plots = {}
+    for name, plot in plot_protocols(scores).items():
+        plots[name] = out / f"{name.partition(' ')[0].replace(':', '.')}.png"
+        write_png(plots[name], plot)
+    replace_outputs(out, "leaderboard", plots.values())
+    tables, warnings = leaderboard_tables(scores), leaderboard_warnings(scores)
+    write_tables(out / "leaderboard", title, tables, warnings, plots)
 
 
 def plot_protocols(scores: Mapping[str, Rows]) -> dict[str, Any]:

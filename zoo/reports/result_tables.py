@@ -13,6 +13,7 @@ from scipy.stats import spearmanr
 from components.visualization.curves import plot_curves
 from components.visualization.images import write_png
 from registry.evaluation.results_table import RIDGE_KEY
+from registry.io.folders import replace_outputs
 from zoo.formatting import format_number, to_json
 from zoo.reports.html_pages import Table, write_tables, write_text
 
@@ -173,6 +174,7 @@ def write_comparison(results: Sequence[Result], out: Path, minutes: float) -> di
     for name, plot in plot_settings(results).items():
         images[name] = out / f"{name.partition(' ')[0]}.png"
         write_png(images[name], plot)
+    replace_outputs(out, "compare", images.values())
     images |= {r["name"]: out / r["panel"] for r in results if r.get("panel")}
     title = f"{len(results)} runs of {minutes:g} minutes"
     write_tables(out / "compare", title, comparison_tables(results, agreement), [*notes], images)

@@ -1,26 +1,40 @@
-"""Names of the files that ``predict`` writes, and the guard against overwriting inputs."""
+"""The files that ``predict`` writes, in a folder that it may share with other commands."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+import contextlib
+import tempfile
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from itertools import count
+from itertools import accumulate, chain, count, takewhile
 from os.path import realpath  # unlike Path.resolve, it does not raise for a loop of links
 from pathlib import Path
 
-from zoo.package.backbones import file_sha256
+from registry.errors import ConfigError
+from registry.io.atomic import find_stale_files
+from registry.io.folders import claim_file, remove_outdated, sha256
 from zoo.recordings.recording import recording_name
-from zoo.results.result_record import DIGESTS_SUFFIX, RECORD_SUFFIX, ResultRecord, write_digests
+from zoo.results.result_record import (
+    DIGESTS_SUFFIX,
+    RECORD_SUFFIX,
+    EarlierResult,
+    ResultRecord,
+    source_files,
+    write_digests,
+)
 from zoo.results.track_formats import (
     DEEPLABCUT_SCORER,
     FORMATS,
+    check_formats,
     write_deeplabcut,
     write_doubtful,
     write_tracks,
 )
 from zoo.results.tracks import Tracks
 
-DOUBTFUL_SUFFIX = "_doubtful.csv"
+TABLE_SUFFIX, DOUBTFUL_SUFFIX = "_landmarks.csv", "_doubtful.csv"
+DEEPLABCUT_SUFFIXES = {"dlc": ".csv", "dlc-h5": ".h5"}  # by format, which names their folder
+OVERLAY_SUFFIXES = ("_landmarks.mp4", "_landmarks.outdated.mp4", "_landmarks.png")
 
 
 class OutputFolder:
@@ -35,6 +49,17 @@ class OutputFolder:
         self.root = root
         self._protected = set(map(realpath, inputs))
         self._recordings: dict[str, Path] = {}  # by the name of their results
+        self._is_clean = False
+
+    @contextlib.contextmanager
+    def claim(self, name: str) -> Iterator[None]:
+        """Be the only writer of the results of one name; see ``registry.io.folders``."""
+        with claim_file(self.root / (name + TABLE_SUFFIX), clean=not self._is_clean):
+            shared = () if self._is_clean else DEEPLABCUT_SUFFIXES
+            for subfolder in (f"{name}_landmarks", *shared):
+                find_stale_files(self.root / subfolder, remove=True, recursive=False)
+            self._is_clean = True  # listing a large folder again for each input would be slow
+            yield
 
     def protect(self, paths: Iterable[Path]) -> None:
         """Add inputs that must not be written."""
@@ -42,12 +67,11 @@ class OutputFolder:
 
     def result_name(self, recording: Path) -> str:
         """Return a recording's name, prefixed with its folders if another one has that name."""
-        path, name = recording.absolute(), ""
-        for part in reversed((*path.parent.parts[1:], recording_name(path))):
-            name = f"{part}_{name}" if name else part
-            if self._recordings.setdefault(name, path) == path:
-                break
-        return name
+        path = recording.absolute()
+        parts = (recording_name(path), *reversed(path.parent.parts[1:]))
+        prefixed = accumulate(parts, lambda name, folder: f"{folder}_{name}")
+        names = chain(prefixed, (f"{parts[0]}_{number}" for number in count(2)))
+        return next(name for name in names if self._recordings.setdefault(name, path) == path)
 
     def reserve(self, file_name: str) -> Path:
         """Return the path of a result, which no other may take; see :meth:`check_free`."""
@@ -69,6 +93,33 @@ class OutputFolder:
             )
         return path
 
+    def earlier_formats(self, name: str, earlier: EarlierResult) -> list[str]:
+        """Return the formats of an earlier result that can be written again over their files."""
+        formats = []
+        for format_name, (suffix, _) in FORMATS.items():
+            path = self.root / f"{name}_landmarks{suffix}"
+            is_recorded = path.name in earlier.digests and self._is_result(path)
+            if is_recorded and sha256(path) == earlier.digests[path.name]:
+                with contextlib.suppress(ConfigError):  # its library is gone
+                    check_formats([format_name])
+                    formats.append(format_name)
+        return formats
+
+    def remove_outdated_overlays(
+        self, name: str, tracks: Tracks, drawn: Sequence[Path], *, size_columns: bool
+    ) -> None:
+        """Delete the overlays that were not drawn now, unless they show these very points."""
+        paths = {self.root / (name + suffix) for suffix in OVERLAY_SUFFIXES}
+        paths.update((self.root / f"{name}_landmarks").glob("*_landmarks.png"))
+        outdated = sorted(filter(self._is_result, paths.difference(drawn)))
+        if outdated and not drawn and (table := self.root / (name + TABLE_SUFFIX)).is_file():
+            with tempfile.TemporaryDirectory() as temporary:
+                new = Path(temporary, "new.csv")
+                write_tracks(tracks if size_columns else replace(tracks, sizes=None), "csv", new)
+                if sha256(new) == sha256(table):
+                    return
+        remove_outdated(self.root, {self._relative(path): None for path in outdated})
+
     def write(
         self,
         name: str,
@@ -78,6 +129,8 @@ class OutputFolder:
         size_columns: bool = True,
         is_proofread: bool = False,
         swap_frames: Sequence[int] = (),
+        renewed: Sequence[str] = (),
+        earlier: Mapping[str, str] | None = None,
     ) -> list[Path]:
         """Write the CSV and one file per format, then the further files that some formats have.
 
@@ -93,8 +146,12 @@ class OutputFolder:
             size_columns: give the CSV the columns ``width`` and ``height``, if they are known.
             is_proofread: whether a person has corrected the identities.
             swap_frames: from which on they did so.
+            renewed: further formats, whose files are not among the returned paths either.
+            earlier: the digests of the result that this one replaces. Those of its files that this
+                one lacks are removed, or named if they are edited or have no digest.
         """
-        formats = list(dict.fromkeys(("csv", *formats)))
+        requested = list(dict.fromkeys(("csv", *formats)))
+        formats = list(dict.fromkeys((*requested, *renewed)))
         contents = {
             "csv": tracks if size_columns else replace(tracks, sizes=None),
             "nwb": tracks.individual(0),
@@ -106,21 +163,27 @@ class OutputFolder:
         else:
             self._remove_outdated(name + RECORD_SUFFIX)
         self._remove_outdated(name + DOUBTFUL_SUFFIX)
-        paths = []
+        made = []  # the format and the path of each file
         for format_name in formats:
-            paths.append(self.reserve(f"{name}_landmarks{FORMATS[format_name][0]}"))
-            write_tracks(contents.get(format_name, tracks), format_name, paths[-1])
+            path = self.reserve(f"{name}_landmarks{FORMATS[format_name][0]}")
+            write_tracks(contents.get(format_name, tracks), format_name, path)
+            made.append((format_name, path))
         for format_name in formats:
             if format_name == "nwb":
-                paths += self._write_other_nwb_files(name, tracks)
-            elif format_name in ("dlc", "dlc-h5"):
-                paths.append(self._write_as_deeplabcut_does(name, tracks, format_name))
+                made += (("nwb", path) for path in self._write_other_nwb_files(name, tracks))
+            elif format_name in DEEPLABCUT_SUFFIXES:
+                made.append(
+                    (format_name, self._write_as_deeplabcut_does(name, tracks, format_name))
+                )
         has_identities = tracks.tracked and tracks.xy.shape[1] > 1
-        written = list(paths)
+        written = [path for _, path in made]
         if has_identities or tracks.doubtful:
             written.append(self.reserve(name + DOUBTFUL_SUFFIX))
             write_doubtful(tracks, written[-1])
-        files = {path.relative_to(self.root).as_posix(): file_sha256(path) for path in written}
+        files = {self._relative(path): sha256(path) for path in written}
+        if earlier is not None:
+            others = map(self._relative, filter(self._is_result, self._possible_tables(name)))
+            remove_outdated(self.root, {file: earlier.get(file, "") for file in others})
         if has_identities:
             record = ResultRecord(
                 tracks, formats, size_columns, files, (), is_proofread, swap_frames
@@ -128,8 +191,24 @@ class OutputFolder:
             record.write(self.reserve(name + RECORD_SUFFIX))
             self._remove_outdated(name + DIGESTS_SUFFIX)
         else:
-            write_digests(self.reserve(name + DIGESTS_SUFFIX), files)
-        return paths
+            write_digests(self.reserve(name + DIGESTS_SUFFIX), files, source_files(tracks)[0])
+        return [path for format_name, path in made if format_name in requested]
+
+    def _possible_tables(self, name: str) -> Iterator[Path]:
+        """Yield the paths that any format can give to the results of a name."""
+        yield from (self.root / f"{name}_landmarks{suffix}" for suffix, _ in FORMATS.values())
+        for format_name, suffix in DEEPLABCUT_SUFFIXES.items():
+            for tracker in ("", "_el"):
+                yield self.root / format_name / f"{name}{DEEPLABCUT_SCORER}{tracker}{suffix}"
+        others = (self.root / f"{name}_landmarks_individual{n}.nwb" for n in count(2))
+        yield from takewhile(Path.is_file, others)
+
+    def _is_result(self, path: Path) -> bool:
+        """Return whether a file exists, and is neither an input nor written by this command."""
+        return path.is_file() and realpath(path) not in self._protected
+
+    def _relative(self, path: Path) -> str:
+        return path.relative_to(self.root).as_posix()
 
     def _remove_outdated(self, file_name: str) -> None:
         if realpath(self.root / file_name) not in self._protected:
@@ -158,7 +237,7 @@ class OutputFolder:
         a folder, so each format has a folder to itself.
         """
         tracker, other_tracker = ("_el", "") if tracks.xy.shape[1] > 1 else ("", "_el")
-        suffix = ".csv" if format_name == "dlc" else ".h5"
+        suffix = DEEPLABCUT_SUFFIXES[format_name]
         stem = f"{format_name}/{name}{DEEPLABCUT_SCORER}"
         path = self.reserve(f"{stem}{tracker}{suffix}")
         write_deeplabcut(tracks, path)

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import warnings
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from itertools import chain, count
 from pathlib import Path
 
 import numpy as np
@@ -13,6 +15,7 @@ from components.data.media.video import DEFAULT_FPS, MAX_PLAYBACK_FPS, VideoRead
 from components.data.media.video_writer import write_video
 from components.visualization.images import write_png
 from components.visualization.landmarks import draw_landmarks
+from registry.io.atomic import shorten
 from registry.runtime.progress import track_progress
 from zoo.recordings.recording import Recording
 from zoo.results.output_folder import OutputFolder
@@ -21,6 +24,7 @@ from zoo.results.tracks import Tracks
 Image = NDArray[np.uint8]  # (H, W, 3) RGB
 
 CROP_SIZE_IN_POSES = 3  # markers are sized for an image this many times as wide as a pose
+MAX_NAME_BYTES = 255  # of a file, on common file systems
 TRAIL_FRAMES = 12  # length of the line that shows where a landmark came from
 
 
@@ -36,7 +40,7 @@ def write_overlays(
         )
         write_video(path, frames, fps, pixel_aspect_ratio=recording.reader.pixel_aspect_ratio)
         return (path,)
-    size, paths = marker_reference_size(tracks), []
+    size, paths, stems = marker_reference_size(tracks), [], _unique_stems(recording.images)
     for t, file in enumerate(track_progress(recording.images, len(recording.images), "drawing")):
         if not file.is_file():
             continue
@@ -44,10 +48,25 @@ def write_overlays(
             image = draw_landmarks(recording.read_image(t), tracks.xy[t, 0], tracks.edges)
         else:
             image = draw_tracks(recording.read_image(t), tracks, t, size, trail=0)
-        stem = name if file == recording.path else f"{name}_landmarks/{file.stem}"
+        stem = name if file == recording.path else f"{name}_landmarks/{stems[t]}"
         paths.append(folder.reserve(f"{stem}_landmarks.png"))
         write_png(paths[-1], image)
     return tuple(paths)
+
+
+def _unique_stems(files: Sequence[Path]) -> list[str]:
+    """Return a stem for each file; a second one of a stem keeps its suffix, as in ``1_png``."""
+    stems: dict[str, None] = {}
+    taken = {file.stem for file in files}
+    for file in files:
+        stem = file.stem
+        if stem in stems or len(os.fsencode(f"{stem}_landmarks.png")) > MAX_NAME_BYTES:
+            longer = f"{shorten(stem)}_{file.suffix[1:]}"
+            candidates = chain([longer], (f"{longer}_{number}" for number in count(2)))
+            stem = next(each for each in candidates if each not in taken)
+        taken.add(stem)
+        stems[stem] = None
+    return list(stems)
 
 
 def marker_reference_size(tracks: Tracks) -> int:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import tempfile
 from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
@@ -11,16 +10,15 @@ from pathlib import Path
 import numpy as np
 
 from registry.io.atomic import rename_with_retry
+from registry.io.folders import claim_file, sha256
 from registry.runtime.progress import write_line
-from zoo.package.backbones import file_sha256
+from zoo.package.writer import staging_folder
 from zoo.recordings.recording import VideoRecording
-from zoo.results.output_folder import OutputFolder
+from zoo.results.output_folder import TABLE_SUFFIX, OutputFolder
 from zoo.results.overlays import write_overlays
 from zoo.results.result_record import RECORD_SUFFIX, ResultRecord
 from zoo.results.track_formats import FORMATS, check_formats
 from zoo.results.tracks import Tracks
-
-TABLE_SUFFIX = "_landmarks.csv"
 
 
 class ResultFiles:
@@ -59,7 +57,7 @@ class ResultFiles:
                 else f"there is no table '{table}'. Check the path."
             )
         self._record = ResultRecord.read(self._record_file)
-        self._record_digest = file_sha256(self._record_file)
+        self._record_digest = sha256(self._record_file)
         check_formats(self._record.formats)
         self._check_unchanged([self.table.name, *self._record.files])
         self.tracks = _locate_recording(self._record.tracks, recording)
@@ -79,7 +77,8 @@ class ResultFiles:
         The overlay video becomes ``NAME_landmarks.outdated.mp4`` until `redraw_overlay`.
 
         Raises:
-            ValueError: a result was changed by someone else. Nothing is replaced.
+            ValueError: a result was changed or is being written by someone else. Nothing is
+                replaced.
             OSError: a file cannot be written. If `tracks` has changed nevertheless, the next call
                 or `restore` replaces the remaining files.
         """
@@ -87,14 +86,13 @@ class ResultFiles:
 
     def _write(self, tracks: Tracks, outdates_overlay: bool = False) -> None:
         record = self._record
-        with tempfile.TemporaryDirectory(".part", ".", self.root) as folder:
-            stage = Path(folder)
+        with staging_folder(self.table, wait=False) as stage:
             staged_record = stage / self._record_file.name
             OutputFolder(stage, ()).write(
                 self.name, tracks, record.formats, size_columns=record.size_columns
             )
             record = ResultRecord.read(staged_record)
-            if file_sha256(self._record_file) != self._record_digest:
+            if sha256(self._record_file) != self._record_digest:
                 raise ValueError(
                     f"another program has written '{self._record_file}'. Run annotate again."
                 )
@@ -106,7 +104,7 @@ class ResultFiles:
                 record, replaced=replaced, is_proofread=is_proofread, swap_frames=swap_frames
             )
             record.write(staged_record)
-            digest = file_sha256(staged_record)
+            digest = sha256(staged_record)
             if outdates_overlay and self._overlay.is_file():
                 rename_with_retry(os.replace, self._overlay, self._outdated_overlay)
             # The record comes first: from then on, `restore` can finish the work.
@@ -119,7 +117,7 @@ class ResultFiles:
     def _check_unchanged(self, files: Iterable[str]) -> set[str]:
         """Return the digests of those files that exist; raise ValueError for an unknown one."""
         paths = (self.root / file for file in dict.fromkeys(files))
-        digests = {path: file_sha256(path) for path in paths if path.is_file()}
+        digests = {path: sha256(path) for path in paths if path.is_file()}
         for path, digest in digests.items():
             if digest not in self._record.files.values() and digest not in self._record.replaced:
                 raise ValueError(
@@ -134,8 +132,11 @@ class ResultFiles:
             return None
         write_line(f"Drawing {self._overlay} again. Ctrl-C leaves {self._outdated_overlay.name}.")
         video = VideoRecording(Path(self.tracks.source))
-        write_overlays(video, self.tracks, OutputFolder(self.root, [video.path]), self.name)
-        self._outdated_overlay.unlink()
+        with claim_file(self.table):
+            if not self._outdated_overlay.is_file():  # predict has replaced the result meanwhile
+                return None
+            write_overlays(video, self.tracks, OutputFolder(self.root, [video.path]), self.name)
+            self._outdated_overlay.unlink()
         return self._overlay
 
     def list_unmanaged(self) -> list[Path]:

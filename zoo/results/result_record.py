@@ -7,7 +7,9 @@ source, and rounds the scores. Other results have only their digests, in ``NAME_
 
 from __future__ import annotations
 
+import contextlib
 import json
+import os
 import re
 import zlib
 from collections.abc import Mapping, Sequence
@@ -26,18 +28,56 @@ RECORD_SUFFIX = "_tracks.npz"
 DIGESTS_SUFFIX = "_results.sha256"
 
 
-def write_digests(path: Path, digests: Mapping[str, str]) -> None:
-    """Write the SHA-256 of files, by their paths from its folder, as ``sha256sum`` does."""
-    lines = (f"{digest}  {file}\n" for file, digest in digests.items())
+def write_digests(path: Path, digests: Mapping[str, str], source: str) -> None:
+    """Write the SHA-256 of files, by their paths from its folder, as ``sha256sum`` does.
+
+    A comment at the end names the video or the first image that they were made from.
+    """
+    lines = [f"{digest}  {file}\n" for file, digest in digests.items()]
+    lines.append(f"# made from {json.dumps(source)}\n")
     with atomic_write(path) as temporary:
         temporary.write_bytes("".join(lines).encode("utf-8", "surrogateescape"))
 
 
-def read_digests(path: Path) -> dict[str, str]:
-    """Read what `write_digests` wrote; a missing file or a damaged line gives no digest."""
-    data = path.read_bytes() if path.is_file() else b""
-    lines = re.findall(rb"^([0-9a-f]{64})  ((?:[\w-]+/)?[^/\0\n]+)$", data, re.MULTILINE)
-    return {file.decode("utf-8", "surrogateescape"): digest.decode() for digest, file in lines}
+def source_files(tracks: Tracks) -> Sequence[str]:
+    """Return the video or the images of some tracks; '' if they have none."""
+    return [tracks.source] if isinstance(tracks.source, str) else tracks.source or [""]
+
+
+@dataclass(frozen=True)
+class EarlierResult:
+    """What a folder says about the result of one name; a missing or damaged record says nothing.
+
+    Attributes:
+        digests: the SHA-256 with which each file was written, by its path from the folder.
+        source: the video or the first image that they were made from; '' if that is unknown.
+        record: that of several tracked individuals.
+    """
+
+    digests: Mapping[str, str]
+    source: str
+    record: ResultRecord | None = None
+
+    @classmethod
+    def read(cls, root: Path, name: str) -> EarlierResult:
+        """Read ``NAME_tracks.npz``, or else ``NAME_results.sha256``."""
+        with contextlib.suppress(FileNotFoundError, ValueError):
+            record = ResultRecord.read(root / (name + RECORD_SUFFIX))
+            return cls(record.files, source_files(record.tracks)[0], record)
+        path, source = root / (name + DIGESTS_SUFFIX), ""
+        text = path.read_bytes().decode("utf-8", "surrogateescape") if path.is_file() else ""
+        lines = re.findall(r"^([0-9a-f]{64})  ((?:[\w-]+/)?[^/\0\n]+)$", text, re.MULTILINE)
+        if comment := re.search(r'^# made from (".*")$', text, re.MULTILINE):
+            with contextlib.suppress(ValueError):
+                source = json.loads(comment[1])
+        return cls({file: digest for digest, file in lines}, source)
+
+    def is_of_another_recording(self, tracks: Tracks) -> bool:
+        """Return whether it was made from a file that still exists, and is not that of `tracks`."""
+        sources = source_files(tracks)
+        if self.source in sources or not os.path.exists(self.source):
+            return False
+        return os.path.realpath(self.source) not in map(os.path.realpath, sources)
 
 
 @dataclass(frozen=True)

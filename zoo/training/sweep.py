@@ -18,15 +18,19 @@ from registry._compat.former_recipe import config_to_start
 from registry.config.files import config_name
 from registry.config.loader import load_config
 from registry.config.options import parse_options
+from registry.config.sections import parse_section
+from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError, RunError
-from registry.io.atomic import atomic_write
-from registry.io.locks import exclusive_lock
+from registry.io import provenance
+from registry.io.folders import claim_folder
 from registry.runtime.distributed import init_independent_ranks
 from registry.runtime.progress import write_line, write_status
 from registry.training.dry_run import dry_run
 from registry.training.resume_checks import config_difference
 from registry.training.runner import train, train_and_evaluate
+from registry.training.work_dir import digest_training_data
 from zoo.evaluation.label_free_scores import score_without_labels
+from zoo.reports.html_pages import write_text
 from zoo.reports.result_tables import write_comparison
 from zoo.training.process_pool import run_in_processes
 
@@ -183,10 +187,11 @@ def compare(
                 dry_run(config_to_start(cfg))
         except ConfigError as error:
             raise ConfigError(f"{run.group}: {error}") from error
-    busy_message = f"another comparison is writing in '{out}' ({{}}). Wait for it."
-    with exclusive_lock(out / f".claim{rank or ''}", busy_message):
+    with claim_folder(out, rank=rank):
         for run in runs:
             _check_resumable(run)
+        for run in runs[rank::world_size]:
+            _discard_outdated_scores(run)
         if world_size == 1:
             run_in_processes(_run_sequentially, runs)
         else:
@@ -203,7 +208,7 @@ def _check_resumable(run: SweepRun) -> None:
     """Check that a run's folder is empty, or was made with the same settings.
 
     Raises:
-        ConfigError: it was trained with other settings, or for another time.
+        ConfigError: it was trained with other settings or data, or for another time.
     """
     plan_file = run.folder / "plan.json"
     if not plan_file.is_file():
@@ -219,6 +224,23 @@ def _check_resumable(run: SweepRun) -> None:
             f"{run.folder} was trained with a different {changed}. Move that folder away, or give "
             "another --out."
         )
+    if provenance.read_record(work_dir := run.folder / MAIN_STAGE).get("inputs"):
+        try:
+            datasets = LazyDatasets(parse_section(run.load_config(), "data"))
+            inputs = digest_training_data(datasets, work_dir)
+        except (ConfigError, OSError):  # a finished run is of use without its data
+            inputs = {}
+        provenance.check_unchanged(work_dir, inputs, "Move it away, or give another --out.")
+
+
+def _discard_outdated_scores(run: SweepRun) -> None:
+    """Have a run scored again if its metrics or the data that they use have changed."""
+    if not (plan_file := run.folder / "plan.json").is_file():
+        return
+    plan, cfg = json.loads(plan_file.read_text("utf-8")), json.loads(json.dumps(run.load_config()))
+    if any(plan["config"].get(section) != cfg.get(section) for section in ("data", "evaluate")):
+        (run.folder / "result.json").unlink(missing_ok=True)
+        write_text(plan_file, json.dumps({**plan, "config": cfg}, indent=2))
 
 
 def _run_sequentially(runs: Sequence[SweepRun]) -> None:
@@ -226,8 +248,7 @@ def _run_sequentially(runs: Sequence[SweepRun]) -> None:
         if not run.is_finished():
             write_line(f"run {number} of {len(runs)}: {run.name}")
             result = _train_and_score(run)
-            with atomic_write(run.folder / "result.json") as temporary:
-                temporary.write_text(json.dumps(result, indent=2) + "\n", encoding="utf-8")
+            write_text(run.folder / "result.json", json.dumps(result, indent=2))
 
 
 def _train_and_score(run: SweepRun) -> dict[str, Any]:
@@ -296,9 +317,8 @@ def _get_step_times(run: SweepRun, cfg: Mapping[str, Any]) -> dict[str, float]:
     step_times = {
         name: _measure_step_time(stage, run) for name, stage in _collect_stages(cfg).items()
     }
-    with atomic_write(plan_file) as temporary:
-        plan = {"paces": step_times, "seconds": run.seconds, "config": cfg}
-        temporary.write_text(json.dumps(plan, indent=2) + "\n", encoding="utf-8")
+    plan = {"paces": step_times, "seconds": run.seconds, "config": cfg}
+    write_text(plan_file, json.dumps(plan, indent=2))
     return step_times
 
 

@@ -26,7 +26,9 @@ from components.layers.pretrained.raft import Raft
 from registry.build import build
 from registry.data.loader import init_worker
 from registry.errors import ConfigError
+from registry.io import provenance
 from registry.io.atomic import atomic_write, find_stale_files
+from registry.io.folders import claim_folder
 from registry.runtime.device import select_device
 from registry.runtime.progress import progress_bar
 
@@ -83,37 +85,49 @@ def prepare_flow(
     pairs = build({**node, "flow": "dis"}, "data.train", "datasets")
     estimator_name, estimate = build_estimator(estimator, weights, device)
     index = {**pairs.description, "estimator": estimator_name}
-    existing = read_index(folder)
-    if existing is not None:
-        difference = cache_difference(existing, index)
-        if not difference and existing.get("estimator") != estimator_name:
-            difference = f"by {existing.get('estimator')}, not by {estimator_name}"
-        if difference:
-            raise ConfigError(
-                f"the optical flow in '{folder}' is {difference}. Choose another --out, or move "
-                "that folder away."
-            )
-    lengths = [frames for _, frames in index["clips"]]
-    shape = (len(index["gaps"]), *index["size"], 2)
-    remaining = [c for c in range(len(lengths)) if not clip_file(folder, c).is_file()]
-    check_disk_space(folder, index, remaining, say)
-    find_stale_files(folder, remove=True)
-    if existing is None:
-        with atomic_write(folder / INDEX) as temporary:
-            temporary.write_text(json.dumps(index), encoding="utf-8")
-    flows = iter_flow_chunks(
-        pairs, index["gaps"], remaining, estimate, cfg["data"].get("workers", 0)
-    )
-    with progress_bar(sum(lengths[c] for c in remaining), "optical flow") as progress:
-        for clip in remaining:
-            with atomic_write(clip_file(folder, clip)) as temporary, temporary.open("wb") as file:
-                # not a memory map, through which a full disk would kill the process
-                header = {"descr": "<f2", "fortran_order": False, "shape": (lengths[clip], *shape)}
-                np.lib.format.write_array_header_1_0(file, header)
-                for _ in range(0, lengths[clip], CHUNK_FRAMES):
-                    flow = next(flows)
-                    file.write(flow.astype("<f2").tobytes())
-                    progress.update(len(flow))
+    files = getattr(pairs.frame_dataset, "source_files", ())
+    inputs = {"data.train": provenance.digest_files(files)} if files else {}
+    with claim_folder(folder):
+        existing = read_index(folder)
+        if existing is not None:
+            difference = cache_difference(existing, index)
+            if not difference and existing.get("estimator") != estimator_name:
+                difference = f"by {existing.get('estimator')}, not by {estimator_name}"
+            if difference:
+                raise ConfigError(
+                    f"the optical flow in '{folder}' is {difference}. Choose another --out, or "
+                    "move that folder away."
+                )
+        provenance.check_unchanged(folder, inputs, "Choose another --out.")
+        lengths = [frames for _, frames in index["clips"]]
+        shape = (len(index["gaps"]), *index["size"], 2)
+        remaining = [c for c in range(len(lengths)) if not clip_file(folder, c).is_file()]
+        find_stale_files(folder, remove=True)  # they may take much of the space
+        check_disk_space(folder, index, remaining, say)
+        provenance.write_record(folder, "prepare flow", inputs)
+        if existing is None:
+            with atomic_write(folder / INDEX) as temporary:
+                temporary.write_text(json.dumps(index), encoding="utf-8")
+        flows = iter_flow_chunks(
+            pairs, index["gaps"], remaining, estimate, cfg["data"].get("workers", 0)
+        )
+        with progress_bar(sum(lengths[c] for c in remaining), "optical flow") as progress:
+            for clip in remaining:
+                with (
+                    atomic_write(clip_file(folder, clip)) as temporary,
+                    temporary.open("wb") as file,
+                ):
+                    # not a memory map, through which a full disk would kill the process
+                    header = {
+                        "descr": "<f2",
+                        "fortran_order": False,
+                        "shape": (lengths[clip], *shape),
+                    }
+                    np.lib.format.write_array_header_1_0(file, header)
+                    for _ in range(0, lengths[clip], CHUNK_FRAMES):
+                        flow = next(flows)
+                        file.write(flow.astype("<f2").tobytes())
+                        progress.update(len(flow))
     return folder, len(lengths)
 
 

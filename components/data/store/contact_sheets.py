@@ -26,7 +26,7 @@ def write_contact_sheets(root: str | Path) -> list[Path]:
     """
     store = FrameStore(root, TILE_SIZE)
     longest = np.sort(np.argsort(-store.lengths, kind="stable")[:MAX_SHEETS])
-    paths = []
+    paths: list[Path] = []
     for clip in longest.tolist():
         name, length = store.name(clip), store.lengths[clip]
         frames = np.unique(np.linspace(0, length - 1, NUM_COLUMNS * NUM_ROWS).round())
@@ -35,7 +35,8 @@ def write_contact_sheets(root: str | Path) -> list[Path]:
         rows = [np.hstack(tiles[i : i + NUM_COLUMNS]) for i in range(0, len(tiles), NUM_COLUMNS)]
         title = title_strip(f"{name}: {length} frames", NUM_COLUMNS * TILE_SIZE)
         stem = re.sub(r"[^\w.-]+", "_", name)
-        paths.append(Path(root, "sheets", f"{stem}.png"))
+        is_taken = any(path.stem == stem for path in paths)
+        paths.append(Path(root, "sheets", f"{stem}_{clip}.png" if is_taken else f"{stem}.png"))
         write_png(paths[-1], np.vstack([title, *rows]))
     return paths
 

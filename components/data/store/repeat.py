@@ -16,6 +16,7 @@ from registry.io.provenance import digest_files
 from registry.raw import RawClip
 
 EDITED_LABELS_FILE = "points.csv"  # in a set: `annotate`'s copy of the labels, which `fit` prefers
+CLIP_OR_ITS_FRAMES = "name = ?1 OR substr(name, 1, length(?1) + 1) = ?1 || '/'"
 
 
 class Comparison:
@@ -40,7 +41,7 @@ class Comparison:
         """
         for clip in clips:
             if self.has_recordings and clip.file not in self._names:
-                self._check_content(clip.file)
+                self._check_content(clip)
             if self.has_recordings:
                 self._names[clip.file].add(clip.name)
             query = "SELECT file, first, frames FROM clips WHERE name = ?"
@@ -71,9 +72,9 @@ class Comparison:
                 self.database.executemany(query, self._changed_points)
         return len(self._changed_points)
 
-    def _check_content(self, file: str) -> None:
+    def _check_content(self, clip: RawClip) -> None:
         """Compare a video or a folder of frames with its recorded digest, or record that."""
-        path = Path(file)
+        file, path = clip.file, Path(clip.file)
         try:
             digest = digest_files(
                 sorted(f for f in path.iterdir() if is_image(f)) if path.is_dir() else [path]
@@ -90,6 +91,8 @@ class Comparison:
         ):
             raise self._error(f"was prepared before the content of '{file}' changed")
         is_in_transaction = self.database.in_transaction
+        if stored:  # it could not be read before, and may have been mended
+            self.database.execute(f"DELETE FROM skipped WHERE {CLIP_OR_ITS_FRAMES}", (clip.name,))
         self.database.execute("INSERT OR REPLACE INTO recordings VALUES (?, ?)", (file, digest))
         if not is_in_transaction:
             self.database.commit()
@@ -124,9 +127,7 @@ class Comparison:
         )
 
     def _has_skipped_frames(self, name: str) -> bool:
-        query = (
-            "SELECT 1 FROM skipped WHERE name = ?1 OR substr(name, 1, length(?1) + 1) = ?1 || '/'"
-        )
+        query = f"SELECT 1 FROM skipped WHERE {CLIP_OR_ITS_FRAMES}"
         return bool(self.database.execute(query, (name,)).fetchone())
 
     def _error(self, what: str) -> ConfigError:

@@ -35,7 +35,8 @@ from components.data.store.repeat import Comparison
 from registry._compat.configs import translate_component
 from registry.errors import ConfigError, RunError
 from registry.io.atomic import translate_disk_errors
-from registry.io.locks import exclusive_lock
+from registry.io.folders import claim_folder
+from registry.io.locks import is_stale
 from registry.raw import RawClip
 from registry.runtime.progress import progress_bar, write_line
 from registry.runtime.work_sharing import Mapper, init_work_sharing, map_distributed, map_local
@@ -115,8 +116,8 @@ def prepare(
         "title": reader.about.title,
         "licence": reader.about.licence,
     }
-    lock_message = f"'{out}' is being prepared by {{}}. Wait for it, or choose another --out."
-    with exclusive_lock(out / ".preparing", lock_message), translate_disk_errors(out / STORE_FILE):
+    with claim_folder(out), translate_disk_errors(out / STORE_FILE):
+        is_stale(out / ".preparing", remove=True)  # the lock file of earlier releases
         database, count = _open_for_writing(out, about), 1
         try:
             num_existing = database.execute("SELECT count(*) FROM clips").fetchone()[0]

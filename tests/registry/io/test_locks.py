@@ -173,7 +173,7 @@ def test_of_two_trainings_started_at_once_exactly_one_resumes(tmp_path, capfd):
     children = [forked(lambda: train(cfg, work) and 0) for _ in range(2)]
     assert sorted(code_of(child) for child in children) == [0, 2]
     assert re.search(
-        rf"another training is writing in '{work}' \(process \d+ on host \S+, since [^)]+\)\. "
+        rf"another command is writing '{work}' \(process \d+ on host \S+, since [^)]+\)\. "
         "Wait for it, or give another --work-dir|already holds a run",
         capfd.readouterr().err,
     )
@@ -308,7 +308,7 @@ def test_a_refusal_reaches_every_process_of_a_distributed_run(tmp_path):
         (tmp_path / "store").unlink()
     texts = {(tmp_path / f"said {number}").read_text() for number in range(2)}
     (text,) = texts
-    assert text.startswith(f"another training is writing in '{tmp_path / 'work'}' (process ")
+    assert text.startswith(f"another command is writing '{tmp_path / 'work'}' (process ")
     children = [forked(lambda number=number: rank(number)) for number in range(2)]
     assert [code_of(child) for child in children] == [0, 0]
     assert not (tmp_path / "work").exists()

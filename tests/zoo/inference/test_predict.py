@@ -73,11 +73,13 @@ def test_points_of_small_animals_do_not_cover_them():
     assert 20 < (drawn > 0).sum() < 100
 
 
-def test_a_file_that_is_no_video_is_said_before_the_others_are_read(model, clip, tmp_path):
+def test_a_file_that_is_no_video_is_said_first_and_raised_last(model, clip, tmp_path, capsys):
     (tmp_path / "bad.mp4").write_bytes(b"no video at all" * 99)
+    results = predict_to_files(model, [clip, tmp_path / "bad.mp4"], tmp_path / "out")
+    assert next(results).frames == LENGTH
+    assert "bad.mp4 is left out" in capsys.readouterr().err
     with pytest.raises(OSError, match=r"bad\.mp4' cannot be opened as a video"):
-        next(predict_to_files(model, [clip, tmp_path / "bad.mp4"], tmp_path / "out"))
-    assert not (tmp_path / "out").exists()
+        next(results)
 
 
 # ------------------------------------------------------------------------ interruptions

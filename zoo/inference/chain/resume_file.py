@@ -18,7 +18,6 @@ from pathlib import Path
 import numpy as np
 
 from registry.io.atomic import atomic_write, translate_disk_errors
-from registry.io.locks import exclusive_lock
 from zoo.inference.chain.estimates import Estimates
 from zoo.recordings.frame import Array
 
@@ -31,7 +30,7 @@ class ResumeFile:
     """The stored estimates of one clip.
 
     Attributes:
-        path: where an earlier call may have left rows.
+        path: where an earlier call may have left rows. The caller has claimed it.
         key: what the rows depend on; a file with another key is started anew.
         shape: (K, P, 3), that of one instance's peaks.
         is_top_down: whether a detector finds the instances.
@@ -53,12 +52,10 @@ class ResumeFile:
             iter_estimates: given the index of a frame, yields the estimates from there on.
 
         Raises:
-            OSError: the file cannot be written, or another process is writing it.
+            OSError: the file cannot be written.
         """
         file, header = self.path, self._header
-        lock = file.with_name(f".{file.name}.claim")
-        busy_message = f"'{file}' is being written by {{}}. Wait for it, or choose another --out."
-        with exclusive_lock(lock, busy_message), translate_disk_errors(file):
+        with translate_disk_errors(file):
             if self.appearance_length:
                 self._add_appearance()
             start, data = self._read_whole_frames()

@@ -542,6 +542,7 @@ def test_prepared_flow_is_that_of_the_estimator_and_trains(prepare, tmp_path):
     assert sorted(p.name for p in Path("flow").iterdir()) == [
         *(f"{clip:06d}.npy" for clip in range(3)),
         "index.json",
+        "made_from.json",
     ]
     kept, cfg = pairs_of()
     direct, _ = pairs_of("dis")
@@ -578,7 +579,11 @@ def test_prepare_resumes_where_it_was_stopped(prepare, monkeypatch):
     assert done.stderr.endswith(
         "interrupted; complete clips are kept. Run the same command again to continue.\n"
     )
-    assert sorted(p.name for p in Path("flow").iterdir()) == ["000000.npy", "index.json"]
+    assert sorted(p.name for p in Path("flow").iterdir()) == [
+        "000000.npy",
+        "index.json",
+        "made_from.json",
+    ]
     with pytest.raises(ConfigError, match=r"'flow' lacks the optical flow of 2 of 3 .* as 'b'"):
         pairs_of()
     before = Path("flow/000000.npy").stat().st_mtime_ns
@@ -612,7 +617,7 @@ def test_prepare_on_a_full_disk_ends_with_one_line_and_resumes_later(prepare, tm
         "error: cannot write 'flow/000000.npy': File too large. The file system or `ulimit -f` "
         "allows no larger file; write elsewhere."
     ]
-    assert [path.name for path in Path("flow").iterdir()] == ["index.json"]
+    assert sorted(path.name for path in Path("flow").iterdir()) == ["index.json", "made_from.json"]
     assert prepare().returncode == 0
     assert len(pairs_of()[0]) == 28
 

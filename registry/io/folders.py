@@ -1,0 +1,202 @@
+"""The rule for what a command writes, which every such command follows through this module.
+
+1. An output has one writer, and never replaces an input: :func:`claim_folder`, :func:`claim_file`.
+2. A repeated command resumes, redoes what has changed, or refuses and names the difference. The
+   record of the inputs is that of :mod:`registry.io.provenance`.
+3. Nothing is left over. A claim removes the temporary files of killed writers, and
+   :func:`remove_outdated` removes what only an earlier result had.
+4. One bad input does not cost the others: :class:`LeftOut`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import os
+import traceback
+from collections.abc import Iterable, Iterator, Mapping
+from contextvars import ContextVar
+from pathlib import Path
+
+from registry.io import provenance
+from registry.io.atomic import WriteError, find_stale_files, shorten
+from registry.io.locks import exclusive_lock
+from registry.runtime.progress import write_line
+
+_reentrant: ContextVar[tuple[str, ...]] = ContextVar("reentrant_claims", default=())
+
+
+@contextlib.contextmanager
+def claim_folder(
+    folder: Path,
+    *,
+    owner: str | None = None,
+    flag: str = "--out",
+    rank: int = 0,
+    reentrant: bool = False,
+) -> Iterator[None]:
+    """Be the only writer of a folder; after success, remove what killed writers have left in it.
+
+    A block that writes nothing leaves no new folder behind.
+
+    Args:
+        folder: it need not exist.
+        owner: the command, if it writes a model. The folder of another one's model is refused.
+        flag: with which the user has named the folder, for messages.
+        rank: of this process, among several that write different parts of the folder.
+        reentrant: let this thread claim the folder again within the block, as the runner does.
+
+    Raises:
+        ConfigError: another command is writing there, or the folder is another one's.
+        OSError: it cannot be written.
+    """
+    if (key := os.path.realpath(folder)) in _reentrant.get():
+        yield
+        return
+    with _lock(folder / f".claim{rank or ''}", folder, _busy_message(folder, flag)):
+        if owner is not None:
+            provenance.check_owner(folder, owner, flag)
+        token = _reentrant.set((*_reentrant.get(), key) if reentrant else _reentrant.get())
+        try:
+            yield
+        finally:
+            _reentrant.reset(token)
+        find_stale_files(folder, remove=True)  # not before, since a refusal changes nothing
+
+
+@contextlib.contextmanager
+def claim_file(
+    path: Path, *, inputs: Iterable[str | Path] = (), wait: bool = False, clean: bool = True
+) -> Iterator[bool]:
+    """Be the only writer of one result in a folder that may hold others.
+
+    Args:
+        path: a file, a folder that is replaced as a whole, or the stem of several files.
+        inputs: files that the result is made from.
+        wait: for another writer, instead of refusing. This suits writes that take a moment.
+        clean: first remove what killed writers have left beside it, which lists the folder.
+
+    Yields:
+        Whether the file system has locks, which also exclude writers on other machines.
+
+    Raises:
+        ConfigError: another command is writing the result.
+        ValueError: it is one of the inputs.
+        OSError: its folder cannot be written.
+    """
+    check_not_input(path, inputs)
+    with _lock(lock_file_of(path), path, "" if wait else _busy_message(path)) as has_locks:
+        if clean:
+            find_stale_files(path.parent, remove=True, recursive=False)
+        yield has_locks
+
+
+def check_not_input(path: Path, inputs: Iterable[str | Path], flag: str = "--out") -> None:
+    """Raise ValueError if a result would replace one of its inputs, under any name."""
+    if path.exists() and any(os.path.exists(each) and path.samefile(each) for each in inputs):
+        raise ValueError(f"{flag} '{path}' is an input. Give another {flag}.")
+
+
+def lock_file_of(path: Path) -> Path:
+    """Return the file by which :func:`claim_file` locks a result."""
+    return path.parent / f".{shorten(path.name)}.claim"
+
+
+def _busy_message(path: Path, flag: str = "--out") -> str:
+    return f"another command is writing '{path}' ({{}}). Wait for it, or give another {flag}."
+
+
+@contextlib.contextmanager
+def _lock(lock_file: Path, output: Path, busy: str) -> Iterator[bool]:
+    """Like ``exclusive_lock``, but an error names the output instead of the hidden file."""
+    with contextlib.ExitStack() as stack:
+        try:
+            has_locks = stack.enter_context(exclusive_lock(lock_file, busy))
+        except OSError as error:
+            if error.filename == str(lock_file):
+                error.filename = str(output)
+            raise
+        yield has_locks
+
+
+def remove_outdated(folder: Path, earlier: Mapping[str, str | None]) -> None:
+    """Delete files of an earlier result that the present one lacks, and say so in one line.
+
+    Args:
+        folder: of the results.
+        earlier: the SHA-256 with which each file was written, by its path from ``folder``. A file
+            with another content is someone's work, so it is named and kept. None stands for any
+            content, and '' for an unknown one.
+    """
+    removed, kept = list[Path](), list[Path]()
+    for name, digest in earlier.items():
+        is_inside = not Path(name).anchor and ".." not in Path(name).parts
+        if is_inside and (file := folder / name).is_file():
+            (removed if digest is None or digest == sha256(file) else kept).append(file)
+    for file in removed:
+        file.unlink()
+        if file.parent != folder:
+            with contextlib.suppress(OSError):  # it holds more
+                file.parent.rmdir()
+    for files, text in (removed, "removed, as"), (kept, "kept, but possibly"):
+        if files:
+            more = f" and {len(files) - 3} more" if len(files) > 3 else ""
+            names = ", ".join(map(str, files[:3]))
+            write_line(f"{text} outdated by the new result: {names}{more}")
+
+
+def replace_outputs(folder: Path, result: str, files: Iterable[Path]) -> None:
+    """Record the files of a named result in a folder, and remove those that it no longer has."""
+    digests = {file.relative_to(folder).as_posix(): sha256(file) for file in files}
+    outputs = provenance.read_record(folder).get("outputs", {})
+    earlier = outputs.get(result, {})
+    remove_outdated(folder, {name: earlier[name] for name in earlier if name not in digests})
+    if digests != earlier:
+        provenance.update_record(folder, outputs={**outputs, result: digests})
+
+
+def sha256(file: Path) -> str:
+    """Return the SHA-256 of all bytes of a file."""
+    digest = hashlib.sha256()
+    with file.open("rb") as stream:
+        while block := stream.read(1 << 20):
+            digest.update(block)
+    return digest.hexdigest()
+
+
+class LeftOut:
+    """Collects the errors of single inputs, so that a command goes on with the others.
+
+    Args:
+        kinds: the errors that concern only one input. A full disk concerns all, and is raised.
+
+    Attributes:
+        errors: the first error of each input, by its name.
+    """
+
+    def __init__(self, *kinds: type[Exception]) -> None:
+        self.kinds = kinds
+        self.errors: dict[str, Exception] = {}
+
+    @contextlib.contextmanager
+    def trying(self, name: object, *, announce: bool = True) -> Iterator[None]:
+        """Run a block for one input; if it fails, note the error and go on after the block.
+
+        Args:
+            name: of the input.
+            announce: print the error at once, so that the user can stop and mend the input.
+        """
+        try:
+            yield
+        except WriteError:
+            raise
+        except self.kinds as error:
+            traceback.clear_frames(error.__traceback__)  # they may hold frames of a video
+            self.errors.setdefault(str(name), error)
+            if announce:
+                write_line(f"{name} is left out: {error}")
+
+    def raise_first(self) -> None:
+        """Raise the first error, if there is one."""
+        for error in self.errors.values():
+            raise error
