@@ -174,11 +174,8 @@ def _check_unused_variable(key: str, value: Any, inherited: set[str], path: Path
         raise ConfigError(f"{path}: {unsupported_key_error(key)}")
     if key in inherited or VARIABLES.get(key) in inherited or isinstance(value, Mapping):
         return  # a dict is reported as an unknown section
-    has_parts = isinstance(value, list) and any(
-        isinstance(v, Mapping) and "type" in v for v in value
-    )
     # a complete config may note any other value, and a recipe's are read by fit
-    if inherited or has_parts or get_close_matches(key, MERGED_KEYS, cutoff=0.9):
+    if inherited or get_close_matches(key, MERGED_KEYS, cutoff=0.9):
         hint = did_you_mean(key, sorted({*MERGED_KEYS, *inherited}))
         raise ConfigError(f"{path}: nothing reads the variable '{key}'.{hint}")
 

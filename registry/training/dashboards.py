@@ -71,7 +71,7 @@ class Dashboards:
         visualizer._vis_backends = self._backends if get_rank() == 0 else {}
         return visualizer
 
-    def open(self, cfg: Config) -> None:
+    def start(self, cfg: Config) -> None:
         """Start the backends, and give them the config.
 
         Raises:

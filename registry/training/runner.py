@@ -343,7 +343,7 @@ def _train(
             remove_results(work_dir, job.state["iteration"] if job.state else 0)
         save_config(cfg, work_dir)
     cleanup.callback(job.dashboards.close)
-    job.dashboards.open(runner.cfg)
+    job.dashboards.start(runner.cfg)
     # images that are augmented anew every time would only fill the disk
     with use_feature_cache(job.feature_cache if job.data.views else None):
         runner.train()

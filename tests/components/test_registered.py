@@ -15,6 +15,7 @@ from torch import nn
 import registry
 from registry import ROLES, ConfigError
 from registry.contract import Encoding
+from registry.testing.checks import find_style_problems
 from tests.support.cases import for_each
 from tests.support.paths import ROOT
 from tests.support.readers.bbc_pose import bbc_pose
@@ -214,10 +215,12 @@ class OverflowsInHalf(Fault):
 
 
 PROMISE = "Encoding with what 'fills' names"
-FAULTS = {
+STYLE_FAULTS = {
     ConfigInside: "argument 'head: dict = ()' is a config; take finished parts and numbers.",
     Positional: "argument 'width: int = 4' must be named and keyword-only; put a * before it.",
     AnyKeyword: "argument '**kwargs: int' must be named and keyword-only; put a * before it.",
+}
+FAULTS = {
     InPlace: "forward changes its inputs in place.",
     NoInputGradient: "backward: no gradient reaches the inputs.",
     UnusedParameter: "backward: no gradient reaches 'spare.weight'.",
@@ -333,6 +336,16 @@ def fault_of(name):
     return str(caught.value)
 
 
+def advice_for(name):
+    """Our conventions bind only built-in components; for others they are advice."""
+    return [f"{text}." for text in find_style_problems(name, registry.ENCODERS.get(name))]
+
+
+@pytest.mark.parametrize("cls", STYLE_FAULTS, ids=lambda cls: cls.__name__)
+def test_constructors_are_checked(cls, registered):
+    assert advice_for(registered(cls)) == [STYLE_FAULTS[cls]]
+
+
 def test_a_sound_part_passes(registered):
     name = registered(Sound)
     report = registry.check(name, width=2)
@@ -426,12 +439,12 @@ def test_a_sound_dataset_passes(registered):
 )
 def test_docstrings_are_checked(doc, text, registered):
     name = registered(Sound, doc)
-    assert fault_of(name) == f"{name}: {text}"
+    assert advice_for(name)[0] == text
 
 
 def test_class_names_are_checked(registered):
     name = registered(Sound, last="other")
-    assert fault_of(name) == f"{name}: the class Sound must be named Other."
+    assert advice_for(name) == ["the class Sound must be named Other."]
 
 
 def test_check_refuses_what_cannot_be_built():

@@ -1,9 +1,10 @@
 """Train a config, evaluate it and visualise the result.
 
-CONFIG is the name of a shipped config, a .py or .yaml file, or a run's config.json.
-Shipped configs are named METHOD_DATA: imm_puppets trains IMM on generated
-figures, and factorized_video trains on your video. `keypoint-zoo list "*"`
-shows the models that they train, whose names have hyphens instead.
+CONFIG is the name of a shipped config, a .py or .yaml file, or a run's
+config.json. Shipped configs are named METHOD_DATA: imm_puppets trains IMM on
+generated figures, and factorized_video trains on your video.
+`keypoint-zoo list "*"` shows the models that they train, whose names have
+hyphens instead.
 
 The work dir gets the resolved config, checkpoints, scores and pictures, and
 log.txt with all details. Press Ctrl-C at any time; --resume continues exactly

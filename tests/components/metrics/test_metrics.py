@@ -632,6 +632,7 @@ def test_the_best_checkpoint_is_the_lowest_or_the_highest(
         save_weights=lambda done, name: kept.append(done),
     )
     runner = SimpleNamespace(job=job, rank=0, iter=int(resumed), max_iters=4)
+    runner.distributed, runner.call_hook = False, lambda name, **metrics: None
     hook = validation.Validation(every=1)
     hook.before_train(runner)
     for step in range(int(resumed), 4):

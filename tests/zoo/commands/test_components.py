@@ -83,7 +83,7 @@ def test_a_name_says_all_about_it():
     for part in (
         "encoders/unet\n  U-Net of four levels down and three up.\n",
         "  stem_width: int, default 6\n      width of the first ",
-        "  num_landmarks: int, required\n",
+        "  num_landmarks: int | None, default None\n",
         "Shapes:\n  (B, 3, H, W) -> Encoding with maps (B, K, H/2, W/2), features (B, 4",
         "  B batch, K landmarks, H image height, W image width\n",
         "Source:\n  factorized eq 3; ",
