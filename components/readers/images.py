@@ -13,6 +13,7 @@ from components.data.sources.find_clips import (
     find_clips,
     make_names_unique,
 )
+from registry.io.folders import LeftOut
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -41,9 +42,9 @@ class Images:
 
     def __init__(self, *, raw: str) -> None:
         skipped: list[Path] = []
-        self._clips = find_clips(Path(raw), skipped=skipped)
+        self._clips = find_clips(Path(raw), False, skipped, left_out := LeftOut(OSError))
         make_names_unique(self._clips)
-        self.notes = describe_skipped(skipped)
+        self.notes = [*describe_skipped(skipped), *left_out.describe()]
 
     def clips(self) -> Iterator[RawClip]:
         """Yield the clips in natural order."""

@@ -29,6 +29,7 @@ from components.data.sources.find_clips import (
 from components.data.sources.instance_crops import INSTANCE_CLIPS, instance_boxes
 from components.data.sources.label_corrections import correct_labels
 from components.data.sources.label_matching import match_frames
+from registry.io.folders import LeftOut
 from registry.raw import About, RawClip
 from registry.roles import READERS
 
@@ -51,6 +52,7 @@ class Video:
 
     Attributes:
         notes: skipped files, and warnings about each recording once `clips` has reached it.
+        left_out: the recordings that cannot be used, which the notes also name.
 
     Raises:
         FileNotFoundError: there is no video or image.
@@ -85,10 +87,15 @@ class Video:
         self.labels: Labels | None = None
         labels = read_labels(annotations, predictions) if annotations else None
         paths = [Path(path) for path in ([raw] if isinstance(raw, str) else raw)]
+        self.left_out = left_out = LeftOut(OSError)
         for path in paths:
             if not path.exists():
                 raise FileNotFoundError(f"readers/video: there is no '{path}'.")
-            self.recordings += find_clips(path, skipped=self._skipped_files)
+            with left_out.trying(path, announce=False):
+                self.recordings += find_clips(path, False, self._skipped_files, left_out)
+        if not self.recordings:
+            left_out.raise_first()
+        self.notes += left_out.describe()
         make_names_unique(self.recordings)
         for clip in self.recordings:
             if clip.reader is not None:
@@ -130,11 +137,17 @@ class Video:
     def clips(self) -> Iterator[RawClip]:
         """Yield ``<recording>`` or, with several subjects or gaps, ``<recording>/1`` ..."""
         self.notes += describe_skipped(self._skipped_files)
+        left_out = LeftOut(ValueError)
         for number, clip in enumerate(self.recordings):
-            with contextlib.closing(FrameCache(_get_expected_length(clip))) as cache:
+            cache, file = FrameCache(_get_expected_length(clip)), _source_fields(clip, ())["file"]
+            with contextlib.closing(cache), left_out.trying(file, announce=False):
                 if clip.reader is None or not self.autocrop:  # workers read these in parallel
                     cache.close()
                 yield from self._cut(clip, self.rows[number] if self.rows else {}, cache)
+        if len(left_out.errors) == len(self.recordings):
+            left_out.raise_first()
+        self.notes += left_out.describe()
+        self.left_out.errors |= left_out.errors
 
     def _cut(self, clip: Clip, rows: dict[int, list[int]], cache: FrameCache) -> Iterator[RawClip]:
         """Yield the clips of one recording, given the annotation rows of its frames."""

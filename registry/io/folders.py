@@ -196,6 +196,10 @@ class LeftOut:
             if announce:
                 write_line(f"{name} is left out: {error}")
 
+    def describe(self) -> list[str]:
+        """Return a line for each input that has failed."""
+        return [f"{name} is left out: {error}" for name, error in self.errors.items()]
+
     def raise_first(self) -> None:
         """Raise the first error, if there is one."""
         for error in self.errors.values():

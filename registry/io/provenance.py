@@ -109,9 +109,15 @@ def check_unchanged(folder: Path, inputs: Mapping[str, str | None], advice: str)
             raise ConfigError(f"the content of {name} has changed since '{folder}' began. {advice}")
 
 
-def write_record(folder: Path, command: str, inputs: Mapping[str, str | None]) -> None:
-    """Record the inputs of a folder, whose lock the caller holds; it keeps its first command."""
-    record = {"command": command, **read_record(folder)}
+def write_record(folder: Path, command: str | None, inputs: Mapping[str, str | None]) -> None:
+    """Record the inputs of a folder, whose lock the caller holds.
+
+    Args:
+        folder: it keeps its first command.
+        command: None if it writes no model, and so leaves the folder open to others.
+        inputs: as for :func:`check_unchanged`.
+    """
+    record = ({"command": command} if command else {}) | read_record(folder)
     _write(folder, {**record, "inputs": {**record.get("inputs", {}), **inputs}})
 
 

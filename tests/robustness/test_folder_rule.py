@@ -399,6 +399,38 @@ def test_inputs_with_clashing_names_all_get_results(run):
     assert Path("in/photos_landmarks.csv").is_file()
 
 
+def test_a_repeated_pattern_skips_the_overlays_that_it_now_matches(run):
+    for _ in range(2):
+        videos = " ".join(map(str, Path("in").glob("clip*.mp4")))
+        status, said = run(f"predict in/run {videos} --out in")
+        assert status == OK, said
+    assert "clip_landmarks.mp4 is skipped" in said
+    assert len(list(Path("in").glob("clip*.mp4"))) == 2
+
+
+def test_an_empty_file_or_a_folder_of_thumbnails_does_not_cost_the_others(run):
+    Path("videos/nothing").mkdir(parents=True)
+    Path("videos/a.mp4").touch()
+    for side in (8, 9):
+        write_png(Path(f"videos/b/{side}.png"), np.zeros((side, side, 3), np.uint8))
+    shutil.copy("in/clip.mp4", "videos/c.mp4")
+    status, said = run("prepare video videos/nothing videos --out out/set --size 32 --workers 0")
+    assert status == OK, said
+    assert re.findall(r"videos.(\S+) is left out", said) == ["nothing", "a.mp4", "b"]
+    assert "a.mp4 is left out" in run("prepare images videos --out out/images --workers 0")[1]
+    shutil.copy("in/bad.mp4", "videos/d.mp4")
+    for _ in range(2):  # the second call finds the crops
+        status, said = run("predict in/run videos --crop --no-video --out out")
+        assert status == PARTIAL
+        assert re.findall(r"videos.(\S+) is left out", said) == ["a.mp4", "b", "d.mp4"]
+    assert Path("out/c_landmarks.csv").is_file()
+
+    Path("in/photos/0.png").write_text("no image")
+    status, said = run("animate fomm-puppets in/photos/1.png in/photos --out out/a.gif")
+    assert (status, said.count("0.png")) == (PARTIAL, 1)
+    assert "3 frames" in said
+
+
 def test_prepare_takes_a_recording_once_it_is_mended(run):
     assert "1 clip" in run(WRITERS["prepare"].bad)[1]
     shutil.copy("in1/clip.mp4", "in/bad.mp4")

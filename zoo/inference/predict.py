@@ -30,7 +30,7 @@ from zoo.recordings.cropping import crop_recording, list_croppable
 from zoo.recordings.in_memory import ImageList, is_path
 from zoo.recordings.inputs import open_recordings
 from zoo.recordings.recording import Recording, check_exists, recording_name
-from zoo.results.output_folder import OutputFolder
+from zoo.results.output_folder import OutputFolder, without_overlays
 from zoo.results.overlays import write_overlays
 from zoo.results.result_record import EarlierResult
 from zoo.results.track_formats import FORMATS, FORMATS_WITH_TIMES, check_formats
@@ -227,8 +227,8 @@ def predict_to_files(
     predictor.amp = amp and fast_bfloat16(best_device(), backward=False)
     if amp and not predictor.amp:
         write_line("--amp is ignored: this device would only emulate bfloat16, which is slower.")
-    folder = OutputFolder(Path(out), [*paths, identities] if identities else paths)
-    left_out = LeftOut(OSError, ValueError)
+    paths = without_overlays(paths, Path(out))
+    folder, left_out = OutputFolder(Path(out), paths), LeftOut(OSError, ValueError)
     is_batch, has_result = len(paths) > 1, False
     # All inputs are opened now, so that a bad one is named before hours of work on the others.
     opened: dict[Path, list[Recording] | None] = {}  # None is yet to be cropped
@@ -251,7 +251,7 @@ def predict_to_files(
         elif opened[path] is None:
             crops = folder.root / f"{folder.result_name(path)}_cropped"
             with left_out.trying(path, announce=is_batch), claim_file(crops):
-                path, opened[crops] = crops, _crop_and_open(predictor, path, crops)
+                path, opened[crops] = crops, _crop_and_open(predictor, path, crops, left_out)
         pending = opened.pop(path, None) or []
         is_batch |= len(pending) > 1
         while pending:  # each is let go, with its timestamps, when it is done
@@ -310,8 +310,13 @@ def _open(predictor: Predictor, path: Path) -> list[Recording]:
     return open_recordings(path, predictor.preprocess, full_size=predictor.top_down is not None)
 
 
-def _crop_and_open(predictor: Predictor, path: Path, crops: Path) -> list[Recording]:
-    crop_recording(path, crops, predictor.preprocess.image_size, predictor.crop_scale)
+def _crop_and_open(
+    predictor: Predictor, path: Path, crops: Path, left_out: LeftOut | None = None
+) -> list[Recording]:
+    errors = crop_recording(path, crops, predictor.preprocess.image_size, predictor.crop_scale)
+    for name, error in errors.items():
+        with (left_out or LeftOut(OSError, ValueError)).trying(name):
+            raise error
     return _open(predictor, crops)
 
 

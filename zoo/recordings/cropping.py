@@ -12,6 +12,7 @@ from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.sources.find_clips import Clip, find_clips
 from components.data.store.reader import STORE_FILE, FrameStore
 from registry.io.atomic import atomic_write
+from registry.io.folders import LeftOut
 from registry.io.provenance import digest_files
 from registry.runtime.progress import write_line
 from zoo.recordings.recording import VideoRecording, is_single_image
@@ -19,7 +20,9 @@ from zoo.recordings.recording import VideoRecording, is_single_image
 FINGERPRINT_FILE = "recordings.sha256"  # beside the crops: identifies the files they were made of
 
 
-def crop_recording(path: Path, folder: Path, size: int, crop_scale: float | None) -> None:
+def crop_recording(
+    path: Path, folder: Path, size: int, crop_scale: float | None
+) -> dict[str, Exception]:
     """Crop a recording to its moving subjects, as ``keypoint-zoo prepare video`` does.
 
     Args:
@@ -28,6 +31,9 @@ def crop_recording(path: Path, folder: Path, size: int, crop_scale: float | None
             unless a recording has changed since.
         size: side of the stored crops.
         crop_scale: side of a crop in lengths of its subject; None for the default.
+
+    Returns:
+        For each recording of a folder that has no crops, an error that says why.
     """
     from components.data.store.writer import prepare
     from registry.build import build
@@ -37,13 +43,26 @@ def crop_recording(path: Path, folder: Path, size: int, crop_scale: float | None
     # --out may lie inside the input folder
     reader.recordings = [c for c in reader.recordings if not _is_overlay(c, path, folder.parent)]
     _discard_outdated_crops(folder, path, reader.recordings)
+    store = None
     with contextlib.suppress(OSError, ValueError):  # missing, or interrupted
         store = FrameStore(folder)
-        if (store.about["options"].get("raw"), store.crop_scale) == tuple(options.values()):
-            return
-    prepare(reader, folder, origin={"reader": "video", "options": options}, image_size=size)
-    for note in reader.notes:
-        write_line(note)
+    wanted = tuple(options.values())
+    if store is None or (store.about["options"].get("raw"), store.crop_scale) != wanted:
+        prepare(reader, folder, origin={"reader": "video", "options": options}, image_size=size)
+        store = FrameStore(folder)
+        for note in reader.notes:
+            if note not in reader.left_out.describe():
+                write_line(note)
+    errors = dict(reader.left_out.errors)
+    cropped = set(map(store.file, range(len(store.lengths))))
+    for file in (str(_recording_path(clip).absolute()) for clip in reader.recordings):
+        if file not in cropped:
+            errors.setdefault(file, OSError("none of its frames could be cropped."))
+    return errors
+
+
+def _recording_path(clip: Clip) -> Path:
+    return clip.paths[0] if clip.one_file else clip.paths[0].parent
 
 
 def list_croppable(path: Path) -> list[Path]:
@@ -57,12 +76,13 @@ def list_croppable(path: Path) -> list[Path]:
         raise ValueError(f"--crop finds what moves, and '{path}' is one image. Leave it out.")
     if not path.is_dir():
         return [VideoRecording(path).path]
-    return [clip.paths[0] if clip.one_file else clip.paths[0].parent for clip in find_clips(path)]
+    clips = find_clips(path, left_out=LeftOut(OSError))  # cropping names what is left out
+    return list(map(_recording_path, clips))
 
 
 def _is_overlay(clip: Clip, input_path: Path, out: Path) -> bool:
     """Return whether a clip that was found in an input folder is a result of an earlier call."""
-    file = clip.paths[0] if clip.one_file else clip.paths[0].parent
+    file = _recording_path(clip)
     is_result = file.stem.endswith("_landmarks") and file.resolve().parent == out.resolve()
     return is_result and file.resolve() != input_path.resolve()
 

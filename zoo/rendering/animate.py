@@ -14,15 +14,16 @@ from numpy.typing import NDArray
 from torch import Tensor
 
 from components.data.media.files import is_image
+from components.data.media.frame_iterators import iter_readable_frames
 from components.data.media.images import read_image
 from components.data.media.resize import fit_image
-from components.data.media.video import VideoReader, iter_frames
+from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_gif, write_video
 from components.steps.relative_motion import pose_distance, relative_motion
 from registry.contract import Landmarks, Outputs
 from registry.errors import ConfigError
 from registry.io.folders import check_not_input, claim_file
-from registry.runtime.progress import track_progress
+from registry.runtime.progress import track_progress, write_line
 from zoo.models.load import best_device, load
 from zoo.recordings.recording import is_single_image
 from zoo.rendering.canvas import Canvas, check_layer, renders_any_size, require_any_size, with_box
@@ -102,7 +103,7 @@ def animate(
             require_any_size(model, ref, option)
     check_layer(model, layer)
     picture = read_image(source)
-    reader = None
+    reader, errors = None, set[str]()
     if driving.is_dir():
         fps, total = PLAYBACK_FPS, sum(map(is_image, driving.iterdir()))
     elif is_single_image(driving):
@@ -121,7 +122,8 @@ def animate(
 
     def iter_driving_frames() -> Iterator[tuple[Frame, Frame]]:
         """Yield each frame, and what the model sees of it."""
-        for number, frame in enumerate(iter_frames(driving) if reader is None else reader):
+        frames = iter_readable_frames(driving, errors) if reader is None else reader
+        for number, frame in enumerate(frames):
             if follower is None:
                 yield frame, preprocess.fitted(frame)[0]
             else:
@@ -141,7 +143,7 @@ def animate(
             centre = follower.destination(number, canvas, initial_index) if follower else None
             yield frame, canvas.compose(outputs, row, layer, centre)
 
-    first_frame = next(iter_frames(driving))
+    first_frame = next(iter_readable_frames(driving))
     if renders_any_size(model):
         pairs, source_panel = iter_own_size(), picture
         source_size = picture.shape[1], picture.shape[0]
@@ -179,7 +181,9 @@ def animate(
             may_have_audio = reader is not None and driving.suffix.lower() not in SILENT_SUFFIXES
             sound = driving if may_have_audio else None
             write_video(out, iter_output_frames(), fps, sound=sound, times=times)
-    num_unreadable = reader.missing if reader else 0
+    for error in sorted(errors):
+        write_line(f"left out: {error}")
+    num_unreadable = reader.missing if reader else len(errors)
     return AnimationResult(out, num_written, num_written + num_unreadable, best_index)
 
 

@@ -13,6 +13,7 @@ from pathlib import Path
 from registry.errors import ConfigError
 from registry.io.atomic import find_stale_files
 from registry.io.folders import claim_file, remove_outdated, sha256
+from registry.runtime.progress import write_line
 from zoo.recordings.recording import recording_name
 from zoo.results.result_record import (
     DIGESTS_SUFFIX,
@@ -35,6 +36,21 @@ from zoo.results.tracks import Tracks
 TABLE_SUFFIX, DOUBTFUL_SUFFIX = "_landmarks.csv", "_doubtful.csv"
 DEEPLABCUT_SUFFIXES = {"dlc": ".csv", "dlc-h5": ".h5"}  # by format, which names their folder
 OVERLAY_SUFFIXES = ("_landmarks.mp4", "_landmarks.outdated.mp4", "_landmarks.png")
+
+
+def without_overlays(inputs: Sequence[Path], root: Path) -> list[Path]:
+    """Leave out the overlays of other inputs, which a repeated ``*.mp4 --out .`` would include."""
+    given, kept = set(map(realpath, inputs)), []
+    for path in inputs:
+        name = path.stem.removesuffix("_landmarks")
+        if name != path.stem and realpath(path.parent) == realpath(root):
+            source = EarlierResult.read(root, name).source
+            has_own_result = (root / (path.stem + TABLE_SUFFIX)).exists()
+            if source and realpath(source) in given and not has_own_result:
+                write_line(f"{path} is skipped: it is the overlay of another input.")
+                continue
+        kept.append(path)
+    return kept
 
 
 class OutputFolder:

@@ -21,6 +21,7 @@ import numpy as np
 
 from components.data.formats.npz import read_npz, write_npz
 from registry.io.atomic import atomic_write
+from registry.io.provenance import digest_files
 from zoo.results.track_formats import to_labels
 from zoo.results.tracks import Tracks, from_labels
 
@@ -75,9 +76,10 @@ class EarlierResult:
     def is_of_another_recording(self, tracks: Tracks) -> bool:
         """Return whether it was made from a file that still exists, and is not that of `tracks`."""
         sources = source_files(tracks)
-        if self.source in sources or not os.path.exists(self.source):
-            return False
-        return os.path.realpath(self.source) not in map(os.path.realpath, sources)
+        if os.path.realpath(self.source) not in map(os.path.realpath, sources):
+            with contextlib.suppress(OSError):  # one of them is gone or unknown
+                return digest_files([self.source]) != digest_files(sources[:1])
+        return False
 
 
 @dataclass(frozen=True)

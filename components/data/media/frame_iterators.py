@@ -6,8 +6,9 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
+from components.data.media.files import is_image, natural_sort_key
 from components.data.media.images import read_frame
-from components.data.media.video import VideoReader
+from components.data.media.video import VideoReader, iter_frames
 
 
 def iter_images(paths: Sequence[str | Path]) -> Iterator[Any]:
@@ -17,6 +18,20 @@ def iter_images(paths: Sequence[str | Path]) -> Iterator[Any]:
             yield read_frame(path)
         except (OSError, ValueError) as error:
             yield error
+
+
+def iter_readable_frames(path: Path, errors: set[str] | None = None) -> Iterator[Any]:
+    """Like `iter_frames`, but skip a folder's unreadable images, and add the reasons to a set."""
+    files = sorted(filter(is_image, path.iterdir()), key=natural_sort_key) if path.is_dir() else []
+    has_frame = False
+    for image in iter_images(files):
+        if not isinstance(image, Exception):
+            has_frame = True
+            yield image
+        elif errors is not None:
+            errors.add(str(image))
+    if not has_frame:  # it is no folder, or this raises the reason
+        yield from iter_frames(path)
 
 
 def iter_video_frames(

@@ -86,7 +86,7 @@ def prepare_flow(
     estimator_name, estimate = build_estimator(estimator, weights, device)
     index = {**pairs.description, "estimator": estimator_name}
     files = getattr(pairs.frame_dataset, "source_files", ())
-    inputs = {"data.train": provenance.digest_files(files)} if files else {}
+    inputs = {"the frames of data.train": provenance.digest_files(files)} if files else {}
     with claim_folder(folder):
         existing = read_index(folder)
         if existing is not None:
@@ -104,7 +104,7 @@ def prepare_flow(
         remaining = [c for c in range(len(lengths)) if not clip_file(folder, c).is_file()]
         find_stale_files(folder, remove=True)  # they may take much of the space
         check_disk_space(folder, index, remaining, say)
-        provenance.write_record(folder, "prepare flow", inputs)
+        provenance.write_record(folder, None, inputs)
         if existing is None:
             with atomic_write(folder / INDEX) as temporary:
                 temporary.write_text(json.dumps(index), encoding="utf-8")

@@ -27,6 +27,7 @@ from components.data.media.images import image_size, read_frame, read_image
 from components.data.media.video import VideoReader
 from components.data.sources.label_matching import RecordingFrames
 from registry.errors import ConfigError
+from registry.io.folders import LeftOut
 from registry.raw import RawClip
 
 Array = NDArray[Any]
@@ -135,7 +136,12 @@ class RecordedClip(RawClip):
     reader: VideoReader | None = None
 
 
-def find_clips(root: Path, strip: bool = False, skipped: list[Path] | None = None) -> list[Clip]:
+def find_clips(
+    root: Path,
+    strip: bool = False,
+    skipped: list[Path] | None = None,
+    left_out: LeftOut | None = None,
+) -> list[Clip]:
     """Return the clips at `root` in natural order.
 
     A file is one clip. Within a folder, every folder that holds images (including the root) and
@@ -146,6 +152,7 @@ def find_clips(root: Path, strip: bool = False, skipped: list[Path] | None = Non
         strip: every image is a clip, with its frames side by side.
         skipped: if given, files with other suffixes are examined too: those that begin like a
             video are clips, and the rest are appended to this list.
+        left_out: if given, it takes the errors of a folder's empty or unreadable videos.
 
     Raises:
         FileNotFoundError: no image or video was found.
@@ -153,7 +160,7 @@ def find_clips(root: Path, strip: bool = False, skipped: list[Path] | None = Non
     if root.is_file():
         is_other = not strip and not is_image(root) and not is_still_image(check_readable(root))
         return [Clip(root.stem, [root], strip, force_video=is_other)]
-    clips = []
+    clips, left_out = [], left_out or LeftOut()
     for folder, subfolders, files in os.walk(root, followlinks=True):
         subfolders[:] = [name for name in subfolders if not name.startswith(".")]
         images = []
@@ -163,7 +170,8 @@ def find_clips(root: Path, strip: bool = False, skipped: list[Path] | None = Non
                 images.append(path)
             elif is_image_file or (not strip and _is_recording(path, skipped is not None)):
                 name = path.relative_to(root).with_suffix("").as_posix()
-                clips.append(Clip(name, [path], strip, force_video=not strip))
+                with left_out.trying(path, announce=False):
+                    clips.append(Clip(name, [path], strip, force_video=not strip))
             elif skipped is not None:
                 skipped.append(path)
         if images:
@@ -171,6 +179,9 @@ def find_clips(root: Path, strip: bool = False, skipped: list[Path] | None = Non
             images.sort(key=natural_sort_key)
             clips.append(Clip(root.resolve().name if name == "." else name, images))
     if not clips:
+        for name, error in left_out.errors.items():
+            if Path(name).is_relative_to(root):
+                raise error
         detail = f" {describe_skipped(skipped)[0]}" if skipped else ""
         raise FileNotFoundError(
             f"no image or video in folder '{root}' or below. Set root= to a "
