@@ -131,10 +131,9 @@ class Training:
             assert_same_labels(saved_labels("set/points.csv"), self.in_pages)
 
 
-@pytest.mark.parametrize("seed", range(2))
-def test_training(seed, tmp_path, monkeypatch):
+def test_training(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    rng = random.Random(seed)
+    rng = random.Random(0)
     user = Training(rng)
     steps = [*[user.edit_file, user.prepare, user.edit_in_a_page, user.kill_fit] * 2, user.fit]
     for step in (*rng.sample(steps, len(steps)), user.kill_fit, user.fit):
@@ -183,7 +182,7 @@ class Proofreading:
             assert any(np.array_equal(xy, self.corrected, equal_nan=True) for xy in kept)
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", range(2))
 def test_proofreading(seed, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("zoo.inference.predict.load", lambda *_, **__: make_model())

@@ -435,15 +435,15 @@ def test_a_folder_with_what_is_not_an_image_is_one_line(run, capsys, name):
     assert line.startswith("left out: ")
     assert "in/2.png'" in line
     assert "1 frames" in summary
-    for words in (
-        ["predict", "run", "in/2.png", "--out", "out"][: 0 if name == "folder" else 5],
-        ["animate", "run", "face.png", "in", "--out", "a.mp4"],
-    ):
-        if words:
-            assert app_module.main(words) == 2
-            (line,) = capsys.readouterr().err.splitlines()
-            assert line.startswith("error: ")
-            assert "in/2.png'" in line
+    assert app_module.main(["animate", "run", "face.png", "in", "--out", "a.mp4"]) == 7
+    (line,) = capsys.readouterr().err.splitlines()
+    assert line.startswith("left out: ")
+    assert "in/2.png'" in line
+    if name != "folder":
+        assert app_module.main(["predict", "run", "in/2.png", "--out", "out"]) == 2
+        (line,) = capsys.readouterr().err.splitlines()
+        assert line.startswith("error: ")
+        assert "in/2.png'" in line
 
 
 @pytest.mark.slow
