@@ -20,6 +20,7 @@ from components.data.store.writer import prepare
 from components.readers.video import Video
 from registry import load_config
 from registry.build import build, build_model, check_arguments, resolve, without_pretrained
+from registry.config.inheritance import ConfigFile
 from registry.contract import Batch
 from registry.data.loader import SeededDataset, collate
 from registry.evaluation.evaluator import evaluate
@@ -173,9 +174,9 @@ def data(prepared, release, tmp_path_factory):
 
 def small(path):
     """The config at a small size, as its config.json holds it, with few puppets."""
-    names = {node.targets[0].id for node in ast.parse(path.read_text()).body[1:]}
+    file = ConfigFile.parse(path)
+    names, text = file.assigned_names(), "".join(each.path.read_text() for each in file.walk())
     # landmarks that are discovered may be any number; those of a skeleton may not
-    text = path.read_text()
     skeleton = "edges" in names or "metrics/keypoint_error" in text
     numbers = SMALL if skeleton else SMALL | {"num_landmarks": 4}
     if "critics/multiscale_patch" in text and "scales=2" not in text:  # three scales

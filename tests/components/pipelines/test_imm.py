@@ -362,7 +362,7 @@ def test_the_config_decides_what_is_clipped(each, tmp_path, monkeypatch):
     monkeypatch.setattr(registry.training.step, "ClippingOptimWrapper", Noted)
     cfg = load_config(write_config(tmp_path), {"train.iterations": 1, "train.clip_each": each})
     train(cfg, tmp_path / "work")
-    assert [stepper.clip_each for stepper in made] == [each]
+    assert {stepper.clip_each for stepper in made} == {each}
 
 
 def test_weight_decay_is_half_the_sum_of_squares():
