@@ -143,7 +143,7 @@ class _MaskedClip(RawClip):
             vars(self)["_read_boxes"] = read_boxes
 
     @cached_property
-    def boxes(self) -> Array:  # type: ignore[override]
+    def boxes(self) -> Array:
         return self._read_boxes()
 
 

@@ -117,7 +117,9 @@ def write_record(folder: Path, command: str | None, inputs: Mapping[str, str | N
         command: None if it writes no model, and so leaves the folder open to others.
         inputs: as for :func:`check_unchanged`.
     """
-    record = ({"command": command} if command else {}) | read_record(folder)
+    record = read_record(folder)
+    if command is not None:
+        record = {"command": command, **record}
     _write(folder, {**record, "inputs": {**record.get("inputs", {}), **inputs}})
 
 

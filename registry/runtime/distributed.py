@@ -8,6 +8,7 @@ import re
 import subprocess
 import time
 from datetime import timedelta
+from typing import Any
 
 import torch
 from torch import distributed as dist
@@ -146,7 +147,7 @@ def _slurm_ids(launcher: str) -> tuple[int, int]:
     return int(job) if job.isdecimal() else 0, int(step) if step.isdecimal() else 0
 
 
-def _check_same_job(store: dist.Store, rank: int) -> None:
+def _check_same_job(store: Any, rank: int) -> None:
     """Raise RunError if this process has reached another job, with which it would hang."""
     own, deadline = str(_slurm_ids("slurm")), time.monotonic() + RENDEZVOUS_TIMEOUT.total_seconds()
     if rank == 0:

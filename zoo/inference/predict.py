@@ -153,7 +153,7 @@ def predict_recordings(
     :func:`predict`. ``Tracks.source`` names the recording.
     """
     is_one = isinstance(source, (str, os.PathLike)) or hasattr(source, "shape")
-    sources = [_check_source(each) for each in ([source] if is_one else cast(Any, source))]
+    sources = [_check_source(each) for each in cast(Any, [source] if is_one else source)]
     options: dict[str, Any] = {"fps": fps, "min_score": min_score, "smooth": smooth}
     options["identities"] = identities
     predictor = make_predictor(

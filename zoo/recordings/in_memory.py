@@ -188,7 +188,7 @@ def _scale_floats(image: Array, t: int) -> Array:
     """Convert image ``t`` from [0, 1] to uint8."""
     low, high = float(image.min()), float(image.max())
     if low >= -RANGE_TOLERANCE and high <= 1 + RANGE_TOLERANCE:
-        return np.rint(255 * image.astype(np.float32).clip(0, 1)).astype(np.uint8)
+        return np.asarray(np.rint(255 * image.astype(np.float32).clip(0, 1)), np.uint8)
     advice = "Divide by 255." if low >= 0 else "Undo its normalisation, and remove NaN, if any."
     raise ValueError(
         f"image {t} must have floats in [0, 1], not from {low:.3g} to {high:.3g}. {advice}"

@@ -18,10 +18,11 @@ from zoo.recordings.recording import recording_name
 from zoo.results.result_record import (
     DIGESTS_SUFFIX,
     RECORD_SUFFIX,
+    SOURCE_SUFFIX,
     EarlierResult,
     ResultRecord,
-    source_files,
     write_digests,
+    write_source,
 )
 from zoo.results.track_formats import (
     DEEPLABCUT_SCORER,
@@ -164,7 +165,8 @@ class OutputFolder:
             swap_frames: from which on they did so.
             renewed: further formats, whose files are not among the returned paths either.
             earlier: the digests of the result that this one replaces. Those of its files that this
-                one lacks are removed, or named if they are edited or have no digest.
+                one lacks are removed, or named if they are edited or have no digest. None is for
+                a scratch folder, which also gets no ``NAME_source.txt``.
         """
         requested = list(dict.fromkeys(("csv", *formats)))
         formats = list(dict.fromkeys((*requested, *renewed)))
@@ -206,8 +208,11 @@ class OutputFolder:
             )
             record.write(self.reserve(name + RECORD_SUFFIX))
             self._remove_outdated(name + DIGESTS_SUFFIX)
+            self._remove_outdated(name + SOURCE_SUFFIX)
         else:
-            write_digests(self.reserve(name + DIGESTS_SUFFIX), files, source_files(tracks)[0])
+            write_digests(self.reserve(name + DIGESTS_SUFFIX), files)
+            if earlier is not None:
+                write_source(self.reserve(name + SOURCE_SUFFIX), tracks)
         return [path for format_name, path in made if format_name in requested]
 
     def _possible_tables(self, name: str) -> Iterator[Path]:

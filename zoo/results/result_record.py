@@ -2,7 +2,8 @@
 
 For several tracked individuals it is ``NAME_tracks.npz``, which also has all that is needed to
 write the results again. No result format holds everything: the CSV has no times, skeleton or
-source, and rounds the scores. Other results have only their digests, in ``NAME_results.sha256``.
+source, and rounds the scores. Other results have their digests in ``NAME_results.sha256``, and
+the path of their recording in ``NAME_source.txt``.
 """
 
 from __future__ import annotations
@@ -27,17 +28,20 @@ from zoo.results.tracks import Tracks, from_labels
 
 RECORD_SUFFIX = "_tracks.npz"
 DIGESTS_SUFFIX = "_results.sha256"
+SOURCE_SUFFIX = "_source.txt"
 
 
-def write_digests(path: Path, digests: Mapping[str, str], source: str) -> None:
-    """Write the SHA-256 of files, by their paths from its folder, as ``sha256sum`` does.
-
-    A comment at the end names the video or the first image that they were made from.
-    """
-    lines = [f"{digest}  {file}\n" for file, digest in digests.items()]
-    lines.append(f"# made from {json.dumps(source)}\n")
+def write_digests(path: Path, digests: Mapping[str, str]) -> None:
+    """Write the SHA-256 of files, by their paths from its folder, as ``sha256sum`` does."""
+    lines = (f"{digest}  {file}\n" for file, digest in digests.items())
     with atomic_write(path) as temporary:
         temporary.write_bytes("".join(lines).encode("utf-8", "surrogateescape"))
+
+
+def write_source(path: Path, tracks: Tracks) -> None:
+    """Write the path of the video, or that of the first image, in one line."""
+    with atomic_write(path) as temporary:
+        temporary.write_bytes(f"{source_files(tracks)[0]}\n".encode("utf-8", "surrogateescape"))
 
 
 def source_files(tracks: Tracks) -> Sequence[str]:
@@ -61,17 +65,16 @@ class EarlierResult:
 
     @classmethod
     def read(cls, root: Path, name: str) -> EarlierResult:
-        """Read ``NAME_tracks.npz``, or else ``NAME_results.sha256``."""
+        """Read ``NAME_tracks.npz``, or else ``NAME_results.sha256`` and ``NAME_source.txt``."""
         with contextlib.suppress(FileNotFoundError, ValueError):
             record = ResultRecord.read(root / (name + RECORD_SUFFIX))
             return cls(record.files, source_files(record.tracks)[0], record)
-        path, source = root / (name + DIGESTS_SUFFIX), ""
-        text = path.read_bytes().decode("utf-8", "surrogateescape") if path.is_file() else ""
+        text, source = (
+            path.read_bytes().decode("utf-8", "surrogateescape") if path.is_file() else ""
+            for path in (root / (name + DIGESTS_SUFFIX), root / (name + SOURCE_SUFFIX))
+        )
         lines = re.findall(r"^([0-9a-f]{64})  ((?:[\w-]+/)?[^/\0\n]+)$", text, re.MULTILINE)
-        if comment := re.search(r'^# made from (".*")$', text, re.MULTILINE):
-            with contextlib.suppress(ValueError):
-                source = json.loads(comment[1])
-        return cls({file: digest for digest, file in lines}, source)
+        return cls({file: digest for digest, file in lines}, source.partition("\0")[0].strip("\n"))
 
     def is_of_another_recording(self, tracks: Tracks) -> bool:
         """Return whether it was made from a file that still exists, and is not that of `tracks`."""

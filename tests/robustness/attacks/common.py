@@ -619,7 +619,9 @@ def snapshot(folder: Path) -> dict[str, str]:
     return {path.relative_to(folder).as_posix(): mark(path) for path in sorted(folder.rglob("*"))}
 
 
-TEMPORARY = re.compile(r"\.\d+(-[0-9a-f]+)?\.|\.(part|tmp|staging|old|incomplete|lock)$")
+TEMPORARY = re.compile(
+    r"^(?!events\.out\.).*\.\d+(-[0-9a-f]+)?\.|\.(part|tmp|staging|old|incomplete|lock)$"
+)
 
 
 def leftovers(folder: Path, known: Iterable[str] = ()) -> list[str]:

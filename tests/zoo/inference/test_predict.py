@@ -116,6 +116,7 @@ def test_an_interruption_costs_one_batch(model, clip, tmp_path, monkeypatch, pre
         "clip_doubtful.csv",  # of several individuals
         "clip_tracks.npz",
         "clip_results.sha256",  # of one
+        "clip_source.txt",
     } == {"clip_landmarks.csv", "clip_landmarks.mp4"}
 
 

@@ -2,7 +2,6 @@
 
 import csv
 import hashlib
-import json
 from pathlib import Path
 
 import cv2
@@ -66,10 +65,7 @@ def test_an_edited_result_of_one_animal_is_kept_beside_the_new_one(predict, tmp_
     assert predict(*words, "--min-score", "0.99999") == 0
     first = table.read_bytes()
     digest = hashlib.sha256(first).hexdigest()
-    assert Path("out/photos_results.sha256").read_text().splitlines() == [
-        f"{digest}  photos_landmarks.csv",
-        f"# made from {json.dumps(str(Path('photos/0.png').absolute()))}",
-    ]
+    assert Path("out/photos_results.sha256").read_text() == f"{digest}  photos_landmarks.csv\n"
     assert predict(*words, "--format", "tidy") == 0
     fresh = table.read_bytes()
     assert fresh != first
