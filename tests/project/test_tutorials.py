@@ -9,6 +9,7 @@ import runpy
 import shutil
 import sys
 from pathlib import Path
+from unittest.mock import Mock
 
 import numpy as np
 import pytest
@@ -106,6 +107,13 @@ def test_the_notebook_has_the_code_of_its_page():
     assert [cell.removeprefix("!").split() for cell in cells] == [
         code.replace("\\\n", "").split() for code in blocks if "keypoint-zoo annotate" not in code
     ]
+
+
+def test_the_notebook_finds_the_programs_of_its_kernel(tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", str(tmp_path))  # that of a server from another environment
+    monkeypatch.setitem(sys.modules, "IPython.display", Mock())
+    exec(NOTEBOOK["SETUP_CODE"].partition("if find_spec")[0], {})
+    assert Path(shutil.which("pytest")).is_relative_to(sys.prefix)
 
 
 def test_every_picture_is_shown_and_small():
