@@ -154,7 +154,7 @@ def data(prepared, release, tmp_path_factory):
     (root / "data").mkdir()
 
     def one(path):
-        text = path.read_text()
+        text = text_with_bases(path)
         for name in sorted(set(re.findall(r'"data/(\w+)', text)) - {"vox_flow"}):
             target = root / "data" / name
             if target.exists():
@@ -172,10 +172,13 @@ def data(prepared, release, tmp_path_factory):
     return one
 
 
+def text_with_bases(path):
+    return "".join(file.path.read_text() for file in ConfigFile.parse(path).walk())
+
+
 def small(path):
     """The config at a small size, as its config.json holds it, with few puppets."""
-    file = ConfigFile.parse(path)
-    names, text = file.assigned_names(), "".join(each.path.read_text() for each in file.walk())
+    names, text = ConfigFile.parse(path).assigned_names(), text_with_bases(path)
     # landmarks that are discovered may be any number; those of a skeleton may not
     skeleton = "edges" in names or "metrics/keypoint_error" in text
     numbers = SMALL if skeleton else SMALL | {"num_landmarks": 4}
