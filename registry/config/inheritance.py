@@ -60,7 +60,8 @@ class ConfigFile:
         if len(chain) > MAX_BASE_DEPTH or any(path.samefile(child) for child in children):
             raise ConfigError(f"_base_: {' -> '.join(map(str, chain))} never ends.")
         tree = parse_config(path)
-        if "read_base" in find_used_names(tree):
+        # Searching the text first saves walking the tree, and fit reads hundreds of configs.
+        if "read_base" in read_text(path) and "read_base" in find_used_names(tree):
             raise ConfigError(
                 f"{path}: read_base() is not supported, as a run's config.json cannot hold "
                 "classes. Write _base_ = ['FILE.py'], and give each type as a string."

@@ -495,7 +495,8 @@ def test_predict_never_replaces_an_input_or_a_result(run, tmp_path, monkeypatch,
     ):
         words = (*model, out, *(tmp_path / name for name in inputs))
         done = inside("predict", *words, monkeypatch=monkeypatch, capsys=capsys)
-        assert_refused(done, f"'{clash}' is an input, or the result of another one.")
+        assert done.returncode == 7  # the other input gets its results
+        assert f"'{clash}' is an input, or the result of another one." in done.stderr
     assert (tmp_path / "a_landmarks.png").read_bytes() == before
 
 

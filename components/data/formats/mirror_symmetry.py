@@ -111,10 +111,10 @@ def infer_flip_pairs(
     Returns:
         ``pairs``, unless others fit the poses clearly better.
     """
-    from scipy.optimize import linear_sum_assignment  # slow to import
-
     if not len(pairs):
         return ()
+    from scipy.optimize import linear_sum_assignment  # slow to import
+
     poses = poses[:: -(-len(poses) // MAX_POSES)]
     lateral = np.concatenate(np.transpose(pairs))
     partners = np.arange(poses.shape[1])
