@@ -489,14 +489,13 @@ def test_predict_never_replaces_an_input_or_a_result(run, tmp_path, monkeypatch,
         assert cv2.imwrite(str(tmp_path / name), picture(3, 32, 32))
     before = (tmp_path / "a_landmarks.png").read_bytes()
     model = (work, "--out")
-    for out, inputs, clash in (
-        (tmp_path, ("a.png", "a_landmarks.png"), tmp_path / "a_landmarks.png"),
-        (tmp_path / "out", ("a.png", "a.png"), tmp_path / "out/a_landmarks.png"),
-    ):
-        words = (*model, out, *(tmp_path / name for name in inputs))
-        done = inside("predict", *words, monkeypatch=monkeypatch, capsys=capsys)
-        assert done.returncode == 7  # the other input gets its results
-        assert f"'{clash}' is an input, or the result of another one." in done.stderr
+    words = (*model, tmp_path, tmp_path / "a.png", clash := tmp_path / "a_landmarks.png")
+    done = inside("predict", *words, monkeypatch=monkeypatch, capsys=capsys)
+    assert done.returncode == 7  # the other input gets its results
+    assert f"'{clash}' is an input, or the result of another one." in done.stderr
+    words = (*model, tmp_path / "out", tmp_path / "a.png", tmp_path / "a.png")
+    assert inside("predict", *words, monkeypatch=monkeypatch, capsys=capsys).returncode == 0
+    assert [file.name for file in (tmp_path / "out").glob("*.csv")] == ["a_landmarks.csv"]
     assert (tmp_path / "a_landmarks.png").read_bytes() == before
 
 
