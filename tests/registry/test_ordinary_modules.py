@@ -54,7 +54,7 @@ def test_classes_are_built_by_their_names():
     assert unet(torch.rand(1, 3, 32, 32)).maps.shape == (1, 4, 16, 16)
     assert type(registry.ENCODERS.build({"type": "Plain", "channels": 2})) is Plain
     with pytest.raises(registry.ConfigError, match="Did you mean 'Plain'"):
-        registry.ENCODERS.build({"type": "Plian"})
+        registry.ENCODERS.build({"type": "Plainn"})
 
 
 def test_our_conventions_are_advice(caplog):
