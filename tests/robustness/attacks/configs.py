@@ -105,7 +105,7 @@ MODEL = {
     "foo": ["1"],
 }
 LOSSES = {
-    "perceptual": ["none", "5", "x", "{}"],
+    "perceptual": ["[]", "5", "x", "{}"],
     "perceptual.type": ["losses/nosuch", "metrics/l1"],
     "perceptual.weight": ["x", "none", "nan"],
     "perceptual.taps": ["x", "['nosuch']", "[]", "5"],
@@ -113,7 +113,7 @@ LOSSES = {
     "perceptual.width": ["0", "x"],
     "perceptual.foo": ["1"],
     "more": [
-        "none",
+        "5",
         "{'type':'losses/adversarial'}",
         "{'type':'losses/pixel','output_key':'nosuch'}",
     ],
