@@ -12,13 +12,14 @@ import numpy as np
 
 from components.data.formats.csv_tables import write_csv
 from components.data.formats.labels import VISIBLE, keypoint_indices, make_labels
+from components.data.generated.arguments import check_choices, check_minima, check_range
+from components.data.generated.noise import Array
 from components.data.media.video_writer import write_video
 from components.data.motion.background import lru_get
 from components.data.rodents.arenas import FLOORS
 from components.data.rodents.behaviour import FPS
 from components.data.rodents.body import EDGES, KEYPOINT_NAMES
 from components.data.rodents.coats import COATS
-from components.data.rodents.noise import Array
 from components.data.rodents.scenes import RodentFrame, Scene
 from components.ops.pixel_coordinates import from_pixel
 from registry.roles import DATASETS
@@ -27,6 +28,7 @@ SPLITS = ("train", "test", "prior")  # the position is part of every seed
 BODY_LENGTHS = {"crop": (0.3, 0.7), "frame": (0.1, 0.35)}  # by view, in sides of the image
 CACHED_CLIPS = 16  # each holds the image of its arena, of up to some megabytes
 MAX_ANIMALS = 32
+NAME = "datasets/rodents"
 
 
 @DATASETS.register_module("datasets/rodents")
@@ -78,21 +80,23 @@ class Rodents:
         floor: str | None = None,
         seed: int = 0,
     ) -> None:
-        _check_choices(
+        check_choices(
+            NAME,
             split=(split, SPLITS),
             view=(view, tuple(BODY_LENGTHS)),
             coat=(coat, (*COATS, None)),
             floor=(floor, (*FLOORS, None)),
         )
-        _check_minima(
+        check_minima(
+            NAME,
             image_size=(image_size, 16),
             clips=(clips, 1),
             frames_per_clip=(frames_per_clip, 1),
             seed=(seed, 0),
         )
         self.body_length, self.animals = body_length or BODY_LENGTHS[view], animals
-        _check_range("body_length", self.body_length, 0.01, 2)
-        _check_range("animals", animals, 1, MAX_ANIMALS)
+        check_range(NAME, "body_length", self.body_length, 0.01, 2)
+        check_range(NAME, "animals", animals, 1, MAX_ANIMALS)
         self.split, self.image_size, self.seed = split, image_size, seed
         self.clips, self.frames_per_clip = clips, frames_per_clip
         self.view, self.coat, self.floor = view, coat, floor
@@ -213,9 +217,9 @@ def write_clip(
         ValueError: a choice or keypoint is unknown, or a number is outside its range.
         OSError: a file cannot be written.
     """
-    _check_choices(coat=(coat, (*COATS, None)), floor=(floor, (*FLOORS, None)))
-    _check_minima(
-        frames=(frames, 1), size=(min(size), 16), label_every=(label_every, 1), seed=(seed, 0)
+    check_choices(NAME, coat=(coat, (*COATS, None)), floor=(floor, (*FLOORS, None)))
+    check_minima(
+        NAME, frames=(frames, 1), size=(min(size), 16), label_every=(label_every, 1), seed=(seed, 0)
     )
     for name, value, most in (
         ("body_length", body_length, min(size)),
@@ -253,24 +257,3 @@ def _select(points: Sequence[str] | None) -> list[int]:
     if points is not None and not 0 < len(set(points)) == len(points):
         raise ValueError(f"datasets/rodents: points must be different names, not {points!r}.")
     return list(keypoint_indices(KEYPOINT_NAMES, points or KEYPOINT_NAMES))
-
-
-def _check_choices(**arguments: tuple[str | None, Sequence[str | None]]) -> None:
-    for name, (value, choices) in arguments.items():
-        if value not in choices:
-            listed = ", ".join(map(str, choices))
-            raise ValueError(f"datasets/rodents: {name} must be one of {listed}, not {value!r}.")
-
-
-def _check_minima(**arguments: tuple[int, int]) -> None:
-    for name, (value, minimum) in arguments.items():
-        if value < minimum:
-            raise ValueError(f"datasets/rodents: {name} must be at least {minimum}, not {value}.")
-
-
-def _check_range(name: str, pair: Sequence[float], least: float, most: float) -> None:
-    if len(pair) != 2 or not least <= pair[0] <= pair[1] <= most:
-        raise ValueError(
-            f"datasets/rodents: {name} must be (min, max) with {least} <= min <= max <= {most}, "
-            f"not {pair}."
-        )

@@ -23,12 +23,12 @@ from rodent_sets import (
     Example,
 )
 
+from components.data.generated.cameras import random_camera, record
+from components.data.generated.noise import Rng, log_uniform, random_direction, smooth_noise
 from components.data.media.resize import resize_by_halving
 from components.data.media.video import VideoReader
 from components.data.rodents.arenas import FLOORS, draw_arena, random_arena
 from components.data.rodents.body import KEYPOINT_NAMES
-from components.data.rodents.cameras import random_camera, record
-from components.data.rodents.noise import Rng, log_uniform, random_direction, smooth_noise
 from components.data.rodents.scenes import CROP_JITTER
 from registry.data.loader import evenly_spaced
 from zoo.distillation.self_labels import SelfLabeller

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 import cv2
 import numpy as np
 
-from components.data.rodents.noise import (
+from components.data.generated.noise import (
     Array,
     Rng,
     colourize,

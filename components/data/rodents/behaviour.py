@@ -8,9 +8,9 @@ from collections.abc import Sequence
 
 import numpy as np
 
+from components.data.generated.noise import Rng, random_direction
 from components.data.rodents.arenas import Arena
 from components.data.rodents.body import Pose
-from components.data.rodents.noise import Rng, random_direction
 
 FPS = 30
 WALL_GAP = 0.24  # body lengths from the middle of a trunk to the wall, at least

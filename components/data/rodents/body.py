@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from components.data.rodents.noise import Array, Rng
+from components.data.generated.noise import Array, Rng
 
 KEYPOINT_NAMES = (
     *("snout", "left_ear", "right_ear", "neck", "trunk", "tail_base"),

@@ -9,10 +9,11 @@ from typing import NamedTuple
 import cv2
 import numpy as np
 
+from components.data.generated.cameras import random_camera, record
+from components.data.generated.noise import Array, Rng, log_uniform, random_direction, smooth_noise
 from components.data.rodents.arenas import FLOORS, draw_arena, random_arena
 from components.data.rodents.behaviour import simulate
 from components.data.rodents.body import Body, pose_body, random_build
-from components.data.rodents.cameras import random_camera, record
 from components.data.rodents.coats import COATS, Coat, random_coat
 from components.data.rodents.drawing import (
     Canvas,
@@ -24,7 +25,6 @@ from components.data.rodents.drawing import (
     paste,
     reflect,
 )
-from components.data.rodents.noise import Array, Rng, log_uniform, random_direction, smooth_noise
 
 CROP_JITTER = 0.035  # deviation of a crop's centre from that of the animal, in sides of the crop
 MIN_HALF_ARENA = 0.7  # body lengths

@@ -84,6 +84,7 @@ EXAMPLES = {
         frame_dataset=dict(type="datasets/standin", image_size=16, num_keypoints=4), length=3
     ),
     "datasets/deepfashion": dict(root="deepfashion", image_size=16),
+    "datasets/figures": dict(image_size=32, clips=2, frames_per_clip=2),
     "datasets/first_source": dict(
         frame_dataset=dict(type="datasets/standin", image_size=16, num_keypoints=4)
     ),
@@ -219,6 +220,7 @@ EXAMPLES = {
     "metrics/lpips": dict(trunk="random"),
     "metrics/mask_iou": {},
     "metrics/moving_region": {},
+    "metrics/pck": dict(reference=(0, 1)),
     "metrics/psnr": {},
     "metrics/regression": {},
     "metrics/ssim": {},

@@ -1,4 +1,4 @@
-"""Random numbers and textures that the parts of the rodent generator share."""
+"""Random numbers and textures for generated images."""
 
 from __future__ import annotations
 

@@ -1,0 +1,1 @@
+"""Dressed figures of any skeleton, drawn from 3D poses; see ``datasets/figures``."""

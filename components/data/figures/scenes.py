@@ -1,0 +1,212 @@
+"""A clip of figures: who is in it, how they move, and the camera that sees them."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from functools import cached_property
+from typing import NamedTuple
+
+import cv2
+import numpy as np
+from scipy.spatial.transform import Rotation
+
+from components.data.figures.backdrops import draw_thing, random_backdrop
+from components.data.figures.drawing import Placed, random_light, rasterize, shade
+from components.data.figures.posing import forward_kinematics, interpolate, random_pose
+from components.data.figures.skeleton import Skeleton
+from components.data.figures.surfaces import Figure, random_figure
+from components.data.generated.cameras import Camera, record
+from components.data.generated.noise import Array, Rng, log_uniform, random_tint
+
+FRAMES_PER_POSE = 20  # in a clip, a figure moves from one drawn pose to the next
+USUAL_VIEW_SHARE = (
+    0.55  # of the figures are seen from about `azimuth`, and the others from any side
+)
+TUMBLING_SHARE = 0.08  # of the figures are at any angle, also upside down
+THING_SHARE, PADDED_SHARE = 0.35, 0.4  # of the scenes have a thing; of the crops have padding
+
+
+class FigureFrame(NamedTuple):
+    """An image with the truth about its N figures."""
+
+    image: Array  # (H, W, 3) uint8
+    identities: Array  # (H, W) uint8: 0 for the background, then the figures from 1
+    xy: Array  # (N, K, 2) in pixels
+    visible: Array  # (N, K) bool
+
+
+@dataclass(frozen=True)
+class Setting:
+    """What all scenes of a dataset share; ``datasets/figures`` describes the fields."""
+
+    skeleton: Skeleton
+    recorded: Array | None  # (N, J, 3), from `retarget`
+    photo: Callable[[Rng], Array] | None
+    size: tuple[int, int]
+    frames: int
+    is_crop: bool
+    figure_size: tuple[float, float]
+    figures: tuple[int, int]
+    azimuth: float
+    colours: Mapping[str, Array]
+
+
+class _Actor(NamedTuple):
+    poses: list[Array]  # each (J, 3)
+    view: Array  # (3, 3), from the figure's frame to the image's
+    scale: float
+    places: Array  # (poses, 3) of the centre of its keypoints
+
+
+class Scene:
+    """One clip, which depends on its seed alone."""
+
+    def __init__(self, seed: tuple[int, ...], setting: Setting) -> None:
+        self._seed, self._setting, rng = seed, setting, np.random.default_rng((*seed, 0))
+        self._actors = list[_Actor]()
+        for _ in range(rng.integers(setting.figures[0], setting.figures[1] + 1)):
+            self._actors.append(self._random_actor(rng))
+
+    def points(self, frame: int) -> Array:
+        """Return the keypoints (N, K, 2) in pixels, without drawing anything."""
+        keypoints = list(self._setting.skeleton.keypoints)
+        xy = [placed.joints[keypoints, :2] for placed in self._place(frame)]
+        return np.array(xy, np.float32).reshape(-1, len(keypoints), 2)
+
+    def render(self, frame: int) -> FigureFrame:
+        """Draw a frame."""
+        setting, placed, rng = self._setting, self._place(frame), self._rng(2)
+        skeleton, (width, height) = setting.skeleton, setting.size
+        unit = self._actors[0].scale * skeleton.size if placed else min(setting.size) / 2
+        layers, light = rasterize(placed, setting.size), random_light(rng)
+        lit = _add_shadows(self._backdrop, placed, unit, rng)
+        image, identities, xy = (
+            shade(layers, lit, light, unit),
+            layers.identities,
+            self.points(frame),
+        )
+        if rng.random() < THING_SHARE and placed:
+            joint, offset = rng.integers(len(skeleton.names)), unit * rng.normal(0, 0.05, 2)
+            at = placed[0].joints[joint, :2] + offset
+            identities[draw_thing(image, at, unit, int(rng.integers(2**32)))] = 0
+        image = record(_random_camera(rng), image, self._rng(3, frame))
+        if rng.random() < PADDED_SHARE and setting.is_crop and setting.frames == 1 and placed:
+            _pad(image, identities, xy[0], unit * rng.uniform(0.06, 0.3, 2))
+
+        columns, rows = np.moveaxis(np.rint(xy).astype(int), -1, 0)
+        pixels = rows.clip(0, height - 1), columns.clip(0, width - 1)
+        visible = (rows == pixels[0]) & (columns == pixels[1])
+        for index, each in enumerate(placed):
+            at = pixels[0][index], pixels[1][index]
+            cover = (layers.depth[at] - each.joints[list(skeleton.keypoints), 2]) / each.scale
+            is_covered = (cover > self._thicknesses) | (identities[at] != index + 1)
+            visible[index] &= ~is_covered | (layers.identities[at] == 0)
+        return FigureFrame(image, identities, xy, visible)
+
+    def _rng(self, *purpose: int) -> Rng:
+        return np.random.default_rng((*self._seed, *purpose))
+
+    @cached_property
+    def _backdrop(self) -> Array:
+        return random_backdrop(self._setting.size, self._setting.photo, self._rng(4))
+
+    @cached_property
+    def _figures(self) -> list[Figure]:
+        setting = self._setting
+        return [
+            random_figure(setting.skeleton, actor.scale, self._rng(1, index), setting.colours)
+            for index, actor in enumerate(self._actors)
+        ]
+
+    @cached_property
+    def _thicknesses(self) -> Array:
+        """How far (K,) each keypoint may lie below the surface without being hidden."""
+        skeleton = self._setting.skeleton
+        reach = np.zeros(len(skeleton.names))
+        for limb in skeleton.limbs:
+            np.maximum.at(reach, list(limb.joints), max(*limb.widths, *limb.depths))
+        deepest: Array = (0.6 * reach + 0.02 * skeleton.size)[list(skeleton.keypoints)]
+        return deepest
+
+    def _random_actor(self, rng: Rng) -> _Actor:
+        setting, skeleton = self._setting, self._setting.skeleton
+        count = 1 if setting.frames == 1 else 2 + (setting.frames - 1) // FRAMES_PER_POSE
+        poses = [random_pose(skeleton, setting.recorded, rng) for _ in range(count)]
+        yaw = rng.choice((-1, 1)) * rng.normal(setting.azimuth, 40)
+        yaw = yaw if rng.random() < USUAL_VIEW_SHARE else rng.uniform(-180, 180)
+        roll = rng.normal(0, 100 if rng.random() < TUMBLING_SHARE else 9)
+        turn = Rotation.from_euler("yxz", (yaw, rng.normal(6, 11), roll), degrees=True)
+        view, size = np.diag((1, -1, 1)) @ turn.as_matrix(), np.array(setting.size)
+        shown = [forward_kinematics(skeleton, skeleton.rest, pose)[0] @ view.T for pose in poses]
+        extent = max(np.ptp(joints[list(skeleton.keypoints), :2], axis=0).max() for joints in shown)
+        if self._actors:  # beside the first one, and mostly behind it
+            scale = self._actors[0].scale * log_uniform(rng, 0.55, 1.1)
+            unit = self._actors[0].scale * skeleton.size
+            depth = unit * (0.3 if rng.random() < 0.1 else -0.3) * (1 + len(self._actors))
+            offset = (
+                unit * rng.choice((-1, 1)) * rng.uniform(0.25, 0.65),
+                unit * rng.normal(-0.05, 0.1),
+            )
+            start = self._actors[0].places[0] + (*offset, depth)
+        else:
+            extent = max(extent, 0.4 * skeleton.size)
+            scale = size.min() * log_uniform(rng, *setting.figure_size) / extent
+            start = np.append(size * rng.normal(0.5, 0.025, 2) - 0.5, 0)
+        if not setting.is_crop and (not self._actors or rng.random() < 0.6):
+            margin = np.minimum(0.3 * scale * skeleton.size, size / 2)
+            start[:2] = rng.uniform(margin, size - margin)
+        steps = rng.normal(0, (0.02, 0.01, 0) if setting.is_crop else (0.2, 0.03, 0), (count, 3))
+        places = start + scale * skeleton.size * (
+            steps if setting.is_crop else steps.cumsum(0) - steps[0]
+        )
+        return _Actor(poses, view, scale, places)
+
+    def _place(self, frame: int) -> list[Placed]:
+        skeleton, (key, step) = self._setting.skeleton, divmod(frame, FRAMES_PER_POSE)
+        share, placed = (1 - math.cos(math.pi * step / FRAMES_PER_POSE)) / 2, []
+        for actor, figure in zip(self._actors, self._figures):
+            pose, place = actor.poses[key], actor.places[key]
+            if step:
+                pose = interpolate(pose, actor.poses[key + 1], share)
+                place = place + share * (actor.places[key + 1] - place)
+            joints, rotations = forward_kinematics(skeleton, figure.rest, pose)
+            joints = actor.scale * joints @ actor.view.T
+            named = joints[list(skeleton.keypoints)]
+            joints += place - (named.min(axis=0) + named.max(axis=0)) / 2
+            placed.append(Placed(figure, joints, actor.view @ rotations, actor.scale))
+        return placed
+
+
+def _random_camera(rng: Rng) -> Camera:
+    colours = np.diag(random_tint(rng, 0.04))
+    grey = 1.0 if rng.random() < 0.06 else rng.uniform(-0.1, 0.3)
+    return Camera(
+        colours=np.column_stack(((1 - grey) * colours + grey / 3, np.zeros(3))),
+        black=rng.uniform(0, 0.25) ** 2,
+        gamma=log_uniform(rng, 0.8, 1.35),
+        blur=log_uniform(rng, 0.5, 1.0),
+        resolution=min(rng.uniform(0.5, 1.1), 1),
+        noise=log_uniform(rng, 0.003, 0.03),
+        quality=int(rng.integers(50, 95)),
+    )
+
+
+def _add_shadows(backdrop: Array, figures: list[Placed], unit: float, rng: Rng) -> Array:
+    """Return the backdrop with a dark patch on the ground below each figure."""
+    shadow = np.zeros(backdrop.shape[:2], np.float32)
+    (length, depth), strength = rng.uniform((0.2, 0.03), (0.8, 0.1)), rng.uniform(-0.3, 0.6)
+    for each in figures:
+        centre = float(each.joints[:, 0].mean()), float(each.joints[:, 1].max())
+        cv2.ellipse(shadow, (centre, (unit * length, unit * depth), 0.0), max(strength, 0), -1)
+    shaded: Array = backdrop * (1 - cv2.GaussianBlur(shadow, (0, 0), unit / 70))[..., None]
+    return shaded
+
+
+def _pad(image: Array, identities: Array, xy: Array, margins: Array) -> None:
+    """Repeat a column on both sides of a figure, as in a crop that reaches beyond its frame."""
+    columns = np.rint((xy[:, 0].min() - margins[0], xy[:, 0].max() + margins[1]))
+    left, right = columns.clip(0, image.shape[1] - 1).astype(int)
+    image[:, :left], image[:, right:] = image[:, left, None], image[:, right, None]
+    identities[:, :left] = identities[:, right + 1 :] = 0

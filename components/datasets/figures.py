@@ -1,0 +1,183 @@
+"""People and other jointed figures, drawn on the fly from 3D poses, with exact keypoints."""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+
+from components.data.figures.motion_capture import list_pose_files, read_poses
+from components.data.figures.scenes import FigureFrame, Scene, Setting
+from components.data.figures.skeleton import read_skeleton
+from components.data.generated.arguments import check_choices, check_minima, check_range
+from components.data.generated.noise import Array
+from components.data.motion.background import lru_get
+from components.ops.pixel_coordinates import from_pixel
+from registry.protocols import ImageDataset
+from registry.roles import DATASETS
+
+NAME = "datasets/figures"
+SPLITS = ("train", "test", "prior")  # the position is part of every seed
+FIGURE_SIZES = {"crop": (0.6, 0.88), "frame": (0.2, 0.8)}  # by view, in sides of the image
+CACHED_CLIPS = 4  # each holds the surfaces of its figures, of some megabytes
+MAX_FIGURES = 32
+
+
+@DATASETS.register_module(NAME)
+class Figures:
+    """Dressed figures in the poses of motion capture, with exact keypoints, masks and identities.
+
+    Each clip has its own figures, clothes, backdrop, light and camera. In a clip, a figure moves
+    smoothly from one pose to another. By default, every item is a clip of one frame.
+
+    A sample's keypoints and mask are those of the first figure; `render` gives all figures. A
+    keypoint is not visible if it is outside the image, or behind a limb, a figure or a thing.
+
+    Shapes: images (H, H, 3) uint8, masks (H, H), keypoints (K, 2), visible (K,).
+    Range: visible keypoints in [-1, 1].
+    Raises: ConfigError for a wrong skeleton or file of poses; ValueError for another argument.
+
+    Args:
+        split: "train", "test", or "prior" for unpaired poses; they share no scene.
+        image_size: side of the square images.
+        clips: number of clips.
+        frames_per_clip: length of a clip.
+        skeleton: a YAML file with the joints, limbs and coverings of a species; None for a person
+            with the 14 keypoints of Leeds Sports Pose.
+        poses: a BVH, .npz or .npy file of 3D poses, or a folder of them; None to draw poses from
+            the skeleton's joint limits.
+        backgrounds: images whose enlarged parts are put behind the figures; None for drawn ones.
+        view: "crop" is centred on the first figure; in "frame", figures are anywhere.
+        figure_size: range of the extent of the first figure's keypoints, in sides of the image;
+            None for (0.6, 0.88) in crops and (0.2, 0.8) in frames.
+        figures: the least and the most figures in a scene.
+        azimuth: from where a figure is most often seen, in degrees; 0 is its front, 90 its side.
+        colours: RGB from 0 to 255 for some of the skeleton's layers, such as "skin" or "shirt".
+        label_hidden: a sample marks all keypoints within the image as visible, so that a model
+            learns to infer the hidden ones.
+        seed: seed of all random choices.
+    """
+
+    def __init__(
+        self,
+        *,
+        split: str = "train",
+        image_size: int = 256,
+        clips: int = 100_000,
+        frames_per_clip: int = 1,
+        skeleton: str | None = None,
+        poses: str | None = None,
+        backgrounds: ImageDataset | None = None,
+        view: str = "crop",
+        figure_size: tuple[float, float] | None = None,
+        figures: tuple[int, int] = (1, 2),
+        azimuth: float = 0.0,
+        colours: Mapping[str, Sequence[int]] | None = None,
+        label_hidden: bool = False,
+        seed: int = 0,
+    ) -> None:
+        check_choices(NAME, split=(split, SPLITS), view=(view, tuple(FIGURE_SIZES)))
+        check_minima(
+            NAME,
+            image_size=(image_size, 16),
+            clips=(clips, 1),
+            frames_per_clip=(frames_per_clip, 1),
+            seed=(seed, 0),
+        )
+        figure_size = figure_size or FIGURE_SIZES[view]
+        check_range(NAME, "figure_size", figure_size, 0.02, 2)
+        check_range(NAME, "figures", figures, 1, MAX_FIGURES)
+        species = read_skeleton(skeleton)
+        for name, colour in (colours or {}).items():
+            check_choices(NAME, colours=(name, [layer.name for layer in species.layers]))
+            if len(colour) != 3 or not all(0 <= value <= 255 for value in colour):
+                raise ValueError(f"{NAME}: colours.{name} must be three numbers from 0 to 255.")
+        files = [] if poses is None else list_pose_files(poses)
+        self._setting = Setting(
+            species,
+            np.concatenate([read_poses(file, species) for file in files]) if files else None,
+            None if backgrounds is None else self._random_photo,
+            (image_size, image_size),
+            frames_per_clip,
+            view == "crop",
+            figure_size,
+            figures,
+            azimuth,
+            {name: np.array(colour) / 255 for name, colour in (colours or {}).items()},
+        )
+        self.split, self.image_size, self.seed = split, image_size, seed
+        self.clips, self.frames_per_clip = clips, frames_per_clip
+        self.backgrounds, self.label_hidden = backgrounds, label_hidden
+        self.keypoint_names = species.keypoint_names
+        self.edges, self.flip_pairs = species.edges, species.flip_pairs
+        self.source_files = [*files, *([] if skeleton is None else [Path(skeleton)])]
+        self.source_files += () if backgrounds is None else backgrounds.source_files
+        self.generated = not self.source_files
+        self._scenes: OrderedDict[int, Scene] = OrderedDict()
+
+    def __len__(self) -> int:
+        return self.clips * self.frames_per_clip
+
+    def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
+        """Return frame `index`, annotated, and as the source any other frame of its clip."""
+        (clip, t), frame = self._locate(index), self.render(index)
+        source, xy = frame.image, from_pixel(frame.xy[0], self.image_size)
+        if (length := self.frames_per_clip) > 1:
+            source = self.image(clip * length + (t + int(rng.integers(1, length))) % length)
+        visible = (np.abs(xy) <= 1).all(axis=-1) if self.label_hidden else frame.visible[0]
+        return {
+            "target": frame.image,
+            "source": source,
+            "keypoints": xy,
+            "visible": visible.astype(np.float32),
+            "mask": (frame.identities == 1).astype(np.uint8),
+            "size": self.size(index),
+            "name": f"{self.split}/{clip:05d}/{t:03d}",
+        }
+
+    def render(self, index: int) -> FigureFrame:
+        """Return frame `index` with the keypoints, in pixels, and the masks of all its figures."""
+        clip, t = self._locate(index)
+        return self._scene(clip).render(t)
+
+    def keypoints(self, index: int) -> Array | None:
+        """Return the first figure's pose (K, 2) without drawing it; None if it leaves the image."""
+        clip, t = self._locate(index)
+        xy: Array = from_pixel(self._scene(clip).points(t)[0], self.image_size)
+        return xy if np.abs(xy).max() <= 1 else None
+
+    def clip_ranges(self) -> list[tuple[str, range]]:
+        """Return the name of each clip and the indices of its frames, for `image`."""
+        length = self.frames_per_clip
+        return [
+            (f"{self.split}/{clip:05d}", range(clip * length, (clip + 1) * length))
+            for clip in range(self.clips)
+        ]
+
+    def image(self, index: int) -> Array:
+        """Return frame `index` (H, H, 3)."""
+        return self.render(index).image
+
+    def size(self, index: int) -> Array:
+        """Return width and height (2,) float32 of a frame, which is drawn at this size."""
+        return np.full(2, self.image_size, np.float32)
+
+    def _locate(self, index: int) -> tuple[int, int]:
+        if not 0 <= index < len(self):
+            raise IndexError(f"{NAME}: no frame {index}; the dataset has {len(self)}.")
+        return divmod(int(index), self.frames_per_clip)
+
+    def _scene(self, clip: int) -> Scene:
+        return lru_get(self._scenes, clip, self._make_scene, CACHED_CLIPS)
+
+    def _make_scene(self, clip: int) -> Scene:
+        return Scene((self.seed, SPLITS.index(self.split), clip), self._setting)
+
+    def _random_photo(self, rng: np.random.Generator) -> Array:
+        assert self.backgrounds is not None
+        index = int(rng.integers(len(self.backgrounds)))
+        photo: Array = self.backgrounds.sample(index, rng)["target"]
+        return photo
