@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import numpy as np
@@ -13,7 +13,15 @@ from torch import Tensor
 from torch.nn import functional as F
 
 from components.data.landmark_cache import load_states, predict_items, save_states
+from components.ops.flips import flip_order
+from components.ops.stats.consensus import find_consensus
+from components.ops.tps import Spline
+from components.ops.warp import warp
+from registry.contract import Batch, need
 from registry.data.loader import RunCache, evenly_spaced, sample_fixed
+from registry.protocols import Pipeline
+
+NUM_TEACHER_VIEWS = 4
 
 
 class PseudoLabelled:
@@ -66,6 +74,42 @@ class PseudoLabelled:
         small = shrink(pixels.movedim(-1, 0)[None].float(), self.size)[0].movedim(0, -1)
         image = small.round().byte().numpy()
         return {"target": image, "source": image, "keypoints": self.xy[index]}
+
+
+def label_views(
+    teacher: Pipeline,
+    image: Tensor,
+    spline: Spline,
+    flip_pairs: Sequence[Sequence[int]],
+    max_disagreement: float,
+) -> Batch:
+    """Return V views of an image, with the keypoints on which a teacher agrees across them.
+
+    Args:
+        teacher: predicts the keypoints.
+        image: (3, H, W).
+        spline: V warps.
+        flip_pairs: left and right keypoints; if there are any, every second view is mirrored.
+        max_disagreement: the distance within which views agree, in sides of the image.
+
+    Returns:
+        A batch of driving (V, 3, H, W), keypoints (V, K, 2), NaN without agreement, and visible.
+    """
+    grid = spline.grid(*image.shape[-2:])
+    views = warp(image.expand(len(grid), -1, -1, -1), grid, padding="border")
+    mirrored = list(range(1, len(views), 2)) if flip_pairs else []
+    views[mirrored] = views[mirrored].flip(-1)
+
+    def mirror(xy: Tensor) -> Tensor:
+        xy = xy.clone()
+        xy[mirrored] = xy[mirrored][:, flip_order(xy.shape[1], flip_pairs)] * xy.new_tensor((-1, 1))
+        return xy
+
+    found = spline(mirror(need(teacher.predict(views), "landmarks").xy.float()))
+    median, agree = find_consensus(found.cpu().numpy(), 2 * max_disagreement)
+    labels = found.new_tensor(np.where(agree[:, None], median, np.nan))
+    keypoints = mirror(spline.invert(labels.expand_as(found)))
+    return Batch(driving=views, keypoints=keypoints, visible=(keypoints.abs() <= 1).all(-1).float())
 
 
 def shrink(images: Tensor, size: int) -> Tensor:

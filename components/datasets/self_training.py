@@ -18,16 +18,21 @@ class SelfTraining:
     Args:
         labelled: images with true labels.
         pseudo_labelled: images with the labels of a model. Their items come last, and have
-            ``is_pseudo_labelled`` set.
+            ``is_pseudo_labelled`` set. They may also be without labels, if the pipeline has a
+            teacher that makes them, as ``pipelines/frozen_features`` may.
+
+    Attributes:
+        num_labelled: the number of items with true labels.
 
     Raises:
         ValueError: the datasets have different keypoints.
     """
 
     def __init__(self, *, labelled: ImageDataset, pseudo_labelled: ImageDataset) -> None:
-        if tuple(labelled.keypoint_names) != tuple(pseudo_labelled.keypoint_names):
+        if tuple(pseudo_labelled.keypoint_names) not in ((), tuple(labelled.keypoint_names)):
             raise ValueError("labelled and pseudo_labelled must have the same keypoints.")
         self._datasets = labelled, pseudo_labelled
+        self.num_labelled = len(labelled)
         self.source_files = [*labelled.source_files, *pseudo_labelled.source_files]
         self.keypoint_names = labelled.keypoint_names
         self.edges, self.flip_pairs = labelled.edges, labelled.flip_pairs
@@ -45,8 +50,13 @@ class SelfTraining:
         """Return an item of either dataset, with the further key ``is_pseudo_labelled``."""
         is_pseudo_labelled, index = self._locate(index)
         item = self._datasets[is_pseudo_labelled].sample(index, rng)
-        return {**item, "is_pseudo_labelled": is_pseudo_labelled}
+        count = len(self.keypoint_names)
+        unlabelled = {
+            "keypoints": np.full((count, 2), np.nan, np.float32),
+            "visible": np.zeros(count, np.float32),
+        }
+        item.pop("mask", None)  # the items of a batch need the same keys
+        return {**unlabelled, **item, "is_pseudo_labelled": is_pseudo_labelled}
 
     def _locate(self, index: int) -> tuple[bool, int]:
-        num_labelled = len(self._datasets[0])
-        return (False, index) if index < num_labelled else (True, index - num_labelled)
+        return (False, index) if index < self.num_labelled else (True, index - self.num_labelled)

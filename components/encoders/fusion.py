@@ -6,6 +6,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.layers.attention import MapAttention
 from components.layers.blocks import conv_norm_relu
 from components.layers.conv import Conv2d
 from registry.contract import Encoding, as_encoding, need
@@ -13,6 +14,7 @@ from registry.protocols import Encoder
 from registry.roles import ENCODERS
 
 CHANNEL_DROPOUT, PATCH_DROPOUT = 0.15, 0.1
+ATTENTION_HEADS = 3
 
 
 @ENCODERS.register_module("encoders/fusion")
@@ -26,6 +28,8 @@ class Fusion(nn.Module):
         num_landmarks: K.
         width: channels of a head at the resolution of the features.
         num_heads: heads that were trained separately; they cost little beside the backbone.
+        attention_layers: transformer layers in each head. They relate distant parts, such as a
+            wrist and its shoulder, but need thousands of training images.
 
     Shapes:
         (B, 3, H, W) -> Encoding with maps (B, K, H/4, W/4); H and W are multiples of 8
@@ -35,13 +39,19 @@ class Fusion(nn.Module):
     """
 
     def __init__(
-        self, *, backbone: Encoder, num_landmarks: int, width: int = 64, num_heads: int = 1
+        self,
+        *,
+        backbone: Encoder,
+        num_landmarks: int,
+        width: int = 64,
+        num_heads: int = 1,
+        attention_layers: int = 0,
     ) -> None:
         super().__init__()
         if backbone.out_channels is None:
             raise ValueError("the backbone must state its out_channels; use encoders/pretrained.")
         self.backbone = backbone
-        self._head_sizes = backbone.out_channels, num_landmarks, width
+        self._head_sizes = backbone.out_channels, num_landmarks, width, attention_layers
         self.heads = nn.ModuleList(self.new_head() for _ in range(num_heads))
 
     def new_head(self) -> FusionHead:
@@ -76,18 +86,25 @@ class FusionHead(nn.Module):
         (B, K, H/2, W/2)
     """
 
-    def __init__(self, in_channels: int, num_landmarks: int, width: int) -> None:
+    def __init__(
+        self, in_channels: int, num_landmarks: int, width: int, attention_layers: int = 0
+    ) -> None:
         super().__init__()
         fine, middle = 3 * width // 8, width // 2
         self.stem = _block(3, width // 4, kernel=5, stride=2)
         self.down = _block(width // 4, middle, stride=2)
         self.skip = _block(width // 4, fine, kernel=1)
-        self.project = _block(in_channels, width, kernel=1)
-        self.context = nn.Sequential(_block(width, width, stride=2), _block(width, width))
-        self.merge = _block(width, middle)
+        coarse = ATTENTION_HEADS * middle if attention_layers else width
+        self.project = _block(in_channels, coarse, kernel=1)
+        self.context = (
+            MapAttention(coarse, attention_layers, ATTENTION_HEADS)
+            if attention_layers
+            else nn.Sequential(_block(width, width, stride=2), _block(width, width))
+        )
+        self.merge = _block(coarse, middle)
         self.up = nn.Sequential(_block(middle, middle), _block(middle, fine, kernel=1))
         self.out = Conv2d(fine, num_landmarks, 3, padding=1)
-        self.linear = nn.Conv2d(in_channels, num_landmarks, 1)
+        self.linear = nn.Conv2d(coarse if attention_layers else in_channels, num_landmarks, 1)
         nn.init.zeros_(self.linear.weight)
 
     def forward(self, pixels: Tensor, features: Tensor) -> tuple[Tensor, Tensor]:
@@ -97,8 +114,11 @@ class FusionHead(nn.Module):
         fine = self.stem(pixels - 0.5)
         middle = self.down(fine)
         x = self.project(features)
-        x = self.merge(x + _resize(self.context(x), x))
-        x = self.up(_resize(x, middle) + middle)
+        if isinstance(self.context, MapAttention):
+            features = x = self.context(x)
+        else:
+            x = x + _resize(self.context(x), x)
+        x = self.up(_resize(self.merge(x), middle) + middle)
         linear = _resize(self.linear(features), fine)
         return self.out(F.relu(_resize(x, fine) + self.skip(fine) - 0.5)) + linear, linear
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import zlib
 from collections.abc import Sequence
+from itertools import product
 from typing import Any
 
 import numpy as np
@@ -12,11 +13,12 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.data.pseudo_labels import NUM_TEACHER_VIEWS, label_views
 from components.pipelines.detector import Detector
 from registry.contract import Batch, Outputs, need
 from registry.data.feature_cache import active_feature_cache
-from registry.data.loader import collate, sample_fixed, to_batch
-from registry.protocols import Bottleneck, Encoder, Transform
+from registry.data.loader import collate, evenly_spaced, sample_fixed, to_batch
+from registry.protocols import Bottleneck, Encoder, Pipeline, Transform, Warp
 from registry.roles import PIPELINES
 from registry.runtime.progress import track_progress
 
@@ -36,14 +38,22 @@ class FrozenFeatures(Detector):
             its name, so runs find each other's features in the feature cache.
         num_views: views of all labelled images together; each image gets at least one. An image
             with pseudo-labels (``datasets/self_training``) is used once, as it is.
+        teacher: a trained pipeline, whose weights come from ``train.init``. It labels the
+            ``pseudo_labelled`` images of ``datasets/self_training``, in place of any labels that
+            they have. It sees four views of each image, two of them mirrored if the keypoints have
+            sides. A keypoint on which they agree is then learned in all four.
+        teacher_warp: draws these views, and must be given with a teacher.
+        max_disagreement: the distance within which views agree, in sides of the image.
+        num_unlabelled: the most images that the teacher labels; they are evenly spaced.
 
     Raises:
-        ValueError: the encoder has no separate backbone, or that is meant to be trained.
+        ValueError: the encoder has no separate backbone, or that is meant to be trained; or a
+            teacher has no warp.
 
     Source: none
     """
 
-    training_only = ("augmentation",)
+    training_only = ("augmentation", "teacher", "teacher_warp")
 
     def __init__(
         self,
@@ -52,6 +62,10 @@ class FrozenFeatures(Detector):
         bottleneck: Bottleneck,
         augmentation: Sequence[Transform] | None = None,
         num_views: int = 240,
+        teacher: Pipeline | None = None,
+        teacher_warp: Warp | None = None,
+        max_disagreement: float = 0.03,
+        num_unlabelled: int = 800,
     ) -> None:
         super().__init__(encoder=encoder, bottleneck=bottleneck)
         self.encoder: Any
@@ -59,14 +73,21 @@ class FrozenFeatures(Detector):
             raise ValueError("the encoder must be encoders/fusion. Replace its backbone instead.")
         if not getattr(self.encoder.backbone, "frozen", True):
             raise ValueError("the features are computed once, so the backbone must be frozen.")
+        if teacher is not None and teacher_warp is None:
+            raise ValueError("a teacher needs a teacher_warp, such as warps/similarity.")
         self.encoder.backbone.requires_grad_(False).eval()
+        self.teacher = None if teacher is None else teacher.requires_grad_(False).eval()
+        self.teacher_warp, self.max_disagreement = teacher_warp, max_disagreement
+        self.num_unlabelled = num_unlabelled
         self.augmentation, self.num_views = augmentation or (), num_views
         self.fills = self.infers | {"earlier_landmarks"}
 
     def train(self, mode: bool = True) -> FrozenFeatures:
-        """Set the mode of the heads; the backbone stays in evaluation mode."""
+        """Set the mode of the heads; the backbone and a teacher stay in evaluation mode."""
         nn.Module.train(self, mode)
         self.encoder.backbone.eval()
+        if self.teacher is not None:
+            self.teacher.eval()
         return self
 
     def forward(self, batch: Batch) -> Outputs:
@@ -84,42 +105,51 @@ class FrozenFeatures(Detector):
     def prepare(self, dataset: Any, cache: Any) -> _Views:
         """Return the views of the images of ``data.train``, with their features."""
         dataset = super().prepare(dataset, cache)
-        is_pseudo = [
-            sample_fixed(dataset, i).get("is_pseudo_labelled") for i in range(len(dataset))
-        ]
-        per_image = math.ceil(self.num_views / max(len(dataset) - sum(map(bool, is_pseudo)), 1))
-        keys = [
-            (index, view)
-            for index in range(len(dataset))
-            for view in ([None] if is_pseudo[index] else range(per_image))
-        ]
+        num_labelled = getattr(dataset, "num_labelled", len(dataset))
+        per_image = math.ceil(self.num_views / max(num_labelled, 1))
+        keys: list[tuple[int, int | None]] = [*product(range(num_labelled), range(per_image))]
+        num_others = len(dataset) - num_labelled
+        limit, copies = (
+            (None, 1) if self.teacher is None else (self.num_unlabelled, NUM_TEACHER_VIEWS)
+        )
+        others = [(num_labelled + index, None) for index in evenly_spaced(num_others, limit)]
+        count, keys = len(keys) + copies * len(others), [*keys, *others]
         if (feature_cache := active_feature_cache()) is not None:
-            feature_cache.count_images = keys.__len__  # for the size that it announces
+            feature_cache.count_images = lambda: count  # for the size that it announces
         # Runs that start together take different orders, so that they share the backbone's work.
         order = np.random.default_rng().permutation(len(keys))
         views = {
-            i: self._make_view(dataset, *keys[i])
+            i: self._make_views(dataset, *keys[i])
             for i in track_progress(order, len(keys), "pretrained features", "images")
         }
-        return _Views([views[i] for i in sorted(views)], dataset)
+        return _Views([view for i in sorted(views) for view in views[i]], dataset)
 
     @torch.no_grad()
-    def _make_view(self, dataset: Any, index: int, view: int | None) -> dict[str, Any]:
-        """Return an augmented copy of an item; the item itself if ``view`` is None."""
+    def _make_views(self, dataset: Any, index: int, view: int | None) -> list[dict[str, Any]]:
+        """Return an augmented copy of an item; if ``view`` is None, the item or the teacher's."""
         item = sample_fixed(dataset, index)
         name_hash = zlib.crc32(item["name"].encode("utf-8", "surrogateescape"))
-        item["seed"] = int(np.random.default_rng((name_hash, view or 0)).integers(2**62))
+        item["seed"] = seed = int(np.random.default_rng((name_hash, view or 0)).integers(2**62))
         device = next(self.parameters()).device
         batch = to_batch(collate([item]), device, () if view is None else self.augmentation)
-        image: Tensor = need(batch, "driving")
+        if view is None and self.teacher is not None and self.teacher_warp is not None:
+            spline = self.teacher_warp(seed + torch.arange(NUM_TEACHER_VIEWS), 1, device)
+            image = need(batch, "driving")[0]
+            batch = label_views(
+                self.teacher, image, spline, dataset.flip_pairs, self.max_disagreement
+            )
+        images: Tensor = need(batch, "driving")
         provider = "an annotated dataset (data.train)"
-        return {
-            "name": item["name"],
-            "target": _channels_last((255 * F.avg_pool2d(image, 2)).round().clamp(0, 255).byte()),
-            "features": _channels_last(self.encoder.features(image).half()),
-            "keypoints": need(batch, "keypoints", provider)[0].cpu(),
-            "visible": need(batch, "visible", provider)[0].cpu(),
+        arrays = {
+            "target": (255 * F.avg_pool2d(images, 2)).round().clamp(0, 255).byte().movedim(1, -1),
+            "features": self.encoder.features(images).half().movedim(1, -1),
+            "keypoints": need(batch, "keypoints", provider),
+            "visible": need(batch, "visible", provider),
         }
+        return [
+            {"name": item["name"]} | {key: a[row].contiguous().cpu() for key, a in arrays.items()}
+            for row in range(len(images))
+        ]
 
 
 class _Views:
@@ -134,8 +164,3 @@ class _Views:
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         return self.items[index]
-
-
-def _channels_last(batch_of_one: Tensor) -> Tensor:
-    """Convert (1, C, H, W) to (H, W, C) on the CPU."""
-    return batch_of_one[0].movedim(0, -1).contiguous().cpu()

@@ -10,6 +10,7 @@ import numpy as np
 
 from components.data.formats.labels import Labels, make_labels
 from components.ops.flips import flip_order
+from components.ops.stats.consensus import find_consensus
 from registry.instances import Detections
 from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.estimates import Estimates
@@ -64,9 +65,7 @@ class SelfLabeller:
         if self._mirrored_order is not None:
             mirrored = self.pose.estimate([_mirror(crop) for crop in crops])[0][:, :, 0]
             views = np.concatenate((views, mirrored[:, self._mirrored_order]))
-        points = np.median(views, axis=0)
-        distances = np.linalg.norm(views[..., :2] - points[:, :2], axis=-1) / found.sides[0]
-        agree = np.quantile(distances, 2 / 3, axis=0) < MAX_DISAGREEMENT
+        points, agree = find_consensus(views, MAX_DISAGREEMENT * found.sides[0])
         return points, agree & (points[:, 2] >= MIN_POINT_SCORE)
 
 
