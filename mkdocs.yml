@@ -51,6 +51,7 @@ nav:
       - Build a method: tutorials/build-a-method.md
   - Guides:
       - Mice and rats without labels: guides/rodents.md
+      - People from motion capture: guides/people.md
       - Keypoints from a few labels: guides/keypoints-from-labels.md
       - Landmarks without labels: guides/own-video.md
       - Animation: guides/animation.md

@@ -3,13 +3,13 @@
 No paper. The poses are drawn as dressed figures, and a head on DINOv2's features learns their
 joints. It sees no photograph. mocap_frames.py then adapts it to your own images.
 Expects data/mocap: 3D poses as BVH files or arrays. With poses=None, they come from joint limits.
-For another species, set skeleton to its YAML file, and num_landmarks.
+For another species, set skeleton and num_landmarks.
 It downloads DINOv2-small (88 MB) once, and takes about half an hour on one core.
 """
 
 image_size = 256
 num_landmarks = 14
-skeleton = None  # a person
+skeleton = "person"  # or "horse", with 16 keypoints, or a YAML file
 poses = "data/mocap"
 azimuth = 0.0  # from where the subject is most often seen, in degrees; 90 is its side
 num_figures = 4000  # the features of each take 0.6 MB of memory and of the disk

@@ -9,7 +9,7 @@ Both stages together take about 50 minutes on one core, and 6 GB of memory.
 
 image_size = 256
 num_landmarks = 14
-skeleton = None  # a person
+skeleton = "person"  # or "horse", with 16 keypoints, or a YAML file
 poses = "data/mocap"
 azimuth = 0.0  # from where the subject is most often seen, in degrees; 90 is its side
 num_figures = 4000  # the features of each take 0.6 MB of memory and of the disk
@@ -54,11 +54,11 @@ data = dict(
             azimuth=azimuth,
             label_hidden=True,
         ),
-        pseudo_labelled=dict(
+        unlabelled=dict(
             type="datasets/frames", root="data/video", image_size=image_size, pair="same"
         ),
     ),
-    annotated=True,  # of the figures; the teacher replaces any labels of the images
+    annotated=True,  # of the figures
     test=dict(
         type="datasets/frames",
         root="data/labelled",

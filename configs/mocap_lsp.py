@@ -6,7 +6,7 @@ of the torso, with left and right the person's own.
 
 _base_ = "mocap_frames.py"
 data = dict(
-    train=dict(pseudo_labelled=dict(root="data/lsp", split="train")),
+    train=dict(unlabelled=dict(root="data/lsp", split="train")),
     test=dict(root="data/lsp", split="test"),
     optional=(),
 )

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -11,7 +10,7 @@ import numpy as np
 
 from components.data.figures.motion_capture import list_pose_files, read_poses
 from components.data.figures.scenes import FigureFrame, Scene, Setting
-from components.data.figures.skeleton import read_skeleton
+from components.data.figures.skeleton import SHIPPED, read_skeleton
 from components.data.generated.arguments import check_choices, check_minima, check_range
 from components.data.generated.noise import Array
 from components.data.motion.background import lru_get
@@ -26,7 +25,7 @@ CACHED_CLIPS = 4  # each holds the surfaces of its figures, of some megabytes
 MAX_FIGURES = 32
 
 
-@DATASETS.register_module(NAME)
+@DATASETS.register_module("datasets/figures")
 class Figures:
     """Dressed figures in the poses of motion capture, with exact keypoints, masks and identities.
 
@@ -45,8 +44,8 @@ class Figures:
         image_size: side of the square images.
         clips: number of clips.
         frames_per_clip: length of a clip.
-        skeleton: a YAML file with the joints, limbs and coverings of a species; None for a person
-            with the 14 keypoints of Leeds Sports Pose.
+        skeleton: "person", who has the 14 keypoints of Leeds Sports Pose; "horse", with 16; or a
+            YAML file with the joints, limbs and coverings of another species.
         poses: a BVH, .npz or .npy file of 3D poses, or a folder of them; None to draw poses from
             the skeleton's joint limits.
         backgrounds: images whose enlarged parts are put behind the figures; None for drawn ones.
@@ -55,7 +54,6 @@ class Figures:
             None for (0.6, 0.88) in crops and (0.2, 0.8) in frames.
         figures: the least and the most figures in a scene.
         azimuth: from where a figure is most often seen, in degrees; 0 is its front, 90 its side.
-        colours: RGB from 0 to 255 for some of the skeleton's layers, such as "skin" or "shirt".
         label_hidden: a sample marks all keypoints within the image as visible, so that a model
             learns to infer the hidden ones.
         seed: seed of all random choices.
@@ -68,14 +66,13 @@ class Figures:
         image_size: int = 256,
         clips: int = 100_000,
         frames_per_clip: int = 1,
-        skeleton: str | None = None,
+        skeleton: str = "person",
         poses: str | None = None,
         backgrounds: ImageDataset | None = None,
         view: str = "crop",
         figure_size: tuple[float, float] | None = None,
         figures: tuple[int, int] = (1, 2),
         azimuth: float = 0.0,
-        colours: Mapping[str, Sequence[int]] | None = None,
         label_hidden: bool = False,
         seed: int = 0,
     ) -> None:
@@ -91,10 +88,6 @@ class Figures:
         check_range(NAME, "figure_size", figure_size, 0.02, 2)
         check_range(NAME, "figures", figures, 1, MAX_FIGURES)
         species = read_skeleton(skeleton)
-        for name, colour in (colours or {}).items():
-            check_choices(NAME, colours=(name, [layer.name for layer in species.layers]))
-            if len(colour) != 3 or not all(0 <= value <= 255 for value in colour):
-                raise ValueError(f"{NAME}: colours.{name} must be three numbers from 0 to 255.")
         files = [] if poses is None else list_pose_files(poses)
         self._setting = Setting(
             species,
@@ -106,14 +99,13 @@ class Figures:
             figure_size,
             figures,
             azimuth,
-            {name: np.array(colour) / 255 for name, colour in (colours or {}).items()},
         )
         self.split, self.image_size, self.seed = split, image_size, seed
         self.clips, self.frames_per_clip = clips, frames_per_clip
         self.backgrounds, self.label_hidden = backgrounds, label_hidden
         self.keypoint_names = species.keypoint_names
         self.edges, self.flip_pairs = species.edges, species.flip_pairs
-        self.source_files = [*files, *([] if skeleton is None else [Path(skeleton)])]
+        self.source_files = [*files, *([] if skeleton in SHIPPED else [Path(skeleton)])]
         self.source_files += () if backgrounds is None else backgrounds.source_files
         self.generated = not self.source_files
         self._scenes: OrderedDict[int, Scene] = OrderedDict()

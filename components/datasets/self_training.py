@@ -18,25 +18,37 @@ class SelfTraining:
     Args:
         labelled: images with true labels.
         pseudo_labelled: images with the labels of a model. Their items come last, and have
-            ``is_pseudo_labelled`` set. They may also be without labels, if the pipeline has a
-            teacher that makes them, as ``pipelines/frozen_features`` may.
+            ``is_pseudo_labelled`` set.
+        unlabelled: in place of ``pseudo_labelled``, images that the pipeline's teacher labels, as
+            that of ``pipelines/frozen_features`` does. Any labels that they have are dropped.
 
     Attributes:
         num_labelled: the number of items with true labels.
+        needs_teacher: whether the other items have no labels yet.
 
     Raises:
-        ValueError: the datasets have different keypoints.
+        ValueError: the datasets have different keypoints, or there are not exactly two.
     """
 
-    def __init__(self, *, labelled: ImageDataset, pseudo_labelled: ImageDataset) -> None:
-        if tuple(pseudo_labelled.keypoint_names) not in ((), tuple(labelled.keypoint_names)):
+    def __init__(
+        self,
+        *,
+        labelled: ImageDataset,
+        pseudo_labelled: ImageDataset | None = None,
+        unlabelled: ImageDataset | None = None,
+    ) -> None:
+        given = [each for each in (pseudo_labelled, unlabelled) if each is not None]
+        if len(given) != 1:
+            raise ValueError("give either pseudo_labelled or unlabelled.")
+        [other], self.needs_teacher = given, unlabelled is not None
+        if not self.needs_teacher and tuple(labelled.keypoint_names) != tuple(other.keypoint_names):
             raise ValueError("labelled and pseudo_labelled must have the same keypoints.")
-        self._datasets = labelled, pseudo_labelled
+        self._datasets = labelled, other
         self.num_labelled = len(labelled)
-        self.source_files = [*labelled.source_files, *pseudo_labelled.source_files]
+        self.source_files = [*labelled.source_files, *other.source_files]
         self.keypoint_names = labelled.keypoint_names
         self.edges, self.flip_pairs = labelled.edges, labelled.flip_pairs
-        self.random_target = labelled.random_target or pseudo_labelled.random_target
+        self.random_target = labelled.random_target or other.random_target
 
     def __len__(self) -> int:
         return sum(map(len, self._datasets))
@@ -44,19 +56,19 @@ class SelfTraining:
     def keypoints(self, index: int) -> NDArray[np.float32] | None:
         """Return the keypoints (J, 2) of an item; None if one is missing."""
         is_pseudo_labelled, index = self._locate(index)
+        if is_pseudo_labelled and self.needs_teacher:
+            return None
         return self._datasets[is_pseudo_labelled].keypoints(index)
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return an item of either dataset, with the further key ``is_pseudo_labelled``."""
         is_pseudo_labelled, index = self._locate(index)
         item = self._datasets[is_pseudo_labelled].sample(index, rng)
-        count = len(self.keypoint_names)
-        unlabelled = {
-            "keypoints": np.full((count, 2), np.nan, np.float32),
-            "visible": np.zeros(count, np.float32),
-        }
-        item.pop("mask", None)  # the items of a batch need the same keys
-        return {**unlabelled, **item, "is_pseudo_labelled": is_pseudo_labelled}
+        item = {key: value for key, value in item.items() if key != "mask"}  # which few have
+        if is_pseudo_labelled and self.needs_teacher:
+            item["keypoints"] = np.full((len(self.keypoint_names), 2), np.nan, np.float32)
+            item["visible"] = np.zeros(len(self.keypoint_names), np.float32)
+        return {**item, "is_pseudo_labelled": is_pseudo_labelled}
 
     def _locate(self, index: int) -> tuple[bool, int]:
         return (False, index) if index < self.num_labelled else (True, index - self.num_labelled)

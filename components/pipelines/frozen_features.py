@@ -18,6 +18,7 @@ from components.pipelines.detector import Detector
 from registry.contract import Batch, Outputs, need
 from registry.data.feature_cache import active_feature_cache
 from registry.data.loader import collate, evenly_spaced, sample_fixed, to_batch
+from registry.errors import ConfigError
 from registry.protocols import Bottleneck, Encoder, Pipeline, Transform, Warp
 from registry.roles import PIPELINES
 from registry.runtime.progress import track_progress
@@ -39,9 +40,9 @@ class FrozenFeatures(Detector):
         num_views: views of all labelled images together; each image gets at least one. An image
             with pseudo-labels (``datasets/self_training``) is used once, as it is.
         teacher: a trained pipeline, whose weights come from ``train.init``. It labels the
-            ``pseudo_labelled`` images of ``datasets/self_training``, in place of any labels that
-            they have. It sees four views of each image, two of them mirrored if the keypoints have
-            sides. A keypoint on which they agree is then learned in all four.
+            ``unlabelled`` images of ``datasets/self_training``. It sees four views of each image,
+            two of them mirrored if the keypoints have sides. A keypoint on which they agree is then
+            learned in all four.
         teacher_warp: draws these views, and must be given with a teacher.
         max_disagreement: the distance within which views agree, in sides of the image.
         num_unlabelled: the most images that the teacher labels; they are evenly spaced.
@@ -103,7 +104,16 @@ class FrozenFeatures(Detector):
         )
 
     def prepare(self, dataset: Any, cache: Any) -> _Views:
-        """Return the views of the images of ``data.train``, with their features."""
+        """Return the views of the images of ``data.train``, with their features.
+
+        Raises:
+            ConfigError: there are unlabelled images but no teacher, or the reverse.
+        """
+        if getattr(dataset, "needs_teacher", False) != (self.teacher is not None):
+            raise ConfigError(
+                "model.teacher labels the images in data.train.unlabelled of "
+                "datasets/self_training. Give both, or neither."
+            )
         dataset = super().prepare(dataset, cache)
         num_labelled = getattr(dataset, "num_labelled", len(dataset))
         per_image = math.ceil(self.num_views / max(num_labelled, 1))

@@ -15,6 +15,7 @@ import numpy as np
 import pytest
 import torch
 
+from components.data.figures.skeleton import read_skeleton
 from components.data.sources.native_datasets import SPLITS
 from components.data.store.writer import prepare
 from components.readers.video import Video
@@ -110,6 +111,10 @@ def own_data(name, root, release):
         ]
         for split in ("fit", "test"):
             (root / f"{split}.csv").write_text("\n".join([f"file,{names}", *rows]))
+    elif name == "mocap":
+        root.mkdir()
+        person = read_skeleton()
+        np.save(root / "standing.npy", person.rest[None, list(person.keypoints)])
     elif name == "instances":
         root.mkdir()
         cv2.imwrite(str(root / "a.png"), deeplabcut.scene(0))
@@ -180,13 +185,13 @@ def small(path):
     """The config at a small size, as its config.json holds it, with few puppets."""
     names, text = ConfigFile.parse(path).assigned_names(), text_with_bases(path)
     # landmarks that are discovered may be any number; those of a skeleton may not
-    skeleton = "edges" in names or "metrics/keypoint_error" in text
+    skeleton = {"edges", "skeleton"} & set(names) or "metrics/keypoint_error" in text
     numbers = SMALL if skeleton else SMALL | {"num_landmarks": 4}
     if "critics/multiscale_patch" in text and "scales=2" not in text:  # three scales
         numbers = numbers | {"image_size": 96}
     if "pipelines/motion_transfer" in text or "/embedding" in text:  # halved again and again
         numbers = numbers | {"image_size": min(128, load_config(path)["image_size"])}
-    numbers = numbers | {"context": 2}  # frames before a forecast
+    numbers = numbers | {"context": 2, "num_figures": 4}  # frames before a forecast
     cfg = load_config(path, {key: value for key, value in numbers.items() if key in names})
     clips = "length" in (cfg["data"].get("test") or {})
     for _, node in nodes(cfg["data"]):
@@ -199,6 +204,8 @@ def small(path):
         if "flow" in node:
             node |= {"flow": "dis", "gaps": [1]}
     metrics = cfg.get("evaluate", {}).get("metrics", {})
+    if "num_figures" in names and "data/labelled" in text:  # which has four points, not 14
+        metrics["error"] |= {"landmarks": [0, 1, 2, 3], "keypoints": [0, 1, 2, 3]}
     if "data/mgif" in text:  # the few frames that are scored here are not consecutive
         metrics.pop("jitter", None)
     if clips:  # each frame is drawn several times

@@ -1,4 +1,4 @@
-"""Make the README's animation and the picture of rodents: `python tools/docs/make_figures.py`.
+"""Make the README's animation and the guides' pictures: `python tools/docs/make_figures.py`.
 
 Bundled models on generated images that no model was trained on; about a minute on one CPU core. The
 clips are fixed by number and nothing is chosen frame by frame.
@@ -20,6 +20,7 @@ import zoo
 from components.data.rodents.body import KEYPOINT_NAMES
 from components.data.rodents.coats import COATS
 from components.data.rodents.scenes import Scene
+from components.datasets.figures import Figures
 from components.datasets.puppets import Puppets
 from components.ops.grid import to_pixels
 from components.visualization.images import to_uint8
@@ -42,7 +43,7 @@ TITLES = (
 
 
 def main(folder: Path = FIGURES) -> None:
-    """Write puppets.gif and rodents.png into a folder."""
+    """Write puppets.gif, rodents.png and figures.png into a folder."""
     keypointgan, factorized = map(zoo.load, ("keypointgan-puppets", "factorized-puppets"))
     puppets = registry.build({"type": "datasets/puppets", "split": "test"})
     rows = []
@@ -69,6 +70,9 @@ def main(folder: Path = FIGURES) -> None:
     first, *later = [page.quantize(palette=palette, dither=Image.Dither.NONE) for page in pages]
     first.save(folder / "puppets.gif", save_all=True, append_images=later, duration=110, loop=0)
     draw_rodents().save(folder / "rodents.png", optimize=True)
+    people, horses = Figures(image_size=160), Figures(image_size=160, skeleton="horse", azimuth=70)
+    drawings = [*map(people.image, (3, 8, 9, 12)), *map(horses.image, (1, 10))]
+    Image.fromarray(np.hstack(drawings)).save(folder / "figures.png", optimize=True)
 
 
 def draw_rodents() -> Image.Image:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple
@@ -50,7 +50,6 @@ class Setting:
     figure_size: tuple[float, float]
     figures: tuple[int, int]
     azimuth: float
-    colours: Mapping[str, Array]
 
 
 class _Actor(NamedTuple):
@@ -116,7 +115,7 @@ class Scene:
     def _figures(self) -> list[Figure]:
         setting = self._setting
         return [
-            random_figure(setting.skeleton, actor.scale, self._rng(1, index), setting.colours)
+            random_figure(setting.skeleton, actor.scale, self._rng(1, index))
             for index, actor in enumerate(self._actors)
         ]
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -17,7 +16,7 @@ import yaml
 from components.data.generated.noise import Array
 from registry.errors import ConfigError
 
-PERSON = Path(__file__).with_name("person.yaml")
+SHIPPED = {name: Path(__file__).with_name(f"{name}.yaml") for name in ("person", "horse")}
 LEFT, RIGHT = "left_", "right_"
 PLAIN_SKIN = {"skin": {"covers": [{"all": [0, 1]}]}}
 
@@ -102,18 +101,19 @@ class Skeleton:
         return [] if parent < 0 else [parent, *self.ancestors(parent)]
 
 
-def read_skeleton(file: str | os.PathLike[str] | None = None) -> Skeleton:
-    """Read a YAML file such as ``person.yaml``, which is the default.
+def read_skeleton(file: str = "person") -> Skeleton:
+    """Read a YAML file, or the one that is shipped as "person" or "horse".
 
     Raises:
         ConfigError: the file cannot be read, or an entry is wrong; the message names it.
     """
-    path = PERSON if file is None else Path(file)
+    path = SHIPPED.get(file) or Path(file)
     try:
         return _parse(yaml.safe_load(path.read_bytes()))
     except (OSError, ValueError, yaml.YAMLError) as error:
         problem = error.strerror if isinstance(error, OSError) else " ".join(str(error).split())
-        raise ConfigError(f"{path}: {problem}. {PERSON} is an example of a skeleton.") from error
+        hint = f"{SHIPPED['person']} is an example of a skeleton."
+        raise ConfigError(f"{path}: {problem}. {hint}") from error
 
 
 def _parse(content: Any) -> Skeleton:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 import string
-from collections.abc import Mapping
 from typing import NamedTuple
 
 import cv2
@@ -40,16 +39,13 @@ class _Garment(NamedTuple):
     thickness: float
 
 
-def random_figure(
-    skeleton: Skeleton, scale: float, rng: Rng, colours: Mapping[str, Array] | None = None
-) -> Figure:
+def random_figure(skeleton: Skeleton, scale: float, rng: Rng) -> Figure:
     """Return a figure with proportions, a build and clothes of its own.
 
     Args:
         skeleton: the species.
         scale: the most pixels per unit of length at which it will be drawn.
         rng: the source of all choices.
-        colours: RGB (3,) in [0, 1] for some layers, by name, in place of a random one.
     """
     rest = skeleton.rest.copy()
     stretch = _symmetric(skeleton.names, 0.04, rng)
@@ -58,7 +54,7 @@ def random_figure(
     girths = rng.uniform(0.85, 1.15) * _symmetric([limb.name for limb in skeleton.limbs], 0.04, rng)
     garments, team = [], [_random_colour(rng) for _ in range(3)]
     for layer in skeleton.layers:
-        garment = _random_garment(layer, team, (colours or {}).get(layer.name), rng)
+        garment = _random_garment(layer, team, rng)
         if rng.random() < layer.probability:
             garments.append(garment)
     widest = max(limb.widths.max() for limb in skeleton.limbs)
@@ -92,7 +88,7 @@ def _random_colour(rng: Rng) -> Array:
     return colour + rng.uniform(0, 0.6) * (colour.mean() - colour)
 
 
-def _random_garment(layer: Layer, team: list[Array], colour: Array | None, rng: Rng) -> _Garment:
+def _random_garment(layer: Layer, team: list[Array], rng: Rng) -> _Garment:
     if layer.colours is None:  # the garments of one figure often match
         drawn = team[rng.integers(len(team))] if rng.random() < 0.7 else _random_colour(rng)
     else:
@@ -102,7 +98,7 @@ def _random_garment(layer: Layer, team: list[Array], colour: Array | None, rng: 
     thickness = layer.thickness[0] + np.ptp(layer.thickness) * rng.random() ** 1.5
     shine = rng.uniform(0, 0.08 if thickness else 0.3)
     plain = np.empty((SWATCH_SIZE, SWATCH_SIZE, 4), np.float32)
-    plain[:] = (*(drawn if colour is None else colour), shine)
+    plain[:] = (*drawn, shine)
     swatches = plain, plain
     if rng.random() < layer.patterned:
         swatches = _add_pattern(plain, (*team[rng.integers(len(team))].tolist(), shine), rng)
