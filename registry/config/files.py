@@ -154,7 +154,7 @@ def _evaluate(path: Path, variables: Mapping[str, Any]) -> dict[str, Any]:
                 raise unsupported_key_error(key)
             hint = did_you_mean(key, sorted(assigned))
             raise ConfigError(f"--cfg-options: there is no key '{key}' in {path}.{hint}")
-        if path.suffix in YAML_SUFFIXES and not file.bases and key not in MERGED_KEYS:
+        if path.suffix.lower() in YAML_SUFFIXES and not file.bases and key not in MERGED_KEYS:
             raise ConfigError(RESOLVED_CONFIG_MESSAGE.format(path, key))
     cfg = file.evaluate(variables)
     if path.parent == SHIPPED_CONFIG_DIR:

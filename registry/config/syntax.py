@@ -55,7 +55,7 @@ def parse_config(file: Path) -> ast.Module:
         ("fileExtname", file.suffix),
     ):
         text = value.join(re.split(rf"\{{\{{\s*{name}\s*\}}\}}", text))
-    if file.suffix not in YAML_SUFFIXES:
+    if file.suffix.lower() not in YAML_SUFFIXES:
         return ast.parse(text)
     try:
         values = yaml.load(text, _YamlLoader)

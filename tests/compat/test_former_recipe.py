@@ -63,3 +63,12 @@ def test_a_released_run_resumes(tmp_path, capsys):
     assert (job.cfg["losses"], job.settings.lr, job.settings.muon) == (first["losses"], 3e-4, None)
     assert checkpoint.load(tmp_path / "last.pth")["iteration"] == 2
     assert "began with an earlier version of its config" in capsys.readouterr().err
+
+
+def test_a_run_of_discovery_frames_from_0_3_matches_todays_config():
+    stored = json.loads(json.dumps(load_config("discovery_frames")))
+    del stored["losses"]["equivariance"], stored["data"]["transforms"]
+    stored["data"]["train_size"] = 2000
+    assert config_difference(stored, load_config("discovery_frames"), whole_run=False) is None
+    other = load_config("discovery_frames", {"num_landmarks": 5})
+    assert config_difference(stored, other, whole_run=False)

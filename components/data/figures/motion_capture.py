@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import os
 import re
+import shutil
 import zipfile
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import numpy as np
 
@@ -91,7 +93,9 @@ def _read_bvh(file: Path) -> tuple[list[str], Array]:
         import pybvh
     except ImportError as error:
         raise ConfigError(f"{file}: reading BVH needs pip install 'keypoint-zoo[data]'.") from error
-    motion = pybvh.read_bvh_file(file)
+    with TemporaryDirectory() as folder:  # pybvh refuses the suffix in capitals
+        readable = file if file.suffix == ".bvh" else shutil.copyfile(file, Path(folder, "a.bvh"))
+        motion = pybvh.read_bvh_file(readable)
     if motion.world_up != "+y":
         motion = motion.reorient_world_up("+y")
     step = max(round(1 / (POSES_PER_SECOND * motion.frame_time)), 1)

@@ -256,5 +256,6 @@ def _numbers(value: Any, key: str, shape: tuple[int, ...] = (-1,)) -> Array:
     fits = numbers.ndim == len(shape) and all(n in (-1, m) for n, m in zip(shape, numbers.shape))
     if not (fits and numbers.size and np.isfinite(numbers).all()):
         count = " x ".join("any number of" if n < 0 else str(n) for n in shape)
-        raise ValueError(f"{key} must be {count} numbers, not {value!r}")
+        expected = "a number" if shape == (1,) else f"{count} numbers"
+        raise ValueError(f"{key} must be {expected}, not {value!r}")
     return numbers

@@ -80,8 +80,8 @@ def direction(joints, start, end):
 @for_each(("prefix", "z_up"), [("", False), ("mixamorig:", False), ("", True)])
 def test_the_bones_point_as_in_a_bvh_file(tmp_path, prefix, z_up):
     raised = (0, 0, -90) if z_up else (90, 0, 0)
-    write_bvh(tmp_path / "a.bvh", {"LeftForeArm": raised, "RightLeg": (0, 90, 0)}, prefix, z_up)
-    [pose] = np.nan_to_num(read_poses(tmp_path / "a.bvh", PERSON))
+    write_bvh(tmp_path / "a.BVH", {"LeftForeArm": raised, "RightLeg": (0, 90, 0)}, prefix, z_up)
+    [pose] = np.nan_to_num(read_poses(tmp_path / "a.BVH", PERSON))
     joints, _ = forward_kinematics(PERSON, PERSON.rest, pose)
     for start, end, expected in [
         ("left_shoulder", "left_elbow", (1, 0, 0)),
