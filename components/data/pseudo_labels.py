@@ -19,7 +19,6 @@ from components.ops.tps import Spline
 from components.ops.warp import warp
 from registry.contract import Batch, need
 from registry.data.loader import RunCache, evenly_spaced, sample_fixed
-from registry.protocols import Pipeline
 
 NUM_TEACHER_VIEWS = 4
 
@@ -77,7 +76,7 @@ class PseudoLabelled:
 
 
 def label_views(
-    teacher: Pipeline,
+    teacher: Any,
     image: Tensor,
     spline: Spline,
     flip_pairs: Sequence[Sequence[int]],
@@ -86,7 +85,7 @@ def label_views(
     """Return V views of an image, with the keypoints on which a teacher agrees across them.
 
     Args:
-        teacher: predicts the keypoints.
+        teacher: a pipeline whose ``predict`` finds the keypoints.
         image: (3, H, W).
         spline: V warps.
         flip_pairs: left and right keypoints; if there are any, every second view is mirrored.

@@ -83,5 +83,5 @@ def _draw_place(size: tuple[int, int], rng: Rng) -> Array:
         rng.uniform(0, 0.12) * smooth_noise(rng, image.shape, cell)
         for cell in (2, side / 24, side / 3)
     )
-    image = cv2.convertScaleAbs(image * np.maximum(1 + grain, 0)[..., None])
-    return cv2.GaussianBlur(image, (0, 0), log_uniform(rng, 0.3, 2.5))
+    rough = cv2.convertScaleAbs(image * np.maximum(1 + grain, 0)[..., None])
+    return cv2.GaussianBlur(rough, (0, 0), log_uniform(rng, 0.3, 2.5))

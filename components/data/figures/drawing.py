@@ -90,7 +90,8 @@ def shade(layers: Layers, background: Array, light: Light, unit: float) -> Array
     mask = (layers.identities > 0).astype(np.float32)
     inside = np.nonzero(mask)
     # blurred, so that two limbs meet without a seam
-    normals = (layers.normals + 2 * cv2.GaussianBlur(layers.normals, (0, 0), unit / 110))[inside]
+    blurred: Array = cv2.GaussianBlur(layers.normals, (0, 0), unit / 110)
+    normals = layers.normals[inside] + 2 * blurred[inside]
     normals /= np.linalg.norm(normals, axis=-1, keepdims=True).clip(1e-6)
     depth = layers.depth * mask
     around = [cv2.GaussianBlur(values, (0, 0), unit / 45)[inside] for values in (depth, mask)]
@@ -110,5 +111,5 @@ def shade(layers: Layers, background: Array, light: Light, unit: float) -> Array
     gloss = sunlit * colours[:, 3] * (normals @ (halfway / np.linalg.norm(halfway))).clip(0) ** 12
     lit = (sun[:, None] * light.sun + sky[:, None] * light.sky) ** 0.8
     image = background.copy()
-    image[(*inside, slice(3))] = (colours[:, :3] * lit + gloss[:, None] * light.sun).clip(0, 1)
+    image[inside[0], inside[1], :3] = (colours[:, :3] * lit + gloss[:, None] * light.sun).clip(0, 1)
     return image

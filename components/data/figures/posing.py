@@ -29,7 +29,7 @@ def retarget(skeleton: Skeleton, positions: Array) -> Array:
         Rotation vectors (N, J, 3), relative to each joint's parent. They are NaN for a joint about
         which the recording says nothing, such as a wrist without fingers.
     """
-    is_known = np.isfinite(positions).all(axis=(0, 2))
+    is_known = np.asarray(np.isfinite(positions).all(axis=(0, 2)))
     count, rest = len(positions), skeleton.rest
     world: list[Rotation] = []
     local = np.full(positions.shape, np.nan)

@@ -83,7 +83,7 @@ class Scene:
         lit = _add_shadows(self._backdrop, placed, unit, rng)
         image, identities, xy = (
             shade(layers, lit, light, unit),
-            layers.identities,
+            layers.identities.copy(),
             self.points(frame),
         )
         if rng.random() < THING_SHARE and placed:
@@ -98,10 +98,10 @@ class Scene:
         pixels = rows.clip(0, height - 1), columns.clip(0, width - 1)
         visible = (rows == pixels[0]) & (columns == pixels[1])
         for index, each in enumerate(placed):
-            at = pixels[0][index], pixels[1][index]
-            cover = (layers.depth[at] - each.joints[list(skeleton.keypoints), 2]) / each.scale
-            is_covered = (cover > self._thicknesses) | (identities[at] != index + 1)
-            visible[index] &= ~is_covered | (layers.identities[at] == 0)
+            own = pixels[0][index], pixels[1][index]
+            cover = (layers.depth[own] - each.joints[list(skeleton.keypoints), 2]) / each.scale
+            is_covered = (cover > self._thicknesses) | (identities[own] != index + 1)
+            visible[index] &= ~is_covered | (layers.identities[own] == 0)
         return FigureFrame(image, identities, xy, visible)
 
     def _rng(self, *purpose: int) -> Rng:

@@ -165,9 +165,9 @@ def _tube(
             covered |= is_inside & (degrees >= first) & (degrees <= last)
         np.copyto(colours, cv2.resize(swatch, shape[::-1]), where=covered[..., None])
         np.maximum(lift, thickness, out=lift, where=covered)
-    lift = cv2.blur(lift, (3, 3))
+    lift[:] = cv2.blur(lift, (3, 3))
     colours[..., :3] *= 1 + (folds * (0.02 + 0.07 * lift / max(padding, 1e-9)))[..., None]
-    lift *= 1 + 0.3 * folds
+    lift = lift * (1 + 0.3 * folds)
 
     # the axes of a cross-section: to the side, to the front, and along the limb
     axis = bone / length
@@ -202,13 +202,13 @@ def _profile(limb: Limb, length: float, girth: float, density: float) -> tuple[A
         their places (N,) from 0 to 1, in which the ends count as 0 and 1.
     """
     quarter = np.linspace(0, math.pi / 2, 6, endpoint=False)
-    shares = np.concatenate((0 * quarter, np.linspace(0, 1, 17), 0 * quarter + 1))
+    shares: Array = np.concatenate((0 * quarter, np.linspace(0, 1, 17), 0 * quarter + 1))
     widths, depths, shifts = (
         girth * np.interp(shares, np.linspace(0, 1, len(values)), values)
         for values in (limb.widths, limb.depths, limb.shifts)
     )
     radii = np.column_stack((widths, depths)) / 2
-    along = length * (limb.span[0] + shares * np.ptp(limb.span))
+    along: Array = length * (limb.span[0] + shares * np.ptp(limb.span))
     for end, sign, angles in ((np.s_[:6], -1, quarter), (np.s_[-6:], 1, quarter[::-1])):
         along[end] += sign * 0.8 * radii[end].min() * np.cos(angles)
         radii[end] *= np.sin(angles)[:, None]
@@ -217,8 +217,8 @@ def _profile(limb: Limb, length: float, girth: float, density: float) -> tuple[A
     )
     way = np.concatenate(([0], steps.cumsum()))
     rings = np.linspace(0, way[-1], max(math.ceil(1.15 * way[-1] * density), 4))
-    along, width, depth, shifts, shares = (
+    distances, width, depth, centres, places = (
         np.interp(rings, way, values).astype(np.float32)
         for values in (along, *radii.T, shifts, shares)
     )
-    return along, np.column_stack((width, depth)), shifts, shares
+    return distances, np.column_stack((width, depth)), centres, places

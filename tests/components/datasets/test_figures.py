@@ -173,6 +173,16 @@ def test_visible_keypoints_are_on_their_own_figure_and_others_are_labelled_on_re
     np.testing.assert_array_equal(sample["target"], frames[0].image)
 
 
+def test_a_thing_in_front_hides_a_keypoint(monkeypatch):
+    monkeypatch.setattr("components.data.figures.scenes.THING_SHARE", 1)
+    monkeypatch.setattr(
+        "components.data.figures.scenes.draw_thing", lambda image, *_: image[..., 0] > -1
+    )
+    frame = Figures(image_size=128, figures=(1, 1)).render(0)
+    assert not frame.identities.any()
+    assert frame.visible.sum() <= 1  # the top of the head may lie just beside the figure
+
+
 def test_a_clip_moves_smoothly():
     clip = Figures(image_size=64, clips=1, frames_per_clip=45, view="frame", figures=(1, 1))
     xy = np.array([clip._scene(0).points(t)[0] for t in range(45)])
