@@ -8,9 +8,9 @@ from typing import Any
 
 import numpy as np
 
-from components.data.figures.motion_capture import list_pose_files, read_poses
-from components.data.figures.scenes import FigureFrame, Scene, Setting
-from components.data.figures.skeleton import SHIPPED, read_skeleton
+from components.data.figure_rendering.motion_capture import list_pose_files, read_poses
+from components.data.figure_rendering.scenes import FigureFrame, Scene, Setting
+from components.data.figure_rendering.skeleton import SHIPPED, read_skeleton
 from components.data.generated.arguments import check_choices, check_minima, check_range
 from components.data.generated.noise import Array
 from components.data.motion.background import lru_get

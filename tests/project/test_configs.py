@@ -15,7 +15,7 @@ import numpy as np
 import pytest
 import torch
 
-from components.data.figures.skeleton import read_skeleton
+from components.data.figure_rendering.skeleton import read_skeleton
 from components.data.sources.native_datasets import SPLITS
 from components.data.store.writer import prepare
 from components.readers.video import Video

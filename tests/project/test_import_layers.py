@@ -67,7 +67,18 @@ def test_nothing_imports_to_the_right(file):
 # modules that lie directly in the package.
 ROWS = {
     "registry": ["", "runtime", "io", "config", "data", "evaluation", "training", "testing"],
-    "components/data": ["media", "binary", "formats", "motion", "sources", "store", "rodents", ""],
+    "components/data": [
+        "media",
+        "binary",
+        "formats",
+        "motion",
+        "sources",
+        "store",
+        "generated",
+        "rodents",
+        "figure_rendering",
+        "",
+    ],
     "zoo": [
         *("", "package", "catalog", "hub", "models", "convert", "recordings", "results"),
         *("inference", "rendering", "evaluation", "reports", "training", "distillation"),

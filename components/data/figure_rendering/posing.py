@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 from scipy.spatial.transform import Rotation
 
-from components.data.figures.skeleton import Skeleton
+from components.data.figure_rendering.skeleton import Skeleton
 from components.data.generated.noise import Array, Rng
 
 # Recorded people move more calmly than those in photographs, so their poses are varied.

@@ -11,8 +11,9 @@ from tempfile import TemporaryDirectory
 
 import numpy as np
 
-from components.data.figures.posing import retarget
-from components.data.figures.skeleton import Skeleton
+from components.data.binary.mat_cdf import import_optional
+from components.data.figure_rendering.posing import retarget
+from components.data.figure_rendering.skeleton import Skeleton
 from components.data.generated.noise import Array
 from registry.errors import ConfigError
 
@@ -89,10 +90,7 @@ def _read(file: Path, skeleton: Skeleton) -> tuple[list[str], Array]:
 
 
 def _read_bvh(file: Path) -> tuple[list[str], Array]:
-    try:
-        import pybvh
-    except ImportError as error:
-        raise ConfigError(f"{file}: reading BVH needs pip install 'keypoint-zoo[data]'.") from error
+    pybvh = import_optional("pybvh", "BVH files")
     with TemporaryDirectory() as folder:  # pybvh refuses the suffix in capitals
         readable = file if file.suffix == ".bvh" else shutil.copyfile(file, Path(folder, "a.bvh"))
         motion = pybvh.read_bvh_file(readable)

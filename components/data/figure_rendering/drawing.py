@@ -8,7 +8,7 @@ from typing import NamedTuple
 import cv2
 import numpy as np
 
-from components.data.figures.surfaces import Figure
+from components.data.figure_rendering.surfaces import Figure
 from components.data.generated.noise import Array, Rng, random_tint
 
 FAR = -1e4  # the depth of the background, in pixels; depths grow towards the camera

@@ -9,7 +9,7 @@ from typing import NamedTuple
 import cv2
 import numpy as np
 
-from components.data.figures.skeleton import LEFT, RIGHT, Layer, Limb, Skeleton
+from components.data.figure_rendering.skeleton import LEFT, RIGHT, Layer, Limb, Skeleton
 from components.data.generated.noise import Array, Rng, random_tint, smooth_noise
 
 POINTS_PER_PIXEL = 1.5  # along each direction; a turned square grid needs the root of 2

@@ -12,11 +12,11 @@ import cv2
 import numpy as np
 from scipy.spatial.transform import Rotation
 
-from components.data.figures.backdrops import draw_thing, random_backdrop
-from components.data.figures.drawing import Placed, random_light, rasterize, shade
-from components.data.figures.posing import forward_kinematics, interpolate, random_pose
-from components.data.figures.skeleton import Skeleton
-from components.data.figures.surfaces import Figure, random_figure
+from components.data.figure_rendering.backdrops import draw_thing, random_backdrop
+from components.data.figure_rendering.drawing import Placed, random_light, rasterize, shade
+from components.data.figure_rendering.posing import forward_kinematics, interpolate, random_pose
+from components.data.figure_rendering.skeleton import Skeleton
+from components.data.figure_rendering.surfaces import Figure, random_figure
 from components.data.generated.cameras import Camera, record
 from components.data.generated.noise import Array, Rng, log_uniform, random_tint
 
