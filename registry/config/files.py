@@ -6,6 +6,7 @@ import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from difflib import get_close_matches
+from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
@@ -88,14 +89,19 @@ def inherited_files(file: Path) -> list[Path]:
 
 def find_configs_with(value: str, folders: Iterable[Path] = (SHIPPED_CONFIG_DIR,)) -> list[str]:
     """Return the names of the Python configs in which a string is a value, also by inheritance."""
-    names = []
-    for file in sorted(file for folder in folders for file in folder.glob("*.py")):
-        text = file.read_text(encoding="utf-8")
-        if BASE_KEY in text:  # only these are run, which takes a hundred times as long
-            text = json.dumps(read_config(file, {}))
-        if f'"{value}"' in text or f"'{value}'" in text:
-            names.append(file.stem)
-    return names
+    files = sorted(file for folder in folders for file in folder.glob("*.py"))
+    texts = _with_inherited(tuple((file, file.read_text(encoding="utf-8")) for file in files))
+    return [
+        file.stem
+        for file, text in zip(files, texts)
+        if f'"{value}"' in text or f"'{value}'" in text
+    ]
+
+
+@lru_cache(maxsize=4)
+def _with_inherited(texts: tuple[tuple[Path, str], ...]) -> list[str]:
+    """Return the texts of configs; those with a base are run, which is slow, and given as JSON."""
+    return [json.dumps(read_config(file, {})) if BASE_KEY in text else text for file, text in texts]
 
 
 def unused_variables(path: Path) -> set[str]:
