@@ -364,7 +364,7 @@ def test_from_the_official_layout_to_one_step_and_one_evaluation(path, tmp_path,
             given = [value for name, value in row["baselines"].items() if name not in missing]
             assert all(math.isfinite(value) and value >= 0 for value in (row["value"], *given))
             # landmarks may stand still or lie beside the mask, and a mask may be empty
-            may_be_0 = ("accuracy", "jitter", "containment", "mask_iou")
+            may_be_0 = ("accuracy", "pck", "jitter", "containment", "mask_iou")
             zero = any(word in row["metric"] for word in may_be_0)
             assert row["value"] > 0 or zero
 
