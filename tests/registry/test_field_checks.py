@@ -47,7 +47,7 @@ def test_every_pair_of_slot_and_role_is_tried():
 @for_each(("name", "key", "role"), SLOTS)
 def test_a_part_of_another_role_is_refused_with_its_place(name, key, role):
     wrong = ONE_OF[role]
-    own = {get_role(p) for p in get_slots(ROLES[name.split("/")[0]].get(name))[key]}
+    own = dict.fromkeys(map(get_role, get_slots(ROLES[name.split("/")[0]].get(name))[key]))
     text = error_of({"type": name, key: node_of(wrong), **_others(name, key)})
     assert (
         text == f"model.{key}: must be one of {' or '.join(own)}, but '{wrong}' is one of {role}."
