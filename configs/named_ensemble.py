@@ -22,6 +22,10 @@ single = False
 image_size = 128  # the head on the backbone gets images of twice this side
 width = 16
 levels = 4
+# Hundreds of photographs and much time call for larger networks: fit then takes these.
+min_labels_for_large = 300
+large_encoder = dict(type="encoders/pretrained_unet")  # fit adds num_landmarks
+large_attention_layers = 2  # in the head on the backbone
 
 # Validation. With fewer labels than this, three further runs are each tested on a third of them.
 min_labels_for_split = 100

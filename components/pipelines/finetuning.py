@@ -6,6 +6,7 @@ from typing import Any
 
 from torch import nn
 
+from components.layers.pretrained.backbone import freeze_first
 from components.pipelines.detector import Detector
 from components.pipelines.frozen_features import FrozenFeatures
 from registry.protocols import Bottleneck, Encoder
@@ -39,11 +40,7 @@ class Finetuning(FrozenFeatures):
         super().__init__(encoder=encoder, bottleneck=bottleneck)
         if not 0 <= frozen_share < 1:
             raise ValueError(f"frozen_share={frozen_share} must be from 0 to below 1.")
-        parameters = list(self.encoder.backbone.parameters())
-        remaining = frozen_share * sum(parameter.numel() for parameter in parameters)
-        for parameter in parameters:
-            parameter.requires_grad_(remaining <= 0)
-            remaining -= parameter.numel()
+        freeze_first(self.encoder.backbone, frozen_share)
         self.encoder.backbone.frozen = False  # its features must not come from the cache
 
     def prepare(self, dataset: Any, cache: Any) -> Any:

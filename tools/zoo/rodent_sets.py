@@ -1,30 +1,25 @@
-"""Write the sets that ``named-rodent`` learns from: crops with keypoints, and frames with boxes.
-
-Drawing an image takes as long as learning from it, so each is stored and seen several times.
-"""
+"""The sets that ``named-rodent`` learns from: crops with keypoints, and frames with boxes."""
 
 from __future__ import annotations
 
-import json
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+import generated_sets
 import numpy as np
-from PIL import Image
 from recordings import Array
 
 from components.data.rodents.body import EDGES, KEYPOINT_NAMES
 from components.data.rodents.scenes import Scene
-from components.data.store.writer import prepare
-from registry.raw import About, RawClip
 
+SUBJECT = generated_sets.Subject("rodents", KEYPOINT_NAMES, EDGES, ((1, 2),))
 TRUNK = KEYPOINT_NAMES.index("trunk")
 CROP_SIDE = 2.4  # body lengths: around the trunk, it holds all but the longest straight tails
 CROP_SIZE, FRAME_SIZE = 128, 160  # pixels
 # Ranges of the body's length in pixels. A detector's crops are never exactly CROP_SIDE wide.
 LENGTH_IN_CROP, LENGTH_IN_FRAME = (44.0, 68.0), (18.0, 42.0)
-CLIP_LENGTH = 500  # unrelated images, stored together
 # The keypoints of a crop without an animal. They teach low scores, which weed out false detections.
 ABSENT = np.full((1, len(KEYPOINT_NAMES), 2), -2.0 * CROP_SIZE)
 
@@ -61,48 +56,23 @@ def generate_frame(index: int, coat: str | None = None) -> Example:
     return Example(frame.image, frame.xy, scene.body_lengths)
 
 
-class _Crops:
-    """A reader of examples. Points under a body are labelled too, so that the model infers them."""
-
-    lossless = own_recordings = False
-    keypoint_names, edges, flip_pairs = KEYPOINT_NAMES, EDGES, ((1, 2),)
-    about = About(title="rodents", origin="", licence="", layout="")
-
-    def __init__(self, parts: dict[str, tuple[Draw, range]]) -> None:
-        self.parts = parts
-
-    def clips(self) -> Iterator[RawClip]:
-        for name, (draw, indices) in self.parts.items():
-            for start in range(0, len(indices), CLIP_LENGTH):
-                examples = [draw(index) for index in indices[start : start + CLIP_LENGTH]]
-                yield RawClip(
-                    name=f"{name}/{start:06d}",
-                    images=[example.image for example in examples].copy,
-                    xy=np.stack([example.xy[0] for example in examples]),
-                )
-
-
 def write_crops(out: Path, **parts: tuple[Draw, range]) -> None:
-    """Write a prepared set, or add to it; each part is a function and the numbers to draw."""
-    prepare(_Crops(parts), out, origin={"reader": "rodents"}, image_size=CROP_SIZE)
+    """Write a prepared set of the first animal's keypoints, or add to it."""
+
+    def crop(draw: Draw, index: int) -> tuple[Array, Array]:
+        example = draw(index)
+        return example.image, example.xy[0]
+
+    crops = {name: (partial(crop, draw), indices) for name, (draw, indices) in parts.items()}
+    generated_sets.write_crops(out, SUBJECT, CROP_SIZE, **crops)
 
 
 def write_frames(out: Path, **parts: tuple[Draw, range]) -> None:
-    """Write images and ``instances.json``, or add to them; each animal's box is its crop."""
-    file = out / "instances.json"
-    coco = json.loads(file.read_bytes()) if file.is_file() else {"images": [], "annotations": []}
-    for name, (draw, indices) in parts.items():
-        if any(image["file_name"].startswith(f"{name}/") for image in coco["images"]):
-            continue
-        (out / name).mkdir(parents=True, exist_ok=True)
-        for index in indices:
-            example, number, path = draw(index), len(coco["images"]), f"{name}/{index:06d}.jpg"
-            Image.fromarray(example.image).save(out / path, quality=95)
-            coco["images"].append({"id": number, "file_name": path})
-            for (x, y), side in zip(example.xy[:, TRUNK], CROP_SIDE * example.lengths):
-                box = [
-                    float(value) for value in (x + (1 - side) / 2, y + (1 - side) / 2, side, side)
-                ]
-                coco["annotations"].append({"image_id": number, "bbox": box})
-    (partial := file.with_suffix(".partial")).write_text(json.dumps(coco), encoding="utf-8")
-    partial.replace(file)
+    """Write frames in which each animal's box is its crop, or add to them."""
+
+    def frame(draw: Draw, index: int) -> tuple[Array, Array]:
+        example = draw(index)
+        return example.image, np.column_stack((example.xy[:, TRUNK], CROP_SIDE * example.lengths))
+
+    frames = {name: (partial(frame, draw), indices) for name, (draw, indices) in parts.items()}
+    generated_sets.write_frames(out, **frames)

@@ -3,19 +3,15 @@
 from __future__ import annotations
 
 import json
-import shutil
 from functools import partial
 from pathlib import Path
-from typing import Any
 
-import numpy as np
-import torch
+from generated_training import assemble_ensemble, schedule, train_run
 from named_training import NOTES_FILE
 from rodent_cutouts import label_video, real_background, real_crop, real_frame
 from rodent_scores import score
 from rodent_sets import (
     CROP_SIDE,
-    CROP_SIZE,
     generate_background,
     generate_crop,
     generate_frame,
@@ -25,12 +21,8 @@ from rodent_sets import (
 
 import zoo
 from components.data.rodents.body import KEYPOINT_NAMES
-from components.ops.pixel_coordinates import from_pixel
-from components.ops.stats.calibration import TOLERANCE, fit_calibration
 from registry import load_config
 from registry.evaluation.evaluator import evaluate, write_metrics
-from registry.io import checkpoint
-from registry.training.runner import train_and_evaluate
 from registry.training.work_dir import load_pipeline
 
 DATA = Path("data/rodents")
@@ -113,19 +105,6 @@ def _evaluate(run: Path) -> None:
     (run / NOTES_FILE).write_text(notes, encoding="utf-8")
 
 
-def schedule(iterations: int, lr: float) -> dict[str, Any]:
-    """Return the options of a training whose learning rate falls from its first third on."""
-    return {
-        "train.iterations": iterations,
-        "train.batch_size": 16,
-        "train.lr": lr,
-        "train.lr_factors": ((0, 0.02), (50, 1.0), (iterations // 3, 1.0), (iterations, 0.01)),
-        "train.amp": True,
-        "train.log_every": 250,
-        "train.panels_every": 0,
-    }
-
-
 def train_keypoints(name: str, iterations: int, init: str | None = None) -> Path:
     """Train the network on the crops, or resume it; ``init`` names an earlier run."""
     warp = {"type": "warps/similarity", "rotation": 180, "scale": 0.12, "shift": 0.03}
@@ -149,7 +128,7 @@ def train_keypoints(name: str, iterations: int, init: str | None = None) -> Path
         **schedule(iterations, 0.01),
         **({"train.init": {"encoder": init}} if init else {}),
     }
-    return _train("named_frames", name, options)
+    return train_run("named_frames", name, options)
 
 
 def train_detector(name: str, iterations: int, init: str | None = None) -> Path:
@@ -167,39 +146,12 @@ def train_detector(name: str, iterations: int, init: str | None = None) -> Path:
         **schedule(iterations, 0.01),
         **({"train.init": {"detector": init}} if init else {}),
     }
-    return _train("instance_detector", name, options)
-
-
-def _train(config: str, name: str, options: dict[str, Any]) -> Path:
-    run = Path("runs", name)
-    return train_and_evaluate(load_config(config, options), run, resume="auto").work_dir
+    return train_run("instance_detector", name, options)
 
 
 def assemble(keypoints: Path, detector: Path, out: Path) -> Path:
     """Write a run whose model has both networks, with scores calibrated on generated crops."""
-    cfg, found = load_config(keypoints / "config.json"), load_config(detector / "config.json")
-    node = {**found["model"]["detector"], "any_size": True}
-    cfg["model"] |= {"type": "pipelines/ensemble", "instance_detector": node}
-    state = checkpoint.load(keypoints / "last.pth")
-    for key, value in checkpoint.load(detector / "last.pth")["model"].items():
-        state["model"][key.replace("pipeline.detector.", "pipeline.instance_detector.")] = value
-    out.mkdir(parents=True, exist_ok=True)
-    checkpoint.save(state, out / "last.pth")
-    cfg["model"] |= _calibrate(load_pipeline(cfg, out / "last.pth").eval())
-    text = json.dumps(cfg, indent=2)
-    checkpoint.save({**state, "config": text}, out / "last.pth")
-    (out / "config.json").write_text(text + "\n", encoding="utf-8")
-    shutil.copyfile(keypoints / "usual.json", out / "usual.json")
-    return out
-
-
-@torch.no_grad()
-def _calibrate(model: Any) -> dict[str, Any]:
     examples = [generate_crop(NUM_CROPS + index) for index in range(NUM_CALIBRATION_CROPS)]
-    images = torch.from_numpy(np.stack([each.image for each in examples])).movedim(-1, 1) / 255
-    found = [model.predict(batch).landmarks for batch in images.split(16)]
-    xy, mass = (torch.cat([getattr(each, key) for each in found]) for key in ("xy", "score"))
-    true_xy = from_pixel(torch.from_numpy(np.stack([each.xy[0] for each in examples])), CROP_SIZE)
-    coefficients = fit_calibration(mass, ((xy - true_xy).norm(dim=-1) < TOLERANCE).float())
-    calibration = [round(value, 3) for value in coefficients.tolist()]
-    return {"calibration": calibration, "min_mean_score": MIN_MEAN_SCORE}
+    crops = [(each.image, each.xy[0]) for each in examples]
+    parts = {"instance_detector": (detector, "detector")}
+    return assemble_ensemble(keypoints, parts, {"min_mean_score": MIN_MEAN_SCORE}, crops, out)

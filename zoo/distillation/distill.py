@@ -161,7 +161,11 @@ def _adapt(
     with use_device(device):
         model.to(select_device())
         cfg = prepare_adaptation(model, node, recordings, folder, options)
-    return load_config({**cfg, "plugins": outer["plugins"]})
+    # The adapted model has the teacher's own parts, but for the head on pretrained features.
+    rows = [{**row, "part": row["part"].partition(".")[2]} for row in outer["pretrained_backbones"]]
+    kept = [row for row in rows if cfg["model"].get(row["part"].partition(".")[0])]
+    added = {"plugins": outer["plugins"], **({"pretrained_backbones": kept} if kept else {})}
+    return load_config({**cfg, **added})
 
 
 def _build_config(model: Model, ref: str | Path, options: Mapping[str, Any]) -> dict[str, Any]:

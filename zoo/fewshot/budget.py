@@ -8,17 +8,16 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import NamedTuple
-
-from torch import nn
+from typing import Any, NamedTuple
 
 from components.data.store.reader import FrameStore
 from registry.errors import ConfigError
 from registry.runtime.device import select_device
+from zoo.fewshot.config_options import MOSTLY_UPRIGHT_ROTATION_DEG, is_mostly_upright
 from zoo.fewshot.label_table import labelled_instances
 from zoo.fewshot.recipe import PIXELS, Recipe
 from zoo.fewshot.schedule import MIN_FINETUNING_EPOCHS, PLAN_FILE, Schedule, Stage, StageMaker
-from zoo.fewshot.sizes import choose_sizes, sizes_of
+from zoo.fewshot.sizes import apply_sizes, choose_sizes
 from zoo.fewshot.timing import Timing
 
 PLANNED_SHARE = 0.96  # of the budget; stages rather take longer than predicted
@@ -171,7 +170,7 @@ def open_budget(
     has_backbone: bool,
     has_begun: bool,
     num_known: int,
-    initial: nn.Module | None,
+    initial_sizes: dict[str, Any] | None,
 ) -> Budget:
     """Return the budget of a ``fit``, with the schedule that its folder began with, if any.
 
@@ -181,7 +180,7 @@ def open_budget(
         has_backbone: whether a head is trained.
         has_begun: whether anything in ``out`` is trained.
         num_known: labels that the initial model has learned; they cannot validate it.
-        initial: the model of ``--init``, whose sizes are kept.
+        initial_sizes: those of the model of ``--init``, which are kept.
 
     Raises:
         ConfigError: ``plan`` is not the one that the folder began with.
@@ -201,8 +200,8 @@ def open_budget(
     elif has_begun:
         schedule = _schedule_without_plan(replace(maker, split=False))
     else:
-        schedule = given or _new_schedule(maker, store, initial, minutes)
-    maker = replace(maker, recipe=recipe.derive(schedule.sizes), split=schedule.split)
+        schedule = given or _new_schedule(maker, store, initial_sizes, minutes)
+    maker = replace(maker, recipe=apply_sizes(recipe, schedule.sizes), split=schedule.split)
     if minutes is None and given is None and schedule.config_iterations != maker.iterations(PIXELS):
         schedule = replace(schedule, stages=maker.default_stages(), history=[], is_complete=True)
         schedule.config_iterations = maker.iterations(PIXELS)
@@ -228,7 +227,7 @@ def describe(budget: Budget, log: Path) -> str:
 
 
 def _new_schedule(
-    maker: StageMaker, store: FrameStore, initial: nn.Module | None, minutes: float | None
+    maker: StageMaker, store: FrameStore, initial: dict[str, Any] | None, minutes: float | None
 ) -> Schedule:
     recipe, detector_scale = maker.recipe, 1.0
     scale: float = maker.default_scale()
@@ -238,7 +237,9 @@ def _new_schedule(
         scale = _largest(lambda s: timing.stage_seconds(maker.later(s), first) <= left, 1e6)
         usual = timing.detector_seconds(maker.detector_iterations(1))
         detector_scale = min(max(0.3 * 60 * minutes / max(usual, 1e-9), MIN_SCALE), 1)
-    sizes = choose_sizes(maker, store, scale) if initial is None else sizes_of(initial)
+    sizes = choose_sizes(maker, store, scale) if initial is None else initial
+    if is_mostly_upright(store):
+        sizes = {"rotation": MOSTLY_UPRIGHT_ROTATION_DEG, **sizes}
     return Schedule(
         stages=maker.default_stages()[: None if minutes is None else 1],
         split=maker.split,

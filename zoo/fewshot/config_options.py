@@ -13,12 +13,14 @@ from components.data.store.reader import FrameStore
 from components.ops.stats.procrustes import align_all, mean_squared_distance, to_complex
 from registry.config.options import parse_options
 from registry.runtime.progress import write_line
-from zoo.fewshot.label_table import Array, normalize, single_poses
+from zoo.fewshot.label_table import Array, is_filmed, labelled_instances, normalize, single_poses
 from zoo.moved_projects import SPLITS
 
 MAX_UPRIGHT_SPREAD_DEG = 25  # poses that differ less in direction count as upright
 MIN_FRAMES_FOR_UPRIGHT = 8  # fewer labelled frames may agree in direction by chance
 UPRIGHT_ROTATION_DEG = 15  # rotation augmentation for upright poses
+# Of many photographs of people, a few always show someone who lies, dives or tumbles.
+MIN_UPRIGHT_SHARE, MIN_FRAMES_FOR_MOSTLY_UPRIGHT, MOSTLY_UPRIGHT_ROTATION_DEG = 0.75, 20, 30
 
 
 def default_options(
@@ -68,6 +70,19 @@ def is_upright(poses: Array) -> bool:
     return rotation_spread(_face_one_way(poses)) < MAX_UPRIGHT_SPREAD_DEG
 
 
+def is_mostly_upright(store: FrameStore) -> bool:
+    """Return whether most, but not all, of many labelled poses point in about one direction.
+
+    In a video, an animal that faces any direction may rest in one for long, so it never counts.
+    """
+    instances = [xy for each in labelled_instances(store).values() for xy in each]
+    if len(instances) < MIN_FRAMES_FOR_MOSTLY_UPRIGHT or is_filmed(store):
+        return False
+    poses = _face_one_way(np.stack(instances))
+    most, everyone = (rotation_spread(poses, share) for share in (MIN_UPRIGHT_SHARE, 1))
+    return most < MAX_UPRIGHT_SPREAD_DEG <= everyone
+
+
 def mirroring_options(options: Mapping[str, Any], poses: Array) -> dict[str, Any]:
     """Return the options that mirror training images if no name has a side, but the poses allow it.
 
@@ -103,10 +118,10 @@ def _face_one_way(poses: Array) -> Array:
     return np.where((mirrored < same / 2)[:, None, None], variants[1], poses)
 
 
-def rotation_spread(poses: Array) -> float:
-    """Return the largest angle, in degrees, between a pose of (F, J, 2) and the mean direction.
+def rotation_spread(poses: Array, share: float = 1.0) -> float:
+    """Return the angle from the mean direction, in degrees, within which a share of poses lies.
 
-    The result is 180 if the poses have no direction, as with a single keypoint.
+    The result is 180 if the poses (F, J, 2) have no direction, as with a single keypoint.
     """
     points = poses[..., 0] + 1j * poses[..., 1]
     most_complete = points[int(np.argmax(np.isfinite(points).sum(axis=1)))]
@@ -120,4 +135,4 @@ def rotation_spread(poses: Array) -> float:
     if not len(rotations):
         return 180.0
     rotations = rotations / np.abs(rotations)
-    return float(np.degrees(np.abs(np.angle(rotations / rotations.mean()))).max())
+    return float(np.quantile(np.degrees(np.abs(np.angle(rotations / rotations.mean()))), share))

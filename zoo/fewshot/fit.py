@@ -35,7 +35,6 @@ from zoo.fewshot.linear_probe import LinearProbe, load_landmark_model
 from zoo.fewshot.plan import Runs, make_plan
 from zoo.fewshot.recipe import PIXELS, Recipe, load_recipe
 from zoo.fewshot.report import FitResult as FitResult
-from zoo.fewshot.sizes import sizes_of
 from zoo.fewshot.stage_folders import TRIALS_DIR
 from zoo.fewshot.stage_loop import train_stages
 from zoo.fewshot.status import Status
@@ -75,8 +74,8 @@ def fit(
     Unless whole frames are better, a detector first learns where the instances are in them, for
     which the recordings must be in place. Label all instances of a frame.
 
-    Images are augmented with any rotation, unless eight or more labelled frames show an upright
-    subject, and are mirrored if the names or the poses allow it. A keypoint that is left empty in a
+    Images are augmented with any rotation, unless the labelled frames show a subject that is always
+    or mostly upright, and are mirrored if the names or the poses allow it. A keypoint that is left empty in a
     labelled frame is learned as hidden.
 
     With folds, the expected error is the measured one, less what the held-out labels usually gain
@@ -146,10 +145,10 @@ def _fit(
     settings.check_folder(out)
     labels, store = open_labelled(data, labels)
     recipe.check()
-    initial = None
+    initial, initial_sizes = None, None
     if init is not None:
         initial = load(init)
-        warm_start.check_compatible(initial, init, recipe.derive(sizes_of(initial)).configs[PIXELS])
+        initial_sizes = warm_start.initial_options(initial, init, recipe)
     if model is not None:
         load_landmark_model(model)  # a wrong one is refused before anything is trained
     has_begun = settings.has_begun(out)
@@ -163,7 +162,7 @@ def _fit(
         has_backbone=has_backbone,
         has_begun=has_begun,
         num_known=len(known),
-        initial=initial,
+        initial_sizes=initial_sizes,
     )
     schedule, recipe, log = budget.schedule, budget.maker.recipe, (out / LOG_FILE).absolute()
     with Status() as status, budget.counting():
@@ -181,7 +180,8 @@ def _fit(
         table = single_poses(store)
         if saved_labels.is_file() and not matches_label_table(saved_labels, table):
             raise other_labels_error(out)
-        recipe = recipe.derive(label_options(data, labels, recipe.options))
+        planned = {key: value for key, value in schedule.sizes.items() if key == "rotation"}
+        recipe = recipe.derive(label_options(data, labels, {**planned, **recipe.options}))
         dataset = recipe.configs[PIXELS]["data"]["train"]
         probe = None if model is None else LinearProbe(model, dataset)
         write_labels(saved_labels, table)

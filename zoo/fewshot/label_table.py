@@ -21,7 +21,7 @@ from components.data.formats.deeplabcut import (
 )
 from components.data.formats.labels import Labels, make_labels
 from components.data.formats.text import local_name
-from components.data.media.files import VIDEO_SUFFIXES
+from components.data.media.files import VIDEO_SUFFIXES, is_video
 from components.data.media.resize import fit_affine, to_normalized
 from components.data.store.label_checks import check_labels
 from components.data.store.reader import FrameStore, is_prepared
@@ -107,6 +107,12 @@ def labelled_instances(store: FrameStore) -> dict[FrameId, Array]:
     """Return the keypoints (N, J, 2) in [-1, 1] of each frame with N > 0; NaN where missing."""
     frames = locate_frames(store, store.labelled)
     return {frame: xy for frame in frames if len(xy := store.instances(*frame))}
+
+
+def is_filmed(store: FrameStore) -> bool:
+    """Return whether any labelled frame is from a video, rather than from an image file."""
+    clips = {clip for clip, _ in locate_frames(store, store.labelled)}
+    return any(is_video(Path(store.file(clip))) for clip in clips)
 
 
 def check_prepared(data: str | Path) -> None:

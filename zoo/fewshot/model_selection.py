@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
-from pathlib import Path
 from typing import NamedTuple
 
 import numpy as np
 import torch
 from torch import Tensor
 
-from components.data.media.files import is_video
 from components.ops.stats.calibration import TOLERANCE, calibrated_logits, fit_calibration
 from components.pipelines.ensemble import Members
 from registry.data.feature_cache import use_feature_cache
@@ -22,7 +20,7 @@ from zoo.fewshot.batch_predict import BATCH_SIZE
 from zoo.fewshot.cross_validation import HeldOutPredictions
 from zoo.fewshot.detection.held_out import DetectedCrops
 from zoo.fewshot.head_training import feature_cache
-from zoo.fewshot.label_table import Array, normalize
+from zoo.fewshot.label_table import Array, is_filmed, normalize
 from zoo.fewshot.plan import Runs
 from zoo.fewshot.recipe import FEATURES
 
@@ -78,9 +76,7 @@ def choose_models(plan: Runs, validation: Validation) -> dict[str, Candidate]:
     recipe, (_, small, large) = plan.recipe, validation
     if large is None:
         return {"heatmaps": small}
-    files = {plan.store.file(clip) for clip, _ in plan.labels.row_places}
-    is_filmed = any(is_video(Path(file)) for file in files)
-    tolerance = recipe.cfg["video_tolerance"] if is_filmed else 1.0
+    tolerance = recipe.cfg["video_tolerance"] if is_filmed(plan.store) else 1.0
     is_chosen = recipe.chosen & {FEATURES, "feature_weight", "tta_flip_pairs"}
     if small.error > tolerance * large.error or is_chosen:
         return {"heatmaps": large, "small": small}

@@ -138,6 +138,8 @@ def load_recipe(
     shipped, shipped_pixels = (_read_shipped(n, {**merged, **cfg}) for n in (RECIPE, PIXEL_CONFIG))
     usual, usual_pixels = shipped["model"], shipped_pixels["model"]
     chosen = {key for key in model if key not in usual or model[key] != usual[key]}
+    # Options are derived only for parts that the user has left alone.
+    chosen -= {key.split(".")[1] for key in derived if key.startswith("model.")}
     bottleneck = configs[PIXELS]["model"]["bottleneck"]
     has_option = any(key.startswith("model.bottleneck") for key in options)
     if has_option or ("bottleneck" not in chosen and bottleneck != usual_pixels["bottleneck"]):
@@ -279,6 +281,7 @@ def _check_values(recipe: Recipe) -> None:
     ranges |= {"num_unlabelled": (0, 1e9), "video_tolerance": (0, 1e9)}
     ranges |= {"self_training_deviation": (1e-4, 2), "feature_weights": (1e-6, 1)}
     ranges |= {"min_labels_for_split": (8, math.inf), "fold_ratio": (0.01, 1)}
+    ranges |= {"min_labels_for_large": (0, math.inf), "large_attention_layers": (0, 100)}
     ranges |= {"max_views": (1, 1e9), "finetuning_frozen_share": (0, 0.99)}
     ranges |= {"refinement_deviation": (1e-4, 2), "refinement_weight": (0, 1e9)}
     ranges |= {"finetuning_lr": (0, 1), "finetuning_head_lr": (1e-9, 1)}

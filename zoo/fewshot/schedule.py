@@ -15,6 +15,9 @@ from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, Recipe
 
 PLAN_FILE = "plan.json"  # in the folder of the `fit`
 SIZE_VARIABLES = ("image_size", "width", "levels")
+ENCODER_KEY, ATTENTION_KEY = f"model.{PIXELS}", f"model.{FEATURES}.attention_layers"
+DETECTOR_KEYS = (f"model.{DETECTOR}.encoder", f"model.{DETECTOR}.input_side")
+PLANNED_OPTIONS = (*SIZE_VARIABLES, "rotation", ENCODER_KEY, ATTENTION_KEY, *DETECTOR_KEYS)
 # Options that set a length by hand; the number of labels and the device then change nothing.
 LENGTH_OPTIONS = ("train.iterations", "num_views", "num_unlabelled", "self_training_ratio")
 MIN_VIEWS = 40  # a head gets a view of at least so many labelled frames
@@ -71,7 +74,7 @@ class Schedule:
         fold_ratio: of a fold run's steps to those of the run on all labels.
         detector_iterations: steps of the detector.
         validate_detector: whether held-out frames are cropped by a detector that has not seen them.
-        sizes: the recipe's `SIZE_VARIABLES`, as far as they were chosen for the data.
+        sizes: the recipe's `PLANNED_OPTIONS`, as far as they were chosen for the data.
         config_iterations: ``train.iterations`` when the stages were planned.
         minutes: the budget; None without one.
         is_complete: False while the budget may allow another stage.
@@ -85,7 +88,7 @@ class Schedule:
     fold_ratio: float = 1.0
     detector_iterations: int = 0
     validate_detector: bool = True
-    sizes: dict[str, int] = field(default_factory=dict)
+    sizes: dict[str, Any] = field(default_factory=dict)
     config_iterations: int = 0
     minutes: float | None = None
     is_complete: bool = True
@@ -131,8 +134,8 @@ class Schedule:
             raise ValueError("time_correction is 0")
         if not self.fold_ratio or (any(s.finetune for s in self.stages) and not self.split):
             raise ValueError("fold_ratio must be positive, and finetune needs split")
-        if not (isinstance(self.sizes, dict) and self.sizes.keys() <= set(SIZE_VARIABLES)):
-            raise ValueError(f"sizes can only have {', '.join(SIZE_VARIABLES)}")
+        if not (isinstance(self.sizes, dict) and self.sizes.keys() <= set(PLANNED_OPTIONS)):
+            raise ValueError(f"sizes can only have {', '.join(PLANNED_OPTIONS)}")
         if not isinstance(self.minutes, int | float | None):
             raise ValueError(f"minutes is {self.minutes!r}")
 

@@ -1,17 +1,31 @@
-"""Choose the resolution and the width of the networks of a ``fit``."""
+"""Choose the networks of a ``fit``: their resolution and size, or those of its initial model."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from pathlib import Path
 from typing import Any
 
 import numpy as np
 
 from components.data.store.reader import FrameStore
-from components.encoders.light_unet import LightUNet
+from registry.build import build
 from registry.data.loader import evenly_spaced
+from registry.errors import ConfigError
+from registry.io.downloads import MissingWeightsError
+from registry.runtime.progress import write_line
 from zoo.fewshot.detection.frames import crops_around
-from zoo.fewshot.label_table import labelled_instances
-from zoo.fewshot.schedule import SIZE_VARIABLES, StageMaker
+from zoo.fewshot.label_table import is_filmed, labelled_instances
+from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, Recipe
+from zoo.fewshot.schedule import (
+    ATTENTION_KEY,
+    DETECTOR_KEYS,
+    ENCODER_KEY,
+    SIZE_VARIABLES,
+    StageMaker,
+)
+from zoo.models.model import Model
+from zoo.models.publishing.as_part import describe_as_part
 
 BASE_SIZE, LARGER_SIZES = 128, (192, 256)
 CELLS_BETWEEN_KEYPOINTS = 2  # of a heatmap, which has half the image's side
@@ -19,13 +33,16 @@ CELLS_BETWEEN_KEYPOINTS = 2  # of a heatmap, which has half the image's side
 MIN_RECORDED_PIXELS = 1.5  # for each pixel of the image
 WIDTHS = {32: 24, 100: 32}  # of the network on the pixels, from this scale of training on
 MAX_POSES = 100
+SMALL_ENCODER, LARGE_ENCODER = "encoders/light_unet", "encoders/pretrained_unet"
 
 
-def choose_sizes(maker: StageMaker, store: FrameStore, scale: float) -> dict[str, int]:
-    """Return those of the recipe's variables that should be larger than for ten labels.
+def choose_sizes(maker: StageMaker, store: FrameStore, scale: float) -> dict[str, Any]:
+    """Return the options of the recipe that make its networks larger than for ten labels.
 
     The resolution rises if neighbouring keypoints would be too close on the heatmaps, as far as the
-    recording has the detail and the time is more than the labels need anyway.
+    recording has the detail and the time is more than the labels need anyway. With many labels and
+    much time, the network on the pixels gets wider. For hundreds of photographs, it is replaced by
+    a pretrained one, which learns more but would slow down a video.
 
     Args:
         maker: the recipe and the number of labels.
@@ -36,7 +53,7 @@ def choose_sizes(maker: StageMaker, store: FrameStore, scale: float) -> dict[str
     is_set = any(key in SIZE_VARIABLES or key.startswith("model.encoder") for key in options)
     if is_set or maker.is_fixed or "encoder" in maker.recipe.chosen:
         return {}
-    sizes: dict[str, int] = {}
+    sizes: dict[str, Any] = {}
     side, spacing = _measure_subject(store)
     for smaller, size in zip((BASE_SIZE, *LARGER_SIZES), LARGER_SIZES):
         is_coarse = spacing * smaller / 2 < CELLS_BETWEEN_KEYPOINTS
@@ -44,21 +61,61 @@ def choose_sizes(maker: StageMaker, store: FrameStore, scale: float) -> dict[str
         if is_coarse and has_time and side >= MIN_RECORDED_PIXELS * size:
             sizes |= {"image_size": size, "levels": 5}
     if maker.split and (widths := [width for least, width in WIDTHS.items() if scale >= least]):
-        sizes["width"] = widths[-1]
+        sizes |= _large_networks(maker, store) or {"width": widths[-1]}
     return sizes
 
 
-def sizes_of(model: Any) -> dict[str, int]:
-    """Return the recipe's variables as a model from ``fit`` has them; none for another model."""
-    encoder = getattr(model, "encoder", None)
-    if not isinstance(encoder, LightUNet) or model.min_mean_score is None:
+def sizes_of(model: Model, ref: str | Path, recipe: Recipe) -> dict[str, Any]:
+    """Return the options that give a recipe the networks of a model such as ``fit`` makes."""
+    if model.min_mean_score is None or model.preprocess is None:
         return {}
-    size = model.preprocess.image_size // (1 if model.feature_encoder is None else 2)
-    return {
-        "image_size": size,
-        "width": encoder.net.head.in_channels,
-        "levels": len(encoder.net.down),
-    }
+    node, outer = describe_as_part(ref, model.package, "model")
+    hub_ids = {row["part"]: row.get("hub_id") for row in outer["pretrained_backbones"]}
+
+    def network(path: str, described: Mapping[str, Any]) -> dict[str, Any]:
+        """Name the pretrained weights again, so that the result credits them."""
+        hub_id = hub_ids.get(path)
+        return {**described, **({"weights": f"hf:{hub_id}"} if hub_id else {})}
+
+    encoder, features, detector = (node.get(part) or {} for part in (PIXELS, FEATURES, DETECTOR))
+    sizes: dict[str, Any] = {"image_size": model.preprocess.image_size // (2 if features else 1)}
+    if encoder.get("type") == SMALL_ENCODER:
+        sizes |= {key: encoder[key] for key in ("width", "levels")}
+    elif encoder.get("type") == LARGE_ENCODER and PIXELS not in recipe.chosen:
+        sizes[ENCODER_KEY] = network(ENCODER_KEY, encoder)
+    else:
+        return {}
+    if features.get("attention_layers") and FEATURES not in recipe.chosen:
+        sizes[ATTENTION_KEY] = features["attention_layers"]
+    if detector.get("encoder", {}).get("type") == LARGE_ENCODER and DETECTOR not in recipe.chosen:
+        values = network(DETECTOR_KEYS[0], detector["encoder"]), detector["input_side"]
+        sizes |= dict(zip(DETECTOR_KEYS, values))
+    return sizes
+
+
+def apply_sizes(recipe: Recipe, sizes: Mapping[str, Any]) -> Recipe:
+    """Return a recipe with such options, which may have been chosen for other keypoints."""
+    if isinstance(node := sizes.get(ENCODER_KEY), Mapping):
+        sizes = {**sizes, ENCODER_KEY: {**node, "num_landmarks": recipe.cfg["num_landmarks"]}}
+    return recipe.derive(sizes)
+
+
+def _large_networks(maker: StageMaker, store: FrameStore) -> dict[str, Any]:
+    cfg = maker.recipe.cfg
+    is_worth_it = maker.num_labelled >= cfg["min_labels_for_large"] and not is_filmed(store)
+    if not (is_worth_it and maker.has_backbone and cfg["large_encoder"]):
+        return {}
+    try:
+        build({**cfg["large_encoder"], "num_landmarks": 1}, "large_encoder", "encoders")
+    except ConfigError as error:
+        if not isinstance(error.__cause__, MissingWeightsError):
+            raise
+        write_line(f"the small model is trained from scratch: {error.__cause__}")
+        return {}
+    sizes = {ENCODER_KEY: cfg["large_encoder"]}
+    if FEATURES not in maker.recipe.chosen:
+        sizes[ATTENTION_KEY] = cfg["large_attention_layers"]
+    return sizes
 
 
 def _measure_subject(store: FrameStore) -> tuple[float, float]:

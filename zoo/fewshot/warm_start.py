@@ -19,18 +19,22 @@ from registry.runtime.progress import write_line
 from zoo.fewshot.head_training import HEAD_FILE, build_feature_encoder
 from zoo.fewshot.label_table import LABELS_FILE
 from zoo.fewshot.plan import FINAL_RUN, INIT_DIR, Run, Runs
+from zoo.fewshot.recipe import PIXELS, Recipe
+from zoo.fewshot.sizes import apply_sizes, sizes_of
 from zoo.fewshot.stage_folders import TRIALS_DIR
 from zoo.models.model import Model
 
 HEAD_OUTPUTS = ("out", "linear")  # the layers of a head that have a channel for each keypoint
 
 
-def check_compatible(model: Model, ref: str | Path, cfg: dict[str, Any]) -> None:
-    """Check that a model's encoder is that of a config, but for the number of keypoints.
+def initial_options(model: Model, ref: str | Path, recipe: Recipe) -> dict[str, Any]:
+    """Return the options with which a recipe continues from a model.
 
     Raises:
-        ConfigError: it is another network.
+        ConfigError: its encoder differs from the recipe's by more than the number of keypoints.
     """
+    options = sizes_of(model, ref, recipe)
+    cfg = apply_sizes(recipe, options).configs[PIXELS]
     node = {**cfg["model"]["encoder"], "num_landmarks": model.keypoints["count"]}
     expected, found = build(node, "model.encoder", "encoders"), getattr(model, "encoder", None)
     if found is None or _shapes(found) != _shapes(expected):
@@ -38,6 +42,7 @@ def check_compatible(model: Model, ref: str | Path, cfg: dict[str, Any]) -> None
             f"--init: '{ref}' has another network than fit trains. Give a model that fit made "
             "with the same --cfg-options, or leave out --init."
         )
+    return options
 
 
 def start_from(plan: Runs, model: Model, ref: str | Path) -> Runs:

@@ -20,7 +20,8 @@ HUB_FILENAME = "model.safetensors"
 OTHER_LIBRARIES = ("torchvision", "transformers")
 # as their model cards state them; timm knows those of its own weights
 HUB_LICENSES = {
-    f"facebook/dinov2-{size}": "apache-2.0" for size in ("small", "base", "large", "giant")
+    **{f"facebook/dinov2-{size}": "apache-2.0" for size in ("small", "base", "large", "giant")},
+    "timm/resnet18.a1_in1k": "apache-2.0",
 }
 # pattern -> replacement, from the names of transformers' Dinov2Model to those of timm
 DINOV2_NAMES = {
@@ -121,6 +122,16 @@ def _find_weights_file(library: str, name: str, weights: str) -> Path:
             "scratch."
         )
     return path
+
+
+def freeze_first(backbone: nn.Module, share: float) -> None:
+    """Freeze this share of a backbone's parameters, from its input on, and unfreeze the others."""
+    parameters = list(backbone.requires_grad_().parameters())
+    remaining = share * sum(parameter.numel() for parameter in parameters)
+    for parameter in parameters:
+        if remaining > 0:
+            parameter.requires_grad_(False)
+        remaining -= parameter.numel()
 
 
 def fixed_input_size(name: str) -> int | None:
@@ -268,7 +279,12 @@ class _Intermediates(nn.Module):
             self.layers = model.prune_intermediate_layers(sorted(layers), prune_norm=False)
         except AssertionError as error:
             raise ConfigError(f"the backbone has no layers {tuple(layers)}: {error}.") from error
-        self.out_channels = sum(feature_channels[index] for index in self.layers)
+        self._channels = [feature_channels[index] for index in self.layers]
+        self.out_channels = sum(self._channels)
+
+    def channels(self) -> list[int]:
+        """Return the channels of each returned layer."""
+        return list(self._channels)
 
     def forward(self, image: Tensor) -> list[Tensor]:
         maps: list[Tensor] = self.model.forward_intermediates(

@@ -138,6 +138,9 @@ EXAMPLES = {
     "encoders/monkeynet": dict(num_landmarks=3, width=4, max_width=8, depth=2, stride=2),
     "encoders/part_appearance": dict(num_landmarks=3, features=6, out_channels=5, widths=(4,)),
     "encoders/pose_features": {},
+    "encoders/pretrained_unet": dict(
+        num_landmarks=3, name="test_resnet", weights="random", layers=(0, 1), widths=(4, 6)
+    ),
     "encoders/pretrained": BACKBONE,
     "encoders/resnet": dict(width=4),
     "encoders/residual_hourglass": dict(num_landmarks=3, stride=4, width=8),

@@ -1,0 +1,118 @@
+"""A U-Net whose downward path is a pretrained convolutional network."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from itertools import pairwise
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+from torch.nn import functional as F
+
+from components.layers.attention import MapAttention
+from components.layers.blocks import conv_norm_relu
+from components.layers.conv import Conv2d
+from components.layers.pretrained.backbone import describe_backbone, freeze_first, load_backbone
+from registry.contract import Encoding
+from registry.roles import ENCODERS
+
+RESNET18 = "hf:timm/resnet18.a1_in1k@491b427b45c94c7fb0e78b5474cc919aff584bbf"
+ATTENTION_HEADS = 3
+
+
+@ENCODERS.register_module("encoders/pretrained_unet")
+class PretrainedUNet(nn.Module):
+    """Some stages of a backbone -> self-attention on the coarsest -> a narrow upward path.
+
+    It learns subjects that vary much, such as people in photographs, from far fewer images than
+    ``encoders/light_unet`` does. The default is ResNet-18 without its last stage, which holds three
+    quarters of its parameters.
+
+    Args:
+        num_landmarks: K.
+        name, weights: as in ``encoders/timm_features``; a convolutional network.
+        layers: indices of the backbone's stages, the finest first.
+        widths: channels of the upward path at each of them.
+        attention_layers: transformer layers on the coarsest maps, which tell left from right by the
+            whole body. Without any, the network is fully convolutional, as a detector must be.
+        frozen_share: of the backbone's parameters, from its input on, that are not trained. The
+            default spares the backward pass ResNet-18's finest maps. At 1, the backbone also keeps
+            its batch statistics, and a package leaves its weights on the Hub.
+
+    Shapes:
+        (B, 3, H, W) -> Encoding with maps (B, K, h, w), features (B, widths[0], h, w), at the
+        resolution of the first of ``layers``; by default, h = H / 2
+    Range:
+        input [0, 1], normalised by the model's own mean and std inside; output logits
+    Raises:
+        ConfigError: the model or weights do not exist; random weights are never a fallback.
+        ValueError: ``widths`` do not fit the layers or the attention, or ``frozen_share`` is wrong.
+    Source: none
+    """
+
+    fills = ("maps", "features")
+    fetches_weights = True
+
+    mean: Tensor
+    std: Tensor
+
+    def __init__(
+        self,
+        *,
+        num_landmarks: int,
+        name: str = "resnet18",
+        weights: str = RESNET18,
+        layers: Sequence[int] = (0, 1, 2, 3),
+        widths: Sequence[int] = (16, 32, 48, 96),
+        attention_layers: int = 2,
+        frozen_share: float = 0.05,
+    ) -> None:
+        super().__init__()
+        if not widths or len(widths) != len(layers):
+            raise ValueError(f"widths={tuple(widths)} needs one number for each of the layers.")
+        if attention_layers and widths[-1] % ATTENTION_HEADS:
+            raise ValueError(f"with attention, the last width must divide by {ATTENTION_HEADS}.")
+        if not 0 <= frozen_share <= 1:
+            raise ValueError(f"frozen_share={frozen_share} must be from 0 to 1.")
+        backbone: Any = load_backbone(name, weights, None, layers)
+        freeze_first(backbone, frozen_share)
+        self.backbone, self.frozen = backbone, frozen_share == 1
+        for key in ("mean", "std"):
+            value = torch.tensor(backbone.pretrained_cfg[key]).view(1, 3, 1, 1)
+            self.register_buffer(key, value, persistent=False)
+        self.laterals = nn.ModuleList(
+            nn.Sequential(*conv_norm_relu(channels, width, kernel=1))
+            for channels, width in zip(backbone.channels(), widths)
+        )
+        self.attention = (
+            MapAttention(widths[-1], attention_layers, ATTENTION_HEADS)
+            if attention_layers
+            else nn.Identity()
+        )
+        pairs = list(pairwise(widths))
+        self.before = nn.ModuleList(nn.Sequential(*conv_norm_relu(b, a)) for a, b in pairs)
+        self.after = nn.ModuleList(nn.Sequential(*conv_norm_relu(a, a)) for a, _ in pairs)
+        self.head = Conv2d(widths[0], num_landmarks, 3, padding=1)
+        self.train()
+
+    @staticmethod
+    def describe_weights(arguments: Mapping[str, Any]) -> dict[str, Any]:
+        """Return name and licence of the pretrained backbone; see :func:`describe_backbone`."""
+        return describe_backbone(arguments["name"], arguments["weights"])
+
+    def train(self, mode: bool = True) -> PretrainedUNet:
+        """Set the mode; a frozen backbone stays in evaluation mode."""
+        super().train(mode)
+        if self.frozen:
+            self.backbone.eval()
+        return self
+
+    def forward(self, image: Tensor) -> Encoding:
+        levels = self.backbone((image - self.mean) / self.std)
+        *skips, x = (lateral(level) for lateral, level in zip(self.laterals, levels))
+        x = self.attention(x)
+        for before, after in zip(reversed(self.before), reversed(self.after)):
+            skip = skips.pop()
+            x = after(F.interpolate(before(x), skip.shape[-2:], mode="nearest") + skip)
+        return Encoding(maps=self.head(x), features=x)
