@@ -24,7 +24,7 @@ width = 16
 levels = 4
 # Hundreds of photographs and much time call for larger networks: fit then takes these.
 min_labels_for_large = 300
-large_encoder = dict(type="encoders/pretrained_unet")  # fit adds num_landmarks
+large_encoder = "encoders/pretrained_unet"  # on the pixels; None keeps both networks small
 large_attention_layers = 2  # in the head on the backbone
 
 # Validation. With fewer labels than this, three further runs are each tested on a third of them.

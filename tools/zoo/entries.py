@@ -11,6 +11,7 @@ from functools import partial
 from pathlib import Path
 
 from named_training import fit_entry
+from person_training import make_person
 from rodent_training import make_rodent
 
 from registry.training.runner import train_and_evaluate
@@ -190,6 +191,27 @@ ENTRIES = {
         ),
     ),
     # For other labs' recordings.
+    "named-person": BundledEntry(
+        recording="mocap",
+        purpose="It finds one or several people in photographs and videos, with their ankles, "
+        "knees, hips, wrists, elbows and shoulders, the neck and the top of the head. It needs no "
+        "labels of yours. `keypoint-zoo distill named-person clip.mp4` makes a fast model for a "
+        "recording, and `keypoint-zoo fit --init named-person` adapts it to your own labels.\n\n"
+        "**It is not for** identifying or watching individuals, for medical measurements, or for "
+        "anything on which a person's safety depends, such as detecting falls.",
+        split="It learned from 6,000 generated crops and 2,500 generated frames, and from no "
+        "photograph. The table under Results scores 200 further generated crops.",
+        failures=(
+            "Skirts, robes and other wide clothes, children, and people in wheelchairs or without "
+            "a limb: no generated figure is like them. It reports all 14 joints for everyone.",
+            "Crowds, and people who embrace or hide each other.",
+            "People who are upside down, lie under a blanket or are seen from above.",
+            "Left and right, if a person is seen from the side or is only some pixels wide.",
+            "People of very different sizes in one recording. It chooses one size, and finds those "
+            "of half to twice that size.",
+        ),
+        train=make_person,
+    ),
     "named-rodent": BundledEntry(
         recording="rodents",
         purpose="It finds mice and rats from above, alone or together, with the snout, ears, neck, "

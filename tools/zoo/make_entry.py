@@ -66,6 +66,8 @@ def render_notes(name: str, licence_text: str) -> str:
     terms = f", with this notice:\n\n{quoted}"
     if recording.licence == "CC-BY-4.0":  # it asks for a link, and has no notice of the owner
         terms = ": <https://creativecommons.org/licenses/by/4.0/>. No frame of it is included."
+    if recording.terms:
+        terms = f". {recording.terms}"
     paragraphs = [
         entry.purpose,
         "The picture shows only what the model predicts on its test data.",
@@ -115,9 +117,10 @@ def main() -> None:
     entry = ENTRIES[args.name]
     recording = RECORDINGS[entry.recording]
     raw = args.recordings.absolute() / recording.folder
-    notices = [raw / "LICENSE.txt", *(raw.parent / file for file in recording.other_notices)]
-    for file in notices:
-        if not file.is_file():
+    notices = [] if recording.terms else [raw / "LICENSE.txt"]
+    notices += [raw.parent / file for file in recording.other_notices]
+    for file in (*notices, raw):
+        if not file.exists():
             parser.error(
                 f"there is no {file}. Fill that folder from {recording.source}, as "
                 "tools/zoo/recordings.py and named_recordings.py say."

@@ -68,7 +68,30 @@ def prepare_rodents(raw: Path, out: Path) -> None:
     shutil.copytree(raw.parent / "mouse_openfield", out / "open_field", ignore=skipped)
 
 
+def prepare_mocap(raw: Path, out: Path) -> None:
+    """Copy the poses that ``named-person`` learns from, and the images that it is scored on.
+
+    The folder has poses.npz, with ``joints`` (N, 15, 3) and their ``names``. Beside it lie
+    people_lsp and people_jhmdb, each with a labels.csv. The first has the photographs, whose names
+    begin with train_ or test_. The second has the videos, and a clips.csv with ``file`` and
+    ``split``; its labels name a frame as CLIP/NUMBER.
+    """
+    shutil.copyfile(raw / "poses.npz", out / "poses.npz")
+    for name in ("lsp", "jhmdb"):
+        shutil.copytree(raw.parent / f"people_{name}", out / name)
+
+
 NAMED_RECORDINGS = {
+    "mocap": Recording(
+        folder="pose_prior_cmu",
+        source="mocap.cs.cmu.edu, 6,005 poses of 124 clips",
+        licence="CMU's own",
+        credit="figures drawn in the poses of the CMU Graphics Lab Motion Capture Database",
+        prepare=prepare_mocap,
+        terms="The data may be used in research and in products, but not resold. No pose is "
+        'included. CMU asks for this credit: "The data used in this project was obtained from '
+        'mocap.cs.cmu.edu. The database was created with funding from NSF EIA-0196217."',
+    ),
     "rodents": Recording(
         folder="video_mouse_tracktor",
         source="github.com/vivekhsridhar/tracktor, `videos/mouse_video.mp4` at 3a2537aada17, and "

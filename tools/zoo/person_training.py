@@ -2,22 +2,30 @@
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 from typing import Any
 
 from generated_sets import write_crops, write_frames
 from generated_training import assemble_ensemble, schedule, train_run
+from named_training import NOTES_FILE
+from person_scores import NUM_FIGURES, score_appearances, score_clips, score_photographs
 from person_sets import (
-    SIZE,
     DATA,
+    SIZE,
     SUBJECT,
     generate_background,
     generate_crop,
     generate_frame,
 )
 
+import zoo
+from registry import load_config
+from registry.evaluation.evaluator import evaluate, write_metrics
+from registry.training.work_dir import load_pipeline
+
 CROPS, FRAMES = DATA / "crops", DATA / "frames"
-NUM_CROPS, NUM_BACKGROUNDS, NUM_FRAMES = 6000, 150, 2500
+NUM_CROPS, NUM_BACKGROUNDS, NUM_FRAMES, NUM_CALIBRATION_CROPS = 6000, 150, 2500, 200
 TYPICAL_SIDE, INPUT_SIDE = 200.0, 96.0  # of a crop in a user's frame, and in the detector's input
 LIGHTING = {
     "type": "transforms/lighting",
@@ -28,6 +36,61 @@ LIGHTING = {
     "noise": 0.02,
 }
 HIDDEN = {"type": "losses/hidden"}
+ENSEMBLE = {
+    "feature_weight": 0.75,
+    "min_mean_score": 0.5,
+    # Each zoom costs passes through DINOv2, and the detector covers a wide range by itself.
+    "predict_thresholds": {
+        "zooms": (0.35, 0.6, 1.7, 2.8),
+        "smaller_zooms": (0.2,),
+        "larger_zooms": (4.7, 8.0),
+    },
+}
+
+
+def make_person(name: str) -> Path:
+    """Return the finished run of the entry, with its scores; the same call resumes."""
+    write_sets()
+    run = assemble(Path("runs", name))
+    _evaluate(run)
+    return run
+
+
+def assemble(out: Path) -> Path:
+    """Train the three networks, and write a run whose model has them all."""
+    parts = {
+        "feature_encoder": (train_head(), "encoder"),
+        "instance_detector": (train_detector(), "detector"),
+    }
+    crops = [generate_crop(NUM_CROPS + index) for index in range(NUM_CALIBRATION_CROPS)]
+    return assemble_ensemble(train_small(), parts, ENSEMBLE, crops, out)
+
+
+def _evaluate(run: Path) -> None:
+    """Score a run on further generated crops, and write the notes with its other scores."""
+    cfg = load_config(run / "config.json")
+    for split, start in (("fit", 2 * NUM_CROPS), ("test", 3 * NUM_CROPS)):
+        write_crops(DATA / split, SUBJECT, SIZE, figures=(generate_crop, range(start, start + 200)))
+        cfg["data"][split] = _dataset(DATA / split)
+    (run / "config.json").write_text(json.dumps(cfg, indent=2) + "\n", encoding="utf-8")
+    rows = evaluate(load_pipeline(cfg, run / "last.pth"), cfg, selection="last")
+    write_metrics(rows, run / "metrics.json")
+    model = zoo.load(run)
+    groups = score_appearances(model, DATA / "poses.npz")
+    paragraphs = [
+        "**It is tested on real people**, in whole images (`tools/zoo/person_scores.py`). The "
+        "score is PCK: the share of joints within a fifth of the torso, with left and right the "
+        f"person's own. It is {score_photographs(model, DATA / 'lsp')} % on the first 500 test "
+        f"photographs of Leeds Sports Pose, and {score_clips(model, DATA / 'jhmdb')} % on 29 clips "
+        "of JHMDB, which were model-labelled by MediaPipe. It has learned from neither set. Its "
+        "settings were chosen on other images of both.",
+        f"**Skin tones and clothing.** These are the scores on {NUM_FIGURES} generated figures, "
+        "with the same poses and backdrops in each row. They cannot show how fair it is to real "
+        "people, on whom that was not measured. DINOv2 and ResNet-18 bring the biases of their own "
+        "training images.",
+        "| figures | PCK |\n|---|--:|\n" + "\n".join(f"| {k} | {v} |" for k, v in groups.items()),
+    ]
+    (run / NOTES_FILE).write_text("\n\n".join(paragraphs), encoding="utf-8")
 
 
 def write_sets() -> None:
@@ -69,7 +132,7 @@ def train_small() -> Path:
 
 
 def train_detector() -> Path:
-    """Train the detector, or resume it. Its backbone is frozen, so that it also knows photographs."""
+    """Train the detector, or resume it. With its backbone frozen, it carries to photographs."""
     encoder = {
         "type": "encoders/pretrained_unet",
         "num_landmarks": 2,

@@ -43,6 +43,7 @@ class Recording:
         credit: who recorded and labelled it.
         prepare: writes the data that configs read, from its folder into an empty one.
         other_notices: further licence files that the card quotes, below RECORDINGS.
+        terms: what the card says about the licence, if the source has no LICENSE.txt.
     """
 
     folder: str
@@ -51,6 +52,7 @@ class Recording:
     credit: str
     prepare: Callable[[Path, Path], None]
     other_notices: tuple[str, ...] = ()
+    terms: str = ""
 
 
 def prepare_treadmill(raw: Path, out: Path) -> None:

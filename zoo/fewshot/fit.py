@@ -75,8 +75,8 @@ def fit(
     which the recordings must be in place. Label all instances of a frame.
 
     Images are augmented with any rotation, unless the labelled frames show a subject that is always
-    or mostly upright, and are mirrored if the names or the poses allow it. A keypoint that is left empty in a
-    labelled frame is learned as hidden.
+    or mostly upright, and are mirrored if the names or the poses allow it. A keypoint that is left
+    empty in a labelled frame is learned as hidden.
 
     With folds, the expected error is the measured one, less what the held-out labels usually gain
     (11 % for a third). It leaves out a keypoint in a fold that holds most of its labels, and scores

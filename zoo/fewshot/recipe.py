@@ -138,8 +138,9 @@ def load_recipe(
     shipped, shipped_pixels = (_read_shipped(n, {**merged, **cfg}) for n in (RECIPE, PIXEL_CONFIG))
     usual, usual_pixels = shipped["model"], shipped_pixels["model"]
     chosen = {key for key in model if key not in usual or model[key] != usual[key]}
-    # Options are derived only for parts that the user has left alone.
-    chosen -= {key.split(".")[1] for key in derived if key.startswith("model.")}
+    if planned := [key for key in derived if key.startswith("model.")]:  # these are no choices
+        others = {key: value for key, value in derived.items() if key not in planned}
+        chosen = set(load_recipe(file, options, others).chosen)
     bottleneck = configs[PIXELS]["model"]["bottleneck"]
     has_option = any(key.startswith("model.bottleneck") for key in options)
     if has_option or ("bottleneck" not in chosen and bottleneck != usual_pixels["bottleneck"]):

@@ -85,7 +85,7 @@ def sizes_of(model: Model, ref: str | Path, recipe: Recipe) -> dict[str, Any]:
         sizes[ENCODER_KEY] = network(ENCODER_KEY, encoder)
     else:
         return {}
-    if features.get("attention_layers") and FEATURES not in recipe.chosen:
+    if features.get("attention_layers") and _has_default_head(recipe):
         sizes[ATTENTION_KEY] = features["attention_layers"]
     if detector.get("encoder", {}).get("type") == LARGE_ENCODER and DETECTOR not in recipe.chosen:
         values = network(DETECTOR_KEYS[0], detector["encoder"]), detector["input_side"]
@@ -100,19 +100,25 @@ def apply_sizes(recipe: Recipe, sizes: Mapping[str, Any]) -> Recipe:
     return recipe.derive(sizes)
 
 
+def _has_default_head(recipe: Recipe) -> bool:
+    node = recipe.model.get(FEATURES) or {}
+    return node.get("type") == "encoders/fusion" and "attention_layers" not in node
+
+
 def _large_networks(maker: StageMaker, store: FrameStore) -> dict[str, Any]:
     cfg = maker.recipe.cfg
     is_worth_it = maker.num_labelled >= cfg["min_labels_for_large"] and not is_filmed(store)
     if not (is_worth_it and maker.has_backbone and cfg["large_encoder"]):
         return {}
+    node = {"type": cfg["large_encoder"]}
     try:
-        build({**cfg["large_encoder"], "num_landmarks": 1}, "large_encoder", "encoders")
+        build({**node, "num_landmarks": 1}, "large_encoder", "encoders")
     except ConfigError as error:
         if not isinstance(error.__cause__, MissingWeightsError):
             raise
         write_line(f"the small model is trained from scratch: {error.__cause__}")
         return {}
-    sizes = {ENCODER_KEY: cfg["large_encoder"]}
+    sizes: dict[str, Any] = {ENCODER_KEY: node}
     if FEATURES not in maker.recipe.chosen:
         sizes[ATTENTION_KEY] = cfg["large_attention_layers"]
     return sizes
