@@ -56,7 +56,7 @@ def rasterize(figures: Sequence[Placed], size: tuple[int, int]) -> Layers:
     width, height = size
     parts = []
     for identity, (figure, joints, rotations, scale) in enumerate(figures, 1):
-        for joint, points, normals, colours in figure.surfaces:
+        for joint, points, normals, colours in figure:
             turn = rotations[joint].T.astype(np.float32)
             x, y, z = (points @ (np.float32(scale) * turn)).T + joints[joint, :, None].astype("f4")
             x, y = np.rint(x), np.rint(y)

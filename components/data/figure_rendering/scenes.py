@@ -16,7 +16,7 @@ from components.data.figure_rendering.backdrops import draw_thing, random_backdr
 from components.data.figure_rendering.drawing import Placed, random_light, rasterize, shade
 from components.data.figure_rendering.posing import forward_kinematics, interpolate, random_pose
 from components.data.figure_rendering.skeleton import Skeleton
-from components.data.figure_rendering.surfaces import Figure, random_figure
+from components.data.figure_rendering.surfaces import Figure, random_figure, random_proportions
 from components.data.generated.cameras import Camera, record
 from components.data.generated.noise import Array, Rng, log_uniform, random_tint
 
@@ -71,7 +71,7 @@ class Scene:
     def points(self, frame: int) -> Array:
         """Return the keypoints (N, K, 2) in pixels, without drawing anything."""
         keypoints = list(self._setting.skeleton.keypoints)
-        xy = [placed.joints[keypoints, :2] for placed in self._place(frame)]
+        xy = [joints[keypoints, :2] for joints, _ in self._pose(frame)]
         return np.array(xy, np.float32).reshape(-1, len(keypoints), 2)
 
     def render(self, frame: int) -> FigureFrame:
@@ -163,18 +163,24 @@ class Scene:
         return _Actor(poses, view, scale, places)
 
     def _place(self, frame: int) -> list[Placed]:
+        parts = zip(self._figures, self._pose(frame), self._actors)
+        return [Placed(figure, *posed, actor.scale) for figure, posed, actor in parts]
+
+    def _pose(self, frame: int) -> list[tuple[Array, Array]]:
+        """Return the joints and rotations of each figure, without making its surfaces."""
         skeleton, (key, step) = self._setting.skeleton, divmod(frame, FRAMES_PER_POSE)
         share, placed = (1 - math.cos(math.pi * step / FRAMES_PER_POSE)) / 2, []
-        for actor, figure in zip(self._actors, self._figures):
+        for index, actor in enumerate(self._actors):
             pose, place = actor.poses[key], actor.places[key]
             if step:
                 pose = interpolate(pose, actor.poses[key + 1], share)
                 place = place + share * (actor.places[key + 1] - place)
-            joints, rotations = forward_kinematics(skeleton, figure.rest, pose)
+            rest = random_proportions(skeleton, self._rng(1, index))
+            joints, rotations = forward_kinematics(skeleton, rest, pose)
             joints = actor.scale * joints @ actor.view.T
             named = joints[list(skeleton.keypoints)]
             joints += place - (named.min(axis=0) + named.max(axis=0)) / 2
-            placed.append(Placed(figure, joints, actor.view @ rotations, actor.scale))
+            placed.append((joints, actor.view @ rotations))
         return placed
 
 

@@ -26,17 +26,22 @@ class Surface(NamedTuple):
     colours: Array  # (N, 4): RGB, and how much the point shines
 
 
-class Figure(NamedTuple):
-    """An individual."""
-
-    rest: Array  # (J, 3)
-    surfaces: list[Surface]
+Figure = list[Surface]  # an individual
 
 
 class _Garment(NamedTuple):
     patches: dict[int, Array]
     swatches: tuple[Array, Array]  # (S, S, 4) for wide limbs, such as a trunk, and for the others
     thickness: float
+
+
+def random_proportions(skeleton: Skeleton, rng: Rng) -> Array:
+    """Return the joints (J, 3) at rest that :func:`random_figure` draws first."""
+    rest = skeleton.rest.copy()
+    stretch = _symmetric(skeleton.names, 0.04, rng)
+    for joint, parent in enumerate(skeleton.parents[1:], 1):
+        rest[joint] = rest[parent] + stretch[joint] * (skeleton.rest[joint] - skeleton.rest[parent])
+    return rest
 
 
 def random_figure(skeleton: Skeleton, scale: float, rng: Rng) -> Figure:
@@ -47,10 +52,7 @@ def random_figure(skeleton: Skeleton, scale: float, rng: Rng) -> Figure:
         scale: the most pixels per unit of length at which it will be drawn.
         rng: the source of all choices.
     """
-    rest = skeleton.rest.copy()
-    stretch = _symmetric(skeleton.names, 0.04, rng)
-    for joint, parent in enumerate(skeleton.parents[1:], 1):
-        rest[joint] = rest[parent] + stretch[joint] * (skeleton.rest[joint] - skeleton.rest[parent])
+    rest = random_proportions(skeleton, rng)
     girths = rng.uniform(0.85, 1.15) * _symmetric([limb.name for limb in skeleton.limbs], 0.04, rng)
     garments, team = [], [_random_colour(rng) for _ in range(3)]
     for layer in skeleton.layers:
@@ -68,7 +70,7 @@ def random_figure(skeleton: Skeleton, scale: float, rng: Rng) -> Figure:
         ]
         density = POINTS_PER_PIXEL * scale
         surfaces.append(_tube(limb, rest, girth, worn, density, FOLD_SIZE * skeleton.size, rng))
-    return Figure(rest, surfaces)
+    return surfaces
 
 
 def _symmetric(names: list[str] | tuple[str, ...], deviation: float, rng: Rng) -> Array:
