@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections import OrderedDict
+from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -46,6 +48,7 @@ class Figures:
         frames_per_clip: length of a clip.
         skeleton: "person", who has the 14 keypoints of Leeds Sports Pose; "horse", with 16; or a
             YAML file with the joints, limbs and coverings of another species.
+        keypoints: the skeleton's joints that are labelled, in this order; None for its own choice.
         poses: a BVH, .npz or .npy file of 3D poses, or a folder of them; None to draw poses from
             the skeleton's joint limits.
         backgrounds: images whose enlarged parts are put behind the figures; None for drawn ones.
@@ -67,6 +70,7 @@ class Figures:
         clips: int = 100_000,
         frames_per_clip: int = 1,
         skeleton: str = "person",
+        keypoints: Sequence[str] | None = None,
         poses: str | None = None,
         backgrounds: ImageDataset | None = None,
         view: str = "crop",
@@ -89,9 +93,14 @@ class Figures:
         check_range(NAME, "figures", figures, 1, MAX_FIGURES)
         species = read_skeleton(skeleton)
         files = [] if poses is None else list_pose_files(poses)
+        recorded = np.concatenate([read_poses(file, species) for file in files]) if files else None
+        if keypoints is not None:
+            for name in keypoints or [""]:
+                check_choices(NAME, keypoints=(name, species.names))
+            species = replace(species, keypoints=tuple(map(species.names.index, keypoints)))
         self._setting = Setting(
             species,
-            np.concatenate([read_poses(file, species) for file in files]) if files else None,
+            recorded,
             None if backgrounds is None else self._random_photo,
             (image_size, image_size),
             frames_per_clip,

@@ -13,12 +13,13 @@ from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.conv import conv3x3
-from components.layers.pretrained.backbone import HUB_PREFIX
+from components.layers.pretrained.backbone import HUB_FILENAME, HUB_PREFIX, parse_hub_weights
 from components.layers.pretrained.frozen_backbone import FrozenBackbone
 from components.layers.pretrained.vgg import CONVS, Backbone, load_weights
 from components.ops.grid import at_least_float32
 from components.ops.image.antialias import antialias_downsample
 from registry.contract import Batch, Outputs, need
+from registry.io.downloads import hub_file
 from registry.roles import LOSSES
 
 _INPUT_NORMALIZATION = {
@@ -41,8 +42,9 @@ class Perceptual(nn.Module):
     Args:
         weights: ``torchvision`` (downloads once), a file (torchvision's ``.pth`` or
             ``.safetensors``, or MatConvNet's ``imagenet-vgg-verydeep-19.mat``), or ``random``:
-            fixed random filters for runs and tests without a download. With ``name``: ``timm``,
-            ``hf:OWNER/REPO[@REVISION]`` (both download once), a file, or ``random``.
+            fixed random filters for runs and tests without a download. ``hf:timm/vgg16.tv_in1k``
+            downloads torchvision's VGG-16 from the Hub, for ``backbone="vgg16"``. With ``name``:
+            ``timm``, ``hf:OWNER/REPO[@REVISION]`` (both download once), a file, or ``random``.
         name: a model of timm (``resnet18``) in place of the VGG, so that ``backbone``, ``relu`` and
             ``width`` have no effect. A config that also has ``width`` returns to that VGG with
             ``weights`` set to ``random``, or to ``torchvision`` or a file with ``width=64``.
@@ -122,10 +124,11 @@ class Perceptual(nn.Module):
         self.convs: list[str] = []
         self.timm_model: FrozenBackbone | None = None
         if name is None:
-            if weights == "timm" or weights.startswith(HUB_PREFIX) or feature_scale != 1:
+            is_other = weights.startswith(HUB_PREFIX) and "vgg" not in weights.lower()
+            if weights == "timm" or is_other or feature_scale != 1:
                 raise ValueError(
                     "weights of timm or the Hub, and feature_scale, are for a model of timm; "
-                    "set name, such as 'resnet18'."
+                    "set name, such as 'resnet18'. Only those of a VGG need none."
                 )
             self._load_vgg(weights, backbone, width, channels=len(mean))
         elif self.feature_taps:
@@ -151,6 +154,8 @@ class Perceptual(nn.Module):
             )
         self.convs = convs[: max(map(convs.index, self.feature_taps), default=-1) + 1]
         path = weights if weights in ("torchvision", "random") else Path(weights)
+        if repository := parse_hub_weights(weights):
+            path = hub_file(*repository, HUB_FILENAME)
         # buffers outside the state dict: never trained, never saved, moved with the module
         parameters = load_weights(path, self.convs, width, backbone, channels)
         for name, (kernel, bias) in parameters.items():

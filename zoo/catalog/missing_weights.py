@@ -3,6 +3,13 @@
 from __future__ import annotations
 
 from zoo.catalog.entry import BUILTIN_PROVIDER, Entry
+from zoo.catalog.index import all_entries
+from zoo.catalog.index_file import SCOPES
+
+DATASETS_OF_PEOPLE = (  # or the beginnings of their names
+    *("bbc-pose", "deepfashion", "fashion", "human36m", "jhmdb", "kth", "lsp", "mocap"),
+    *("mpi-inf-3dhp", "penn-action", "people", "puppets", "taichi"),
+)
 
 
 def convert_command(entry: Entry) -> str:
@@ -11,6 +18,29 @@ def convert_command(entry: Entry) -> str:
     if entry.converter is None or (entry.provider == BUILTIN_PROVIDER and not entry.download):
         return ""
     return f"keypoint-zoo convert {entry.converter} FILE --install {entry.name}"
+
+
+def find_nearest_with_weights(entry: Entry) -> Entry | None:
+    """Return a bundled entry of the same method, or else of the same task; None for a plugin's.
+
+    Of several, one for people is preferred for a dataset of people, and then one of real images.
+    """
+    method, *words = entry.name.split("-")
+    is_of_people = entry.dataset.startswith(DATASETS_OF_PEOPLE)
+
+    def closeness(other: Entry) -> tuple[bool, ...]:
+        other_method, *other_words = other.name.split("-")
+        return (
+            other_method == method,
+            bool({*words} & {*other_words}),
+            is_of_people == other.dataset.startswith(DATASETS_OF_PEOPLE),
+            other.scope == SCOPES[-1],
+            other.scope != SCOPES[0],
+        )
+
+    others = [each for each in all_entries().values() if each.weights == "bundled"]
+    others = [e for e in others if e.task == entry.task and e.provider == entry.provider]
+    return max(others, key=closeness, default=None) if entry.config is not None else None
 
 
 def no_weights_message(entry: Entry, searched: str = "") -> str:
@@ -44,4 +74,6 @@ def no_weights_message(entry: Entry, searched: str = "") -> str:
     options.append(f"Take the untrained model: zoo.load('{name}', pretrained=False)")
     data_terms = f" Data: {entry.data_licence}." if entry.data_licence else ""
     headline = f"No weights of '{name}' are published or installed.{data_terms}"
+    if (nearest := find_nearest_with_weights(entry)) is not None:
+        options.append(f"Use '{nearest.name}', the nearest model with weights. {nearest.summary}")
     return "\n".join([headline, *(f"  ({i}) {option}" for i, option in enumerate(options, 1))])

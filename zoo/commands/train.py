@@ -6,6 +6,10 @@ generated figures, and factorized_video trains on your video.
 `keypoint-zoo list "*"` shows the models that they train, whose names have
 hyphens instead.
 
+Before you ask for a paper's dataset, try its config with --rehearse. It trains
+the model at its full size for 200 steps, on generated people or on your own
+clips, and says how long the real run would take.
+
 The work dir gets the resolved config, checkpoints, scores and pictures, and
 log.txt with all details. Press Ctrl-C at any time; --resume continues exactly
 where it stopped. For several GPUs:
@@ -32,6 +36,13 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "--data", metavar="FILE", help="use the data of this config (a file or a name) instead"
     )
     parser.add_argument(
+        "--rehearse",
+        nargs="?",
+        const="",
+        metavar="CLIPS",
+        help="make a short run on generated figures, or on this video or folder",
+    )
+    parser.add_argument(
         "--resume",
         nargs="?",
         const="auto",
@@ -53,30 +64,44 @@ def run(
     launcher: str,
     cfg_options: Sequence[str],
     device: str | None = None,
+    rehearse: str | None = None,
 ) -> CommandResult:
     """Run the command."""
     from registry.config.loader import load_config
     from registry.config.options import parse_options
+    from registry.errors import ConfigError
 
+    if data and rehearse is not None:
+        raise ConfigError("--data and --rehearse both choose the data. Give one.")
     options = parse_options([*cfg_options, *(["train.amp=true"] if amp else [])])
     cfg = load_config(config, options, data=data)
     notice("importing torch ...", passing=True)
     from registry.training.runner import Interrupted, train_and_evaluate
     from registry.training.work_dir import default_work_dir, resume_command
     from zoo.models.installed import install_hint
+    from zoo.training.rehearsal import ITERATIONS, describe_speed, rehearsal_config
 
-    folder = Path(work_dir or default_work_dir(config))
+    folder, init_root = Path(work_dir or default_work_dir(config)), None
+    if rehearse is not None:
+        cfg = rehearsal_config(cfg, rehearse or None, options.get("train.iterations", ITERATIONS))
+        # Its short first stages stay inside its folder, so that no real run starts from them.
+        folder = init_root = folder if work_dir else folder.with_name(f"{folder.name}_rehearsal")
     try:
-        job = train_and_evaluate(cfg, folder, resume=resume, launcher=launcher, device=device)
+        job = train_and_evaluate(
+            cfg, folder, resume=resume, launcher=launcher, device=device, init_root=init_root
+        )
     except Interrupted as stop:
         flags = [*(["--data", data] if data else []), *(["--amp"] if amp else [])]
         flags += ["--device", device] if device else []
+        flags += [] if rehearse is None else ["--rehearse", *filter(None, [rehearse])]
         command = resume_command(config, folder, *flags, options=cfg_options)
         message = f"Stopped; {stop.checkpoint} is complete. Resume with:"
         return CommandResult(
             {"checkpoint": stop.checkpoint}, ["", message, command], 128 + stop.signal
         )
     lines = job.summary.splitlines()
-    if lines:  # only the first of several processes has a summary
+    if lines and rehearse is not None:
+        lines += describe_speed(job.progress.records, load_config(config)["train"]["iterations"])
+    elif lines:  # only the first of several processes has a summary
         lines += install_hint(cfg, config, folder)
     return CommandResult({"work_dir": folder, "results": job.rows}, lines)

@@ -8,6 +8,7 @@ from typing import Literal
 
 import numpy as np
 import torch
+from safetensors import safe_open
 from torch import Tensor
 
 from registry.errors import ConfigError
@@ -84,7 +85,13 @@ def _read_pretrained(source: Path | str, convs: Sequence[str], backbone: Backbon
         )
     if source.suffix == ".mat":
         return _from_matconvnet(source, convs)
-    return _from_state_dict(read_weights(source), convs, str(source), backbone)
+    if source.suffix == ".safetensors":  # nine tenths of the file are the classifier
+        with safe_open(source, "pt") as file:
+            keys = [key for key in file.keys() if key.startswith("features.")]  # noqa: SIM118
+            state = {key: file.get_tensor(key) for key in keys}
+    else:
+        state = read_weights(source)
+    return _from_state_dict(state, convs, str(source), backbone)
 
 
 def _download(backbone: Backbone) -> dict[str, Tensor]:
@@ -98,6 +105,9 @@ def _from_state_dict(
     state: dict[str, Tensor], convs: Sequence[str], source: str, backbone: Backbone
 ) -> Weights:
     weights = {}
+    # The first blocks of both have the same indices, so VGG16 could pass for VGG19.
+    if backbone == "vgg19" and f"features.{CONVS['vgg16']['conv4_1'][0]}.weight" in state:
+        raise ConfigError(f"{source}: these are weights of VGG16. Set backbone='vgg16'.")
     for name in convs:
         index, _ = CONVS[backbone][name]
         try:

@@ -5,11 +5,14 @@ from __future__ import annotations
 import copy
 
 import pytest
+import timm
 import torch
 import torchvision
+from safetensors import safe_open
 from safetensors.torch import load_file
 from torch.nn import functional as F
 
+from components.losses.perceptual import Perceptual
 from registry import ConfigError, build
 from registry.contract import Batch, Outputs
 from tests.support.pretrained import RESNET18, hub_file_or_skip
@@ -99,3 +102,23 @@ def test_a_transformer_sees_every_scale_at_its_size():
 def test_mistakes_are_named(arguments, message):
     with pytest.raises(ConfigError, match=message):
         perceptual(**arguments)
+
+
+@pytest.mark.slow
+def test_the_vgg_of_the_hub_has_the_activations_of_timms_own():
+    weights = "hf:timm/vgg16.tv_in1k"
+    with safe_open(hub_file_or_skip(weights), "pt") as file:
+        keys = [key for key in file.keys() if key.startswith("features.")]  # noqa: SIM118
+        state = {key.removeprefix("features."): file.get_tensor(key) for key in keys}
+    with torch.device("meta"):  # its classifier would take 0.5 GB
+        vgg = timm.create_model("vgg16.tv_in1k")
+    vgg.features.load_state_dict(state, assign=True)
+    image = torch.rand(1, 3, 32, 32, generator=torch.Generator().manual_seed(0))
+    mean, std = (torch.tensor(vgg.pretrained_cfg[key]).view(3, 1, 1) for key in ("mean", "std"))
+    ends = {"conv1_2": 4, "conv2_2": 9, "conv3_2": 14, "conv4_2": 21, "conv5_2": 28}
+    loss = Perceptual(weights=weights, backbone="vgg16", taps=list(ends), relu=True)
+    for actual, end in zip(loss.features(image), ends.values(), strict=True):
+        expected = vgg.features[:end]((image - mean) / std)
+        torch.testing.assert_close(actual, expected, atol=1e-3, rtol=1e-3)
+    with pytest.raises(ConfigError, match="Set backbone='vgg16'"):
+        Perceptual(weights=weights, taps=["conv1_2"])

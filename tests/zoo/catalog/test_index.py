@@ -592,7 +592,10 @@ def test_who_asks_for_weights_that_are_not_there_is_told_the_ways():
         "work_dirs/factorized_bbc --install factorized-bbc",
         "  (2) Use your lab's hf:LAB/factorized-bbc: set KEYPOINT_ZOO_NAMESPACE=LAB",
         "  (3) Take the untrained model: zoo.load('factorized-bbc', pretrained=False)",
+        "  (4) Use 'factorized-puppets', the nearest model with weights. "
+        + find_entry("factorized-puppets").summary,
     ]
+    assert "'fomm-" in no_weights_message(find_entry("fomm-vox")).splitlines()[-1]
     released = no_weights_message(find_entry("fomm-vox")).splitlines()[2]
     assert "https://yadi.sk/d/lEw8uRm140L_eQ" in released
     assert released.endswith("keypoint-zoo convert fomm FILE --install fomm-vox")

@@ -189,7 +189,7 @@ def test_install_replace_and_remove_a_package(packages, command):
     assert not [path for path in contents(installed.home()) if path.suffix != ".claim"]
     with pytest.raises(NoWeightsError) as caught:
         zoo.load(NAME)
-    assert len(str(caught.value).splitlines()) == 4
+    assert len(str(caught.value).splitlines()) == 5
     assert command("pull", NAME, "--uninstall")[0] == 3
     assert command("pull", "..", "--uninstall")[0] == 3
 

@@ -1,0 +1,78 @@
+"""`train --rehearse`: a paper's config runs without its dataset, as it is but for the length."""
+
+import json
+
+import numpy as np
+import pytest
+
+from components.data.media.video_writer import write_video
+from components.datasets.simple_h36m import JOINT_NAMES
+from registry import build, load_config
+from registry.errors import ConfigError
+from registry.io.downloads import MissingWeightsError
+from zoo.cli import main
+from zoo.training import rehearsal
+from zoo.training.rehearsal import describe_speed, rehearsal_config
+
+NO_DOWNLOAD = {"losses.perceptual.weights": "random"}
+
+
+@pytest.mark.parametrize("name", ["keypointgan_h36m", "factorized_bbc"])
+def test_the_model_its_losses_and_its_batch_are_the_published_ones(name):
+    cfg = load_config(name, NO_DOWNLOAD)
+    short = rehearsal_config(cfg, None)
+    assert (short["model"], short["losses"]) == (cfg["model"], cfg["losses"])
+    assert short["train"]["batch_size"] == 16
+    assert short["data"]["train"]["image_size"] == 128
+    for each in (short, *short.get("origins", {}).values()):
+        assert each["train"]["iterations"] == 200
+        assert "data/" not in json.dumps(each["data"])
+
+
+def test_the_prior_has_the_joints_of_the_dataset():
+    cfg = rehearsal_config(load_config("keypointgan_h36m", NO_DOWNLOAD), None)
+    prior = build(cfg["data"]["prior"], "data.prior")
+    poses = np.stack([xy for i in range(40) if (xy := prior.keypoints(i)) is not None])
+    height = dict(zip(JOINT_NAMES, -np.median(poses[..., 1], axis=0), strict=True))
+    upwards = ("right_ankle", "right_knee", "hip", "thorax", "neck", "head_top")
+    assert sorted(upwards, key=height.get) == list(upwards)
+
+
+def test_a_vgg_that_cannot_be_downloaded_is_replaced_aloud(monkeypatch, capsys):
+    def offline(*_):
+        raise ConfigError("losses.perceptual") from MissingWeightsError("no network")
+
+    monkeypatch.setattr(rehearsal, "build", offline)
+    loss = rehearsal_config(load_config("factorized_bbc"), None)["losses"]["perceptual"]
+    assert (loss["backbone"], loss["weights"]) == ("vgg16", "hf:timm/vgg16.tv_in1k")
+    assert "takes VGG-16 from" in capsys.readouterr().err
+
+
+def test_the_time_of_the_real_run_follows_from_the_usual_step():
+    records = [{"seconds_per_iteration": seconds} for seconds in (9.0, 2.16, 2.16)]
+    assert (
+        "400,000 steps of the real run would take 10.0 days" in describe_speed(records, 400_000)[0]
+    )
+
+
+def test_a_config_that_needs_labels_is_refused():
+    with pytest.raises(ConfigError, match="pairs of unlabelled frames"):
+        rehearsal_config(load_config("named_frames"), None)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "has_clip"), [("keypointgan_h36m", False), ("factorized_bbc", True)]
+)
+def test_it_runs_in_a_folder_of_its_own(name, has_clip, tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    frames = np.random.default_rng(0).integers(256, size=(8, 48, 64, 3), dtype=np.uint8)
+    write_video(tmp_path / "clip.mp4", list(frames), 25)
+    options = ["width=4", "train.iterations=2", "train.batch_size=2"]
+    options += [*["critic_width=4"] * (not has_clip), "data.workers=0"]
+    options += ["losses.perceptual.weights=random", "losses.perceptual.width=4"]
+    assert not main(
+        ["train", name, "--rehearse", *["clip.mp4"] * has_clip, "--cfg-options", *options]
+    )
+    assert "steps of the real run would take" in capsys.readouterr().out
+    assert [each.name for each in (tmp_path / "work_dirs").glob("[!.]*")] == [f"{name}_rehearsal"]
