@@ -71,7 +71,8 @@ def test_track_your_animal(run):
     files = [*NOTEBOOK["RESULTS"].values(), "data/mouse/points.csv", "speed.png"]
     assert [file for file in files if not Path(file).is_file()] == []
     # 20 pixels per frame are 2 cm in 1/30 s
-    assert variables["speed"](np.arange(9)[:, None] * [12, 16]) == pytest.approx([60] * 4)
+    speed = variables["speed"](np.arange(FRAMES)[:, None, None] * [12, 16])
+    np.testing.assert_allclose(speed, np.full((FRAMES - 5, 1), 60), rtol=1e-3)
 
 
 @pytest.mark.slow
