@@ -86,3 +86,5 @@ nav:
       - Papers: reference/papers.md
       - Configs, tables and equations: reference/paper-index.md
       - Glossary: reference/glossary.md
+  - For maintainers:
+      - How the commands run: internals.md

@@ -421,6 +421,8 @@ def test_what_is_named_exists(page):
     for path in re.findall(rf"(?<![\w/])((?:{folders})/[\w/]+\.(?:py|json|md|gif))\b", text):
         if path != "components/encoders/tiny.py":  # an example
             assert any(ROOT.glob(path.replace("NAME", "*"))), path
+    for path in re.findall(r"`((?:tools|registry|components|zoo|tests)/[\w/]+/)`", text):
+        assert (ROOT / path).is_dir(), path
     families = (
         "keypointgan|factorized|forecast|imm|lorenz|fomm|monkeynet|mraa|tpsm|bkind|i2v|crossbreed"
         "|hourglass|x2face|fabnet|dve|sanchez|drnet|svg|savp"
