@@ -29,6 +29,7 @@ import registry.config.loader
 import zoo
 from components.data.media.video_writer import write_video
 from registry.config.options import parse_options
+from registry.io.provenance import digest_files
 from tests.support.cases import for_each
 from tests.support.hub_server import serve
 from tests.support.hub_state import ALICE
@@ -402,16 +403,19 @@ def test_the_api_page_lists_nothing_else():
         pkgutil.resolve_name(name)
 
 
-def test_gallery_shows_the_preview_of_every_bundled_model():
-    previews = {
-        f"{folder.name}.png": (folder / "assets/preview.png").read_bytes()
-        for folder in (ROOT / "zoo/bundled").iterdir()
-        if (folder / "manifest.json").is_file()
+def test_gallery_has_a_small_picture_of_the_weights_of_every_bundled_model():
+    previews = DOCS / "results/previews"
+    weights = {
+        file.parent.name: digest_files([file])
+        for file in (ROOT / "zoo/bundled").glob("*/model.safetensors")
     }
-    copies = {file.name: file.read_bytes() for file in (DOCS / "results/previews").iterdir()}
-    assert copies == previews, "run python tools/docs/generate_reference.py"
-    text = read_page(DOCS / "results/models.md")
-    assert [name for name in previews if f"](previews/{name})" not in text] == []
+    drawn = json.loads(read_page(previews / "index.json"))
+    drawn = {name: row["weights"] for name, row in drawn.items()}
+    assert drawn == weights, "run python tools/zoo/make_gallery.py"
+    sizes = {file.name: file.stat().st_size for file in previews.glob("*.webp")}
+    shown = re.findall(r"\]\(previews/(.+?)\)", read_page(DOCS / "results/models.md"))
+    assert sorted(shown) == sorted(sizes) == sorted(f"{name}.webp" for name in weights)
+    assert max(sizes.values()) < 400_000
 
 
 @for_each("page", CURRENT_PAGES)

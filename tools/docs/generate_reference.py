@@ -12,7 +12,6 @@ import inspect
 import json
 import pkgutil
 import re
-import shutil
 import textwrap
 from collections.abc import Iterable, Iterator, Sequence
 from importlib import import_module
@@ -72,17 +71,8 @@ API_OBJECTS = (
     "components.ops.backend.transfer.indices",
 )
 PREVIEWS = ROOT / "docs/results/previews"
-GROUPS = ("Named keypoints", "Discovered landmarks", "Animation", "Video prediction")
-CAPTIONS = {  # of a preview, by whether its data are generated and whether the model forecasts
-    (True, False): "Each row shows a source image, a test frame with the model's points, and the "
-    "source drawn in the pose of that frame.",
-    (True, True): "Each row shows a true frame on the left and the model's frame on the right. A "
-    "red border marks a frame that the model has predicted.",
-    (False, False): "The points that the model finds in five test frames. The frames themselves "
-    "are not shown.",
-    (False, True): "The x of each landmark over time, in five test clips. Grey lines are found in "
-    "the true frames, and coloured lines are predicted.",
-}
+FOR_USE = "Models for your recordings"
+EXAMPLES = ("named keypoints", "discovered landmarks", "animation", "video prediction")
 
 
 def markdown(text: str) -> str:
@@ -279,26 +269,40 @@ def paper_index_page() -> Iterator[str]:
 
 def model_page(catalogue: Iterable[zoo.Entry]) -> Iterator[str]:
     """Yield the blocks of the gallery of the bundled ones among some entries."""
-    groups: dict[str, list[tuple[zoo.Entry, dict[str, Any]]]] = {title: [] for title in GROUPS}
-    for entry in catalogue:
+    titles = (FOR_USE, *(f"Examples of {kind}" for kind in EXAMPLES))
+    groups: dict[str, list[tuple[zoo.Entry, dict[str, Any]]]] = {title: [] for title in titles}
+    for entry in sorted(catalogue, key=lambda entry: entry.scope):  # generated data come first
         if entry.weights == "bundled" and entry.folder:
             config = zoo.info(entry.folder).config or {}
-            groups[_group(config)].append((entry, config))
+            groups[_group(entry, config)].append((entry, config))
     yield "# Bundled models"
     yield _wrap(
-        "These trained models come with the library, and need no network. To apply one, run "
-        "`keypoint-zoo predict NAME clip.mp4 --out results`, or call `zoo.load(NAME)` in Python."
+        "These trained models come with the library. To apply one, run "
+        "`keypoint-zoo predict NAME clip.mp4 --out results`, or call `zoo.load(NAME)` in Python. "
+        "The pictures illustrate what a model finds. To judge it, read its scores, which "
+        "[one table](#all-models) sums up at the end."
     )
+    yield f"## {FOR_USE}"
+    yield "These models are tested on recordings of other labs, which they have not learned from."
+    for entry, config in groups[FOR_USE]:
+        yield from _model_section(entry, config)
+    yield "## About the examples"
     yield _wrap(
-        "**The scope says how far a model carries.** Only one that is *tested in other labs* is "
-        "meant for your recordings as it is. The others are examples: each knows only generated "
-        "data, or the recordings of one rig. For other animals, "
-        "[train a model](../getting-started.md). The zoo's other entries are "
+        "**The remaining models are not meant for your recordings.** Each knows only generated "
+        "data, or the recordings of one rig, and shows what a method can learn on a CPU. For your "
+        "own subject, [train a model](../getting-started.md)."
+    )
+    for title in titles[1:]:
+        if groups[title]:
+            yield f"## {title}"
+        for entry, config in groups[title]:
+            yield from _model_section(entry, config)
+    yield "## All models"
+    yield _wrap(
+        "Each model is scored on its own test data, so the rows cannot be compared. A metric with "
+        "↓ is better when lower, and one with ↑ when higher. The evaluation guide explains the "
+        "[baselines](../guides/evaluation.md#baselines). The zoo's other entries are "
         "[configs](../reference/paper-index.md#shipped-configs) without weights."
-    )
-    yield _wrap(
-        "A metric with ↓ is better when lower, and one with ↑ when higher. The evaluation guide "
-        "explains the [baselines](../guides/evaluation.md#baselines)."
     )
     rows = []
     for entry, config in chain(*groups.values()):
@@ -311,15 +315,12 @@ def model_page(catalogue: Iterable[zoo.Entry]) -> Iterator[str]:
         rows.append((*cells, *(scores[0] if scores else ("", "", ""))))
     header = ("model", "finds", "scope", "trained on", "score", "best baseline", "metric")
     yield table(header, rows)
-    for title, models in groups.items():
-        if models:
-            yield f"## {title}"
-        for entry, config in models:
-            yield from _model_section(entry, config)
 
 
-def _group(config: dict[str, Any]) -> str:
-    named, discovered, animation, prediction = GROUPS
+def _group(entry: zoo.Entry, config: dict[str, Any]) -> str:
+    if overview.is_tested_elsewhere(entry):
+        return FOR_USE
+    named, discovered, animation, prediction = (f"Examples of {kind}" for kind in EXAMPLES)
     if verb := overview.TASK_VERBS.get(config["task"]):
         return prediction if verb == "forecasts" else animation
     return named if config["keypoints"]["semantics"] == "annotated" else discovered
@@ -346,6 +347,7 @@ def _model_section(entry: zoo.Entry, config: dict[str, Any]) -> Iterator[str]:
         "Finds": finds,
         "Scope": entry.scope,
         "Input": inputs,
+        "Downloads once": ", ".join(f"`{row['repo_id']}`" for row in config.get("backbones", ())),
         "Data": "; ".join(filter(None, (entry.dataset, entry.data_licence))),
         "Licence of the weights": entry.license,
         "Method": entry.paper,
@@ -354,9 +356,10 @@ def _model_section(entry: zoo.Entry, config: dict[str, Any]) -> Iterator[str]:
     }
     yield f"### {entry.name}"
     yield _wrap(markdown(entry.summary))
-    if _preview(entry):
-        yield f"![Outputs of {entry.name}]({PREVIEWS.name}/{entry.name}.png)"
-        yield _wrap(f"*{CAPTIONS[entry.dataset == 'puppets', _group(config) == GROUPS[-1]]}*")
+    if preview := json.loads((PREVIEWS / "index.json").read_bytes()).get(entry.name):
+        yield f"![Outputs of {entry.name}]({PREVIEWS.name}/{entry.name}.webp)"
+        yield _wrap(f"*{preview['caption']}*")
+    yield '<details markdown="1">\n<summary>Inputs, data, licence and scores</summary>'
     lines = (f"- {name}: {markdown(text)}" for name, text in facts.items() if text)
     yield "\n".join(_wrap(line, "  ") for line in lines)
     if entry.results:
@@ -365,6 +368,7 @@ def _model_section(entry: zoo.Entry, config: dict[str, Any]) -> Iterator[str]:
         yield f"In another lab, scored by `{unseen[0]['source']}`:"
         rows = [(r["dataset"], r["setting"], format_number(r["value"])) for r in unseen]
         yield table(("recording", "frames", overview.describe_metric(unseen[0])), rows)
+    yield "</details>"
 
 
 def _score_table(results: Sequence[dict[str, Any]]) -> str:
@@ -392,11 +396,6 @@ def _score_table(results: Sequence[dict[str, Any]]) -> str:
     return table(("", *map(_metric, results)), rows)
 
 
-def _preview(entry: zoo.Entry) -> Path | None:
-    file = Path(entry.folder or "", "assets/preview.png")
-    return file if entry.weights == "bundled" and file.is_file() else None
-
-
 def _metric(result: dict[str, Any]) -> str:
     arrow = {True: " ↑", False: " ↓", None: ""}[result["higher_is_better"]]
     return markdown(overview.describe_metric(result)) + arrow
@@ -404,12 +403,6 @@ def _metric(result: dict[str, Any]) -> str:
 
 def _builtin_entries() -> list[zoo.Entry]:
     return [entry for entry in zoo.list() if entry.provider == BUILTIN_PROVIDER]
-
-
-def pictures() -> dict[Path, bytes]:
-    """Return the gallery's pictures by path: copies, as the site holds only files of docs/."""
-    files = {entry.name: _preview(entry) for entry in _builtin_entries()}
-    return {PREVIEWS / f"{name}.png": file.read_bytes() for name, file in files.items() if file}
 
 
 def pages() -> dict[Path, str]:
@@ -431,7 +424,3 @@ def pages() -> dict[Path, str]:
 if __name__ == "__main__":
     for path, text in pages().items():
         path.write_text(text, encoding="utf-8", newline="\n")
-    shutil.rmtree(PREVIEWS, ignore_errors=True)
-    PREVIEWS.mkdir()
-    for path, content in pictures().items():
-        path.write_bytes(content)

@@ -1,67 +1,136 @@
-"""Previews for cards: what a model predicts, on a blank ground, so that no frame is published."""
+"""Draw what a model predicts. A card's preview has a blank ground, so it publishes no frame."""
 
 from __future__ import annotations
 
 import colorsys
+from collections.abc import Sequence
+from itertools import pairwise
 from typing import Any
 
 import numpy as np
 import torch
+from numpy.typing import NDArray
 from PIL import Image, ImageDraw
 
-SIDE = 400  # of a panel while drawing; halved afterwards, which smooths the lines
+Array = NDArray[Any]
+Edges = Sequence[Sequence[int]]
+
+SIDE = 200  # of a panel of a card, in pixels
 PANELS = 5
-GREY = (200, 200, 200)
+SUPERSAMPLING = 3  # lines are drawn this much larger and then reduced, which smooths them
+GROUND, GREY = (24, 27, 36), (120, 125, 138)
+MAX_KEYPOINT_ERROR = 0.2  # in [-1, 1]
+
+
+class Panel:
+    """A transparent layer for points and lines, which are given in pixels of the image below it."""
+
+    def __init__(self, image: Image.Image) -> None:
+        self.image = image
+        self.layer = Image.new("RGBA", (SUPERSAMPLING * image.width, SUPERSAMPLING * image.height))
+        self.canvas = ImageDraw.Draw(self.layer)
+
+    @classmethod
+    def blank(cls, width: int, height: int) -> Panel:
+        """Return a panel that shows no frame."""
+        return cls(Image.new("RGB", (width, height), GROUND))
+
+    def line(self, points: Array, fill: tuple[int, ...], width: float) -> None:
+        """Draw a line through points (N, 2); it has a gap at each NaN."""
+        for ends in pairwise((points + 0.5) * SUPERSAMPLING):
+            if np.isfinite(ends).all():
+                self.canvas.line(np.ravel(ends).tolist(), fill, round(width * SUPERSAMPLING))
+
+    def dot(self, point: Array, fill: tuple[int, ...], radius: float) -> None:
+        """Draw a point (2,) with a dark rim, unless it is NaN."""
+        if np.isfinite(point).all():
+            box = (np.concatenate([point - radius, point + radius]) + 0.5) * SUPERSAMPLING
+            self.canvas.ellipse(box.tolist(), fill, GROUND, SUPERSAMPLING - 1)
+
+    def pose(self, xy: Array, edges: Edges, radius: float = 4.0) -> None:
+        """Draw the last of some poses (T, K, 2), and the earlier ones as fading trails."""
+        count = xy.shape[1]
+        for t in range(1, len(xy)):
+            for k in range(count):
+                self.line(xy[t - 1 : t + 1, k], (*colour(k, count), 230 * t // len(xy)), radius / 3)
+        for edge in edges:
+            self.line(xy[-1, list(edge)], (*GROUND, 160), radius * 0.8)
+        for edge in edges:
+            self.line(xy[-1, list(edge)], (255, 255, 255), radius * 0.4)
+        for k, point in enumerate(xy[-1]):
+            self.dot(point, colour(k, count), radius)
+
+    def curves(self, values: Array, start: int = 0, fill: tuple[int, ...] | None = None) -> None:
+        """Plot values (T, K) in [-1, 1] over time from frame ``start`` on, with 1 at the top."""
+        width, height = self.image.size
+        times = np.linspace(8, width - 8, len(values))
+        for k, curve in enumerate(values.T):
+            points = np.stack([times, (1 - curve) * height / 2], axis=-1)
+            self.line(points[start:], fill or colour(k, values.shape[1]), 1.5)
+
+    def finish(self) -> Image.Image:
+        """Return the image with all that was drawn."""
+        layer = self.layer.reduce(SUPERSAMPLING)
+        return Image.alpha_composite(self.image.convert("RGBA"), layer).convert("RGB")
 
 
 def draw_preview(model: Any, dataset: Any) -> Image.Image:
     """Return a row of panels for evenly spaced items of a test set.
 
-    A panel has the landmarks of one frame; for a forecaster, their x over time, in grey as detected
-    and in colour as forecast.
+    A panel has the pose in one frame; for a forecaster, the x of the landmarks over time, in grey
+    as detected and in colour as forecast.
     """
-    preview = Image.new("RGB", (PANELS * SIDE, SIDE), "white")
-    for column, index in enumerate(np.linspace(0, len(dataset) - 1, PANELS).astype(int)):
-        item = dataset.sample(int(index), np.random.default_rng(0))
-        panel = Image.new("RGB", (SIDE, SIDE), "white")
-        canvas = ImageDraw.Draw(panel)
-        canvas.rectangle((4, 4, SIDE - 5, SIDE - 5), outline=GREY, width=2)
-        with torch.no_grad():
-            if "frames" in item:
-                draw_forecast(canvas, model, item["frames"])
-            else:
-                draw_landmarks(canvas, model, item["target"])
-        preview.paste(panel, (column * SIDE, 0))
-    return preview.reduce(2)
+    indices = np.linspace(0, len(dataset) - 1, PANELS).astype(int).tolist()
+    items = [dataset.sample(index, np.random.default_rng(0)) for index in indices]
+    panels = [Panel.blank(SIDE, SIDE) for _ in items]
+    with torch.no_grad():
+        if "frames" in items[0]:
+            for panel, item in zip(panels, items):
+                detected, forecast = forecast_landmarks(model, to_tensor(item["frames"]))
+                panel.curves(detected[..., 0], fill=GREY)
+                panel.curves(forecast[..., 0], model.context - 1)
+        else:
+            images = to_tensor([item["target"] for item in items])
+            poses, edges = model.predict(images).landmarks.xy.numpy(), model.limbs()
+            if not edges and has_keypoints(poses, items):
+                edges = getattr(dataset, "edges", ())
+            for panel, pose in zip(panels, (poses + 1) * SIDE / 2 - 0.5):
+                panel.pose(pose[None], edges)
+    return side_by_side([panel.finish() for panel in panels])
 
 
-def draw_landmarks(canvas: ImageDraw.ImageDraw, model: Any, image: Any) -> None:
-    points = to_pixels(model.predict(to_tensor(image[None])).landmarks.xy[0])
-    for a, b in model.limbs():
-        canvas.line([*points[a], *points[b]], fill=GREY, width=6)
-    for k, (x, y) in enumerate(points):
-        canvas.ellipse((x - 9, y - 9, x + 9, y + 9), fill=colour(k, len(points)))
+def forecast_landmarks(model: Any, frames: torch.Tensor) -> tuple[Array, Array]:
+    """Return the landmarks (T, K, 2) in [-1, 1] of frames (T, 3, H, W), detected and forecast.
 
-
-def draw_forecast(canvas: ImageDraw.ImageDraw, model: Any, frames: Any) -> None:
-    states, context = model.read(to_tensor(frames)[None]), model.context
+    The two are equal in the frames that the model has seen.
+    """
+    states, context = model.read(frames[None]), model.context
     future = model.predictor(states[:, :context], len(frames) - context)[:, context - 1 :]
-    forecast = torch.cat([states[:, context - 1 : context], future], dim=1)
-    times = np.linspace(10, SIDE - 10, len(frames)).tolist()
-    for track in to_pixels(states[0, ..., 0].T):
-        canvas.line(list(zip(times, track)), fill=GREY, width=4)
-    tracks = to_pixels(forecast[0, ..., 0].T)
-    for k, track in enumerate(tracks):
-        canvas.line(list(zip(times[context - 1 :], track)), fill=colour(k, len(tracks)), width=4)
+    forecast = torch.cat([states[:, :context], future], dim=1)
+    return states[0, ..., :2].numpy(), forecast[0, ..., :2].numpy()
+
+
+def has_keypoints(poses: Array, items: Sequence[dict[str, Any]]) -> bool:
+    """Return whether poses (N, K, 2) are the labelled keypoints, and not discovered landmarks."""
+    if any(np.shape(item.get("keypoints")) != poses.shape[1:] for item in items):
+        return False
+    errors = np.linalg.norm(poses - np.stack([item["keypoints"] for item in items]), axis=-1)
+    return bool(np.nanmedian(errors) < MAX_KEYPOINT_ERROR)
+
+
+def side_by_side(images: Sequence[Image.Image], gap: int = 4) -> Image.Image:
+    """Return images of one height in a row."""
+    width = sum(image.width + gap for image in images) - gap
+    row, left = Image.new("RGB", (width, images[0].height), "white"), 0
+    for image in images:
+        row.paste(image, (left, 0))
+        left += image.width + gap
+    return row
 
 
 def to_tensor(images: Any) -> torch.Tensor:
     return torch.from_numpy(np.array(images)).permute(0, 3, 1, 2) / 255
 
 
-def to_pixels(coordinates: torch.Tensor) -> list[list[float]]:
-    return ((coordinates + 1) * SIDE / 2).tolist()
-
-
 def colour(k: int, count: int) -> tuple[int, ...]:
-    return tuple(round(255 * value) for value in colorsys.hsv_to_rgb(k / count, 0.85, 0.85))
+    return tuple(round(255 * value) for value in colorsys.hsv_to_rgb(0.85 * k / count, 0.7, 1.0))

@@ -7,6 +7,7 @@ from contextlib import suppress
 from typing import Any
 
 from zoo.catalog.entry import Entry
+from zoo.catalog.index_file import SCOPES
 from zoo.errors import ZooError
 from zoo.formatting import format_number
 from zoo.package import schema, strict_json
@@ -44,6 +45,16 @@ def get_crop_scale(config: Mapping[str, Any]) -> float | None:
     if has_detector(config):
         return None
     return config.get("usual", {}).get("room") or None
+
+
+def is_tested_elsewhere(entry: Entry) -> bool:
+    """Return whether a model has been shown to carry to the recordings of other labs."""
+    return entry.scope == SCOPES[-1]
+
+
+def is_example(entry: Entry) -> bool:
+    """Return whether a model states that it knows only generated data or one recording."""
+    return entry.scope in SCOPES[:-1]
 
 
 def describe_scope(entry: Entry) -> str:

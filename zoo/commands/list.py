@@ -1,8 +1,9 @@
 """List the models of the zoo; patterns and filters select entries.
 
 Without arguments, it shows the models that have weights, each with how far it
-carries, its score and its best baseline. It sums up the recipes: the entries
-still to be trained.
+carries, its score and its best baseline. Those that are tested in other labs
+come first, and the examples last. It sums up the recipes: the entries still to
+be trained.
 A pattern or a filter gives one row per entry, models first; "*" gives all.
 --json always gives every matching entry.
 """
@@ -22,6 +23,11 @@ from zoo.cli.output import NAMESPACE_OPTION, CommandResult, format_score, format
 from zoo.formatting import format_number
 
 TEXT_WIDTH = 80
+GROUP_TITLES = (
+    "Models for your recordings:",
+    "Models that do not state how far they carry:",
+    "Examples, which know only generated data or one recording:",
+)
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -63,10 +69,15 @@ def run(pattern: Sequence[str], exclude: Sequence[str] | None, **filters: Any) -
     return CommandResult(entries, [*_format_models(models), *_summarize_recipes(recipes)])
 
 
+def _group(entry: Entry) -> int:
+    """Return the index of an entry's title in `GROUP_TITLES`."""
+    return 0 if overview.is_tested_elsewhere(entry) else 2 if overview.is_example(entry) else 1
+
+
 def _format_entries(entries: Sequence[Entry]) -> list[str]:
     """Return a table with one row per entry, those with weights first."""
     rows: list[Sequence[str]] = []
-    for entry in sorted(entries, key=lambda entry: entry.weights == "none"):
+    for entry in sorted(entries, key=lambda entry: (entry.weights == "none", _group(entry))):
         score = baseline = ""
         for result in entry.results[:1]:
             score = f"{result['protocol']} {format_score(result)}"
@@ -78,7 +89,7 @@ def _format_entries(entries: Sequence[Entry]) -> list[str]:
 
 
 def _format_models(models: Sequence[Entry]) -> list[str]:
-    """Return a table to choose a model by; a narrow terminal cuts what matters least."""
+    """Return tables to choose a model by; a narrow terminal cuts what matters least."""
     if not models:
         return []
     rows: list[Sequence[str]] = []
@@ -96,12 +107,16 @@ def _format_models(models: Sequence[Entry]) -> list[str]:
         cells = (entry.name, finds, scope, entry.dataset, score, baseline, metric)
         rows.append((*cells, entry.license or "", entry.origin))
     header = ("name", "finds", "scope", "trained on", "score", "best baseline", "metric", "licence")
-    lines = _format_columns((*header, "origin"), rows, optional=("scope", "origin"))
+    head, *body = _format_columns((*header, "origin"), rows, optional=("scope", "origin"))
+    lines: list[str] = []
+    for group, title in enumerate(GROUP_TITLES):
+        if members := [line for line, entry in zip(body, models) if _group(entry) == group]:
+            lines += ["", title, head, *members]
     if metrics := {overview.describe_metric(r) for e in models for r in e.unseen_results[:1]}:
         lines += ["", *_wrap(f"After a scope, in another lab: {'; '.join(sorted(metrics))}.")]
     if cropped:
         lines += ["", *_wrap(f"Trained on crops, so predict needs --crop: {', '.join(cropped)}.")]
-    return [*lines, ""]
+    return [*lines[1:], ""]
 
 
 def _summarize_recipes(recipes: Sequence[Entry]) -> list[str]:

@@ -41,16 +41,16 @@ def add_entry(tmp_path, monkeypatch):
 
 
 def listed(capsys, *words):
-    """Return the rows of the table that ``list`` prints, by name, and the text below it."""
+    """Return the rows of the tables that ``list`` prints, by name, and all its text."""
     assert main(["list", *words]) == 0
-    table, _, rest = capsys.readouterr().out.partition("\n\n")
-    rows = [re.split(r"  +", line) for line in table.splitlines()[1:]]
-    return {row[0]: row[1:] for row in rows}, rest
+    text, names = capsys.readouterr().out, zoo.names()
+    rows = [re.split(r"  +", line) for line in text.splitlines()]
+    return {row[0]: row[1:] for row in rows if row[0] in names and row[1:]}, text
 
 
 def test_models_are_shown_and_recipes_summed_up(capsys):
     rows, rest = listed(capsys)
-    assert list(rows) == zoo.names(cached=True)
+    assert sorted(rows) == sorted(zoo.names(cached=True))
     assert rows["fomm-puppets"][:3] == ["16 landmarks, animates", "generated data", "puppets"]
     assert rows["named-bees"][1] == "one recording"
     [unseen, *_] = zoo.info("named-rodent").entry.unseen_results
@@ -61,9 +61,27 @@ def test_models_are_shown_and_recipes_summed_up(capsys):
     recipes = zoo.names(cached=False)
     text = " ".join(rest.split())
     assert f"{len(recipes)} more entries are recipes" in text
-    assert sum(map(int, re.findall(r"\((\d+)\)", text))) == len(recipes)
+    assert sum(map(int, re.findall(r"\((\d+)\)", text.partition("are recipes")[2]))) == len(recipes)
     pattern = re.search(r'keypoint-zoo list "(.+?)"', rest)[1]
     assert set(listed(capsys, pattern)[0]) == set(zoo.names())
+
+
+def test_models_that_carry_come_first_and_examples_last(add_entry, capsys):
+    add_entry()
+    order = ["for your recordings", "named-rodent ", "do not state", "new-flies ", "Examples"]
+    text = listed(capsys)[1]
+    places = [text.index(words) for words in (*order, "distilled-bees ")]
+    assert places == sorted(places)
+    assert list(listed(capsys, "named-bees", "named-rodent")[0]) == ["named-rodent", "named-bees"]
+    assert main(["list", "--json"]) == 0
+    assert [row["name"] for row in json.loads(capsys.readouterr().out)] == zoo.names()
+
+    model_page = runpy.run_path(str(ROOT / "tools/docs/generate_reference.py"))["model_page"]
+    blocks = model_page(zoo.list(["named-bees", "named-rodent"]))
+    assert [block for block in blocks if block.startswith("##")][:5] == [
+        *("## Models for your recordings", "### named-rodent", "## About the examples"),
+        *("## Examples of named keypoints", "### named-bees"),
+    ]
 
 
 @pytest.mark.parametrize(
@@ -95,7 +113,7 @@ def test_a_new_model_gets_its_section_in_the_manual(add_entry):
     assert "| flies | 1.25 | 6.5 (ridge pixels) | keypoint error, px ↓ |" in text
     for fact in (
         *("## new-flies", "`head`, `left`, `right`", "needs `--crop`", "Data: flies; CC0"),
-        *("## Named keypoints", "weights: mit", "| **this model** | **1.25** | **2.75** |"),
+        *("of named keypoints", "weights: mit", "| **this model** | **1.25** | **2.75** |"),
         "| predict mean | 9 | 9 |\n| ridge pixels | 6.5 | 6.5 |\n| untrained | 40 | 40 |",
     ):
         assert fact in text

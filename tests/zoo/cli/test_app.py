@@ -106,7 +106,8 @@ def test_what_has_weights_is_listed_first(ask):
     _, out, _ = ask("list", "*")
     rows = [re.split(r"  +", line) for line in out.splitlines()[1:]]
     own = zoo.names(cached=True)
-    assert [row[0] for row in rows] == [*own, *(name for name in zoo.names() if name not in own)]
+    assert sorted(row[0] for row in rows[: len(own)]) == sorted(own)
+    assert [row[0] for row in rows[len(own) :]] == [n for n in zoo.names() if n not in own]
 
 
 def test_every_filter_is_that_of_the_function(answer):
