@@ -57,6 +57,7 @@ nav:
       - Landmarks without labels: guides/own-video.md
       - Animation: guides/animation.md
       - Prediction: guides/predict.md
+      - Arenas and analysis: guides/arenas.md
       - Datasets and labels: guides/data.md
       - How fit works: guides/fit.md
       - Evaluation: guides/evaluation.md

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -13,12 +13,14 @@ import numpy as np
 
 from components.data.formats.detect_format import read_labels
 from components.data.formats.labels import Labels
+from components.data.formats.regions import Region, Regions, parse_regions, read_regions
 from components.data.media.frame_iterators import iter_images, iter_video_frames
 from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.media.video import DEFAULT_FPS
-from components.data.motion.autocrop import Crop, autocrop
+from components.data.motion.autocrop import AutocropResult, Crop, autocrop
 from components.data.motion.foreground import isolate_subject
 from components.data.motion.frame_cache import CachedVideoFrames, FrameCache
+from components.data.motion.region_crops import autocrop_region, isolate_in_region
 from components.data.sources.find_clips import (
     Clip,
     RecordedClip,
@@ -49,6 +51,8 @@ class Video:
         predictions: also use the predicted instances of a SLEAP project; if None, only when it has
             no labels.
         split: the split that these recordings belong to.
+        regions: a file of regions, or its content. Subjects are then looked for in each region by
+            itself, and their clips are called ``<recording>/<region>/1`` and so on.
 
     Attributes:
         notes: skipped files, and warnings about each recording once `clips` has reached it.
@@ -56,6 +60,7 @@ class Video:
 
     Raises:
         FileNotFoundError: there is no video or image.
+        ValueError: the regions cannot be read, or are given without ``autocrop``.
     """
 
     about = About(
@@ -78,8 +83,10 @@ class Video:
         annotations: str | None = None,
         predictions: bool | None = None,
         split: str = "train",
+        regions: str | dict[str, Any] | None = None,
     ) -> None:
         self.autocrop, self.crop_scale, self.split = autocrop, crop_scale, split
+        self.regions = None if regions is None else _load_regions(regions, autocrop)
         self.notes: list[str] = []
         self.recordings: list[Clip] = []
         self._skipped_files: list[Path] = []
@@ -152,41 +159,64 @@ class Video:
     def _cut(self, clip: Clip, rows: dict[int, list[int]], cache: FrameCache) -> Iterator[RawClip]:
         """Yield the clips of one recording, given the annotation rows of its frames."""
         crops: list[Crop] | None = None
-        background, threshold = None, 0.0
         read = partial(self._iter_readable, clip, cache)
-        if self.autocrop:
-            if clip.reader is not None:
-                clip.reader.skip_color_if_gray()
-            result = autocrop(read, _get_fps(clip), self.crop_scale)
-            self.notes += [f"{clip.name}: {note}" for note in result.notes]
-            crops, num_frames, background = result.crops, result.frames, result.scene
-            threshold = result.threshold
+        if self.autocrop and clip.reader is not None:
+            clip.reader.skip_color_if_gray()
+        found = self._find_subjects(clip, read)
+        num_frames = found[0][1].frames
+        subjects = [
+            (number, region, result, crop)
+            for region, result in found
+            for number, crop in enumerate(result.crops or (), 1)
+        ]
+        if self.regions is not None and not (subjects or rows):
+            raise ValueError("no moving subject was found in any region. Check the regions.")
+        if subjects or self.regions is not None:
+            crops = [crop for *_, crop in subjects]
         else:
-            num_frames = sum(1 for _ in read())
+            subjects = [(1, None, found[0][1], Crop(0, np.empty((0, 4))))]
         if late_frames := [frame for frame in rows if frame >= num_frames]:
             self.notes.append(
                 f"{clip.name}: it has {num_frames} frames, so the labels of {len(late_frames)} "
                 f"later frames, such as {min(late_frames)}, are left out. Frames count from 0."
             )
         rows = {frame: matched for frame, matched in rows.items() if frame < num_frames}
-        assigned, remaining = self._assign(rows, crops)
-        for crop_index, crop in enumerate(crops or [Crop(0, np.empty((0, 4)))], 1):
+        assigned, remaining = self._assign(rows, crops, [region for _, region, *_ in subjects])
+        for (number, region, result, crop), own_rows in zip(subjects, assigned):
             # if nothing was readable, the first frame's error becomes the reason for skipping
             length = len(crop.boxes) if crops else max(num_frames, 1)
             frames = range(crop.start, crop.start + length)
             images = _make_image_source(clip, frames, cache)
             if crop.blobs:
-                images = partial(_iter_isolated, images, crop.blobs, background, threshold)
+                arguments = crop.blobs, result.scene, result.threshold
+                images = partial(_iter_isolated, images, region, *arguments)
+            name = clip.name if len(subjects) == 1 else f"{clip.name}/{number}"
             yield RecordedClip(
-                name=clip.name if not crops or len(crops) == 1 else f"{clip.name}/{crop_index}",
+                name=name if region is None else f"{clip.name}/{region.name}/{number}",
                 images=images,
                 split=self.split,
                 **_source_fields(clip, frames),
                 boxes=crop.boxes if crops else None,
-                scene=background,
-                **self._keypoint_fields(assigned[crop_index - 1], frames),
+                scene=result.scene if region is None else None,
+                **self._keypoint_fields(own_rows, frames),
             )
         yield from self._instance_clips(clip, remaining, cache)
+
+    def _find_subjects(
+        self, clip: Clip, read: Callable[[], Iterator[Any]]
+    ) -> list[tuple[Region | None, AutocropResult]]:
+        """Return the crops of each region, or of the whole frame, and note what is unusual."""
+        if not self.autocrop:
+            return [(None, AutocropResult(None, [], sum(1 for _ in read())))]
+        found: list[tuple[Region | None, AutocropResult]] = []
+        fps = _get_fps(clip)
+        for region in self.regions.regions if self.regions else ():
+            found.append((region, autocrop_region(read, fps, self.crop_scale, region)))
+        found = found or [(None, autocrop(read, fps, self.crop_scale))]
+        for where, result in found:
+            name = clip.name if where is None else f"{clip.name}/{where.name}"
+            self.notes += [f"{name}: {note}" for note in result.notes]
+        return found
 
     def _get_xy(self, rows: Sequence[int]) -> Any:
         """Return the keypoints (T, J, 2) of annotation rows, NaN where missing."""
@@ -194,10 +224,10 @@ class Video:
         return self.labels.xy[list(rows)]
 
     def _assign(
-        self, rows: dict[int, list[int]], crops: list[Crop] | None
+        self, rows: dict[int, list[int]], crops: list[Crop] | None, regions: list[Region | None]
     ) -> tuple[list[dict[int, int]], list[tuple[int, int]]]:
         """Return the row of each frame for each crop, and the (frame, row) that no crop shows."""
-        assigned: list[dict[int, int]] = [{} for _ in range(len(crops) if crops else 1)]
+        assigned: list[dict[int, int]] = [{} for _ in regions]
         remaining = []
         several_instances = any(len(candidates) > 1 for candidates in rows.values())
         for frame, candidates in sorted(rows.items()):
@@ -211,9 +241,12 @@ class Video:
                 for crop_index, crop in enumerate(crops or ())
                 if 0 <= frame - crop.start < len(crop.boxes)
             }
-            pairs = [] if crops else [(0.0, 0, row) for row in points]
+            pairs = [] if crops is not None else [(0.0, 0, row) for row in points]
             for crop_index, box in boxes.items():
                 for row, xy in points.items():
+                    region = regions[crop_index]
+                    if region is not None and not region.contains(np.nanmedian(xy, axis=0)):
+                        continue
                     offsets = np.abs(xy - box[:2] - box[2:] / 2) / (box[2:] / 2)
                     is_only_animal = len(boxes) == 1 and not several_instances
                     if is_only_animal or np.nanmax(offsets) <= 1:
@@ -279,6 +312,8 @@ class Video:
                         f"the images of {clip.name} have different sizes, so they are not frames "
                         "of one recording. Take whole images with --set autocrop=false."
                     )
+                if self.regions is not None:
+                    self.regions.check_size(image.shape[1::-1], clip.name)
                 yield from [cache.append(image)] * (missing + 1)
                 frame, missing = image, 0
         if frame is not None:
@@ -328,5 +363,19 @@ def _make_image_source(clip: Clip, frames: Sequence[int], cache: FrameCache) -> 
     return partial(iter_images, [clip.paths[t] for t in frames])
 
 
-def _iter_isolated(images: Any, *arguments: Any) -> Iterator[Any]:
-    return isolate_subject(images(), *arguments)
+def _iter_isolated(images: Any, region: Region | None, *arguments: Any) -> Iterator[Any]:
+    if region is None:
+        return isolate_subject(images(), *arguments)
+    return isolate_in_region(region, images(), *arguments)
+
+
+def _load_regions(given: str | dict[str, Any], autocrop: bool) -> Regions:
+    if not autocrop:
+        raise ValueError(
+            "regions say where to crop, and autocrop=false stores whole frames. Leave one out; a "
+            "model that has learned from whole frames can still predict with --regions."
+        )
+    regions = read_regions(given) if isinstance(given, str) else parse_regions(given)
+    if any(f"/{region.name}/" == INSTANCE_CLIPS for region in regions.regions):
+        raise ValueError(f"a set has its own clips called {INSTANCE_CLIPS}. Rename that region.")
+    return regions

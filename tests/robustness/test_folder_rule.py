@@ -101,6 +101,11 @@ WRITERS = {
         more=f"predict colours in/clip.mp4 --individuals 3 --out out {TABLES}",
         varies="npz",
     ),
+    "predict, regions and a part": Writer(
+        "predict colours in/clip.mp4 --regions in/rig.yaml --frames 2::3 --fill-gaps 1 --out out",
+        more=f"predict colours in/clip.mp4 --regions in/rig.yaml --out out {TABLES}",
+        varies="npz",
+    ),
     "predict, photos": Writer(
         "predict in/run in/photos --out out",
         more="predict in/run in/photos --out out --format coco dlc",
@@ -163,6 +168,10 @@ def write_inputs(variant):
         write_png(Path(f"in/photos/{t}.png"), frames[t])
     rows = [f"clip/{t:06d}," + ",".join(map(str, poses[t, 0].ravel())) for t in range(10)]
     Path("in/labels.csv").write_text("\n".join(["file,head_x,head_y,tail_x,tail_y", *rows]))
+    halves = (
+        f"- {{name: r{y}, circle: {{x: 90, y: {y}, radius: {33 + variant}}}}}" for y in (35, 105)
+    )
+    Path("in/rig.yaml").write_text("\n".join(["width: 250", "height: 140", "regions:", *halves]))
     Path("in/tiny.py").write_text(CONFIG)
     Path("in/flow.py").write_text(flow.CONFIG.replace('"clips"', '"in/set"'))
     for command in (
@@ -297,6 +306,10 @@ def test_rule(name, run):
         status, said = run(writer.bad)
         assert "bad.mp4" in said
         assert status != OK or name == "prepare"
+        if writer.bad.startswith("predict"):  # several inputs get a summary
+            summary = Path("out/predict_summary.tsv")
+            assert "bad.mp4" in summary.read_text()
+            summary.unlink()
         assert_same(read_out(), first, writer)
 
     # After a change of the inputs, nothing of the earlier result passes for the new one.

@@ -101,10 +101,13 @@ class ProofreadingSession:
 
     def _get_state(self) -> dict[str, Any]:
         tracks = self.results.tracks
+        predicted = tracks.predicted_frames
         return {
             "name": self.results.table.name,
             "frames": len(tracks.xy),
             "individuals": tracks.xy.shape[1],
+            "names": list(tracks.individuals),
+            "predicted": None if predicted is None else predicted.tolist(),
             "edges": tracks.edges,
             "fps": tracks.fps or DEFAULT_FPS,
             "doubtful": [[m.frame, m.individuals, m.reason] for m in tracks.doubtful],
@@ -149,6 +152,8 @@ def _open_video(path: str, tracks: Tracks) -> VideoReader:
     size = (width, height) if tracks.sizes is None else tuple(tracks.sizes[0])
     # How many of its last frames a damaged video yields depends on the decoder.
     max_surplus = MAX_WITHHELD_FRAMES if reader.missing else 0
+    if tracks.predicted_frames is not None:  # the tracks of a part end with it
+        max_surplus = len(reader)
     if not 0 <= len(reader) - len(tracks.xy) <= max_surplus or (width, height) != size:
         raise ValueError(
             f"'{path}' has {len(reader)} frames of {width} x {height} pixels, but the result is of "

@@ -21,6 +21,11 @@ Given a result of `keypoint-zoo predict` with several individuals, the page
 lists the moments of doubtful identity, and swaps two individuals from a frame
 onwards. Every swap is saved to all result files of that recording.
 
+  keypoint-zoo annotate clip.mp4 --regions rig.yaml
+
+Given a recording and --regions, the page lets you draw regions, such as the
+arenas under one camera. It saves them to that file, for `predict --regions`.
+
 No image or label leaves this machine. Press Ctrl-C when you have finished.
 """
 
@@ -40,7 +45,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "data",
         metavar="DATA",
-        help="dataset made by `keypoint-zoo prepare`, or NAME_landmarks.csv of `predict`",
+        help="dataset made by `keypoint-zoo prepare`, or NAME_landmarks.csv of `predict`; "
+        "with --regions, a recording",
     )
     parser.add_argument(
         "--points",
@@ -66,6 +72,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "--video", metavar="PATH", help="the video or folder of a result, if it has been moved"
     )
     parser.add_argument(
+        "--regions", metavar="FILE", help="draw regions on a recording, and save them to this file"
+    )
+    parser.add_argument(
         "--port", type=int, default=0, help="port of the page; default: any free port"
     )
     parser.add_argument(
@@ -84,8 +93,15 @@ def run(
     no_browser: bool,
     device: str | None = None,
     video: str | None = None,
+    regions: str | None = None,
 ) -> CommandResult:
     """Run the command."""
+    if regions is not None:
+        if points or labels or model or video:
+            raise UsageError(
+                "--regions only draws regions. Leave out --points, --labels, --model and --video."
+            )
+        return _draw_regions(data, regions, port, no_browser)
     if Path(data).suffix.lower() == ".csv" and not Path(data).is_dir():
         if points or labels or model:
             raise UsageError(
@@ -138,6 +154,21 @@ def _fit_command(data: str, model: str | None) -> str:
     out = next(folder for folder in folders if not Path(folder).exists())
     init = ["--init", model] if model and Path(model, LOG_FILE).is_file() else []
     return f"keypoint-zoo fit {shell.join([data, *init, '--out', out])}"
+
+
+def _draw_regions(recording: str, file: str, port: int, no_browser: bool) -> CommandResult:
+    from registry.runtime import shell
+    from zoo.annotate.regions import PAGE, RegionSession
+    from zoo.cli.web_server import create_server, run_server
+
+    with closing(RegionSession(recording, file)) as session:
+        run_server(create_server(PAGE, session.handle_request, port), browser=not no_browser)
+    names = [region.name for region in session.regions.regions] if session.regions else []
+    lines = [f"{file}: {', '.join(names)}" if names else "no region was saved"]
+    if names:
+        words = shell.join([recording, "--regions", file, "--out", "results"])
+        lines.append(f"next: keypoint-zoo predict MODEL {words}")
+    return CommandResult({"file": session.file, "regions": names}, lines)
 
 
 def _proofread(table: str, video: str | None, port: int, no_browser: bool) -> CommandResult:

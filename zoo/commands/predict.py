@@ -7,7 +7,8 @@ in pixels, and clip_landmarks.mp4, an overlay of the points on the video. Repeat
 the command after an interruption: a video resumes where it stopped.
 
 A model from `keypoint-zoo fit` finds and tracks its animals, lists moments of
-doubtful identity, and says which recordings need labels.
+doubtful identity, and says which recordings need labels. For several
+recordings, DIR/predict_summary.tsv lists them, the worst first.
 
 --format writes further files, several at a time. Their times are the
 recording's own; give --fps for inputs that have none.
@@ -24,6 +25,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -55,7 +57,21 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--identities",
         metavar="FILE",
-        help="labels that name the individuals in some frames; the tracks then follow them",
+        help="labels that name the individuals in some frames; the tracks then follow them, and "
+        "bear these names",
+    )
+    parser.add_argument(
+        "--regions",
+        metavar="FILE",
+        help="track only in these regions, such as arenas, each with its number of animals; draw "
+        "them with `keypoint-zoo annotate VIDEO --regions FILE`",
+    )
+    parser.add_argument(
+        "--frames",
+        type=_parse_frames,
+        metavar="START:STOP[:STEP]",
+        help="predict only these frames, counted from 0 and without STOP, as in 300:900, 300: "
+        "or ::5 for every fifth",
     )
     parser.add_argument(
         "--format",
@@ -74,6 +90,13 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--smooth", type=int, default=0, metavar="N", help="median over N frames of a video"
+    )
+    parser.add_argument(
+        "--fill-gaps",
+        type=int,
+        default=0,
+        metavar="N",
+        help="interpolate points that are missing for up to N frames, and mark them",
     )
     parser.add_argument(
         "--min-score",
@@ -97,6 +120,14 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--device", **DEVICE_OPTION)
 
 
+def _parse_frames(text: str) -> slice:
+    if not re.fullmatch(r"[0-9]*:[0-9]*(:[0-9]*)?", text.strip()):
+        raise argparse.ArgumentTypeError(
+            f"'{text}' is not START:STOP or START:STOP:STEP. Give numbers of frames, as in 300:900"
+        )
+    return slice(*(int(number) if number else None for number in text.strip().split(":")))
+
+
 def run(device: str | None = None, **options: Any) -> CommandResult:
     """Run the command."""
     notice("importing torch ...", passing=True)
@@ -117,6 +148,8 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
                 summary += f"; {result.absent} frames are empty, since no subject was detected"
             if result.smoothed is not None:
                 summary += f"; smoothing moved them by {result.smoothed:.2g} pixels"
+            if result.filled:
+                summary += f"; {result.filled} points are interpolated"
             notice(summary)
             if result.files:
                 notice(f"in other formats: {', '.join(map(str, result.files))}")
@@ -124,6 +157,8 @@ def run(device: str | None = None, **options: Any) -> CommandResult:
     if overlays := [path for result in results for path in result.drawn]:
         more = f" and {len(overlays) - 1} more" if len(overlays) > 1 else ""
         notice(f"look at the points: {overlays[0]}{more}")
+    if results and results[-1].summary:
+        notice(f"all recordings, the worst first: {results[-1].summary}")
     if left_out:
         notice(f"without results, for the reasons above: {', '.join(left_out)}")
     has_damaged_input = left_out or any(result.frames < result.stated for result in results)

@@ -12,6 +12,7 @@ options change that:
   --set autocrop=false    whole frames, for several animals or a moving camera
   --set crop_scale=3      wider crops: their side, in lengths of the animal
   --set annotations=FILE  also read labels from this file
+  --regions FILE          look for animals only in these regions, such as arenas
 
 An interrupted run continues when the same command is given again. See what
 a dataset holds, and what is missing, with `keypoint-zoo check-data`. `flow`
@@ -42,7 +43,7 @@ from zoo.errors import FAILED
 
 NATIVE_DATASETS = ("bbc_pose", "celeba", "deepfashion", "simple_h36m")  # read without conversion
 MAX_LISTED_SKIPS = 5
-DATASET_FLAGS = ("raw", "size", "fit", "workers", "set", "launcher")
+DATASET_FLAGS = ("raw", "size", "fit", "workers", "set", "launcher", "regions")
 FLOW_FLAGS = ("estimator", "weights", "device", "data", "cfg_options")
 
 
@@ -91,6 +92,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         help="options of the reader (see `keypoint-zoo components readers/NAME`); write a list "
         "as a,b or a,",
     )
+    datasets.add_argument(
+        "--regions", metavar="FILE", help="for video: the regions that `annotate --regions` draws"
+    )
     datasets.add_argument("--launcher", **LAUNCHER_OPTION).default = None
     flow = parser.add_argument_group("flow")
     flow.add_argument(
@@ -125,6 +129,8 @@ def run(name: str | None, list: bool, paths: Sequence[str], **options: Any) -> C
     inapplicable = DATASET_FLAGS if name == "flow" else FLOW_FLAGS
     if given := [option for option in inapplicable if options.pop(option) is not None]:
         raise UsageError(f"prepare {name} takes no --{given[0].replace('_', '-')}.")
+    if options.get("regions") is not None and name != "video":
+        raise UsageError(f"prepare {name} takes no --regions; only prepare video does.")
     provided = {option: value for option, value in options.items() if value is not None}
     return (
         _prepare_flow(paths, **provided)
@@ -171,7 +177,9 @@ def _prepare_dataset(
     workers: int | None = None,
     set: Sequence[str] = (),
     launcher: str = "none",
+    regions: str | None = None,
 ) -> CommandResult:
+    from components.data.formats.regions import read_regions
     from components.data.store.label_checks import check_labels
     from components.data.store.reader import FrameStore
     from components.data.store.writer import prepare
@@ -197,6 +205,9 @@ def _prepare_dataset(
             {"folder": folder, "parts": lines}, [f"{folder}: {text}" for text in lines]
         )
     reader_options = parse_options(set, "--set")
+    if name == "video" and isinstance(file := regions or reader_options.get("regions"), str):
+        # The set records the content, so that it notices another one under the same name.
+        reader_options["regions"] = read_regions(file).to_dict()
     reader = build(
         {
             "type": f"readers/{name}",

@@ -203,10 +203,10 @@ def _load(poses: Poses, role: str) -> tuple[str, Labels]:
         xy = np.where(np.isfinite(poses[..., :2]).all(-1, keepdims=True), poses[..., :2], np.nan)
         return role, from_dense(names, frames, xy, poses[..., 2] if poses.shape[-1] == 3 else None)
     if isinstance(poses, Tracks):
-        return role, to_labels(poses)
+        return role, to_labels(poses).only_predicted()
     if isinstance(poses, Labels | Annotations):
         return role, poses if isinstance(poses, Labels) else poses.to_labels()
-    return str(poses), read_labels(poses, is_result=role == "predictions")
+    return str(poses), read_labels(poses, is_result=role == "predictions").only_predicted()
 
 
 def _instance_scores(labels: Labels) -> Array:

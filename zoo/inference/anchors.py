@@ -12,6 +12,7 @@ import numpy as np
 from components.data.formats.detect_format import read_labels
 from components.data.formats.frame_names import list_frames
 from components.data.formats.labels import Labels
+from components.data.formats.regions import Region, Regions
 from components.data.media.files import is_video, natural_sort_key
 from components.data.sources.label_matching import (
     NoFrameError,
@@ -35,12 +36,13 @@ def poses_around_swaps(tracks: Tracks, swap_frames: Iterable[int]) -> Labels:
     """Return the poses of proofread tracks shortly before and after each swap."""
     swaps, rows = np.fromiter(swap_frames, int), list[int]()
     length, count = tracks.xy.shape[:2]
-    for individual, is_shown in enumerate(np.isfinite(tracks.xy[..., 0]).any(axis=-1).T):
+    labels = to_labels(tracks).without_filled()
+    for individual, is_shown in enumerate(labels.has_points.reshape(length, count).T):
         if len(shown := np.flatnonzero(is_shown)):
             near = np.add.outer(shown.searchsorted(swaps), (-SEEN_FRAMES, -1, 0, SEEN_FRAMES))
             rows += (count * np.unique(shown.take(near, mode="clip")) + individual).tolist()
     places = np.column_stack((np.zeros(length, int), np.arange(length)))
-    return replace(to_labels(tracks), places=places).select(rows)
+    return replace(labels, places=places).select(rows)
 
 
 def read_identities(path: str | Path, keypoints: Sequence[str]) -> Labels:
@@ -74,7 +76,7 @@ def read_identities(path: str | Path, keypoints: Sequence[str]) -> Labels:
 
 
 def select_recording(labels: Labels, path: str | Path, recording: Recording, length: int) -> Labels:
-    """Return the poses of the file ``path`` in a recording of ``length`` frames.
+    """Return the poses of the file ``path`` in a recording, of which ``length`` frames were read.
 
     A line on stderr names those that are in none of its frames.
 
@@ -94,12 +96,65 @@ def select_recording(labels: Labels, path: str | Path, recording: Recording, len
         write_line(f"{error} Its identities are not used here.")
         return replace(labels, places=np.zeros((len(labels.frames), 2), int)).select([])
     owners, indices = np.array(matched.row_places).T
-    if (is_late := (owners == 0) & (indices >= length)).any():
+    predicted = recording.predicted_frames(length)
+    is_read = indices < length if predicted is None else np.isin(indices, predicted)
+    if (is_lost := (owners == 0) & ~is_read).any():
+        reason = f"'{file}' has only the frames 0 to {length - 1}"
+        reason = reason if predicted is None else f"only a part of '{file}' is predicted"
         write_line(
-            f"--identities: '{file}' has only the frames 0 to {length - 1}, so these of '{path}' "
-            f"are left out: {list_frames(np.array(matched.files)[is_late])}."
+            f"--identities: {reason}, so these of '{path}' are left out: "
+            f"{list_frames(np.array(matched.files)[is_lost])}."
         )
-    return matched.select((owners == 0) & ~is_late)
+    return matched.select((owners == 0) & is_read)
+
+
+def select_part(labels: Labels, predicted: Array | None) -> Labels:
+    """Return the poses in the predicted frames, with their indices among these as `places`."""
+    if predicted is None or labels.places is None:
+        return labels
+    labels = labels.select(np.isin(labels.places[labels.frame_ids, 1], predicted))
+    assert labels.places is not None
+    owners, frames = labels.places.T
+    return replace(labels, places=np.column_stack((owners, predicted.searchsorted(frames))))
+
+
+def select_region(labels: Labels, region: Region, names: Sequence[str] | None = None) -> Labels:
+    """Return the poses in a region, with only its individuals: ``names``, or else all there."""
+    labels = labels.select(region.contains(np.nanmedian(labels.xy, axis=1)))
+    if names is None:
+        names = [name for name in labels.individuals if name in labels.row_individuals]
+    labels = labels.select([row for row, n in enumerate(labels.row_individuals) if n in names])
+    ids = np.array([names.index(name) for name in labels.row_individuals], int)
+    return replace(labels, individuals=tuple(names), individual_ids=ids)
+
+
+def check_fits_regions(labels: Labels, regions: Regions, path: str | Path) -> None:
+    """Raise ValueError if a file names too many individuals in a region, or one in two."""
+    homes: dict[str, str] = {}
+    for region in regions.regions:
+        names = select_region(labels, region).individuals
+        if len(names) > region.animals:
+            raise ValueError(
+                f"'{path}' names {', '.join(names)} in the region '{region.name}', whose number of "
+                f"animals is {region.animals}. Correct one of the two files."
+            )
+        for name in names:
+            if homes.setdefault(name, region.name) != region.name:
+                raise ValueError(
+                    f"'{path}' has '{name}' in the regions '{homes[name]}' and '{region.name}'. "
+                    "Give each animal a name of its own."
+                )
+
+
+def complete_names(given: Sequence[str | None], defaults: Sequence[str]) -> list[str]:
+    """Return the given name of each individual, or else its default, made distinct with ``_``."""
+    names, taken = [], set(given)
+    for name, default in zip(given, defaults, strict=True):
+        while name is None and default in taken:
+            default += "_"
+        names.append(name or default)
+        taken.add(default if name is None else name)
+    return names
 
 
 def _find_namesakes(labels: Labels, own: RecordingFrames) -> list[RecordingFrames]:

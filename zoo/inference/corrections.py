@@ -69,7 +69,9 @@ def keep_corrections(
         carries_over = _have_same_poses(old, tracks)
         loses_swaps = not carries_over
         if carries_over:
-            tracks = replace(tracks, xy=old.xy, scores=old.scores, doubtful=old.doubtful)
+            tracks = replace(
+                tracks, xy=old.xy, scores=old.scores, filled=old.filled, doubtful=old.doubtful
+            )
     requested = (f"{name}_landmarks{FORMATS[each][0]}" for each in ("csv", *formats))
     files = [file for file in dict.fromkeys((*digests, *requested)) if (root / file).is_file()]
     edited = {file: sha for file in files if (sha := sha256(root / file)) not in known}
@@ -119,6 +121,8 @@ def _copy_aside(root: Path, stem: str, files: Sequence[str]) -> Path:
 def _have_same_poses(first: Tracks, second: Tracks) -> bool:
     """Return whether two tracks differ only in which individual has which pose of a frame."""
     if first.xy.shape != second.xy.shape or list(first.names) != list(second.names):
+        return False
+    if first.regions != second.regions or (first.filled is None) != (second.filled is None):
         return False
     pairs = ((first.xy, second.xy), (first.confidence, second.confidence))
     return all(

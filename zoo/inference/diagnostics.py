@@ -22,11 +22,13 @@ class Diagnostics:
     """Watches the steps of a chain on one recording.
 
     Attributes:
+        name: of the recording and the chain's region, for messages.
         ood_remarks: for each frame that was checked, why it is out of distribution, or "".
     """
 
     def __init__(self, chain: Chain, recording: Recording) -> None:
         self._chain, self._path = chain, recording.path
+        self.name = str(self._path) + (f" (region {chain.region.name})" if chain.region else "")
         self._min_mean_score: float = chain.pose.model.min_mean_score or 0.0
         self._to_check = recording.frames_to_check()
         self._num_frames = self._num_surplus = 0
@@ -54,16 +56,17 @@ class Diagnostics:
             hint: advice for a recording that is out of distribution; "" if there is none.
         """
         if self._num_surplus > MAX_SURPLUS_SHARE * self._num_frames:
+            where = "in the file of regions" if self._chain.region else "with --individuals"
             write_line(
-                f"{self._path}: {self._num_surplus} frames seem to show more than "
+                f"{self.name}: {self._num_surplus} frames seem to show more than "
                 f"{self._chain.detection.num_individuals} animals. To keep the others, give their "
-                "number with --individuals."
+                f"number {where}."
             )
         scores, expected = scores[np.isfinite(scores)], self._min_mean_score
         needs_labels = bool(len(scores) and expected and scores.mean() < expected)
         if needs_labels:
             write_line(
-                f"{self._path} needs labels: its mean score is {scores.mean():.3f}, and this model "
+                f"{self.name} needs labels: its mean score is {scores.mean():.3f}, and this model "
                 f"expects at least {expected:.3f}. Add it to the model's dataset with "
                 f"`keypoint-zoo prepare video {shell.quote(str(self._path))} --out DATA`, label "
                 "the frames that `keypoint-zoo annotate DATA --model MODEL` proposes, then run "
@@ -71,7 +74,7 @@ class Diagnostics:
             )
         # Calibrated scores predict the error; brightness and contrast do not.
         if hint or not expected:
-            warn_out_of_distribution(self.ood_remarks, str(self._path), hint)
+            warn_out_of_distribution(self.ood_remarks, self.name, hint)
         return needs_labels
 
     def _check(self, batch: ForwardPass, rows: list[int]) -> list[str]:

@@ -33,6 +33,7 @@ from zoo.recordings.recording import Recording, check_exists, recording_name
 from zoo.results.output_folder import OutputFolder, without_overlays
 from zoo.results.overlays import write_overlays
 from zoo.results.result_record import EarlierResult
+from zoo.results.summary import Summary, measure_found
 from zoo.results.track_formats import FORMATS, FORMATS_WITH_TIMES, check_formats
 from zoo.results.tracks import Tracks
 
@@ -57,6 +58,9 @@ class PredictionResult:
     needs_labels: bool = False  # its mean score is below the least that the model expects
     individuals: int = 1
     doubtful: int = 0  # moments at which identities may be wrong
+    found: float = 1.0  # share of the frames with an animal; the mean over a given number of them
+    filled: int = 0  # points that were interpolated
+    summary: Path | None = None  # the table of all recordings in the folder, if there is one
 
 
 def predict(
@@ -71,6 +75,9 @@ def predict(
     batch_size: int = 16,
     num_individuals: int | None = None,
     identities: str | Path | None = None,
+    regions: str | Path | None = None,
+    frames: slice | range | None = None,
+    fill_gaps: int = 0,
 ) -> Tracks:
     """Find the landmarks of images or of a video, in their pixels. No result is written to disk.
 
@@ -98,8 +105,14 @@ def predict(
         num_individuals: the most animals that a frame shows, for a model with a detector. Tracks
             are better with it. By default one, if the model has only seen single animals.
         identities: a label file that names the individuals in some frames. The tracks then follow
-            these labels, and are sorted by name. By default, ``num_individuals`` is then the number
-            of names.
+            these labels, bear their names, and are sorted by them. By default, ``num_individuals``
+            is then the number of names.
+        regions: a file that lists regions of the frame, such as arenas, each with the most animals
+            that it holds. Tracks stay in their region and bear its name; the rest is ignored.
+        frames: predict only these, such as ``slice(300, 900, 5)`` for every fifth frame from 300
+            up to, but without, 900. Frame ``t`` is still at ``xy[t]``; the others are NaN.
+        fill_gaps: interpolate a point that is missing for at most so many predicted frames, as
+            :meth:`zoo.Tracks.fill_gaps` does. A folder is filled only with ``fps``.
 
     Returns:
         :class:`zoo.Tracks` of T frames, N individuals (1 unless several were
@@ -118,7 +131,8 @@ def predict(
     """
     given = _check_source(source)
     options: dict[str, Any] = {"fps": fps, "min_score": min_score, "smooth": smooth}
-    options["identities"] = identities
+    options |= {"identities": identities, "regions": regions}
+    options |= {"frames": frames, "fill_gaps": fill_gaps}
     predictor = make_predictor(
         model, device, batch_size=batch_size, num_individuals=num_individuals, **options
     )
@@ -145,6 +159,9 @@ def predict_recordings(
     batch_size: int = 16,
     num_individuals: int | None = None,
     identities: str | Path | None = None,
+    regions: str | Path | None = None,
+    frames: slice | range | None = None,
+    fill_gaps: int = 0,
 ) -> Iterator[Tracks]:
     """Yield the tracks of each of several recordings; the model is loaded only once.
 
@@ -155,7 +172,8 @@ def predict_recordings(
     is_one = isinstance(source, (str, os.PathLike)) or hasattr(source, "shape")
     sources = [_check_source(each) for each in cast(Any, [source] if is_one else source)]
     options: dict[str, Any] = {"fps": fps, "min_score": min_score, "smooth": smooth}
-    options["identities"] = identities
+    options |= {"identities": identities, "regions": regions}
+    options |= {"frames": frames, "fill_gaps": fill_gaps}
     predictor = make_predictor(
         model, device, batch_size=batch_size, num_individuals=num_individuals, **options
     )
@@ -185,13 +203,17 @@ def predict_to_files(
     launcher: str = "none",
     num_individuals: int | None = None,
     identities: str | Path | None = None,
+    regions: str | Path | None = None,
+    frames: slice | range | None = None,
+    fill_gaps: int = 0,
     on_error: Callable[[str, Exception], None] | None = None,
 ) -> Iterator[PredictionResult]:
     """Write landmarks and overlays of several inputs; yield each recording when it is finished.
 
     Until then, the points of a video or prepared set are kept in ``NAME_landmarks.unfinished``, so
     that the same call resumes after an interruption. An input that cannot be read, or whose results
-    another command is writing, does not stop the others: its error is raised after them.
+    another command is writing, does not stop the others: its error is raised after them. For
+    several recordings, ``predict_summary.tsv`` lists them, the worst first.
 
     Args:
         ref: as for ``zoo.load``.
@@ -199,7 +221,8 @@ def predict_to_files(
         out: folder for the results, ``NAME_landmarks.*``. An input, or the result of another one,
             is never overwritten, and corrections of an earlier result are kept. The other formats
             of an earlier result are written again.
-        batch_size, smooth, min_score, fps, num_individuals, identities: as for :func:`predict`.
+        batch_size, smooth, min_score, fps, num_individuals, identities, regions, frames, fill_gaps:
+            as for :func:`predict`.
         formats: keys of `zoo.results.track_formats.FORMATS` to write beside the CSV.
         crop: as for :func:`predict`, but the crops are kept in ``out`` and reused.
         video: also write overlays of videos and prepared sets.
@@ -220,7 +243,8 @@ def predict_to_files(
     check_formats(formats)
     rank, world_size = init_independent_ranks(launcher)
     options: dict[str, Any] = {"fps": fps, "min_score": min_score, "smooth": smooth}
-    options["identities"] = identities
+    options |= {"identities": identities, "regions": regions}
+    options |= {"frames": frames, "fill_gaps": fill_gaps}
     predictor = make_predictor(
         ref, None, batch_size=batch_size, num_individuals=num_individuals, **options
     )
@@ -245,6 +269,7 @@ def predict_to_files(
         if world_size > 1:  # a name depends on those before it, and all ranks must agree
             for each in named:
                 folder.result_name(each)
+    summary = Summary(folder.root)
     for path in own:
         if path not in opened:
             folder.result_name(path)  # so that no name changes once this input is mended
@@ -257,12 +282,24 @@ def predict_to_files(
         while pending:  # each is let go, with its timestamps, when it is done
             name, result = folder.result_name(pending[0].path), None
             recording = pending.pop(0)
+            source, is_photo = recording.path, recording.is_single_image
             with left_out.trying(recording.path, announce=is_batch), folder.claim(name):
                 result = _write_results(predictor, path, recording, folder, formats, video)
             del recording
             if result is not None:
                 has_result = True
-                yield result
+                unread = result.stated - result.frames
+                figures = result.frames, result.found, result.doubtful, result.needs_labels
+                summary.add(
+                    name, source, *figures, f"{unread} frames cannot be read" * bool(unread)
+                )
+                if not is_photo:  # thousands of them would each rewrite the table
+                    summary.write(create=is_batch)
+                has_summary = is_batch or summary.path.exists()
+                yield replace(result, summary=summary.path if has_summary else None)
+    for failed, error in left_out.errors.items():
+        summary.add_failure(folder.result_name(Path(failed)), Path(failed), error)
+    summary.write(create=is_batch and (has_result or world_size > 1))
     if on_error is None or not has_result:
         left_out.raise_first()
     else:
@@ -293,6 +330,7 @@ def _check_source(source: Source) -> Path | ImageList:
 
 def _predict_images(predictor: Predictor, images: ImageList, crop: bool) -> Tracks:
     if not crop:
+        _restrict(predictor, images)
         return predictor.run(images, images.path.name).tracks
     if images.is_single_image:
         raise ValueError("crop=True finds what moves, and this is one image. Leave it out.")
@@ -307,13 +345,31 @@ def _predict_images(predictor: Predictor, images: ImageList, crop: bool) -> Trac
 
 
 def _open(predictor: Predictor, path: Path) -> list[Recording]:
-    return open_recordings(path, predictor.preprocess, full_size=predictor.top_down is not None)
+    has_detector = predictor.top_down is not None
+    cuts_regions = predictor.regions is not None and not is_prepared(path)
+    recordings = open_recordings(path, predictor.preprocess, has_detector or cuts_regions)
+    for recording in recordings:
+        _restrict(predictor, recording)
+    return recordings
+
+
+def _restrict(predictor: Predictor, recording: Recording) -> None:
+    """Apply the user's regions and frames; raise ValueError if they do not suit the recording."""
+    regions = predictor.regions
+    if regions is not None and predictor.top_down is None and not recording.is_prepared:
+        for region in (region for region in regions.regions if region.animals > 1):
+            raise ValueError(
+                f"the region '{region.name}' has {region.animals} animals, but this model has no "
+                "detector to tell them apart. Add --crop, or use a model from `keypoint-zoo fit`."
+            )
+    recording.restrict(regions, predictor.part)
 
 
 def _crop_and_open(
     predictor: Predictor, path: Path, crops: Path, left_out: LeftOut | None = None
 ) -> list[Recording]:
-    errors = crop_recording(path, crops, predictor.preprocess.image_size, predictor.crop_scale)
+    size, crop_scale = predictor.preprocess.image_size, predictor.crop_scale
+    errors = crop_recording(path, crops, size, crop_scale, predictor.regions)
     for name, error in errors.items():
         with (left_out or LeftOut(OSError, ValueError)).trying(name):
             raise error
@@ -384,9 +440,10 @@ def _write_results(
     )
     for file in resume_files.values():
         file.unlink()
-    num_frames = len(tracks.xy)
-    counts_absent = recording.is_prepared or predictor.top_down is not None
-    num_absent = int(np.isnan(tracks.xy[..., 0]).all(axis=(1, 2)).sum()) if counts_absent else 0
+    is_missing = np.isnan(tracks.xy[tracks.predicted, ..., 0])
+    num_frames, top_down = len(is_missing), predictor.top_down
+    num_absent = int(is_missing.all(axis=(1, 2)).sum()) if recording.is_prepared or top_down else 0
+    is_counted = tracks.regions is not None or bool(top_down and top_down.given_count)
     return PredictionResult(
         input=input_path,
         table=table,
@@ -402,4 +459,6 @@ def _write_results(
         needs_labels=prediction.needs_labels,
         individuals=tracks.xy.shape[1],
         doubtful=len(tracks.doubtful),
+        found=measure_found(tracks, is_counted),
+        filled=0 if tracks.filled is None else int(tracks.filled.sum()),
     )

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import hashlib
+import json
 import math
-from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 
 from components.data.formats.labels import Labels
+from components.data.formats.regions import Region, Regions, read_regions
 from registry.build import build
 from registry.errors import ConfigError
 from registry.instances import Identities, PossibleIdSwitch
@@ -20,12 +22,20 @@ from registry.io.provenance import digest_files
 from registry.protocols import Tracker, with_defaults
 from registry.runtime.progress import write_line
 from registry.thresholds import DEFAULT_THRESHOLDS
-from zoo.inference.anchors import assign_anchors, read_identities, select_recording
+from zoo.inference.anchors import (
+    assign_anchors,
+    check_fits_regions,
+    complete_names,
+    read_identities,
+    select_part,
+    select_recording,
+    select_region,
+)
 from zoo.inference.chain.appearance import VALUES_PER_KEYPOINT
 from zoo.inference.chain.backend import MIN_PASSES, accelerate
 from zoo.inference.chain.detection import TopDown, WholeFrames
 from zoo.inference.chain.estimates import Estimates
-from zoo.inference.chain.loop import Chain
+from zoo.inference.chain.loop import Chain, frames_per_task, stream_together
 from zoo.inference.chain.pose import PoseEstimator, video_options
 from zoo.inference.chain.resume_file import ResumeFile
 from zoo.inference.chain.temporal_decoding import NUM_PEAKS, decode
@@ -34,6 +44,7 @@ from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES, choose_zoom
 from zoo.inference.diagnostics import Diagnostics
 from zoo.models.model import Model
 from zoo.recordings.frame import Array, Frame
+from zoo.recordings.part import to_part
 from zoo.recordings.recording import Recording
 from zoo.results.tracks import Tracks
 
@@ -51,6 +62,23 @@ class Prediction:
     is_proofread: bool = False  # the tracks follow the identities of an earlier, proofread result
 
 
+@dataclass
+class _Search:
+    """The stages for one region of a recording, or for its whole frames, and what they noticed."""
+
+    chain: Chain
+    tracking: Tracking
+    diagnostics: Diagnostics
+    scores: list[Array] = field(default_factory=list)  # by clip, the mean of each kept instance
+
+
+class _Followed(NamedTuple):
+    """What became of the identities that a person has given in one region or recording."""
+
+    num_poses: int  # that the tracks pass through
+    names: dict[int, str]  # of the individuals that have such a pose
+
+
 class Predictor:
     """A model with the user's options: detect -> crop -> pose -> track -> decode -> ``Tracks``.
 
@@ -59,17 +87,19 @@ class Predictor:
     Args:
         model: a loaded model; it runs on the device that it is on.
         name: that of the model, for messages.
-        batch_size, fps, min_score, smooth, num_individuals, identities: as for :func:`zoo.predict`.
+        batch_size, fps, min_score, smooth, num_individuals, identities, regions, frames, fill_gaps:
+            as for :func:`zoo.predict`.
         amp: whether to autocast to bfloat16.
 
     Attributes:
         top_down: the stage that detects and crops; None if the model has no detector.
+        regions, part: for ``Recording.restrict``, which the caller applies before :meth:`run`.
 
     Raises:
         ConfigError: the model does not find landmarks in images, or ``num_individuals`` is not
             positive or is given for a model without a detector, or its tracker takes no
             ``identities``.
-        ValueError: ``fps`` is not a positive number, or ``identities`` is no such file.
+        ValueError: ``fps`` is not a positive number, or another option is invalid.
     """
 
     def __init__(
@@ -84,7 +114,16 @@ class Predictor:
         num_individuals: int | None = None,
         amp: bool = False,
         identities: str | Path | None = None,
+        regions: str | Path | Regions | None = None,
+        frames: slice | range | None = None,
+        fill_gaps: int = 0,
     ) -> None:
+        if fill_gaps < 0:
+            raise ValueError(f"--fill-gaps must be a number of frames, not {fill_gaps}.")
+        if regions is not None and num_individuals is not None:
+            raise ConfigError("each region has its own number of animals. Leave out --individuals.")
+        self.regions = read_regions(regions) if isinstance(regions, (str, Path)) else regions
+        self.part, self.fill_gaps = to_part(frames), fill_gaps
         if fps is not None and not 0 < fps < math.inf:
             raise ValueError(f"--fps must be a positive number of frames per second, not {fps}.")
         preprocess = model.preprocess
@@ -102,7 +141,7 @@ class Predictor:
         self._labels: Labels | None = None
         if identities is not None:
             self._labels = labels = self._read_identities(identities, name, num_individuals)
-            if num_individuals is None:
+            if num_individuals is None and regions is None:
                 num_individuals = len(labels.individuals)
         if model.instance_detector is not None:
             if num_individuals is not None and num_individuals < 1:
@@ -121,7 +160,8 @@ class Predictor:
             )
         labels = read_identities(path, list(self.model.keypoints["names"]))
         num_named = len(labels.individuals)
-        if (count is None and num_named < 2) or (count or math.inf) < num_named:
+        is_counted = count is not None or self.regions is not None
+        if (not is_counted and num_named < 2) or (count or math.inf) < num_named:
             raise ConfigError(
                 f"'{path}' names the individuals {', '.join(labels.individuals)}. Give the "
                 "number of all animals with --individuals."
@@ -170,10 +210,7 @@ class Predictor:
             return Chain(WholeFrames(self.preprocess, self.batch_size), pose)
         detection = TopDown.of_model(model, self.top_down.given_count)
         zoom = choose_zoom(detection, pose, sample(NUM_ZOOM_FRAMES) if sample else [])
-        use_keyframes = is_video and decodes and detection.num_individuals == 1
-        can_follow = detection.detector.resolves_contacts and pose.takes_guides
-        follows = can_follow and is_video and look_ahead and detection.num_individuals != 1
-        return Chain(detection, pose, use_keyframes, zoom, follows=follows)
+        return _with_shortcuts(Chain(detection, pose, zoom=zoom), is_video and look_ahead)
 
     def make_tracking(self, chain: Chain, is_video: bool) -> Tracking:
         """Return the stage that follows a chain; only a video of several animals has a tracker."""
@@ -200,91 +237,169 @@ class Predictor:
             ConfigError: ``min_score`` is set, but the model has no scores.
         """
         is_video = self.fps is not None or recording.is_from_video()
-        chain = self.make_chain(
-            recording.expected_length(),
+        searches = self._make_searches(recording, is_video)
+        points, switches, followed = [], list[tuple[int, PossibleIdSwitch]](), list[_Followed]()
+        for clip in recording.clips:
+            iter_estimates = partial(self._iter_estimates, searches, recording, clip)
+            if resume_files:
+                file = self._resume_file(resume_files[clip], searches[0].chain, recording, clip)
+                everywhere = file.collect(iter_estimates)
+            else:
+                everywhere = Estimates.concatenate(iter_estimates(0))
+            length = len(everywhere.counts) // len(searches)
+            predicted = recording.predicted_frames(length)
+            given = self._select_identities(recording, length, proofread)
+            columns, followed = list[Array](), []
+            for index, search in enumerate(searches):
+                estimates = everywhere.take_frames(index, len(searches))
+                self._check_estimates(search, recording, estimates, is_video)
+                identities, own = self._track(search, recording, estimates, given)
+                first = sum(column.shape[1] for column in columns)
+                # Doubts of different regions cannot be compared, so they keep their ranks.
+                moments = identities.possible_switches
+                switches += enumerate(_renumber(each, predicted, first) for each in moments)
+                individuals, count = identities.individuals, search.tracking.num_individuals
+                thresholds = self.model.predict_thresholds
+                columns.append(decode(estimates, individuals, count, is_video, thresholds))
+                search.scores.append(estimates.keypoint_scores.mean(axis=1)[individuals >= 0])
+                followed.append(own._replace(names={first + i: n for i, n in own.names.items()}))
+            points.append(columns[0] if len(columns) == 1 else np.concatenate(columns, axis=1))
+        tracks = self._make_tracks(recording, name, recording.merge_clips(points))
+        is_tracked = is_video or all(map(_keeps_identities, searches))
+        tracks = replace(
+            tracks,
+            tracked=is_tracked,
+            doubtful=tuple(moment for _, moment in sorted(switches, key=lambda item: item[0])),
+            individuals=self._name_individuals(recording, tracks, given, followed),
+            predicted_frames=predicted,
+        )
+        tracks, distance = self._filter(tracks, recording, is_video)
+        can_crop = self.crop_scale and self.top_down is None and not recording.is_single_image
+        hint = "Add --crop: it was trained on crops around the moving subject." if can_crop else ""
+        needs_labels = [s.diagnostics.report(np.concatenate(s.scores), hint) for s in searches]
+        remarks = [remark for search in searches for remark in search.diagnostics.ood_remarks]
+        num_followed = sum(each.num_poses for each in followed)
+        is_anchored = self._labels is None and 0 < num_followed == len(proofread or ())
+        return Prediction(tracks, distance, remarks, any(needs_labels), is_anchored)
+
+    def _make_searches(self, recording: Recording, is_video: bool) -> list[_Search]:
+        """Return the stages for each region; for the whole frame if there are none."""
+        regions = None if recording.is_prepared else recording.regions  # a set has been cut
+
+        def sample(count: int) -> list[Frame]:
+            frames = recording.sample(count)
+            if regions is None:
+                return frames
+            # One zoom serves all regions, since an empty one cannot tell the size of its animals.
+            fitting = (f.image for f in frames if f.image.shape[1::-1] == regions.frame_size)
+            return [Frame(regions.paint_outside(image)) for image in fitting]
+
+        length = recording.expected_length()
+        whole = self.make_chain(
+            length and length * (len(regions.regions) if regions else 1),
             is_video=is_video,
             look_ahead=True,
             detect=not recording.is_prepared,
-            sample=recording.sample,
+            sample=sample,
         )
-        if (zoom := chain.zoom) != 1 and not (self.top_down and self.top_down.detector.any_size):
+        if (zoom := whole.zoom) != 1 and not (self.top_down and self.top_down.detector.any_size):
             write_line(
                 f"{recording.path}: the animals seem {zoom:g} times as large as in training."
             )
-        tracking = self.make_tracking(chain, is_video or recording.is_numbered())
-        has_several_images = recording.is_images and (recording.expected_length() or 0) > 1
-        chain = replace(
-            chain,
-            zoom_each=chain.detection.is_top_down and not is_video and has_several_images,
-            describes=tracking.tracker is not None and self._tracker.uses_appearance,
-        )
-        diagnostics, is_anchored = Diagnostics(chain, recording), False
-        thresholds = self.model.predict_thresholds
-        points, scores, switches = [], [], list[PossibleIdSwitch]()
-        for clip in recording.clips:
-            iter_estimates = partial(self._iter_estimates, chain, recording, clip, diagnostics)
-            if resume_files:
-                file = self._resume_file(resume_files[clip], chain, recording, clip)
-                estimates = file.collect(iter_estimates)
-            else:
-                estimates = Estimates.concatenate(iter_estimates(0))
-            if not len(estimates.scores):
+        chains = [_in_region(whole, r, is_video) for r in regions.regions] if regions else [whole]
+        is_ordered = is_video or recording.is_numbered()
+        trackings = [self.make_tracking(chain, is_ordered) for chain in chains]
+        has_several_images = recording.is_images and (length or 0) > 1
+        is_tracked = any(tracking.tracker is not None for tracking in trackings)
+        zoom_each = whole.detection.is_top_down and not is_video and has_several_images
+        describes = is_tracked and self._tracker.uses_appearance
+        chains = [replace(chain, zoom_each=zoom_each, describes=describes) for chain in chains]
+        return [_Search(c, t, Diagnostics(c, recording)) for c, t in zip(chains, trackings)]
+
+    def _check_estimates(
+        self, search: _Search, recording: Recording, estimates: Estimates, is_video: bool
+    ) -> None:
+        """Say if no animal was found, and give up tracking in images that seem unrelated."""
+        name, tracking = search.diagnostics.name, search.tracking
+        if not len(estimates.scores):
+            write_line(f"{name}: no animal was found. If it shows one, it needs labels.")
+        if not is_video and not (tracking.tracker and self._is_sequence(recording, estimates)):
+            search.tracking = replace(tracking, tracker=None)
+            if len(estimates.counts) > 1 and estimates.counts.max() > 1:
                 write_line(
-                    f"{recording.path}: no animal was found. If it shows one, it needs labels."
+                    f"{name}: the animals are not tracked, since the images seem unrelated. If "
+                    "they are the frames of one recording, add --fps."
                 )
-            if not is_video and not (tracking.tracker and self._is_sequence(recording, estimates)):
-                tracking = replace(tracking, tracker=None)
-                if len(estimates.counts) > 1 and estimates.counts.max() > 1:
-                    write_line(
-                        f"{recording.path}: the animals are not tracked, since the images seem "
-                        "unrelated. If they are the frames of one recording, add --fps."
-                    )
-            identities, is_anchored = self._track(tracking, recording, estimates, proofread)
-            individuals = identities.individuals
-            points.append(
-                decode(estimates, individuals, tracking.num_individuals, is_video, thresholds)
+
+    def _select_identities(
+        self, recording: Recording, length: int, proofread: Labels | None
+    ) -> Labels | None:
+        """Return the poses that the tracks must follow in the ``length`` frames that were read."""
+        given = proofread
+        if self._labels is not None:
+            given = select_recording(self._labels, self._labels_file, recording, length)
+            if recording.regions is not None:
+                check_fits_regions(given, recording.regions, self._labels_file)
+        return None if given is None else select_part(given, recording.predicted_frames(length))
+
+    def _track(
+        self, search: _Search, recording: Recording, estimates: Estimates, given: Labels | None
+    ) -> tuple[Identities, _Followed]:
+        """Return the identities in one region, and how they follow the given ones."""
+        tracking, region = search.tracking, search.chain.region
+        fps = self.fps or recording.stated_fps()
+        if fps and recording.part is not None:
+            fps /= recording.part.step
+        if given is not None and region is not None:
+            given = select_region(
+                given, region, region.individuals if self._labels is None else None
             )
-            scores.append(estimates.keypoint_scores.mean(axis=1)[individuals >= 0])
-            switches += identities.possible_switches
-        tracks = self._make_tracks(recording, name, recording.merge_clips(points))
-        is_tracked = is_video or not chain.detection.is_top_down or tracking.tracker is not None
-        tracks, distance = replace(tracks, tracked=is_tracked, doubtful=tuple(switches)), None
+        if given is not None and region is not None and region.animals == 1:
+            names = dict(enumerate(given.individuals))
+            return tracking.track(estimates, fps), _Followed(len(given), names)
+        if given is None or tracking.tracker is None or not self._tracker.uses_anchors:
+            if self._labels is not None:
+                name = search.diagnostics.name
+                write_line(f"{name}: --identities is ignored, since nothing is tracked.")
+            return tracking.track(estimates, fps), _Followed(0, {})
+        anchors = assign_anchors(given, estimates)
+        anchors[anchors >= (tracking.num_individuals or math.inf)] = -1
+        identities = tracking.track(estimates, fps, anchors)
+        kept = anchors[(anchors >= 0) & (anchors == identities.individuals)].tolist()
+        return identities, _Followed(len(kept), {i: given.individuals[i] for i in kept})
+
+    def _name_individuals(
+        self, recording: Recording, tracks: Tracks, given: Labels | None, followed: list[_Followed]
+    ) -> Sequence[str]:
+        """Return the tracks' names; one takes a given name only if it follows such a pose."""
+        numbers = [str(index + 1) for index in range(tracks.xy.shape[1])]
+        names = numbers if recording.regions is None else recording.regions.individuals
+        if self._labels is not None and given is not None:
+            known = {index: name for each in followed for index, name in each.names.items()}
+            names = complete_names([known.get(index) for index in range(len(names))], names)
+            write_line(
+                f"{recording.path}: {self._labels_file} has {len(given)} poses in it, and the "
+                f"tracks follow {sum(each.num_poses for each in followed)}. The individuals are, "
+                f"in order: {', '.join(names)}."
+            )
+        return () if names == numbers and recording.regions is None else tuple(names)
+
+    def _filter(
+        self, tracks: Tracks, recording: Recording, is_video: bool
+    ) -> tuple[Tracks, float | None]:
+        """Smooth the tracks and fill their gaps; also return how far smoothing moved the points."""
+        distance = None
         if self.smooth > 1 and recording.is_images and self.fps is None:
             write_line(f"{recording.path}: images are smoothed only as a recording, with --fps.")
         elif self.smooth > 1:
             tracks, distance = tracks.smoothed(self.smooth)
-        can_crop = self.crop_scale and self.top_down is None and not recording.is_single_image
-        hint = "Add --crop: it was trained on crops around the moving subject." if can_crop else ""
-        needs_labels = diagnostics.report(np.concatenate(scores), hint)
-        return Prediction(tracks, distance, diagnostics.ood_remarks, needs_labels, is_anchored)
-
-    def _track(
-        self,
-        tracking: Tracking,
-        recording: Recording,
-        estimates: Estimates,
-        proofread: Labels | None,
-    ) -> tuple[Identities, bool]:
-        """Return the identities, and whether they follow all of the proofread ones."""
-        fps, labels = self.fps or recording.stated_fps(), self._labels
-        given = proofread
-        if labels is not None:
-            given = select_recording(labels, self._labels_file, recording, len(estimates.counts))
-        if given is None or tracking.tracker is None or not self._tracker.uses_anchors:
-            if labels is not None:
-                write_line(f"{recording.path}: --identities is ignored, since nothing is tracked.")
-            return tracking.track(estimates, fps), False
-        anchors = assign_anchors(given, estimates)
-        anchors[anchors >= (tracking.num_individuals or math.inf)] = -1
-        identities = tracking.track(estimates, fps, anchors)
-        num_kept = int(((anchors >= 0) & (anchors == identities.individuals)).sum())
-        if labels is not None:
+        if self.fill_gaps and not is_video:
             write_line(
-                f"{recording.path}: {self._labels_file} has {len(given)} poses in it, and the "
-                f"tracks follow {num_kept}. The individuals are, in order: "
-                f"{', '.join(labels.individuals)}."
+                f"{recording.path}: gaps of images are filled only as a recording, with --fps."
             )
-        return identities, labels is None and 0 < num_kept == len(given)
+        elif self.fill_gaps:
+            tracks = tracks.fill_gaps(self.fill_gaps)
+        return tracks, distance
 
     def check_min_score(self, scores: Array) -> None:
         """Raise ConfigError if ``min_score`` is set, but the scores of some keypoints are NaN."""
@@ -292,23 +407,32 @@ class Predictor:
             raise ConfigError("this model has no confidence scores. Leave out --min-score.")
 
     def _iter_estimates(
-        self, chain: Chain, recording: Recording, clip: int, diagnostics: Diagnostics, start: int
+        self, searches: Sequence[_Search], recording: Recording, clip: int, start: int
     ) -> Iterator[Estimates]:
-        """Yield the estimates of a clip from frame ``start`` on, a few frames at a time."""
-        first = start
-        if chain.detection.is_top_down and recording.size is not None:
+        """Yield the estimates of a clip, a few frames at a time, but for the first ``start``.
+
+        With regions, each region of a frame counts as a frame of the estimates.
+        """
+        chains = [search.chain for search in searches]
+        first = start // len(chains)
+        if chains[0].detection.is_top_down and recording.size is not None:
             # A resumed run begins where a task does, so that it has the same keyframes.
-            first -= start % chain.detection.frames_per_task(recording.size)
-        for step in chain.stream(recording.iter_frames(clip, first)):
-            if new := step.estimates[max(start - first, 0) :]:
+            first -= first % frames_per_task(chains, recording.size)
+        for steps in stream_together(chains, recording.iter_frames(clip, first)):
+            found = [each for frame in zip(*(step.estimates for step in steps)) for each in frame]
+            if new := found[max(start - first * len(chains), 0) :]:
                 estimates = Estimates.concatenate(new)
                 self.check_min_score(estimates.keypoint_scores)
                 yield estimates
-            diagnostics.add(step, first)
-            first += len(step.estimates)
+            for search, step in zip(searches, steps):
+                search.diagnostics.add(step, first)
+            first += len(steps[0].estimates)
 
     def _make_tracks(self, recording: Recording, name: str, points: Array) -> Tracks:
-        """Return the tracks of points (T, N, K, 3), whose low scores it blanks in place."""
+        """Return the tracks of points (T, N, K, 3), of which it blanks the unwanted in place."""
+        if (regions := recording.regions) is not None:
+            for index, track in enumerate(points.swapaxes(0, 1)):
+                track[~regions.region_of(index).contains(track)] = np.nan
         points[points[..., 2] < self.min_score, :2] = np.nan
         num_frames = len(points)
         fps, times = recording.timing(num_frames, self.fps)
@@ -325,6 +449,7 @@ class Predictor:
             fps=fps,
             times=times,
             calibrated=bool(self.model.calibrated),
+            regions=regions,
         )
 
     @cached_property
@@ -353,6 +478,10 @@ class Predictor:
             rest += " as displayed"  # the keys without this are of frames in another orientation
         if self.model.predict_thresholds != DEFAULT_THRESHOLDS:
             rest += f" {self.model.predict_thresholds}"
+        if recording.regions is not None:
+            rest += f" {json.dumps(recording.regions.to_dict())}"
+        if recording.part is not None:
+            rest += f" {recording.part}"
         file = recording.data_file.absolute()
         if file not in self._input_digests:
             self._input_digests[file] = digest_files([file])
@@ -368,3 +497,39 @@ class Predictor:
         if sizes is None or np.ptp(sizes, axis=0).any():
             return False
         return is_continuous(estimates, self.model.predict_thresholds.max_sequence_step)
+
+
+def _with_shortcuts(chain: Chain, looks_ahead: bool) -> Chain:
+    """Return a chain with a detector that, in a video, spares it where the animals allow."""
+    detection, pose = chain.detection, chain.pose
+    assert isinstance(detection, TopDown)
+    is_single = detection.num_individuals == 1
+    can_follow = detection.detector.resolves_contacts and pose.takes_guides
+    return replace(
+        chain,
+        use_keyframes=looks_ahead and pose.num_peaks > 1 and is_single,
+        follows=looks_ahead and can_follow and not is_single,
+    )
+
+
+def _in_region(chain: Chain, region: Region, is_video: bool) -> Chain:
+    """Return a chain that sees only a region, and keeps at most its number of animals."""
+    if not isinstance(chain.detection, TopDown):
+        return replace(chain, region=region)
+    detection = replace(chain.detection, given_count=region.animals, may_be_empty=True)
+    return _with_shortcuts(replace(chain, detection=detection, region=region), is_video)
+
+
+def _keeps_identities(search: _Search) -> bool:
+    """Return whether an individual is the same animal in all images."""
+    region = search.chain.region
+    is_alone = not search.chain.detection.is_top_down or (
+        region is not None and region.animals == 1
+    )
+    return is_alone or search.tracking.tracker is not None
+
+
+def _renumber(moment: PossibleIdSwitch, predicted: Array | None, first: int) -> PossibleIdSwitch:
+    """Return a moment with its frame in the recording, and individuals counted from ``first``."""
+    frame = moment.frame if predicted is None else int(predicted[moment.frame])
+    return replace(moment, frame=frame, individuals=tuple(first + i for i in moment.individuals))

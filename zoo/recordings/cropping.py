@@ -7,7 +7,9 @@ import hashlib
 from collections.abc import Iterable, Sequence
 from itertools import chain
 from pathlib import Path
+from typing import Any
 
+from components.data.formats.regions import Regions
 from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.sources.find_clips import Clip, find_clips
 from components.data.store.reader import STORE_FILE, FrameStore
@@ -21,7 +23,7 @@ FINGERPRINT_FILE = "recordings.sha256"  # beside the crops: identifies the files
 
 
 def crop_recording(
-    path: Path, folder: Path, size: int, crop_scale: float | None
+    path: Path, folder: Path, size: int, crop_scale: float | None, regions: Regions | None = None
 ) -> dict[str, Exception]:
     """Crop a recording to its moving subjects, as ``keypoint-zoo prepare video`` does.
 
@@ -31,6 +33,7 @@ def crop_recording(
             unless a recording has changed since.
         size: side of the stored crops.
         crop_scale: side of a crop in lengths of its subject; None for the default.
+        regions: in which to look for the subjects. Crops of other regions are made again.
 
     Returns:
         For each recording of a folder that has no crops, an error that says why.
@@ -38,15 +41,17 @@ def crop_recording(
     from components.data.store.writer import prepare
     from registry.build import build
 
-    options = {"raw": str(path.absolute()), "crop_scale": crop_scale or DEFAULT_CROP_SCALE}
+    wanted = str(path.absolute()), crop_scale or DEFAULT_CROP_SCALE
+    options: dict[str, Any] = dict(zip(("raw", "crop_scale"), wanted))
+    if regions is not None:
+        options["regions"] = regions.to_dict()
     reader = build({"type": "readers/video", **options}, "readers/video", "readers")
     # --out may lie inside the input folder
     reader.recordings = [c for c in reader.recordings if not _is_overlay(c, path, folder.parent)]
-    _discard_outdated_crops(folder, path, reader.recordings)
+    _discard_outdated_crops(folder, path, reader.recordings, regions)
     store = None
     with contextlib.suppress(OSError, ValueError):  # missing, or interrupted
         store = FrameStore(folder)
-    wanted = tuple(options.values())
     if store is None or (store.about["options"].get("raw"), store.crop_scale) != wanted:
         prepare(reader, folder, origin={"reader": "video", "options": options}, image_size=size)
         store = FrameStore(folder)
@@ -87,14 +92,17 @@ def _is_overlay(clip: Clip, input_path: Path, out: Path) -> bool:
     return is_result and file.resolve() != input_path.resolve()
 
 
-def _discard_outdated_crops(folder: Path, input_path: Path, recordings: Sequence[Clip]) -> None:
-    """Delete the crops of an input whose files were changed, added or removed; record its state."""
+def _discard_outdated_crops(
+    folder: Path, input_path: Path, recordings: Sequence[Clip], regions: Regions | None
+) -> None:
+    """Delete the crops of an input whose files or regions have changed; record its state."""
     clips = [clip.paths[:1] if clip.one_file else clip.paths for clip in recordings]
     # The paths count too, because they name the clips and the frames.
     content = ascii([([str(file) for file in files], _digest(files)) for files in clips])
     # Earlier releases cropped these in another orientation, and their fingerprints must differ.
     is_reoriented = any(map(_is_mirrored_or_oblique, recordings))
     content += " as displayed" * is_reoriented
+    content += ascii(regions.to_dict()) if regions else ""
     prefix = f"{str(input_path.absolute())!a} "
     fingerprint = prefix + hashlib.sha256(content.encode()).hexdigest()
     fingerprint_file = folder / FINGERPRINT_FILE
@@ -102,8 +110,15 @@ def _discard_outdated_crops(folder: Path, input_path: Path, recordings: Sequence
         stored = fingerprint_file.read_text(encoding="ascii", errors="replace")
         if stored == fingerprint or not stored.startswith(prefix):  # `prepare` refuses the latter
             return
-        if is_reoriented or stored != prefix + _former_digest(chain.from_iterable(clips)):
-            write_line(f"{input_path} has changed since it was cropped, so it is cropped again.")
+        if (
+            is_reoriented
+            or regions
+            or stored != prefix + _former_digest(chain.from_iterable(clips))
+        ):
+            write_line(
+                f"{input_path} has changed since it was cropped, or its regions have, so it is "
+                "cropped again."
+            )
             for file in folder.glob(f"{STORE_FILE}*"):  # with the journal of an interrupted write
                 file.unlink()
     with atomic_write(fingerprint_file) as temporary:

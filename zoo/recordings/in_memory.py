@@ -14,6 +14,7 @@ from PIL import Image, ImageOps
 from torch import Tensor
 
 from components.data.formats.frame_names import FrameNames
+from components.data.formats.regions import Regions
 from components.data.media.bit_depth import estimate_white_level, sample_indices, to_uint8
 from components.data.media.files import is_image
 from components.data.media.images import read_frame
@@ -21,7 +22,8 @@ from registry.data.loader import evenly_spaced
 from registry.runtime.progress import track_progress
 from zoo.models.preprocess import RANGE_TOLERANCE
 from zoo.recordings.frame import Array, Frame
-from zoo.recordings.recording import Recording, check_exists
+from zoo.recordings.part import check_not_empty, limit
+from zoo.recordings.recording import Recording, check_exists, complete_sizes
 
 NAME = "images"  # of such a recording, in messages and in the names of its frames
 CHANNELS = (1, 3, 4)  # gray, RGB and RGBA
@@ -55,9 +57,20 @@ class ImageList(Recording):
         """Whether it is one image."""
         return len(self._items) == 1
 
+    def restrict(self, regions: Regions | None, part: range | None) -> None:
+        """Limit it; the numbers of a part are indices of the list."""
+        check_not_empty(part, len(self._items), NAME)
+        super().restrict(regions, part)
+        length = self._indices[-1] + 1
+        self.images, self._sizes = self.images[:length], self._sizes[:length]
+
+    @property
+    def _indices(self) -> range:
+        return limit(self.part, len(self._items))
+
     def expected_length(self) -> int:
         """Return the number of images."""
-        return len(self._items)
+        return len(self._indices)
 
     def is_numbered(self) -> bool:
         """Return whether the order may be that of time; of files, only their names tell."""
@@ -89,26 +102,30 @@ class ImageList(Recording):
 
     def sample(self, count: int) -> list[Frame]:
         """Return up to ``count`` images from all over the list."""
-        return [Frame(self.read_image(t)) for t in evenly_spaced(len(self._items), count)]
+        indices = self._indices
+        return [Frame(self.read_image(indices[i])) for i in evenly_spaced(len(indices), count)]
 
     def iter_frames(self, clip: int, start: int) -> Iterator[Frame]:
         """Yield the images at their own sizes; none is left out, so that each keeps its index."""
-        indices = range(start, len(self._items))
+        indices = self._indices[start:]
         for t in indices if self.is_single_image else track_progress(indices, len(indices), NAME):
             image = self.read_image(t)
             self._sizes[t] = image.shape[1], image.shape[0]
+            if self.regions is not None:
+                self.regions.check_size(self._sizes[t].tolist(), f"image {t}")
             yield Frame(image)
 
     def frame_names(self, name: str, num_frames: int) -> Sequence[str]:
         """Return the names of the files, or their paths if names repeat; else numbers."""
         if not self.images:
             return FrameNames(NAME, num_frames)
-        names = [image.name for image in self.images]
-        return names if len(set(names)) == len(names) else [i.as_posix() for i in self.images]
+        images = self.images[:num_frames]
+        names = [image.name for image in images]
+        return names if len(set(names)) == len(names) else [i.as_posix() for i in images]
 
     def frame_sizes(self, num_frames: int) -> Array:
         """Return the size of each image."""
-        return self._sizes
+        return complete_sizes(self._sizes)
 
     def media(self) -> str | list[str]:
         """Return the absolute paths of the images; "" unless all are files."""

@@ -8,13 +8,16 @@ from pathlib import Path
 import numpy as np
 
 from components.data.formats.frame_names import FrameNames
+from components.data.formats.regions import Regions, parse_regions
 from components.data.media.files import VIDEO_SUFFIXES, is_video, natural_sort_key
 from components.data.media.images import image_size
 from components.data.media.resize import fit_affine
+from components.data.sources.instance_crops import INSTANCE_CLIPS
 from components.data.store.reader import STORE_FILE, FrameStore
 from registry.assignment import match
 from registry.runtime.progress import track_progress
 from zoo.recordings.frame import Array, Frame
+from zoo.recordings.part import check_not_empty, limit
 from zoo.recordings.recording import Recording, list_images, video_size
 
 
@@ -23,6 +26,8 @@ class PreparedRecording(Recording):
 
     Clips that overlap in time are different individuals; one that starts after another has ended
     may continue it. Frames that no clip covers stay on the time axis, without points.
+
+    A set that was prepared with regions has these, and each clip belongs to one of them.
     """
 
     is_prepared = True
@@ -34,7 +39,37 @@ class PreparedRecording(Recording):
         self._times: Array | None = None
         self._indices: Array | None = None
         self._file_names: list[str] = []  # empty if frames are numbered, as those of a video
-        self._rows: list[Array] = []  # of each clip, the positions of its frames on the time axis
+        self._rows: dict[int, Array] = {}  # by clip, the positions of its frames on the time axis
+        self._length = 0  # of the time axis, once it is made
+        if stored := store.about.get("options", {}).get("regions"):
+            self.regions = parse_regions(stored)
+
+    def restrict(self, regions: Regions | None, part: range | None) -> None:
+        """Limit it to a part; regions must be those that the set was prepared with."""
+        if regions is not None and regions != self.regions:
+            raise ValueError(
+                f"'{self.store.root}' was not prepared with these regions. Give the recording "
+                "itself, or prepare it again with --regions."
+            )
+        self.part = part
+        if part is not None:
+            check_not_empty(part, self._index(), self.path)
+            self.clips = [clip for clip in self.clips if len(self._chosen(clip))]
+            if not self.clips:
+                raise ValueError(f"'{self.path}' has no crop in these --frames. Give others.")
+            self._length = limit(part, self._length)[-1] + 1
+            self.images = self.images[: self._length]
+            self._file_names = self._file_names[: self._length]
+
+    def predicted_frames(self, count: int) -> Array | None:
+        """Return the frames of the part, also those that no clip covers."""
+        return None if self.part is None else np.array(limit(self.part, self._length))
+
+    def _chosen(self, clip: int) -> Array:
+        """Return the indices of those frames of a clip that are in the part."""
+        if self.part is None:
+            return np.arange(self.store.lengths[clip])
+        return np.flatnonzero([row in self.part for row in self._rows[clip].tolist()])
 
     @property
     def data_file(self) -> Path:
@@ -47,14 +82,14 @@ class PreparedRecording(Recording):
 
     def iter_frames(self, clip: int, start: int) -> Iterator[Frame]:
         """Yield the stored crops, each with its place in the recording."""
-        indices = range(start, int(self.store.lengths[clip]))
+        indices = self._chosen(clip)[start:].tolist()
         for t in track_progress(indices, len(indices), self.store.name(clip)):
             affine = fit_affine((0, 0), crop=self.store.window(clip, t))
             yield Frame(self.store.image(clip, t), affine)
 
     def expected_length(self) -> int:
         """Return the number of stored crops."""
-        return sum(int(self.store.lengths[clip]) for clip in self.clips)
+        return sum(len(self._chosen(clip)) for clip in self.clips)
 
     def is_from_video(self) -> bool:
         """Return whether the set was made of a video, which may be gone."""
@@ -64,18 +99,42 @@ class PreparedRecording(Recording):
 
     def merge_clips(self, points: Sequence[Array]) -> Array:
         """Assign the clips to individuals; NaN where an individual is absent."""
-        stored_names = (name for clip in self.clips for name in self._stored_names(clip))
-        is_numbered = all(name.isdecimal() and name == f"{int(name):06d}" for name in stored_names)
-        num_frames = self._index_video() if is_numbered else self._index_images()
-        spans = [(int(rows[0]), int(rows[-1]) + 1) for rows in self._rows]
-        order = sorted(range(len(spans)), key=spans.__getitem__)
-        centres = [self._first_and_last_centre(self.clips[i]) for i in order]
-        individuals = list(assign_individuals([spans[i] for i in order], centres))
-        shape = num_frames, max(individuals) + 1, *points[0].shape[2:]
-        merged = np.full(shape, np.nan, np.float32)
-        for i, individual in zip(order, individuals):
-            merged[self._rows[i], individual] = points[i][:, 0]
+        by_clip, shape = dict(zip(self.clips, points)), (self._index(), *points[0].shape[2:])
+        if self.regions is None:
+            return self._merge(by_clip, shape)
+        columns = []
+        for region in self.regions.regions:
+            own = {c: xy for c, xy in by_clip.items() if self._region_name(c) == region.name}
+            columns.append(self._merge(own, shape, region.animals))
+        return np.concatenate(columns, axis=1)
+
+    def _merge(
+        self, by_clip: dict[int, Array], shape: tuple[int, ...], count: int | None = None
+    ) -> Array:
+        """Return (T, N, K, 3), given the shape (T, K, 3), and N unless the clips are to tell it."""
+        spans = {
+            clip: (int(self._rows[clip][0]), int(self._rows[clip][-1]) + 1) for clip in by_clip
+        }
+        clips = sorted(spans, key=spans.__getitem__)
+        centres = list(map(self._first_and_last_centre, clips))
+        individuals = list(assign_individuals([spans[clip] for clip in clips], centres))
+        merged = np.full((shape[0], count or max(individuals) + 1, *shape[1:]), np.nan, np.float32)
+        for clip, individual in zip(clips, individuals):
+            merged[self._rows[clip][self._chosen(clip)], individual] = by_clip[clip][:, 0]
         return merged
+
+    def _region_name(self, clip: int) -> str | None:
+        """Return the REGION of ``RECORDING/REGION/N``; None for a clip of labelled instances."""
+        name = self.store.name(clip)
+        return None if INSTANCE_CLIPS in name else name.split("/")[-2]
+
+    def _index(self) -> int:
+        """Make the time axis, unless that is done; return its length."""
+        if not self._length:
+            names = (name for clip in self.clips for name in self._stored_names(clip))
+            is_numbered = all(name.isdecimal() and name == f"{int(name):06d}" for name in names)
+            self._length = self._index_video() if is_numbered else self._index_images()
+        return self._length
 
     def frame_names(self, name: str, num_frames: int) -> Sequence[str]:
         """Return ``name/000000``, ... or ``name/FILE``."""
@@ -108,8 +167,8 @@ class PreparedRecording(Recording):
 
     def _index_video(self) -> int:
         """Make the time axis from frame numbers; return its length."""
-        self._rows = [np.fromiter(map(int, self._stored_names(c)), np.int64) for c in self.clips]
-        num_frames = max(int(rows.max()) for rows in self._rows) + 1
+        self._rows = {c: np.fromiter(map(int, self._stored_names(c)), np.int64) for c in self.clips}
+        num_frames = max(int(rows.max()) for rows in self._rows.values()) + 1
         times = self.store.recording_timestamps(self.clips[0])
         if times is None and self.reader is not None:
             times = self.reader.timestamps()
@@ -131,7 +190,7 @@ class PreparedRecording(Recording):
         self.images = [self.path / name for name in self._file_names]
         row_by_name = {name: row for row, name in enumerate(self._file_names)}
         for clip in self.clips:
-            self._rows.append(np.array([row_by_name[name] for name in self._stored_names(clip)]))
+            self._rows[clip] = np.array([row_by_name[name] for name in self._stored_names(clip)])
         index_by_name = {name: index for index, name in enumerate(on_disk)}
         if names <= index_by_name.keys():
             self._indices = np.array([index_by_name[name] for name in self._file_names])

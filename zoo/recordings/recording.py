@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import re
 from abc import ABC, abstractmethod
+from array import array
 from collections.abc import Iterator, Sequence
 from itertools import islice
 from pathlib import Path
@@ -14,6 +15,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.formats.frame_names import FrameNames
+from components.data.formats.regions import Regions
 from components.data.media.downscale import MIN_PIXELS, iter_downscaled
 from components.data.media.files import VIDEO_SUFFIXES, is_image, is_video, natural_sort_key
 from components.data.media.images import read_frame, read_image
@@ -25,6 +27,7 @@ from registry.data.out_of_distribution import NUM_CHECKED_IMAGES
 from registry.runtime.progress import track_progress, write_line
 from zoo.models.preprocess import Preprocess
 from zoo.recordings.frame import Array, Frame
+from zoo.recordings.part import check_not_empty, limit
 
 TIMESTAMP_RESOLUTION_S = 1e-3  # of the coarsest common container, Matroska
 
@@ -38,6 +41,7 @@ class Recording(ABC):
         reader: the video, if the recording is one and still exists.
         images: the file of each frame, if the recording is made of image files.
         size: the width and height of its frames, if that is known before they are read.
+        regions, part: to which `restrict` has limited it; None for all of it.
         is_images: whether it was given as image files, which may be unrelated photographs.
         is_prepared: whether its frames come from a prepared set, each cropped to one individual.
     """
@@ -47,6 +51,8 @@ class Recording(ABC):
     reader: VideoReader | None = None
     images: Sequence[Path] = ()
     size: tuple[int, int] | None = None
+    regions: Regions | None = None
+    part: range | None = None
     is_images: ClassVar[bool] = False
     is_prepared: ClassVar[bool] = False
 
@@ -60,9 +66,23 @@ class Recording(ABC):
         """The file that the frames are read from."""
         return self.path
 
+    def restrict(self, regions: Regions | None, part: range | None) -> None:
+        """Limit the recording to regions of its frames, and to the frames with some numbers.
+
+        Raises:
+            ValueError: it is known by now that its frames have another size, or are too few.
+        """
+        if regions is not None and self.size is not None:
+            regions.check_size(self.size, self.path)
+        self.regions, self.part = regions, part
+
+    def predicted_frames(self, count: int) -> Array | None:
+        """Return where the ``count`` frames of a pass are on the time axis; None without a part."""
+        return None if self.part is None else np.array(self.part[:count])
+
     @abstractmethod
     def iter_frames(self, clip: int, start: int) -> Iterator[Frame]:
-        """Yield the frames of a clip from index ``start`` on, with a progress bar."""
+        """Yield a clip's frames in `part`, but for the first ``start``, with a progress bar."""
 
     @abstractmethod
     def frame_names(self, name: str, num_frames: int) -> Sequence[str]:
@@ -74,7 +94,8 @@ class Recording(ABC):
 
     def expected_length(self) -> int | None:
         """Return about the number of frames in all clips without decoding any; None if unknown."""
-        return len(self.images) if self.reader is None else self.reader.expected_length or None
+        length = len(self.images) if self.reader is None else self.reader.expected_length or None
+        return length and len(limit(self.part, length))
 
     def stated_fps(self) -> float | None:
         """Return the nominal frame rate of its video; None if there is none."""
@@ -87,9 +108,9 @@ class Recording(ABC):
     def sample(self, count: int) -> list[Frame]:
         """Return up to ``count`` frames from all over the recording, at their own size."""
         if self.reader is not None:
-            return [Frame(image) for image in self.reader.sample(count)]
-        frames = []
-        for t in evenly_spaced(len(self.images), count):
+            return [Frame(image) for image in self.reader.sample(count, self.part)]
+        frames, indices = [], limit(self.part, len(self.images))
+        for t in (indices[i] for i in evenly_spaced(len(indices), count)):
             with contextlib.suppress(OSError):  # the pass over all frames reports it
                 frames.append(Frame(self.read_image(t)))
         return frames
@@ -109,8 +130,15 @@ class Recording(ABC):
         return self.is_images and len(self.images) > 1 and len(patterns) == 1
 
     def merge_clips(self, points: Sequence[Array]) -> Array:
-        """Merge the points of each clip, (length, n, K, 3), into (T, N, K, 3)."""
-        return points[0]
+        """Merge the points of each clip, (length, n, K, 3), into (T, N, K, 3).
+
+        The time axis of a part begins at frame 0, and ends with the last frame of the part.
+        """
+        if (rows := self.predicted_frames(len(points[0]))) is None:
+            return points[0]
+        merged = np.full((rows[-1] + 1, *points[0].shape[1:]), np.nan, np.float32)
+        merged[rows] = points[0]
+        return merged
 
     def timing(self, num_frames: int, fps: float | None) -> tuple[float | None, Array | None]:
         """Return the frame rate and the times (T,) in seconds, once the clips are merged.
@@ -121,6 +149,7 @@ class Recording(ABC):
                 is ignored.
         """
         if (times := self.timestamps()) is not None:
+            times = times[:num_frames]
             if fps is not None:
                 write_line(f"{self.path}: --fps is ignored, since it has its own timestamps.")
             return _frame_rate(times, self.stated_fps()), times
@@ -129,7 +158,7 @@ class Recording(ABC):
         if (indices := self.frame_indices(num_frames)) is None:
             write_line(f"{self.path}: --fps is ignored, since the folder's frames are gone.")
             return None, None
-        return fps, indices / fps
+        return fps, indices[:num_frames] / fps
 
     def timestamps(self) -> Array | None:
         """Return the recording's own times (T,) in seconds; None if it has none."""
@@ -167,11 +196,18 @@ class VideoRecording(Recording):
         self.path, self.reader = path, VideoReader(path)
         self.size = width, height = video_size(self.reader)
         self._downscaled_size = None
+        self._part_times_ms: array[float] | None = None
         if preprocess and preprocess.fit == "stretch" and preprocess.crop is None:
             self._downscaled_size = preprocess.image_size if width * height >= MIN_PIXELS else None
 
     def iter_frames(self, clip: int, start: int) -> Iterator[Frame]:
-        """Yield the frames; those before ``start`` are decoded too, for their timestamps."""
+        """Yield the frames; those before ``start`` are decoded too, for their timestamps.
+
+        Raises:
+            ValueError: the video ends before its part begins.
+        """
+        if self.part is not None:
+            return islice(self._iter_part(self.part), start, None)
         if self._downscaled_size is None:
             self.reader.skip_color_if_gray()
             images, affine = self.reader.iter_gray_or_rgb(), None
@@ -180,6 +216,15 @@ class VideoRecording(Recording):
             affine = fit_affine(self.size)
         images = track_progress(images, self.reader.expected_length, str(self.path))
         return (Frame(image, affine) for image in islice(images, start, None))
+
+    def _iter_part(self, part: range) -> Iterator[Frame]:
+        if (side := self._downscaled_size) is None:
+            self.reader.skip_color_if_gray()
+        times_ms = self._part_times_ms = array("d")
+        images = self.reader.iter_part(part, times_ms, side)
+        for image in track_progress(images, self.expected_length() or 0, str(self.path)):
+            yield Frame(image, None if side is None else fit_affine(self.size))
+        check_not_empty(part, len(times_ms), self.path)
 
     def num_unreadable(self) -> int:
         """Return how many of the declared frames a pass could not decode."""
@@ -195,7 +240,7 @@ class VideoRecording(Recording):
 
     def timestamps(self) -> Array | None:
         """Return the times that the container states."""
-        return self.reader.timestamps()
+        return self.reader.timestamps(self._part_times_ms)
 
 
 class ImageRecording(Recording):
@@ -218,13 +263,25 @@ class ImageRecording(Recording):
         self._indices = np.arange(len(self.images))  # in the folder, of the images that are kept
         self._num_unreadable = 0
 
+    def restrict(self, regions: Regions | None, part: range | None) -> None:
+        """Limit it; the numbers of a part count the images in natural order, from 0."""
+        check_not_empty(part, len(self.images), self.path)
+        super().restrict(regions, part)
+
+    def predicted_frames(self, count: int) -> Array | None:
+        """Return the places of the part's images among those that are kept."""
+        if self.part is None:
+            return None
+        return np.flatnonzero([index in self.part for index in self._indices.tolist()])
+
     def iter_frames(self, clip: int, start: int) -> Iterator[Frame]:
         """Yield the images at their own sizes; unreadable ones are named, and leave ``images``.
 
         Raises:
             OSError: no image can be read.
+            ValueError: an image has another size than the regions.
         """
-        indices, errors = range(start, len(self.images)), {}
+        indices, errors = limit(self.part, len(self.images))[start:], {}
         for t in track_progress(indices, len(indices), str(self.path)):
             try:
                 image = self.read_image(t)
@@ -232,12 +289,14 @@ class ImageRecording(Recording):
                 errors[t] = error
                 continue
             self._sizes[t] = image.shape[1], image.shape[0]
+            if self.regions is not None:
+                self.regions.check_size(self._sizes[t].tolist(), self.images[t])
             yield Frame(image)
-        if len(errors) == len(self.images):
-            raise errors[0]
+        if not (read := [t for t in limit(self.part, len(self.images)) if t not in errors]):
+            raise errors[indices[0]]
         for problem in errors.values():
             write_line(f"left out: {problem}")
-        kept = [t for t in range(len(self.images)) if t not in errors]
+        kept = [t for t in range(read[-1] + 1) if t not in errors]
         self.images = [self.images[t] for t in kept]
         self._sizes, self._indices = self._sizes[kept], self._indices[kept]
         self._num_unreadable += len(errors)
@@ -256,7 +315,13 @@ class ImageRecording(Recording):
 
     def frame_sizes(self, num_frames: int) -> Array:
         """Return the size of each image."""
-        return self._sizes
+        return complete_sizes(self._sizes)
+
+
+def complete_sizes(sizes: Array) -> Array:
+    """Give each image that a part has skipped the size of the next one that was read."""
+    read = np.flatnonzero(sizes[:, 0])
+    return sizes[read[read.searchsorted(np.arange(len(sizes)))]]
 
 
 def is_single_image(path: Path) -> bool:

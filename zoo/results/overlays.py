@@ -8,9 +8,11 @@ from collections.abc import Iterator, Sequence
 from itertools import chain, count
 from pathlib import Path
 
+import cv2
 import numpy as np
 from numpy.typing import NDArray
 
+from components.data.media.grayscale import expand_gray
 from components.data.media.video import DEFAULT_FPS, MAX_PLAYBACK_FPS, VideoReader
 from components.data.media.video_writer import write_video
 from components.visualization.images import write_png
@@ -25,6 +27,7 @@ Image = NDArray[np.uint8]  # (H, W, 3) RGB
 
 CROP_SIZE_IN_POSES = 3  # markers are sized for an image this many times as wide as a pose
 MAX_NAME_BYTES = 255  # of a file, on common file systems
+OUTLINE_COLOUR = (255, 200, 0)  # of the regions
 TRAIL_FRAMES = 12  # length of the line that shows where a landmark came from
 
 
@@ -34,17 +37,17 @@ def write_overlays(
     """Write ``NAME_landmarks.mp4``, or a PNG per image; nothing if the recording is gone."""
     if recording.reader is not None:
         path = folder.reserve(f"{name}_landmarks.mp4")
-        frames, fps = (
-            _iter_overlays(recording.reader, tracks),
-            playback_fps(recording.reader, tracks.fps),
-        )
+        part = _predicted_range(tracks)
+        frames = _iter_overlays(recording.reader, tracks, part)
+        fps = playback_fps(recording.reader, tracks.fps) / (part.step if part else 1)
         write_video(path, frames, fps, pixel_aspect_ratio=recording.reader.pixel_aspect_ratio)
         return (path,)
     size, paths, stems = marker_reference_size(tracks), [], _unique_stems(recording.images)
-    for t, file in enumerate(track_progress(recording.images, len(recording.images), "drawing")):
-        if not file.is_file():
+    indices = np.arange(len(recording.images))[tracks.predicted].tolist() if stems else []
+    for t in track_progress(indices, len(indices), "drawing"):
+        if not (file := recording.images[t]).is_file():
             continue
-        if recording.is_images and tracks.xy.shape[1] == 1:
+        if recording.is_images and tracks.xy.shape[1] == 1 and tracks.regions is None:
             image = draw_landmarks(recording.read_image(t), tracks.xy[t, 0], tracks.edges)
         else:
             image = draw_tracks(recording.read_image(t), tracks, t, size, trail=0)
@@ -82,9 +85,10 @@ def marker_reference_size(tracks: Tracks) -> int:
 def draw_tracks(
     image: Image, tracks: Tracks, t: int, size: int, trail: int = TRAIL_FRAMES
 ) -> Image:
-    """Return frame ``t`` with landmarks, limbs and trails.
+    """Return frame ``t`` with landmarks, limbs, trails and the outlines of the regions.
 
-    A single individual's landmarks are labelled with their names, several with their numbers.
+    A single individual's landmarks are labelled with their names, and several individuals with
+    their own names or numbers.
 
     Args:
         image: (H, W, 3) uint8 RGB; it is not changed.
@@ -94,8 +98,16 @@ def draw_tracks(
     """
     history = tracks.xy[max(t - trail, 0) : t + 1]
     num_individuals = history.shape[1]
+    if tracks.regions is not None:
+        outlines = [np.rint(region.corners).astype(np.int32) for region in tracks.regions.regions]
+        image = np.asarray(
+            cv2.polylines(image.copy(), outlines, True, OUTLINE_COLOUR, 1, cv2.LINE_AA)
+        )
     for index in range(num_individuals):
-        labels = tracks.names if num_individuals == 1 else [f"#{index + 1}"]
+        name = tracks.individuals[index] if tracks.individuals else str(index + 1)
+        labels = (
+            tracks.names if num_individuals == 1 else [f"#{name}" if name.isdecimal() else name]
+        )
         image = draw_landmarks(
             image, history[-1, index], tracks.edges, names=labels, past=history[:, index], size=size
         )
@@ -108,8 +120,18 @@ def playback_fps(reader: VideoReader, mean_fps: float | None) -> float:
     return DEFAULT_FPS if fps >= MAX_PLAYBACK_FPS else fps
 
 
-def _iter_overlays(reader: VideoReader, tracks: Tracks) -> Iterator[Image]:
+def _predicted_range(tracks: Tracks) -> range | None:
+    """Return the evenly spaced frames of a video that were predicted; None if all were."""
+    if (frames := tracks.predicted_frames) is None:
+        return None
+    return range(frames[0], frames[-1] + 1, frames[1] - frames[0] if len(frames) > 1 else 1)
+
+
+def _iter_overlays(reader: VideoReader, tracks: Tracks, part: range | None) -> Iterator[Image]:
     reader.skip_color_if_gray()
     size, num_frames = marker_reference_size(tracks), len(tracks.xy)
-    for t, image in enumerate(track_progress(reader, num_frames, "drawing")):
+    numbered = (
+        enumerate(reader) if part is None else zip(part, map(expand_gray, reader.iter_part(part)))
+    )
+    for t, image in track_progress(numbered, len(part or tracks.xy), "drawing"):
         yield draw_tracks(image, tracks, t, size) if t < num_frames else image

@@ -23,7 +23,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.formats.coco import write_coco
-from components.data.formats.csv_tables import escape_cell, write_csv
+from components.data.formats.csv_tables import FILLED, escape_cell, write_csv
 from components.data.formats.deeplabcut import HDF5_VERSION, to_columns, write_deeplabcut_csv
 from components.data.formats.labels import Labels, from_dense
 from components.data.formats.npz import write_npz
@@ -57,6 +57,7 @@ def to_labels(tracks: Tracks, decimals: int | None = None) -> Labels:
         scores,
         tracks.sizes,
         tracks.individuals if len(tracks.individuals) == count else (),
+        tracks.filled,
         edges=tuple(tracks.edges),
         times=None if tracks.times is None else np.asarray(tracks.times),
         media=tracks.source,
@@ -64,29 +65,33 @@ def to_labels(tracks: Tracks, decimals: int | None = None) -> Labels:
         tracked=tracks.tracked,
         doubtful=tracks.doubtful,
         calibrated=tracks.calibrated,
+        regions=tracks.regions,
+        predicted_frames=tracks.predicted_frames,
     )
 
 
 def _write_wide_csv(path: Path, tracks: Tracks) -> None:
-    write_csv(path, to_labels(tracks, decimals=4))
+    write_csv(path, to_labels(tracks, decimals=4).only_predicted())
 
 
 def _write_tidy_csv(path: Path, tracks: Tracks) -> None:
     """Write one row per point; the column ``time`` is NaN if the times are unknown."""
-    scores = np.broadcast_to(1.0, tracks.xy.shape[:3]) if tracks.scores is None else tracks.scores
+    scores, filled = _scores_or_ones(tracks), tracks.filled
     names = [escape_cell(name) for name in tracks.names]
     individuals = [escape_cell(name) for name in to_labels(tracks).individuals]
     decimals = _time_decimals(tracks.times)
     with path.open("w", encoding="utf-8", errors="surrogateescape", newline="") as file:
         writer = csv.writer(file)
-        writer.writerow(TIDY_COLUMNS)
-        for t, frame in enumerate(tracks.frames):
+        writer.writerow(TIDY_COLUMNS + [FILLED] * (filled is not None))
+        for t in np.arange(len(tracks.xy))[tracks.predicted]:
             time = "NaN" if tracks.times is None else f"{tracks.times[t]:.{decimals}f}"
-            frame_cells = [escape_cell(portable_name(frame)), time]
+            frame_cells = [escape_cell(portable_name(tracks.frames[t])), time]
             instances = zip(tracks.xy[t].tolist(), scores[t].tolist())
-            for individual, (xy, confidences) in zip(individuals, instances):
-                for name, (x, y), score in zip(names, xy, confidences):
+            for n, (individual, (xy, confidences)) in enumerate(zip(individuals, instances)):
+                for k, (name, (x, y), score) in enumerate(zip(names, xy, confidences)):
                     cells = [""] * 3 if math.isnan(x) else [f"{x:.3f}", f"{y:.3f}", f"{score:.4f}"]
+                    if filled is not None:
+                        cells.append(str(int(filled[t, n, k])))
                     writer.writerow([*frame_cells, individual, name, *cells])
 
 
@@ -98,26 +103,34 @@ def _time_decimals(times: Array | None) -> int:
 
 
 def _write_coco(path: Path, tracks: Tracks) -> None:
-    write_coco(path, to_labels(tracks, decimals=4))
+    write_coco(path, to_labels(tracks, decimals=4).only_predicted())
 
 
 def _write_npz(path: Path, tracks: Tracks) -> None:
     write_npz(path, to_labels(tracks))
 
 
+def _scores_or_ones(tracks: Tracks) -> Array:
+    """Return the scores (T, N, K); if the model has none, 1, or 0 for a filled point."""
+    if tracks.scores is not None:
+        return tracks.scores
+    if tracks.filled is not None:
+        return (~tracks.filled).astype(np.float32)
+    return np.broadcast_to(np.float32(1), tracks.xy.shape[:3])
+
+
 def _stack_scores(tracks: Tracks) -> Array:
     """Return x, y and score (T, N, K, 3) float64; the score is 1 if the model has none."""
     points = np.empty((*tracks.xy.shape[:3], 3))
     points[..., :2] = tracks.xy
-    points[..., 2] = 1.0 if tracks.scores is None else tracks.scores
+    points[..., 2] = _scores_or_ones(tracks)
     points[np.isnan(tracks.xy[..., 0])] = np.nan
     return points
 
 
 def _with_scores(tracks: Tracks) -> Labels:
     """Return the rows of the tracks; the score is 1 if the model has none."""
-    ones = np.broadcast_to(np.float32(1), tracks.xy.shape[:3])
-    return to_labels(tracks if tracks.scores is not None else replace(tracks, scores=ones))
+    return to_labels(replace(tracks, scores=_scores_or_ones(tracks)))
 
 
 def _individual_names(tracks: Tracks) -> list[str]:
@@ -332,11 +345,12 @@ def _write_nwb(path: Path, tracks: Tracks) -> None:
     file.add_acquisition(video)
     points = _stack_scores(tracks)
     num_individuals = points.shape[1]
+    note = "" if tracks.filled is None else "; interpolated where the confidence is 0"
     for index in range(num_individuals):
         series = [
             PoseEstimationSeries(
                 name=name,
-                description=f"position of {name}",
+                description=f"position of {name}{note}",
                 data=points[:, index, k, :2],
                 unit="pixels",
                 reference_frame="(0, 0) is the centre of the top left pixel, y points down",
@@ -427,15 +441,21 @@ def write_deeplabcut(tracks: Tracks, target: Path) -> None:
 
 
 def write_doubtful(tracks: Tracks, target: Path) -> None:
-    """Write a row per doubtful moment atomically: frame from 0, seconds, individuals from 1."""
-    decimals = _time_decimals(tracks.times)
+    """Write a row per doubtful moment atomically: frame from 0, seconds, individuals from 1.
+
+    If the individuals have names, a last column gives these.
+    """
+    decimals, has_names = _time_decimals(tracks.times), bool(tracks.individuals)
     with atomic_write(target) as path, path.open("w", encoding="utf-8", newline="") as file:
         writer = csv.writer(file)
-        writer.writerow(["frame", "time", "individuals", "reason"])
+        writer.writerow(["frame", "time", "individuals", "reason", *["names"] * has_names])
         for moment in tracks.doubtful:
             time = "NaN" if tracks.times is None else f"{tracks.times[moment.frame]:.{decimals}f}"
             individuals = " ".join(str(index + 1) for index in moment.individuals)
-            writer.writerow([moment.frame, time, individuals, escape_cell(moment.reason)])
+            texts = [moment.reason]
+            if has_names:
+                texts.append(" and ".join(tracks.individuals[i] for i in moment.individuals))
+            writer.writerow([moment.frame, time, individuals, *map(escape_cell, texts)])
 
 
 @contextlib.contextmanager

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import warnings
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from importlib.util import find_spec
 from pathlib import Path
@@ -15,7 +15,8 @@ from numpy.typing import NDArray
 
 from components._compat.annotations import Annotations
 from components.data.formats.detect_format import read_labels
-from components.data.formats.labels import Labels, mean_rate, to_dense
+from components.data.formats.labels import Labels, filled_to_dense, mean_rate, to_dense
+from components.data.formats.regions import Regions
 from registry.errors import ConfigError
 from registry.instances import PossibleIdSwitch
 from zoo.results import track_formats
@@ -50,6 +51,12 @@ class Tracks:
         calibrated: whether a score is the probability that its point is right, as for a model from
             ``fit``.
         individuals: the N names, if the individuals have more than their numbers from 1.
+        filled: (T, N, K) bool, the points that :meth:`fill_gaps` has interpolated; None if no gap
+            was to be filled.
+        regions: those to which the prediction was limited, or None. ``regions.region_of(n)`` is
+            the region of individual ``n``, with its ``name`` and its ``corners`` (M, 2).
+        predicted_frames: (P,) int, the numbers of the frames if only a part of the recording was
+            predicted; else None. Frame ``t`` is still at ``xy[t]``, and the others are NaN.
     """
 
     names: Sequence[str]
@@ -65,6 +72,9 @@ class Tracks:
     doubtful: Sequence[PossibleIdSwitch] = ()
     calibrated: bool = False
     individuals: Sequence[str] = ()
+    filled: Array | None = None
+    regions: Regions | None = None
+    predicted_frames: Array | None = None
 
     def __post_init__(self) -> None:
         if self.times is None and self.fps is not None:
@@ -80,6 +90,11 @@ class Tracks:
         if self.scores is None:
             return np.full(self.xy.shape[:3], np.nan, np.float32)
         return self.scores
+
+    @property
+    def predicted(self) -> Array | slice:
+        """The index of the frames that were predicted, as in ``tracks.xy[tracks.predicted]``."""
+        return slice(None) if self.predicted_frames is None else self.predicted_frames
 
     def save(self, path: str | os.PathLike[str], format: str | None = None) -> None:
         """Write the tracks to one file, atomically; an existing one is replaced.
@@ -120,6 +135,8 @@ class Tracks:
         ``sleap-h5`` ``edges`` and the first path of ``source``; ``nwb`` ``edges``, ``source`` and
         the times; ``dlc`` and ``dlc-h5`` nothing more. ``csv``, ``tidy`` and ``coco`` round scores
         to four decimals. All but ``npz``, ``csv`` and ``coco`` store missing scores as 1.
+        ``csv``, ``tidy`` and ``coco`` keep ``filled``; elsewhere, such a point has only its score
+        of 0. Only ``npz`` keeps ``regions`` and ``predicted_frames``.
 
         Any other file of one recording that ``fit --labels`` takes can be read too, also after it
         was sorted or edited. Frame ``t`` of a video is at ``xy[t]``, and NaN if the file lacks it.
@@ -144,7 +161,8 @@ class Tracks:
 
         Its columns are ``frame`` and ``individual``, which count from 0 as the arrays do, ``time``
         in seconds, ``keypoint``, ``x`` and ``y`` in pixels, and ``score``. What is absent or
-        unknown is NaN.
+        unknown is NaN. Frames that were not predicted have no rows. A column ``name`` follows if
+        the individuals have names, and ``filled`` if gaps were filled.
 
         Raises:
             ConfigError: pandas is not installed.
@@ -163,13 +181,25 @@ class Tracks:
             "y": self.xy[..., 1].ravel(),
             "score": self.confidence.ravel(),
         }
-        return pandas.DataFrame(columns)
+        if self.individuals:
+            columns["name"] = np.array(self.individuals, object)[individual]
+        if self.filled is not None:
+            columns["filled"] = self.filled.ravel()
+        table = pandas.DataFrame(columns)
+        if self.predicted_frames is None:
+            return table
+        return table[np.isin(frame, self.predicted_frames)].reset_index(drop=True)
 
     def individual(self, index: int) -> Tracks:
         """Return the tracks of one individual, counted from 0; their N is 1."""
-        scores = None if self.scores is None else self.scores[:, index, None]
-        xy, name = self.xy[:, index, None], self.individuals and (self.individuals[index],)
-        return replace(self, xy=xy, scores=scores, doubtful=(), individuals=name)
+        name = self.individuals and (self.individuals[index],)
+        arrays = self._map_points(lambda values: values[:, index, None])
+        return replace(self, **arrays, doubtful=(), individuals=name, regions=None)
+
+    def _map_points(self, function: Callable[[Array], Array]) -> dict[str, Any]:
+        """Apply a function to each field that has a value per point."""
+        fields = {"xy": self.xy, "scores": self.scores, "filled": self.filled}
+        return {key: function(values) for key, values in fields.items() if values is not None}
 
     def swapped(self, first: int, second: int, start: int) -> Tracks:
         """Return the tracks with two individuals exchanged from frame ``start`` onwards.
@@ -178,7 +208,8 @@ class Tracks:
         swap again restores the tracks.
 
         Raises:
-            ValueError: the frame or an individual does not exist, or both are the same.
+            ValueError: the frame or an individual does not exist, both are the same, or they are
+                in different regions.
         """
         num_frames, num_individuals = self.xy.shape[:2]
         if first == second or not {first, second} <= set(range(num_individuals)):
@@ -188,6 +219,8 @@ class Tracks:
             )
         if not 0 <= start < num_frames:
             raise ValueError(f"there is no frame {start}. Give one from 0 to {num_frames - 1}.")
+        if self.regions and self.regions.region_of(first) != self.regions.region_of(second):
+            raise ValueError("these two are in different regions. Choose two of the same region.")
         order = list(range(num_individuals))
         order[first], order[second] = second, first
 
@@ -202,11 +235,10 @@ class Tracks:
             else moment
             for moment in self.doubtful
         )
-        scores = None if self.scores is None else swap(self.scores)
-        return replace(self, xy=swap(self.xy), scores=scores, doubtful=doubtful)
+        return replace(self, **self._map_points(swap), doubtful=doubtful)
 
     def smoothed(self, length: int) -> tuple[Tracks, float]:
-        """Apply a running median over ``length`` frames; gaps remain gaps.
+        """Apply a running median over ``length`` predicted frames; gaps remain gaps.
 
         This removes jumps that last less than half of the window.
 
@@ -215,18 +247,53 @@ class Tracks:
         """
         before = length // 2
         padding = [(before, length - 1 - before), (0, 0), (0, 0), (0, 0)]
-        padded = np.pad(self.xy, padding, constant_values=np.nan)
+        padded = np.pad(self.xy[self.predicted], padding, constant_values=np.nan)
         windows = np.lib.stride_tricks.sliding_window_view(padded, length, axis=0)
-        xy = np.empty(self.xy.shape, np.float32)
+        xy = np.empty(windows.shape[:-1], np.float32)
         step = max(MAX_MEDIAN_VALUES // windows[0].size, 1)
         with warnings.catch_warnings():
             warnings.simplefilter("ignore", RuntimeWarning)  # a window that is all NaN
             for start in range(0, len(xy), step):
                 xy[start : start + step] = np.nanmedian(windows[start : start + step], axis=-1)
+        if self.predicted_frames is not None:
+            medians, xy = xy, self.xy.astype(np.float32)
+            xy[self.predicted_frames] = medians
         xy[np.isnan(self.xy)] = np.nan
         distances = np.linalg.norm(xy - self.xy, axis=-1)
         mean_distance = float(np.nanmean(distances)) if np.isfinite(distances).any() else 0.0
         return replace(self, xy=xy), mean_distance
+
+    def fill_gaps(self, max_gap: int) -> Tracks:
+        """Return the tracks with each point's gaps of up to ``max_gap`` predicted frames filled.
+
+        The point moves on a straight line, at a constant speed, between the places before and after
+        the gap. It has the score 0 there, and `filled` marks it. The ends of a track stay empty.
+
+        Raises:
+            ValueError: ``max_gap`` is negative, or several individuals are not tracked.
+        """
+        if max_gap < 0:
+            raise ValueError(f"a gap cannot have {max_gap} frames. Give 0 or more.")
+        if not self.tracked and self.xy.shape[1] > 1:
+            raise ValueError("these individuals are not tracked, so they have no gaps to fill.")
+        xy, frames = self.xy.copy(), np.arange(len(self.xy))[self.predicted]
+        filled = np.zeros(xy.shape[:3], bool) if self.filled is None else self.filled.copy()
+        has_times = self.times is not None and (np.diff(self.times) > 0).all()
+        times = self.times[frames] if self.times is not None and has_times else frames
+        for n, k in np.ndindex(*xy.shape[1:3]):
+            path = xy[frames, n, k]
+            known = np.flatnonzero(np.isfinite(path[:, 0]))
+            if len(known) < 2:
+                continue
+            missing = np.setdiff1d(np.arange(known[0], known[-1]), known)
+            rows = missing[np.diff(known)[known.searchsorted(missing) - 1] <= max_gap + 1]
+            for axis in range(2):
+                xy[frames[rows], n, k, axis] = np.interp(
+                    times[rows], times[known], path[known, axis]
+                )
+            filled[frames[rows], n, k] = True
+        scores = None if self.scores is None else np.where(filled, np.float32(0), self.scores)
+        return replace(self, xy=xy, scores=scores, filled=filled)
 
     def rows(self) -> tuple[Annotations, list[int]]:
         """Return one row per frame and individual, and each row's individual, counted from 1."""
@@ -252,5 +319,8 @@ def from_labels(labels: Labels) -> Tracks:
         tracked=labels.tracked and (bool(labels.individuals) or xy.shape[1] == 1),
         doubtful=labels.doubtful,
         calibrated=labels.calibrated,
-        individuals=() if is_numbered else labels.individuals,
+        individuals=() if is_numbered and labels.regions is None else labels.individuals,
+        filled=filled_to_dense(labels),
+        regions=labels.regions,
+        predicted_frames=labels.predicted_frames,
     )

@@ -161,8 +161,11 @@ def _merge_categories(
     check_shape(path, len(files), len(columns))
     merged = np.zeros((len(files), len(columns), 3), np.float32)
     scores = np.full(merged.shape[:2], np.nan, np.float32)
+    filled = np.zeros(scores.shape, bool)
     for key, group in groups.items():
         for row, points in group:
+            if len(stated := objects[row].get("keypoint_filled") or ()) == len(points):
+                filled[row, columns_by_category[key]] = stated
             merged[row, columns_by_category[key]] = points
             if len(stated := objects[row].get("keypoint_scores") or ()) == len(points):
                 scores[row, columns_by_category[key]] = stated
@@ -179,6 +182,7 @@ def _merge_categories(
         visible,
         edges=edges.values(),
         scores=None if np.isnan(scores).all() else scores,
+        filled=filled if any("keypoint_filled" in each for each in objects) else None,
         instance_scores=numbers.reshape(-1, 2)[:, 0],
         areas=numbers.reshape(-1, 2)[:, 1],
         boxes=np.array(boxes, float).reshape(len(objects), 4),
@@ -284,6 +288,7 @@ def write_coco(path: PathLike, labels: Labels) -> None:
     A row without a point or a box, an absent animal, gives no annotation. Scores go to
     ``keypoint_scores``, one per point, and their mean to ``score``, as in COCO results. Several
     tracked individuals get PoseTrack's ``track_id``, from 1, and a ``track_name`` if that differs.
+    If gaps were filled, ``keypoint_filled`` has 1 for each such point.
     The file is streamed, since a recording can have millions of frames.
     """
 
@@ -342,6 +347,8 @@ def _iter_instances(labels: Labels) -> Iterator[Json]:
             scores = np.nan_to_num(labels.scores[row])  # JSON has no NaN
             instance["keypoint_scores"] = [_shortest(score) for score in scores]
             instance["score"] = _shortest(scores.mean())
+        if labels.filled is not None:
+            instance["keypoint_filled"] = labels.filled[row].astype(int).tolist()
         yield instance
 
 

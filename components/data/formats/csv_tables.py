@@ -46,7 +46,8 @@ PathLike = str | os.PathLike[str]
 
 _DECIMAL_COMMA = re.compile(r"[-+]?\d+,\d+(e[-+]?\d+)?", re.I)
 _SAVED_NUMBER = re.compile(r"'?(\d+)(?:\.0)?")  # as text in a spreadsheet, or as a float by pandas
-_OPTIONAL_ROLES = ("time", "other_file", "other_frame")
+FILLED = "filled"  # the title of a column of 0 and 1, or its end after the keypoint's name
+_OPTIONAL_ROLES = ("time", "other_file", "other_frame", FILLED)
 _TEXT_ROLES = (
     "file",
     "id",
@@ -300,7 +301,12 @@ def _read_wide(table: Table) -> Labels:
         lambda j: f"row {header_row}, column {numbers[j] + 1}",
     )
     names = sorted(points, key=lambda name: points[name]["x"])
-    fields, _, values = _read_columns(table, numbers)
+    index = {unescape_cell(title): j for j, title in enumerate(titles)}
+    flags = [index.get(f"{name}_{FILLED}", -1) for name in names]
+    flags = flags if min(flags) >= 0 else []
+    fields, _, values = _read_columns(table, [*numbers, *flags])
+    if flags:
+        fields["filled"] = values[:, len(numbers) :][:, : len(flags)] == 1
     table.check_shape(len(values), len(names), values.size)
     labelled = [(repr(name), points[name]) for name in names]
     xy, scores = gather_points(
@@ -341,9 +347,9 @@ def _read_long(table: Table) -> Labels:
         if k != j and not np.isin(rows[columns == j], rows[columns == k]).any():
             problem = f"{name!r} is also spelled {names[k]!r}. Use one spelling."
             raise table.error(keypoints.first_row(name), roles["keypoint"], problem)
-    is_filled = np.zeros((len(starts), len(names)), bool)
-    is_filled[rows, columns] = True
-    if is_filled.sum() < len(rows):
+    is_listed = np.zeros((len(starts), len(names)), bool)
+    is_listed[rows, columns] = True
+    if is_listed.sum() < len(rows):
         repeated = np.delete(np.arange(len(rows)), group_rows(rows, columns)[0])
         problem = (
             "a keypoint occurs twice for one image. Remove one, or tell the animals apart in a "
@@ -352,8 +358,12 @@ def _read_long(table: Table) -> Labels:
         raise table.error(int(repeated[0]), roles["keypoint"], problem)
     for key, column in (("xy", points), ("scores", scores)):
         if column is not None:
-            fields[key] = np.full((*is_filled.shape, *column.shape[2:]), np.nan, np.float32)
+            fields[key] = np.full((*is_listed.shape, *column.shape[2:]), np.nan, np.float32)
             fields[key][rows, columns] = column[:, 0]
+    if flags := texts.get(FILLED):
+        is_set = np.array([cell.lower() in ("1", "1.0", "true") for cell in flags.values])
+        fields["filled"] = np.zeros_like(is_listed)
+        fields["filled"][rows, columns] = is_set[flags.ids]
     fields |= {key: fields[key][starts] for key in ("frame_ids", "individual_ids")}
     return Labels(names=tuple(names), **fields)
 
@@ -362,13 +372,15 @@ def write_csv(path: PathLike, labels: Labels) -> None:
     """Write a wide table: file, width and height where known, NAME_x, NAME_y (empty if missing).
 
     With scores, each point has a third column, NAME_score. With several individuals, a column
-    ``individual`` names them. A frame without a row gets an empty one. Names are escaped by
-    `escape_cell`.
+    ``individual`` names them. If gaps were filled, the columns NAME_filled come last. A frame
+    without a row gets an empty one. Names are escaped by `escape_cell`.
     """
     has_sizes, has_individuals = bool(labels.sizes.all()), len(labels.individuals) > 1
     axes = ("x", "y") if labels.scores is None else ("x", "y", "score")
     header = ["file", *["individual"] * has_individuals, *["width", "height"] * has_sizes]
     header += [escape_cell(f"{name}_{axis}") for name in labels.names for axis in axes]
+    flags = [] if labels.filled is None else [f"{name}_{FILLED}" for name in labels.names]
+    header += map(escape_cell, flags)
     individuals = [*map(escape_cell, labels.individuals), ""]
     # Bytes of file names that are not UTF-8 would make the table look like a Windows code page.
     has_raw_bytes = any(re.search("[\udc80-\udcff]", portable_name(name)) for name in labels.frames)
@@ -393,8 +405,10 @@ def write_csv(path: PathLike, labels: Labels) -> None:
                 for point, flag in zip(values, labels.visible[row])
                 for value in point
             ]
+            if labels.filled is not None:
+                cells += map(str, labels.filled[row].astype(int).tolist())
             write_row(labels.frame_ids[row], labels.individual_ids[row], cells)
         for frame in np.flatnonzero(
             np.bincount(labels.frame_ids, minlength=len(labels.frames)) == 0
         ):
-            write_row(int(frame), -1, [""] * len(axes) * len(labels.names))
+            write_row(int(frame), -1, [""] * (len(axes) * len(labels.names) + len(flags)))

@@ -37,13 +37,14 @@ def read_labels(
         predictions: also read the predicted instances of a SLEAP project. If None, they are read
             only from a file without labels.
         is_result: read a model's predictions as such. They may have no point at all, a score of 0
-            may be a rounded one, and a table may be of any length.
+            may be a rounded one, a table may be of any length, and filled points are kept.
 
     Raises:
         FileNotFoundError: the file does not exist.
         ValueError: it is empty, damaged, of another format, or exceeds a size limit.
     """
     labels = hide_stand_ins(_read(path, is_result or predictions, is_result), path, is_result)
+    labels = labels if is_result else labels.without_filled()
     if not (labels.names if is_result else labels.has_points.any()):
         raise ValueError(
             f"'{path}': no row or object has the coordinates of a keypoint. Label some frames, or "

@@ -19,12 +19,13 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.data.formats.limits import check_shape
+from components.data.formats.regions import Regions
 from registry.instances import PossibleIdSwitch
 
 Array = NDArray[Any]
 
 MISSING, OCCLUDED, VISIBLE = 0, 1, 2  # COCO's flags
-_PER_POINT = ("xy", "occluded", "scores")
+_PER_POINT = ("xy", "occluded", "filled", "scores")
 _PER_ROW = ("frame_ids", "individual_ids", "instance_scores", "boxes", "areas", "is_crowd")
 _PER_FRAME = ("sizes", "times", "places")
 
@@ -68,6 +69,7 @@ class Labels:
         frame_ids, individual_ids: (N,) int, indices into these two; -1 for an unknown individual.
         xy: (N, J, 2) in pixels of the recording, with centres at integers; NaN where missing.
         occluded: (N, J) bool, whether a point was placed although it cannot be seen.
+        filled: (N, J) bool, whether a point was interpolated between other frames.
         scores, instance_scores: (N, J) and (N,), the confidence of a model; NaN where not stated.
         boxes, areas, is_crowd: as in COCO: (N, 4) left, top, width and height, (N,) and (N,) bool.
         sizes: (F, 2) int, the stated width and height of each frame; 0 where unknown.
@@ -75,8 +77,8 @@ class Labels:
         places: (F, 2) int, the recording of each frame and its index there. The recordings are the
             `sources`, or those given to `match_frames`, which leaves -1 where it finds no frame.
         sources: all recordings that the file describes, labelled or not.
-        media, fps, tracked, doubtful, calibrated: as in ``zoo.Tracks``, which calls the first
-            ``source``.
+        media, fps, tracked, doubtful, calibrated, regions, predicted_frames: as in ``zoo.Tracks``,
+            which calls the first ``source``.
         format: of the file: deeplabcut, sleap, label_studio or npz; empty for the others.
         notes: what the reader has left out or changed.
     """
@@ -89,6 +91,7 @@ class Labels:
     individual_ids: Array
     xy: Array
     occluded: Array | None = None
+    filled: Array | None = None
     scores: Array | None = None
     instance_scores: Array | None = None
     boxes: Array | None = None
@@ -103,6 +106,8 @@ class Labels:
     tracked: bool = True
     doubtful: Sequence[PossibleIdSwitch] = ()
     calibrated: bool = False
+    regions: Regions | None = None
+    predicted_frames: Array | None = None
     format: str = ""
     notes: tuple[str, ...] = ()
 
@@ -169,7 +174,20 @@ class Labels:
             kept, fields["frame_ids"] = np.unique(fields["frame_ids"], return_inverse=True)
             fields |= self._take(_PER_FRAME, kept)
             fields["frames"] = tuple(self.frames[frame] for frame in kept.tolist())
+            fields["predicted_frames"] = None
         return replace(self, **fields)
+
+    def only_predicted(self) -> Labels:
+        """Leave out the frames that the prediction of a part of a recording has skipped."""
+        if self.predicted_frames is None:
+            return self
+        return self.select(np.isin(self.frame_ids, self.predicted_frames))
+
+    def without_filled(self) -> Labels:
+        """Make the interpolated points missing."""
+        if self.filled is None:
+            return self
+        return replace(self, xy=np.where(self.filled[..., None], np.nan, self.xy), filled=None)
 
     def without_boxes(self) -> Labels:
         """Leave out the rows that have a box but no point; their frames stay."""
@@ -243,14 +261,15 @@ def from_dense(
     scores: Array | None = None,
     sizes: Array | None = None,
     individuals: Sequence[str] = (),
+    filled: Array | None = None,
     **fields: Any,
 ) -> Labels:
     """Build `Labels` with a row for each of I individuals in each frame, without copying.
 
-    Shapes: xy (F, I, J, 2), NaN where missing; scores (F, I, J); sizes (F, 2).
+    Shapes: xy (F, I, J, 2), NaN where missing; scores and filled (F, I, J); sizes (F, 2).
 
     Args:
-        names, frames, xy, scores, sizes, **fields: as in `Labels`.
+        names, frames, xy, scores, sizes, filled, **fields: as in `Labels`.
         individuals: their names; by default their numbers, from 1.
     """
     length, count, keypoints, _ = xy.shape
@@ -262,6 +281,7 @@ def from_dense(
         individual_ids=np.tile(np.arange(count, dtype=np.int32), length),
         xy=xy.reshape(length * count, keypoints, 2),
         scores=None if scores is None else scores.reshape(length * count, keypoints),
+        filled=None if filled is None else filled.reshape(length * count, keypoints),
         sizes=np.broadcast_to(0, (length, 2)) if sizes is None else np.asarray(sizes),
         **fields,
     )
@@ -288,6 +308,14 @@ def to_dense(labels: Labels) -> tuple[Array, Array | None]:
         return dense
 
     return scatter(labels.xy), None if labels.scores is None else scatter(labels.scores)
+
+
+def filled_to_dense(labels: Labels) -> Array | None:
+    """Return `Labels.filled` as (F, I, J), in the layout of `to_dense`."""
+    if labels.filled is None:
+        return None
+    _, flags = to_dense(replace(labels, scores=labels.filled.astype(np.float32)))
+    return np.asarray(flags == 1)
 
 
 def mean_rate(times: Array | None) -> float | None:

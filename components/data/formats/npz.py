@@ -13,8 +13,11 @@ from zipfile import BadZipFile
 import numpy as np
 
 from components.data.formats.frame_names import FrameNames
-from components.data.formats.labels import Labels, from_dense, to_dense
+from components.data.formats.labels import Labels, filled_to_dense, from_dense, to_dense
+from components.data.formats.regions import parse_regions
 from registry.instances import PossibleIdSwitch
+
+OPTIONAL_ARRAYS = ("scores", "sizes", "times", "filled", "predicted_frames")
 
 
 def read_npz(path: str | os.PathLike[str]) -> Labels:
@@ -28,7 +31,7 @@ def read_npz(path: str | os.PathLike[str]) -> Labels:
         raise FileNotFoundError(f"no annotation file '{path}'. Check the path.")
     try:
         with Path(path).open("rb") as file, np.load(file) as stored:
-            arrays = {key: stored.get(key) for key in ("scores", "sizes", "times")}
+            arrays = {key: stored.get(key) for key in OPTIONAL_ARRAYS}
             if (xy := stored["xy"]).ndim != 4:
                 raise ValueError("xy does not have the shape (T, N, K, 2)")
             if "about" in stored:
@@ -50,6 +53,7 @@ def read_npz(path: str | os.PathLike[str]) -> Labels:
                 PossibleIdSwitch(t, tuple(who), why) for t, who, why in about["doubtful"]
             ),
             calibrated=bool(about.get("calibrated")),
+            regions=parse_regions(json.loads(about["regions"])) if "regions" in about else None,
             format="npz",
             **arrays,
         )
@@ -71,6 +75,7 @@ def write_npz(path: Path, labels: Labels, record: dict[str, Any] | None = None) 
     frames, media = labels.frames, labels.media
     arrays: dict[str, Any] = {"xy": xy, "scores": scores, "times": labels.times}
     arrays["sizes"] = labels.sizes if labels.sizes.any() else None
+    arrays |= {"filled": filled_to_dense(labels), "predicted_frames": labels.predicted_frames}
     about: dict[str, Any] = {
         "names": list(labels.names),
         "edges": [[int(a), int(b)] for a, b in labels.edges],
@@ -81,6 +86,8 @@ def write_npz(path: Path, labels: Labels, record: dict[str, Any] | None = None) 
         "doubtful": [[int(m.frame), [*map(int, m.individuals)], m.reason] for m in labels.doubtful],
         "calibrated": bool(labels.calibrated),
     }
+    if labels.regions is not None:
+        about["regions"] = json.dumps(labels.regions.to_dict())
     if record is None:
         arrays |= about | {"fps": labels.fps or math.nan, "doubtful": json.dumps(about["doubtful"])}
         arrays["edges"] = np.array(labels.edges, int).reshape(-1, 2)

@@ -75,8 +75,23 @@ def stream_lines(path: str | os.PathLike[str]) -> tuple[Callable[[], Iterator[st
     return iter_lines, max(feeds, returns)
 
 
-def read_yaml(path: str | os.PathLike[str]) -> Any:
+class _UniqueKeyLoader(yaml.BaseLoader):  # type: ignore[misc]
+    """Refuses a repeated key, of which PyYAML would silently keep the last value."""
+
+    def construct_mapping(self, node: Any, deep: bool = False) -> Any:
+        seen = set()
+        for key, _ in node.value:
+            if (name := str(key.value).lower()) in seen:
+                problem = f"the key {name[:40]!r} is repeated; each item of a list begins with '- '"
+                raise yaml.MarkedYAMLError(problem=problem, problem_mark=key.start_mark)
+            seen.add(name)
+        return super().construct_mapping(node, deep)
+
+
+def read_yaml(path: str | os.PathLike[str], *, is_typed: bool = False) -> Any:
     """Load YAML with every scalar as a string, so that names such as ``no`` or ``01`` are kept.
+
+    In a file that ``is_typed`` by a person, a no-break space is a space, and no key may repeat.
 
     Raises:
         FileNotFoundError: the file does not exist.
@@ -84,12 +99,13 @@ def read_yaml(path: str | os.PathLike[str]) -> Any:
     """
     check_limit(path, Path(path).stat().st_size, MAX_YAML_BYTES, "bytes")
     text, depth = read_text(path), 0
+    text = text.replace("\xa0", " ") if is_typed else text
     try:
         for event in yaml.parse(text, yaml.BaseLoader):
             depth += isinstance(event, yaml.CollectionStartEvent)
             depth -= isinstance(event, yaml.CollectionEndEvent)
             check_limit(path, depth, MAX_DEPTH, "levels of nesting")
-        return yaml.load(text, yaml.BaseLoader)
+        return yaml.load(text, _UniqueKeyLoader if is_typed else yaml.BaseLoader)
     except yaml.YAMLError as error:
         raise ValueError(f"'{path}' is not valid YAML: {' '.join(str(error).split())}") from error
 

@@ -33,6 +33,7 @@ from components.data.media.video_container import (
     has_timestamps,
     is_length_confirmed,
     iter_packets,
+    list_frame_ticks,
     measure_frame_rate,
     open_container,
     scan_packets,
@@ -45,6 +46,7 @@ _BICUBIC, _AREA_WITH_FULL_CHROMA = 0x4, 0x2020  # Source: libswscale/swscale.h
 _BT709, _UNSPECIFIED = 1, 2
 _WIDE_PRIMARIES = (9, 11, 12)  # BT.2020, DCI-P3 and Display P3
 _HDR_TRANSFERS = (16, 18)  # PQ and HLG
+_NUM_PROBED_FRAMES = 8  # whose times must be those of their packets, before a seek relies on these
 
 # What was open at a fork. FFmpeg's threads do not survive it, and freeing their owner in the child
 # would wait for them forever, so the child keeps it here.
@@ -107,6 +109,21 @@ class VideoDecoder:
             yield from self._decode_packets()
         elif self.has_times:
             yield from itertools.dropwhile(lambda item: item[0] < start_ms, self._seek(start_ms))
+
+    def skip(self, count: int) -> tuple[list[float], Iterator[tuple[float, av.VideoFrame]]]:
+        """Return the times of the first `count` frames, and what `decode` yields after them.
+
+        If a seek cannot be shown to reach that very frame, no frame is skipped.
+        """
+        if ticks := list_frame_ticks(self.path, count + 1):
+            times = [float(1000 * (tick - self._origin) * self._stream.time_base) for tick in ticks]
+            probed = times[:_NUM_PROBED_FRAMES]
+            if [time for time, _ in itertools.islice(self.decode(), len(probed))] == probed:
+                frames = self.decode(times[-1])
+                if (first := next(frames, None)) is not None and first[0] == times[-1]:
+                    self.has_failed = False  # what precedes a keyframe may need earlier frames
+                    return times[:-1], itertools.chain([first], frames)
+        return [], self.decode()
 
     def decode_numbers(self, numbers: Iterable[int]) -> Iterator[av.VideoFrame]:
         """Yield the frames with these ascending numbers, or neighbours, without using any times.

@@ -34,6 +34,10 @@ class TiffDecoder:
             for index in range(math.ceil(start_ms), len(self._stack)):
                 yield index, self._stack.read(index)
 
+    def skip(self, count: int) -> tuple[list[float], Iterator[tuple[float, NDArray[Any]]]]:
+        """Return the numbers of the first `count` pages, and what `decode` yields after them."""
+        return list(map(float, range(min(count, len(self._stack))))), self.decode(count)
+
     def decode_numbers(self, numbers: Iterable[int]) -> Iterator[NDArray[Any]]:
         """Yield the pages with these numbers, except damaged ones."""
         return (page for number in numbers for _, page in islice(self.decode(number), 1))

@@ -6,7 +6,8 @@ import contextlib
 import os
 import warnings
 from array import array
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
 from itertools import chain, islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -106,6 +107,35 @@ class VideoReader:
         for frame in self._iter_pass(decoder):
             yield decoder.to_rgb(frame, side)
 
+    def iter_part(
+        self, part: range, times_ms: array[float] | None = None, side: int | None = None
+    ) -> Iterator[Frame]:
+        """Yield the frames with these numbers, as far as the video has them; no other is converted.
+
+        The first is reached by a seek where that is exact, and nothing after the last is decoded.
+
+        Args:
+            part: ascending numbers, at least one.
+            times_ms: an empty array, which gets the time of every frame so far, for `timestamps`.
+            side: as for `iter_stretched`; without it, frames are those of `iter_gray_or_rgb`.
+        """
+        decoder, times_ms = self._open(), array("d") if times_ms is None else times_ms
+        convert = self._converter(decoder) if side is None else partial(decoder.to_rgb, side=side)
+        is_far = part.start >= MIN_SEEK_FRAMES
+        skipped, frames = decoder.skip(part.start) if is_far else ([], decoder.decode())
+        times_ms.extend(skipped)
+        for number, (time_ms, frame) in enumerate(frames, len(skipped)):
+            times_ms.append(time_ms)
+            if number in part:
+                yield convert(frame)
+            if number == part[-1]:
+                if decoder.has_failed:
+                    self._report_damage(1, "not all")
+                return
+        if not times_ms:
+            raise OSError(f"'{self.path}' has no frame that can be decoded. {RECOPY_HINT}")
+        self.finish_pass(times_ms, has_failed=decoder.has_failed)
+
     def skip_color_if_gray(self) -> None:
         """Decode twice as fast from now on if this is a grayscale video in H.264 4:4:4.
 
@@ -127,30 +157,34 @@ class VideoReader:
         decoder = self._open()
         expected, decoded = decoder.stated_length, len(times_ms)
         if not self.missing and (has_failed or decoder.has_missing_frames(times_ms)):
-            self.missing = max(expected - decoded, 1)
-            if not self.warn:
-                return
             count = f"{decoded} of {expected}" if expected > decoded else f"only {decoded}"
+            self._report_damage(max(expected - decoded, 1), count)
+
+    def _report_damage(self, missing: int, count: str) -> None:
+        is_known, self.missing = bool(self.missing), max(self.missing, missing)
+        if self.warn and not is_known:
             warnings.warn(
                 f"'{self.path}' is damaged or cut short: {count} frames could be read. If you "
                 "can, copy or download it again.",
-                stacklevel=4,
+                stacklevel=5,
             )
 
-    def timestamps(self) -> NDArray[np.float64] | None:
+    def timestamps(self, times_ms: Sequence[float] | None = None) -> NDArray[np.float64] | None:
         """Return the time of each frame (T,) in seconds from the first, from the container.
 
         The first call decodes the file, unless a full pass has already done so.
+
+        Args:
+            times_ms: as `iter_part` has collected them. Then only these frames get a time.
 
         Returns:
             None if the source has no times, as raw H.264 or MJPEG streams and TIFF stacks.
         """
         if not self._open().has_times:
             return None
-        if self._times_ms is None:
+        if times_ms is None and self._times_ms is None:
             self._get_checksums()
-        assert self._times_ms is not None
-        return clean_timestamps(self._times_ms, self._header_fps())
+        return clean_timestamps(times_ms or self._times_ms or (), self._header_fps())
 
     @property
     def native_fps(self) -> float | None:
@@ -218,18 +252,19 @@ class VideoReader:
                 raise OSError(f"'{self.path}' ends before frame {number}.")
             yield expand_gray(image)
 
-    def sample(self, count: int) -> list[Frame]:
+    def sample(self, count: int, part: range | None = None) -> list[Frame]:
         """Return up to `count` frames (H, W, 3) from all over the video, without a full pass.
 
-        They are evenly spaced as far as seeking is exact. Damage shortens the list; a full pass
-        reports it.
+        They are evenly spaced, over `part` if that is given, as far as seeking is exact. Damage
+        shortens the list; a full pass reports it.
 
         Raises:
             OSError: the file is not a video, or its frames exceed the size limit.
         """
 
         def choose(length: int) -> list[int]:
-            indices = np.linspace(0, length - 1, min(count, length)).round().astype(int)
+            first, stop = (0, length) if part is None else (part.start, min(part.stop, length))
+            indices = np.linspace(first, stop - 1, min(count, max(stop - first, 0))).round()
             return [max(int(index) - SAMPLE_LEAD_FRAMES, 0) for index in indices]
 
         decoder = self._open()

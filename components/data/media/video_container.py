@@ -33,6 +33,9 @@ RATE_PROBE_FRAMES = 32  # whose times are compared with the rate in the header
 MAX_RATE_RATIO = 1.5  # between that rate and the true one; a few dropped frames do not change it
 _NO_TIMESTAMPS, _CLOCK_MAY_JUMP = 0x80, 0x200  # flags of formats. Source: libavformat/avformat.h
 _MP4, _MATROSKA = "mov,mp4,m4a,3gp,3g2,mj2", "matroska,webm"  # FFmpeg's names
+# Each packet of these is one frame. MPEG-4 part 2, for one, may pack two or none.
+_CODECS_WITH_WHOLE_FRAMES = ("h264", "hevc", "mjpeg", "ffv1", "prores", "rawvideo")
+MAX_REORDERED_FRAMES = 16  # Source: ITU-T H.264
 # Before version 19, PyAV refuses a file whose metadata is not UTF-8, unless it is given this.
 _ANY_METADATA: dict[str, Any] = (
     {"metadata_errors": "replace"} if int(av.__version__.partition(".")[0]) < 19 else {}
@@ -96,6 +99,28 @@ def iter_packets(container: InputContainer) -> Iterator[av.Packet[Any]]:
     with contextlib.suppress(*DEMUX_ERRORS):
         # An empty packet repeats a frame, but would tell the decoder that the stream ends.
         yield from (packet for packet in container.demux(video=0) if packet.size)
+
+
+def list_frame_ticks(path: Path, count: int) -> list[int] | None:
+    """Return the presentation times of the first frames, from their packets, without decoding.
+
+    It is None if the file has fewer frames, or unless each packet surely gives one frame.
+    """
+    with open_container(path) as container:
+        codec = container.streams.video[0].codec_context.name
+        is_indexed = container.format.name in (_MP4, _MATROSKA, "avi")
+        if not is_indexed or codec not in _CODECS_WITH_WHOLE_FRAMES:
+            return None
+        ticks: list[int] = []
+        for packet in islice(iter_packets(container), count + MAX_REORDERED_FRAMES):
+            is_plain = not (packet.is_corrupt or packet.is_discard)
+            if packet.pts is None or not is_plain or not (ticks or packet.is_keyframe):
+                return None
+            ticks.append(packet.pts)
+    if len(ticks) < count or len(set(ticks)) < len(ticks):
+        return None
+    is_in_order = np.abs(np.argsort(ticks) - np.arange(len(ticks))).max() <= MAX_REORDERED_FRAMES
+    return sorted(ticks)[:count] if is_in_order else None
 
 
 def measure_frame_rate(path: Path) -> float:

@@ -79,6 +79,7 @@ class AutocropResult(NamedTuple):
         frames: number of frames.
         scene: the downscaled background (h, w, 3) of the whole frame; None if the camera moves.
         threshold: the difference from it above which a pixel is foreground.
+        fills_image: whether there are no crops because the subject is that large.
     """
 
     crops: list[Crop] | None
@@ -86,6 +87,7 @@ class AutocropResult(NamedTuple):
     frames: int
     scene: Array | None = None
     threshold: float = 0.0
+    fills_image: bool = False
 
 
 def autocrop(
@@ -171,7 +173,7 @@ def _autocrop(
         note = "the subject fills the image, so the whole image is used."
         notes.append(UNSTEADY_NOTE if is_unsteady else note)
         inpainted = inpaint_foreground(background, samples) if is_static else None
-        return AutocropResult(None, notes, num_frames, inpainted)
+        return AutocropResult(None, notes, num_frames, inpainted, fills_image=True)
     notes += _describe_tracks(tracks, multiple, num_frames, frames.scale, bool(occluders))
     if not multiple and not any(np.ptp(crop.boxes, axis=0).any() for crop in crops):
         background = inpaint_foreground(background, samples)

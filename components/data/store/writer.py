@@ -238,6 +238,13 @@ def _open_for_writing(out: Path, about: dict[str, Any]) -> sqlite3.Connection:
     if differing := [key for key in about if stored.get(key) != requested[key]]:
         database.close()
         key = differing[0]
+        before, now = (each.get("options", {}).get("regions") for each in (stored, requested))
+        if before != now:
+            what = "other regions" if before and now else "regions" if before else "no regions"
+            raise ConfigError(
+                f"'{out}' was prepared with {what}. Choose another --out. If you have labelled "
+                "this set, its labels are in its points.csv."
+            )
         raise ConfigError(
             f"'{out}' was prepared with {key}={stored.get(key)!r}, not {requested[key]!r}. Choose "
             "another --out. If you have labelled this set, its labels are in its points.csv."

@@ -387,6 +387,9 @@ def test_predict_takes_every_kind_of_model(ask, answer, model, tmp_path):
         "needs_labels": False,
         "individuals": 1,
         "doubtful": 0,
+        "found": 1.0,
+        "filled": 0,
+        "summary": None,
         "landmarks": keypoints["count"],
     }
     head, line = (tmp_path / "one/a_landmarks.csv").read_text().splitlines()

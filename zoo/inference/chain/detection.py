@@ -99,6 +99,8 @@ class TopDown:
             if that was so in all training frames, and otherwise unlimited.
         min_mean_score: the model's; a pose with a lower mean score lowers that of its instance.
         thresholds: the model's.
+        may_be_empty: whether a frame without any clear instance keeps none, although a number is
+            given. That of a region is only an upper limit.
     """
 
     detector: InstanceDetector
@@ -106,6 +108,7 @@ class TopDown:
     given_count: int | None = None
     min_mean_score: float = 0.0
     thresholds: PredictThresholds = DEFAULT_THRESHOLDS
+    may_be_empty: bool = False
 
     is_top_down: ClassVar[bool] = True
 
@@ -184,6 +187,8 @@ class TopDown:
     def conclude(self, chosen: Estimates) -> Estimates:
         """Rate and sort the animals of a frame, and give a point that two share to one of them."""
         order = np.argsort(-(scores := self.rate(chosen)), kind="stable")
+        if self.may_be_empty and scores.max(initial=0) < self.thresholds.min_instance_score:
+            order = order[:0]
         peaks, sides = chosen.peaks[order], chosen.sides[order]
         if self.detector.resolves_contacts:
             peaks = _assign_shared_points(peaks, self.thresholds.min_point_distance * sides)

@@ -41,6 +41,15 @@ class Estimates:
         fields = zip(*((p.counts, p.scores, p.sides, p.peaks, p.appearance) for p in parts))
         return cls(*(np.concatenate(arrays) for arrays in fields if arrays[0] is not None))
 
+    def take_frames(self, first: int, step: int) -> Estimates:
+        """Return the estimates of every ``step``-th frame, from the index ``first`` on."""
+        if step == 1 and not first:
+            return self
+        rows = (self.frames >= first) & ((self.frames - first) % step == 0)
+        appearance = None if self.appearance is None else self.appearance[rows]
+        fields = self.scores[rows], self.sides[rows], self.peaks[rows], appearance
+        return Estimates(self.counts[first::step], *fields)
+
     @property
     def frames(self) -> Array:
         """(M,) int, the index of each instance's frame."""

@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 import numpy as np
 
+from components.data.formats.regions import Region
 from registry.instances import Detections
 from registry.runtime.threads import is_thread_safe
 from zoo.inference.chain.appearance import describe
@@ -49,6 +50,7 @@ class Chain:
         zoom_each: whether the frames may be unrelated, so that an unclear one gets its own zoom.
         follows: whether the frames are consecutive ones of several animals; see ``Follower``.
         describes: whether the estimates get the appearance of their instances.
+        region: all that it sees of a frame. Its estimates are still in pixels of the whole frame.
     """
 
     detection: Detection
@@ -58,15 +60,11 @@ class Chain:
     zoom_each: bool = False
     follows: bool = False
     describes: bool = False
+    region: Region | None = None
 
     def stream(self, frames: Iterable[Frame]) -> Iterator[Step]:
         """Yield the steps of any number of frames in order; except on MPS, threads work ahead."""
-        frames = iter(frames)
-        tasks = (
-            [first, *islice(frames, self.detection.frames_per_task(first.image.shape[:2]) - 1)]
-            for first in frames
-        )
-        return (thread_map if is_thread_safe(self.pose.model) else map)(self.step, tasks)
+        return (step for [step] in stream_together([self], frames))
 
     def iter_estimates(self, frames: Iterable[Frame]) -> Iterator[Estimates]:
         """Yield the instances of each frame."""
@@ -74,12 +72,17 @@ class Chain:
 
     def step(self, frames: Sequence[Frame]) -> Step:
         """Return the instances of a few frames, computed in this thread."""
+        if self.region is not None:
+            frames = [Frame(self.region.cut(frame.image)) for frame in frames]
         step = self._find(frames)
         for t, (frame, found) in enumerate(zip(frames, step.estimates)):
             if self.zoom_each:
                 found = self._find_at_own_zoom(frame, found)
             if self.describes:
                 found = replace(found, appearance=describe(frame, found))
+            if self.region is not None:
+                offset = np.array([*self.region.origin, 0], np.float32)
+                found = replace(found, peaks=found.peaks + offset)
             step.estimates[t] = found
         return step
 
@@ -129,3 +132,30 @@ class Chain:
             for found, frame_peaks in zip(listed, np.split(np.concatenate(batches), starts))
         ]
         return Step(estimates, detections, first_pass)
+
+
+def frames_per_task(chains: Sequence[Chain], size: Sequence[int]) -> int:
+    """Return how many frames with these two sides `stream_together` hands to a thread at a time."""
+    return max(chain.detection.frames_per_task(size) for chain in chains)
+
+
+def stream_together(chains: Sequence[Chain], frames: Iterable[Frame]) -> Iterator[list[Step]]:
+    """Yield a step of each chain for every few frames, which are therefore decoded only once."""
+
+    def run(chain: Chain, task: list[Frame]) -> Step:
+        # Keyframes must not lie further apart because another region follows several animals.
+        count = chain.detection.frames_per_task(task[0].image.shape[:2])
+        steps = [chain.step(task[start : start + count]) for start in range(0, len(task), count)]
+        return Step(
+            [found for step in steps for found in step.estimates],
+            [found for step in steps for found in step.detections],
+            next((step.first_pass for step in steps if step.first_pass is not None), None),
+        )
+
+    frames = iter(frames)
+    tasks = (
+        [first, *islice(frames, frames_per_task(chains, first.image.shape[:2]) - 1)]
+        for first in frames
+    )
+    mapper = thread_map if is_thread_safe(chains[0].pose.model) else map
+    return mapper(lambda task: [run(chain, task) for chain in chains], tasks)

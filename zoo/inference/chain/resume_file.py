@@ -3,7 +3,7 @@
 It holds the SHA-256 of a key, then rows of little-endian float32. Without a detector, a row is the
 peaks of one frame. With one, a row is an instance: 1 if it is the last of its frame, its score, its
 side, its peaks and perhaps its appearance; a frame without instances has a row of NaN. Earlier
-releases wrote the same, without appearance.
+releases wrote the same, without appearance. With regions, each region of a frame counts as a frame.
 """
 
 from __future__ import annotations

@@ -1,0 +1,320 @@
+"""Regions of a frame, such as the arenas under one camera, and the YAML file that lists them."""
+
+from __future__ import annotations
+
+import difflib
+import math
+import os
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from itertools import combinations
+from pathlib import Path
+from typing import Any
+
+import cv2
+import numpy as np
+import yaml
+from numpy.typing import NDArray
+
+from components.data.formats.text import read_yaml
+from components.data.media.files import natural_sort_key
+from components.data.media.limits import MAX_FRAME_PIXELS
+from registry.io.atomic import atomic_write
+
+Array = NDArray[Any]
+
+SHAPE_KEYS = {"rectangle": ("left", "top", "right", "bottom"), "circle": ("x", "y", "radius")}
+SHAPES = (*SHAPE_KEYS, "polygon")
+MIN_SIDE = 8  # pixels, of the part of a region that lies in the frame
+MAX_OVERLAP = 0.1  # of the smaller of two regions; it forgives a wall that was drawn into both
+MAX_REGIONS = MAX_ANIMALS = MAX_CORNERS = 1000
+MAX_COORDINATE = 10**6
+NUM_CIRCLE_CORNERS = 72  # of the outline that is drawn for a circle
+
+
+@dataclass(frozen=True)
+class Region:
+    """A part of the frame. Positions are in pixels, whose centres are at integers.
+
+    Attributes:
+        name: which its tracks bear.
+        animals: the most animals that it holds.
+        shape: rectangle, circle or polygon.
+        values: left, top, right and bottom; or x, y and radius; or x and y of each corner. The
+            column ``right`` and the row ``bottom`` are the first that a rectangle lacks.
+        frame_size: the width and height of the frames.
+    """
+
+    name: str
+    animals: int
+    shape: str
+    values: tuple[float, ...]
+    frame_size: tuple[int, int]
+
+    @property
+    def individuals(self) -> list[str]:
+        """The names of its tracks: its own, or ``NAME_1``, ``NAME_2`` and so on."""
+        numbered = [f"{self.name}_{index + 1}" for index in range(self.animals)]
+        return numbered if self.animals > 1 else [self.name]
+
+    @cached_property
+    def corners(self) -> Array:
+        """(n, 2), its outline as a polygon."""
+        if self.shape == "circle":
+            angles = np.linspace(0, 2 * np.pi, NUM_CIRCLE_CORNERS, endpoint=False)
+            offsets = self.values[2] * np.column_stack((np.cos(angles), np.sin(angles)))
+            return np.asarray(offsets + self.values[:2])
+        if self.shape == "rectangle":
+            return np.array(self.values)[[[0, 1], [2, 1], [2, 3], [0, 3]]]
+        return np.reshape(self.values, (-1, 2))
+
+    def contains(self, xy: Array) -> Array:
+        """Return whether points (..., 2) lie in it; NaN does not."""
+        x, y = xy[..., 0], xy[..., 1]
+        if self.shape == "circle":
+            return np.asarray(np.hypot(x - self.values[0], y - self.values[1]) <= self.values[2])
+        is_inside = np.zeros(x.shape, bool)
+        for (x0, y0), (x1, y1) in zip(self.corners, np.roll(self.corners, 1, axis=0)):
+            if y0 != y1:  # a ray to the right crosses the outline an odd number of times
+                is_inside ^= ((y0 > y) != (y1 > y)) & (x < x0 + (y - y0) * (x1 - x0) / (y1 - y0))
+        return is_inside
+
+    @cached_property
+    def window(self) -> tuple[slice, slice]:
+        """The rows and columns of a frame that its bounding box covers."""
+        low, high = np.ceil(self.corners.min(axis=0)), np.ceil(self.corners.max(axis=0))
+        (left, top), (right, bottom) = np.clip((low, high), 0, self.frame_size).astype(int).tolist()
+        return slice(top, bottom), slice(left, right)
+
+    @property
+    def origin(self) -> tuple[int, int]:
+        """The place (x, y) in the frame of the first pixel of `window`."""
+        return self.window[1].start, self.window[0].start
+
+    @cached_property
+    def mask(self) -> Array:
+        """(h, w) bool, which pixels of `window` belong to it."""
+        rows, columns = (np.arange(axis.start, axis.stop) for axis in self.window)
+        return self.contains(np.stack(np.meshgrid(columns, rows), axis=-1))
+
+    @cached_property
+    def _rim(self) -> tuple[Array, ...]:
+        return _find_rim(self.mask)
+
+    def cut(self, image: Array) -> Array:
+        """Return a copy of the `window` of a frame (H, W[, 3]), with all outside painted over."""
+        window = image[self.window]
+        return window.copy() if self.mask.all() else _paint_outside(window, self.mask, self._rim)
+
+
+@dataclass(frozen=True)
+class Regions:
+    """The regions of all recordings of one camera.
+
+    Attributes:
+        frame_size: the width and height of these recordings.
+        regions: sorted by name, which is the order of their tracks.
+    """
+
+    frame_size: tuple[int, int]
+    regions: tuple[Region, ...]
+
+    @property
+    def individuals(self) -> list[str]:
+        """The name of each track."""
+        return [name for region in self.regions for name in region.individuals]
+
+    def region_of(self, individual: int) -> Region:
+        """Return the region of a track, which is counted from 0."""
+        return [region for region in self.regions for _ in range(region.animals)][individual]
+
+    def check_size(self, size: Sequence[int], recording: object) -> None:
+        """Raise ValueError unless a recording's frames have the width and height of the file."""
+        if tuple(size) != self.frame_size:
+            raise ValueError(
+                f"'{recording}' has {size[0]} x {size[1]} pixels, but the regions are of frames of "
+                f"{self.frame_size[0]} x {self.frame_size[1]}. Draw its own with `keypoint-zoo "
+                "annotate RECORDING --regions FILE`."
+            )
+
+    def paint_outside(self, image: Array) -> Array:
+        """Return a copy of a frame (H, W[, 3]) that shows only the regions."""
+        mask = np.zeros(image.shape[:2], bool)
+        for region in self.regions:
+            mask[region.window] |= region.mask
+        return _paint_outside(image, mask, _find_rim(mask))
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the content of the file, which `parse_regions` takes."""
+        entries = []
+        for region in self.regions:
+            values = [int(value) if value == int(value) else value for value in region.values]
+            shape: Any = [values[i : i + 2] for i in range(0, len(values), 2)]
+            if region.shape in SHAPE_KEYS:
+                shape = dict(zip(SHAPE_KEYS[region.shape], values))
+            entries.append({"name": region.name, "animals": region.animals, region.shape: shape})
+        return {"width": self.frame_size[0], "height": self.frame_size[1], "regions": entries}
+
+
+def _find_rim(mask: Array) -> tuple[Array, ...]:
+    """Return the rows and columns of the outermost pixels of a mask."""
+    inner = cv2.erode(np.pad(mask, 1).astype(np.uint8), np.ones((3, 3), np.uint8))[1:-1, 1:-1]
+    return np.nonzero(mask & (inner == 0))
+
+
+def _paint_outside(image: Array, mask: Array, rim: tuple[Array, ...]) -> Array:
+    """Fill what a mask lacks with the median colour of its rim, so that hardly an edge appears."""
+    colour = np.median(image[rim], axis=0).astype(image.dtype)
+    painted = np.tile(colour, (*mask.shape, *[1] * colour.ndim))
+    return cv2.copyTo(image, mask.view(np.uint8), painted)
+
+
+def read_regions(path: str | os.PathLike[str]) -> Regions:
+    """Read a file of regions; docs/reference/inputs.md describes it.
+
+    Raises:
+        FileNotFoundError: the file does not exist.
+        ValueError: it is no such file; the message names the region and the key.
+    """
+    if not Path(path).is_file():
+        raise FileNotFoundError(
+            f"there is no file of regions '{path}'. Check the path, or draw them with "
+            "`keypoint-zoo annotate RECORDING --regions FILE`."
+        )
+    content = read_yaml(path, is_typed=True)
+    try:
+        return parse_regions(content)
+    except ValueError as error:
+        raise ValueError(f"'{path}': {error}") from None
+
+
+def write_regions(path: Path, regions: Regions) -> None:
+    """Write a file of regions atomically."""
+    text = yaml.safe_dump(
+        regions.to_dict(), sort_keys=False, default_flow_style=None, allow_unicode=True
+    )
+    with atomic_write(path) as temporary:
+        temporary.write_text(text, encoding="utf-8")
+
+
+def parse_regions(content: Any) -> Regions:
+    """Check the content of a file of regions, whose numbers may be text.
+
+    Raises:
+        ValueError: something is missing or unknown, two regions have one name or overlap, or one
+            is not in the frame.
+    """
+    fields = _get_fields(content, "the file", ("width", "height", "regions"))
+    width, height = (_to_count(fields[key], key, MAX_COORDINATE) for key in ("width", "height"))
+    if width * height > MAX_FRAME_PIXELS:
+        raise ValueError(f"a frame cannot have {width} x {height} pixels. Correct these numbers.")
+    if not isinstance(entries := fields["regions"], list) or not 0 < len(entries) <= MAX_REGIONS:
+        raise ValueError(f"'regions' must list 1 to {MAX_REGIONS}. Begin each with '- name:'.")
+    listed = (_parse_region(entry, n, (width, height)) for n, entry in enumerate(entries, 1))
+    regions = sorted(listed, key=lambda region: natural_sort_key(region.name))
+    names: set[str] = set()
+    for name in (name for region in regions for name in {region.name, *region.individuals}):
+        if name.casefold() in names:
+            raise ValueError(f"two regions or their animals are called '{name}'. Rename one.")
+        names.add(name.casefold())
+    for first, second in combinations(regions, 2):
+        if (share := _measure_overlap(first, second)) > MAX_OVERLAP:
+            raise ValueError(
+                f"the regions '{first.name}' and '{second.name}' overlap by {share:.0%}, so an "
+                "animal would be tracked in both. Draw each around one arena."
+            )
+    return Regions((width, height), tuple(regions))
+
+
+def _parse_region(entry: Any, number: int, frame_size: tuple[int, int]) -> Region:
+    fields = _get_fields(entry, f"region {number}", ("name",), ("animals", *SHAPES))
+    name = fields["name"].strip() if isinstance(fields["name"], str) else ""
+    if not name or re.search(r"[/\\\x00-\x1f\x7f-\x9f\ud800-\udfff]", name):
+        raise ValueError(f"region {number} needs a name of one line, without a slash.")
+    where = f"region '{name}'"
+    if len(shapes := [shape for shape in SHAPES if shape in fields]) != 1:
+        raise ValueError(f"{where} needs exactly one of {', '.join(SHAPES)}.")
+    [shape] = shapes
+    if shape in SHAPE_KEYS:
+        given = _get_fields(fields[shape], f"the {shape} of {where}", SHAPE_KEYS[shape])
+        values = [_to_number(given[key], f"{key} of {where}") for key in SHAPE_KEYS[shape]]
+    else:
+        corners = fields[shape] if isinstance(fields[shape], list) else []
+        are_pairs = all(isinstance(corner, list) and len(corner) == 2 for corner in corners)
+        if not (are_pairs and 3 <= len(corners) <= MAX_CORNERS):
+            raise ValueError(
+                f"the polygon of {where} needs 3 to {MAX_CORNERS} corners of two numbers each, as "
+                "in [[0, 0], [90.5, 0], [45, 70]]."
+            )
+        values = [_to_number(value, f"a corner of {where}") for xy in corners for value in xy]
+    if shape == "rectangle" and (values[2] <= values[0] or values[3] <= values[1]):
+        raise ValueError(f"in {where}, right must exceed left, and bottom must exceed top.")
+    animals = _to_count(fields.get("animals", 1), f"animals of {where}", MAX_ANIMALS)
+    region = Region(name, animals, shape, tuple(values), frame_size)
+    if min(region.mask.shape) < MIN_SIDE or region.mask.sum() < MIN_SIDE**2:
+        raise ValueError(
+            f"{where} covers less than {MIN_SIDE} x {MIN_SIDE} pixels of the frame of "
+            f"{frame_size[0]} x {frame_size[1]}. Give its place in pixels, from the top left."
+        )
+    return region
+
+
+def _get_fields(
+    node: Any, where: str, required: Sequence[str], optional: Sequence[str] = ()
+) -> dict[str, Any]:
+    """Return a mapping whose keys are all known, in lower case."""
+    known = (*required, *optional)
+    if not isinstance(node, Mapping):
+        raise ValueError(f"{where} needs {', '.join(required)}, each written as 'key: value'.")
+    fields = {str(key).strip().lower(): value for key, value in node.items()}
+    for key in (key for key in fields if key not in known):
+        advice = f"It takes {', '.join(known)}."
+        if ":" in key:
+            advice = "Put a space after the colon."
+        elif key.isdecimal():
+            advice = "Write numbers with a decimal point, and without a comma."
+        elif similar := difflib.get_close_matches(key, known, 1):
+            advice = f"Did you mean '{similar[0]}'?"
+        raise ValueError(f"{where} has the unknown key '{key[:40]}'. {advice}")
+    if missing := [key for key in required if key not in fields]:
+        raise ValueError(f"{where} lacks {', '.join(missing)}. Add that.")
+    return fields
+
+
+def _to_number(value: Any, what: str) -> float:
+    try:
+        number = float(value)
+    except (TypeError, ValueError):
+        number = math.nan
+    if not abs(number) <= MAX_COORDINATE:
+        raise ValueError(f"{what} must be a number such as 120 or 120.5, not {str(value)[:40]!r}.")
+    return number
+
+
+def _to_count(value: Any, what: str, limit: int) -> int:
+    if not re.fullmatch(r"\+?\d{1,9}(\.0)?", str(value)) or not 1 <= float(value) <= limit:
+        raise ValueError(
+            f"{what} must be a whole number from 1 to {limit}, not {str(value)[:40]!r}."
+        )
+    return int(float(value))
+
+
+def _measure_overlap(first: Region, second: Region) -> float:
+    """Return the share of the smaller region's pixels that the other has too."""
+    shared = [
+        (max(a.start, b.start), min(a.stop, b.stop)) for a, b in zip(first.window, second.window)
+    ]
+    if any(start >= stop for start, stop in shared):
+        return 0.0
+    a, b = (
+        region.mask[
+            tuple(
+                slice(low - w.start, high - w.start)
+                for (low, high), w in zip(shared, region.window)
+            )
+        ]
+        for region in (first, second)
+    )
+    return float((a & b).sum() / min(first.mask.sum(), second.mask.sum()))

@@ -1,0 +1,163 @@
+"""Regions are drawn in a real browser, and the guide takes four arenas from there to movement."""
+
+import copy
+import re
+import shlex
+from contextlib import closing
+from pathlib import Path
+
+import numpy as np
+import pytest
+
+import zoo
+from components.data.formats.regions import read_regions
+from components.data.media.video_writer import write_video
+from components.data.rodents import arenas
+from components.data.rodents.body import KEYPOINT_NAMES
+from components.data.rodents.scenes import Scene
+from tests.support.browser import opened
+from tests.support.paths import ROOT
+from zoo.annotate.regions import PAGE, RegionSession
+from zoo.cli import main
+from zoo.cli.web_server import create_server
+
+SIDE, LENGTH, FPS, ENTERS = 272, 160, 30, (0, 30, 50, 0)
+CORNERS = SIDE * np.array([(0, 0), (1, 0), (0, 1), (1, 1)])
+
+
+def film_arenas(path, seed, length):
+    """Write a video of four arenas; return each mouse's trunk (T, 4, 2), NaN before it enters."""
+    scenes = [Scene((seed, n), (SIDE, SIDE), length, (72, 72), (1, 1)) for n in range(4)]
+    trunks = np.full((length, 4, 2), np.nan)
+
+    def render(t):
+        image = np.empty((2 * SIDE, 2 * SIDE, 3), np.uint8)
+        for n, (scene, (x, y)) in enumerate(zip(scenes, CORNERS)):
+            if t < ENTERS[n]:
+                assert scene._backdrop  # so that the copy shares it
+                scene = copy.copy(scene)
+                scene._order = []  # the animals to draw
+            else:
+                trunks[t, n] = scene.points(t)[0, KEYPOINT_NAMES.index("trunk")] + CORNERS[n]
+            image[y : y + SIDE, x : x + SIDE] = scene.render(t).image
+        return image
+
+    write_video(path, map(render, range(length)), FPS)
+    return trunks
+
+
+class Pointer:
+    """Moves the mouse in pixels of the recording."""
+
+    def __init__(self, page, width):
+        page.wait_for_function("document.getElementById('status').textContent")
+        self.page, self.box = page, page.locator("canvas").bounding_box()
+        self.scale = self.box["width"] / width
+
+    def to(self, x, y):
+        left, top = self.box["x"], self.box["y"]
+        self.page.mouse.move(left + (x + 0.5) * self.scale, top + (y + 0.5) * self.scale)
+
+    def drag(self, *points):
+        self.to(*points[0])
+        self.page.mouse.down()
+        for point in points[1:]:
+            self.to(*point)
+        self.page.mouse.up()
+
+    def wait(self, text="Saved to"):
+        self.page.locator("#status", has_text=text).wait_for()
+
+
+def test_a_session_refuses_what_would_lose_regions(tmp_path):
+    write_video(video := tmp_path / "clip.mp4", [np.zeros((40, 60, 3), np.uint8)] * 3, 25)
+    first, second = (RegionSession(video, tmp_path / "rig.yaml") for _ in range(2))
+    change = {"revision": "", "regions": [{"name": "a", "circle": {"x": 9, "y": 9, "radius": 9}}]}
+    first.handle_request("/regions", change)
+    with pytest.raises(ValueError, match="changed elsewhere"):
+        second.handle_request("/regions", {"revision": "", "regions": []})
+    assert second.handle_request("/state", None)["regions"][0]["name"] == "a"
+    write_video(video, [np.zeros((40, 80, 3), np.uint8)] * 3, 25)
+    with pytest.raises(ValueError, match="has 80 x 40 pixels"):
+        RegionSession(video, tmp_path / "rig.yaml")
+    with pytest.raises(ValueError, match="not a text file"):
+        RegionSession(video, video)
+
+
+@pytest.mark.slow
+def test_regions_are_drawn_changed_and_removed(tmp_path):
+    write_video(video := tmp_path / "clip.mp4", [np.zeros((200, 300, 3), np.uint8)] * 3, 25)
+    session = RegionSession(video, file := tmp_path / "rig.yaml")
+
+    def saved():
+        pointer.wait()
+        return {r.name: (r.animals, r.shape, r.values) for r in read_regions(file).regions}
+
+    with closing(session), opened(create_server(PAGE, session.handle_request)) as page:
+        pointer = Pointer(page, 300)
+        pointer.drag((90, 80), (10, 20))
+        page.click("#circle")
+        pointer.drag((150, 50), (180, 90))
+        page.click("#polygon")
+        for corner in ((20, 120), (120, 120), (70, 190), (20, 120)):
+            pointer.drag(corner)
+        page.locator(".animals").nth(2).fill("3")
+        page.locator(".name").nth(0).fill("<b>é")
+        page.keyboard.press("Enter")
+        expected = {
+            "<b>é": (1, "rectangle", (10, 20, 90, 80)),
+            "arena2": (1, "circle", (150, 50, 50)),
+            "arena3": (3, "polygon", (20, 120, 120, 120, 70, 190)),
+        }
+        assert saved() == expected
+        pointer.drag((50, 50), (150, 50))
+        pointer.wait("Not saved: the regions")
+        page.click("#undo")
+        assert saved() == expected
+        page.reload()
+        pointer = Pointer(page, 300)
+        pointer.drag((150, 30), (220, 40))
+        pointer.drag((90, 80), (100, 100))
+        page.locator(".remove").nth(2).click()
+        assert saved() == {
+            "<b>é": (1, "rectangle", (10, 20, 100, 100)),
+            "arena2": (1, "circle", (220, 60, 50)),
+        }
+
+
+@pytest.mark.slow
+def test_the_guide_gives_the_true_time_in_the_centre_of_four_arenas(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    # The model takes objects in an empty arena for a mouse, so these arenas have none.
+    monkeypatch.setattr(arenas, "_scatter", lambda *_: None)
+    Path("clips").mkdir()
+    trunks = film_arenas("clips/one.mp4", 0, LENGTH)
+    session = RegionSession("clips/one.mp4", "rig.yaml")
+    with closing(session), opened(create_server(PAGE, session.handle_request)) as page:
+        pointer = Pointer(page, 2 * SIDE)
+        for corner in CORNERS[::-1]:
+            pointer.drag(corner, corner + SIDE)
+        pointer.wait()
+    regions = read_regions("rig.yaml").regions
+    trunks, corners = trunks[:, ::-1], CORNERS[::-1]
+    np.testing.assert_allclose([r.values for r in regions], np.c_[corners, corners + SIDE], atol=1)
+
+    guide = (ROOT / "docs/guides/arenas.md").read_text(encoding="utf-8")
+    [command] = re.findall(r"^keypoint-zoo (predict .*)", guide, re.M)
+    assert main([*shlex.split(command.replace("clips/two.mp4", "")), "--no-video"]) == 0
+    tracks = zoo.Tracks.load("results/one_landmarks.csv")
+    assert tracks.individuals == ("arena1", "arena2", "arena3", "arena4")
+    inside = tracks.xy - corners[:, None]
+    assert not ((inside < 0) | (inside >= SIDE)).any()
+    found = tracks.xy[:, :, tracks.names.index("trunk")]
+    np.testing.assert_array_equal(np.isnan(found), np.isnan(trunks))
+
+    exec(re.search(r"```python\n(.*?)```", guide, re.S)[1], example := {})
+    depth = (SIDE / 4 - np.abs(trunks - corners - SIDE / 2)).min(axis=-1)  # in the centre
+    seconds, measured = (depth > 0).sum(axis=0) / FPS, list(example["centre_s"].values())
+    assert seconds.sum() > 2
+    # In so short a video, the few frames within a pixel or two of the border do not average out.
+    unsure = (np.abs(depth) < 2).sum(axis=0) / FPS
+    assert (np.abs(measured - seconds) <= 0.02 * seconds + unsure).all(), (measured, seconds)
+    walked = np.nansum(np.linalg.norm(np.diff(trunks, axis=0), axis=-1), axis=0) * 40 / SIDE
+    np.testing.assert_allclose(list(example["distance_cm"].values()), walked, rtol=0.15)

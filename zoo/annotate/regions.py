@@ -1,0 +1,105 @@
+"""The server side of the page on which regions, such as arenas, are drawn on a recording."""
+
+from __future__ import annotations
+
+import threading
+from pathlib import Path
+from typing import Any
+
+import cv2
+
+from components.data.formats.regions import Regions, parse_regions, read_regions, write_regions
+from components.data.media.files import is_image
+from components.data.store.reader import is_prepared
+from registry.io.folders import claim_file, sha256
+from zoo.recordings.recording import ImageRecording, VideoRecording, check_exists
+
+PAGE = Path(__file__).with_suffix(".html")
+NUM_FRAMES = 8  # from all over the recording, which show whether the camera has moved
+
+
+class RegionSession:
+    """Shows some frames of a recording, and saves each change of the regions to their file.
+
+    Args:
+        recording: a video, an image or a folder of images.
+        file: of the regions; it need not exist.
+
+    Attributes:
+        regions: as they were last read or saved; None if there are none.
+
+    Raises:
+        OSError: the recording cannot be read.
+        ValueError: it is a prepared set, or the file holds no regions of frames of its size.
+    """
+
+    def __init__(self, recording: str | Path, file: str | Path) -> None:
+        self._path, self.file = Path(recording), Path(file)
+        check_exists(self._path)
+        if is_prepared(self._path):
+            raise ValueError(f"regions are drawn on a recording. Give a video, not '{recording}'.")
+        if self.file.is_dir():
+            raise IsADirectoryError(f"--regions '{file}' is a folder. Give a file, as rig.yaml.")
+        is_images = self._path.is_dir() or is_image(self._path)
+        source = ImageRecording(self._path) if is_images else VideoRecording(self._path)
+        if not (images := [frame.image for frame in source.sample(NUM_FRAMES)]):
+            raise OSError(f"no frame of '{recording}' can be read. Give another recording.")
+        self._size = images[0].shape[1], images[0].shape[0]
+        self._images = [
+            cv2.imencode(".jpg", image[..., ::-1], [cv2.IMWRITE_JPEG_QUALITY, 92])[1].tobytes()
+            for image in images
+            if image.shape == images[0].shape
+        ]
+        self.regions: Regions | None = None
+        self._lock, self._is_closed = threading.Lock(), False
+        self._load()
+
+    def close(self) -> None:
+        """Wait for a change that is being saved, and accept no further one."""
+        with self._lock:
+            self._is_closed = True
+
+    def handle_request(self, path: str, body: Any) -> Any:
+        """Answer the page; see `zoo.cli.web_server.create_server`."""
+        with self._lock:
+            if self._is_closed:
+                raise ValueError("annotate has ended. Run it again.")
+            match path.split("/")[1:], body:
+                case ["state"], None:
+                    revision = self._get_revision()
+                    self._load()
+                    return {
+                        "file": str(self.file),
+                        "size": self._size,
+                        "frames": len(self._images),
+                        "regions": self.regions.to_dict()["regions"] if self.regions else [],
+                        "revision": revision,
+                    }
+                case ["image", index], None if index.isdecimal():
+                    return self._images[int(index)]
+                case ["regions"], {"revision": str(revision), "regions": list(entries)}:
+                    return {"revision": self._save(entries, revision)}
+        raise LookupError(path)
+
+    def _get_revision(self) -> str:
+        return sha256(self.file) if self.file.is_file() else ""
+
+    def _load(self) -> None:
+        is_new = not self.file.exists() or not self.file.stat().st_size
+        self.regions = None if is_new else read_regions(self.file)
+        if self.regions is not None:
+            self.regions.check_size(self._size, self._path)
+
+    def _save(self, entries: list[Any], revision: str) -> str:
+        """Replace the file that the page has seen, or remove it with its last region."""
+        content = {"width": self._size[0], "height": self._size[1], "regions": entries}
+        regions = parse_regions(content) if entries else None
+        with claim_file(self.file, inputs=[self._path], wait=True):
+            if revision != self._get_revision():
+                raise ValueError(f"'{self.file}' was changed elsewhere. Reload this page.")
+            if regions is None:
+                self.file.unlink(missing_ok=True)
+            else:
+                write_regions(self.file, regions)
+            self.regions = regions
+            return self._get_revision()
