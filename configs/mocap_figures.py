@@ -4,7 +4,7 @@ No paper. The poses are drawn as dressed figures, and a head on DINOv2's feature
 joints. It sees no photograph. mocap_frames.py then adapts it to your own images.
 Expects data/mocap: 3D poses as BVH files or arrays. With poses=None, they come from joint limits.
 For another species, set skeleton and num_landmarks.
-It downloads DINOv2-small (88 MB) once, and takes about half an hour on one core.
+It downloads DINOv2-small (88 MB) once, and takes about 25 minutes on one core.
 """
 
 image_size = 256

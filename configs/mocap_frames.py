@@ -4,7 +4,7 @@ No paper. mocap_figures.py, which is trained first if missing, learns from drawn
 labels your images wherever four views of an image agree, and goes on learning from both kinds.
 Expects data/video, in which the subject fills most of each image, and data/mocap, as
 mocap_figures.py does; it takes the same variables. With data/labelled, it is also scored.
-Both stages together take about 50 minutes on one core, and 6 GB of memory.
+Both stages together take about 45 minutes on one core, and 10 GB of memory.
 """
 
 image_size = 256
