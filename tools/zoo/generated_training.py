@@ -12,10 +12,12 @@ import numpy as np
 import torch
 from recordings import Array
 
+from components.data.store.reader import FrameStore
 from components.ops.pixel_coordinates import from_pixel
 from components.ops.stats.calibration import TOLERANCE, fit_calibration
 from registry import load_config
 from registry.io import checkpoint
+from registry.training.resume_checks import config_difference
 from registry.training.runner import train_and_evaluate
 from registry.training.work_dir import load_pipeline
 
@@ -35,8 +37,13 @@ def schedule(iterations: int, lr: float, batch_size: int = 16) -> dict[str, Any]
 
 def train_run(config: str, name: str, options: Mapping[str, Any]) -> Path:
     """Train a config in runs/NAME, or resume it; return that folder."""
-    run = Path("runs", name)
-    return train_and_evaluate(load_config(config, options), run, resume="auto").work_dir
+    run, cfg = Path("runs", name), load_config(config, options)
+    if (run / "last.pth").is_file():  # resuming a finished run would compute its features again
+        state = checkpoint.load(run / "last.pth")
+        is_same = not config_difference(json.loads(state["config"]), cfg, whole_run=True)
+        if is_same and state["iteration"] == cfg["train"]["iterations"]:
+            return run
+    return train_and_evaluate(cfg, run, resume="auto").work_dir
 
 
 def assemble_ensemble(
@@ -66,6 +73,7 @@ def assemble_ensemble(
             if key.startswith(f"pipeline{prefix}"):
                 state["model"][key.replace(prefix, f".{name}.", 1)] = value
     cfg["model"]["instance_detector"]["any_size"] = True
+    cfg["keypoint_names"] = FrameStore(cfg["data"]["train"]["root"]).keypoint_names
     cfg["image_size"] = cfg["data"]["train"]["image_size"] = len(crops[0][0])
     out.mkdir(parents=True, exist_ok=True)
     checkpoint.save(state, out / "last.pth")
