@@ -13,7 +13,13 @@ import numpy as np
 
 from components.data.formats.detect_format import read_labels
 from components.data.formats.labels import Labels
-from components.data.formats.regions import Region, Regions, parse_regions, read_regions
+from components.data.formats.regions import (
+    Region,
+    Regions,
+    RegionsContent,
+    parse_regions,
+    read_regions,
+)
 from components.data.media.frame_iterators import iter_images, iter_video_frames
 from components.data.media.resize import DEFAULT_CROP_SCALE
 from components.data.media.video import DEFAULT_FPS
@@ -83,7 +89,7 @@ class Video:
         annotations: str | None = None,
         predictions: bool | None = None,
         split: str = "train",
-        regions: str | dict[str, Any] | None = None,
+        regions: str | RegionsContent | None = None,
     ) -> None:
         self.autocrop, self.crop_scale, self.split = autocrop, crop_scale, split
         self.regions = None if regions is None else _load_regions(regions, autocrop)
@@ -369,7 +375,7 @@ def _iter_isolated(images: Any, region: Region | None, *arguments: Any) -> Itera
     return isolate_in_region(region, images(), *arguments)
 
 
-def _load_regions(given: str | dict[str, Any], autocrop: bool) -> Regions:
+def _load_regions(given: str | RegionsContent, autocrop: bool) -> Regions:
     if not autocrop:
         raise ValueError(
             "regions say where to crop, and autocrop=false stores whole frames. Leave one out; a "

@@ -33,6 +33,8 @@ MAX_REGIONS = MAX_ANIMALS = MAX_CORNERS = 1000
 MAX_COORDINATE = 10**6
 NUM_CIRCLE_CORNERS = 72  # of the outline that is drawn for a circle
 
+RegionsContent = dict[str, Any]  # of a file; a prepared set stores it, so that the file may go
+
 
 @dataclass(frozen=True)
 class Region:
@@ -146,7 +148,7 @@ class Regions:
             mask[region.window] |= region.mask
         return _paint_outside(image, mask, _find_rim(mask))
 
-    def to_dict(self) -> dict[str, Any]:
+    def to_dict(self) -> RegionsContent:
         """Return the content of the file, which `parse_regions` takes."""
         entries = []
         for region in self.regions:
