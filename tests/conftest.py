@@ -44,6 +44,12 @@ def pytest_collection():
         gc.enable()
 
 
+def pytest_runtest_setup():
+    """Begin each test with one thread: with more, `compare` and `fit` would start processes."""
+    if torch.get_num_threads() != 1:
+        torch.set_num_threads(1)
+
+
 def pytest_unconfigure():
     """Remove the folder for installed weights."""
     ZOO_HOME.cleanup()
