@@ -272,7 +272,7 @@ def predict_to_files(
     summary = Summary(folder.root)
     for path in own:
         if path not in opened:
-            folder.result_name(path)  # so that no name changes once this input is mended
+            folder.result_name(path)  # so that no name changes once this input is repaired
         elif opened[path] is None:
             crops = folder.root / f"{folder.result_name(path)}_cropped"
             with left_out.trying(path, announce=is_batch), claim_file(crops):

@@ -93,7 +93,7 @@ def _figure_joints(names: Sequence[str]) -> list[str]:
 
 
 def _replace_missing_vgg(loss: Mapping[str, Any], path: str) -> Mapping[str, str]:
-    """Return the arguments for the Hub's VGG-16, and say so, if torchvision's cannot be had."""
+    """Return the arguments for the Hub's VGG-16, and say so, if torchvision's is missing."""
     try:
         build(loss, path, "losses")
     except ConfigError as error:
