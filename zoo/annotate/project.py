@@ -10,7 +10,7 @@ from typing import Any
 
 import numpy as np
 
-from components.data.store.reader import FrameStore
+from components.data.store.reader import FrameStore, is_prepared
 from registry.io.folders import claim_file
 from registry.runtime.progress import write_line
 from zoo.annotate.instances import first_copies, merged_instances, restore_point
@@ -22,12 +22,14 @@ from zoo.annotate.skeleton import (
     read_skeleton,
     write_skeleton,
 )
+from zoo.fewshot.empty_frames import EMPTY_FILE, find_frames, read_empty, write_empty
 from zoo.fewshot.label_table import (
     LABELS_FILE,
     Array,
     FrameId,
     back_up_point,
     find_backup,
+    frame_name,
     from_normalized,
     locate_frames,
     write_labels,
@@ -43,12 +45,14 @@ class LabelProject:
     Args:
         data: the dataset.
         names: of the keypoints; empty for those of the label file, or of the dataset.
-        labels: a keypoint file to read, for the frames that have no keypoints yet.
+        labels: a keypoint file to read, for the frames that have neither keypoints nor a mark. The
+            table of another set brings that set's marks along.
 
     Attributes:
         file: the CSV file.
         instances: (clip, frame) -> keypoints (N, J, 2) in [-1, 1], NaN where one is missing. Only
             a set of whole frames can have N > 1.
+        empty: the frames that are marked as showing no animal; none of them has keypoints.
         unchecked: labelled frame -> keypoints that were added later, and on some instance have been
             neither placed nor marked as not visible.
         skeleton: pairs of names between which lines are drawn.
@@ -85,11 +89,17 @@ class LabelProject:
                 f"{', '.join(self.names)}. Rename them there."
             )
         self.instances: dict[FrameId, Array] = {}
+        self.empty = set(read_empty(self.data))
         for source in (imported, self.data):
             for frame, xy in merged_instances(source).items():
+                if source is not self.data and frame in self.empty:
+                    write_line(f"{frame_name(source, frame)} is marked as empty, and stays so.")
+                    continue
                 self._check_count(frame, len(xy))
                 order = [source.keypoint_names.index(name) for name in self.names]
                 self.instances[frame] = xy[:, order]
+        self._imported_empty = _import_empty(self.data, Path(labels)) if labels else set()
+        self.empty -= self.instances.keys()
         # The last frames are those that suggestions learn from: let them be of all recordings.
         frames = list(self.instances)
         shuffled = np.random.default_rng(0).permutation(len(frames))
@@ -129,7 +139,9 @@ class LabelProject:
             other = LabelProject(self.data.root, () if self.file.is_file() else self.names)
             if other.names != self.names:
                 self._check_editable()
-            self.names, self.instances = other.names, other.instances
+            if len(other.data.lengths) > len(self.data.lengths):  # prepare has added clips
+                self.data = other.data
+            self.names, self.instances, self.empty = other.names, other.instances, other.empty
             self.unchecked, self._known_content = other.unchecked, content
             self._edit_order |= dict.fromkeys(other.instances)
             is_outdated = any(name not in self.names for edge in self.skeleton for name in edge)
@@ -140,7 +152,7 @@ class LabelProject:
         self._is_editing, self._known_content = False, self._read_files()
 
     def _read_files(self) -> list[bytes | None]:
-        files = (self.file.with_name(name) for name in (LABELS_FILE, SKELETON_FILE, UNCHECKED_FILE))
+        files = map(self.file.with_name, (LABELS_FILE, SKELETON_FILE, UNCHECKED_FILE, EMPTY_FILE))
         return [file.read_bytes() if file.is_file() else None for file in files]
 
     @property
@@ -169,7 +181,9 @@ class LabelProject:
         """Save what was read from ``labels``; opening a project writes nothing."""
         imported = self.instances
         with self.editing():
+            imported = {frame: xy for frame, xy in imported.items() if frame not in self.empty}
             self._save(self.names, {**imported, **self.instances})
+            self._set_empty(self.empty | self._imported_empty)
             if self._has_imported_edges:  # the table has no place for them
                 self._set_skeleton(self.skeleton)
 
@@ -193,6 +207,7 @@ class LabelProject:
         instances: Sequence[Sequence[Any]],
         unchecked: Iterable[str] = (),
         base: Sequence[Sequence[Any]] | None = None,
+        empty: bool | None = None,
     ) -> int:
         """Replace a frame's instances and save the file; those without a keypoint are left out.
 
@@ -203,13 +218,15 @@ class LabelProject:
                 ones are hidden.
             base: the instances that the edit began with. If given, only what it has changed is
                 saved, so that what others have saved in this frame meanwhile is kept.
+            empty: whether to mark the frame as showing no animal, or to take that mark off. With
+                None, the mark stays until the frame gets a keypoint.
 
         Returns:
             The number of labelled frames.
 
         Raises:
-            ValueError: the frame does not exist, the number of points is wrong, or there are
-                several instances in a crop.
+            ValueError: the frame does not exist, the number of points is wrong, there are several
+                instances in a crop, or a frame that is to be marked would still have keypoints.
         """
         self._check_frame(clip, t)
         with self.editing():
@@ -219,7 +236,13 @@ class LabelProject:
                 is_single = not self.has_several_instances
                 xy = merge_edit(self._from_page(base), xy, saved, is_single=is_single)
             self._check_count((clip, t), len(xy))
-            self._save(self.names, {**self.instances, (clip, t): xy})
+            has_points = np.isfinite(xy).any()
+            if empty and has_points:
+                raise ValueError("it has points that were placed elsewhere, so it is not empty.")
+            if has_points or (clip, t) in self.instances:  # a mark alone needs no table
+                self._save(self.names, {**self.instances, (clip, t): xy})
+            if empty is not None:
+                self._set_empty(self.empty | {(clip, t)} if empty else self.empty - {(clip, t)})
             self._set_unchecked({**self.unchecked, (clip, t): set(unchecked)})
             self._edit_order.pop((clip, t), None)
             self._edit_order[clip, t] = None
@@ -265,9 +288,10 @@ class LabelProject:
         store = FrameStore(self.data.root, annotations=str(backup))
         nobody, restored, num_left = np.empty((0, len(self.names), 2)), {}, 0
         for frame, saved in merged_instances(store).items():
-            restored[frame] = restore_point(self.instances.get(frame, nobody), saved)
             num_left += np.isfinite(saved[:, 0, 0]).sum()
-            num_left -= np.isfinite(restored[frame][:, -1, 0]).sum()
+            if frame not in self.empty:
+                restored[frame] = restore_point(self.instances.get(frame, nobody), saved)
+                num_left -= np.isfinite(restored[frame][:, -1, 0]).sum()
         return restored, num_left
 
     def rename_point(self, name: str, new_name: str) -> str:
@@ -355,6 +379,12 @@ class LabelProject:
         self.unchecked = self._still_missing(names)
         write_unchecked(self.data, self.unchecked)
 
+    def _set_empty(self, frames: set[FrameId]) -> None:
+        """Save the marks of those of the frames that have no keypoints."""
+        frames = frames - self.instances.keys()
+        write_empty(self.data, frames)
+        self.empty = frames
+
     def _set_skeleton(self, skeleton: Skeleton) -> None:
         self.skeleton = skeleton  # first, so that it fits the names even if the disk is full
         write_skeleton(self._skeleton_file, skeleton)
@@ -383,3 +413,25 @@ class LabelProject:
         else:  # a table without rows could not be read again
             self.file.unlink(missing_ok=True)
         self.names, self.instances = tuple(names), dict(instances)
+        self._set_empty(self.empty)
+
+
+def _import_empty(data: FrameStore, labels: Path) -> set[FrameId]:
+    """Return the frames that are marked in the set whose table ``labels`` is, if it is one."""
+    file = labels.parent / EMPTY_FILE
+    if labels.name != LABELS_FILE or not file.is_file() or not is_prepared(labels.parent):
+        return set()
+    other = FrameStore(labels.parent, annotations=str(labels))
+    marked = {frame_name(other, frame): frame for frame in read_empty(other)}
+    frames = {
+        frame
+        for frame, name in find_frames(data, marked).items()
+        # An empty crop says nothing about the rest of its frame.
+        if other.has_whole_frames or other.window(*marked[name]) == data.window(*frame)
+    }
+    if len(frames) < len(marked):
+        write_line(
+            f"'{file}': {len(marked) - len(frames)} of {len(marked)} marks are left out, as "
+            f"'{data.root}' lacks these frames or crops them differently."
+        )
+    return frames

@@ -55,13 +55,13 @@ class AnnotationSession(LabelProject):
             labels first. If it has discovered landmarks, they are shown to click on, and the
             proposed frames differ in them. In whole frames, one with an ``instance_detector``
             places all animals, and frames are proposed in which it loses one or two touch.
-        labels: a keypoint file to import, for the frames that have no keypoints yet.
+        labels: a keypoint file to import, for the frames that have neither keypoints nor a mark.
         load_features: returns the features by which points are suggested without a model, such as
             ``suggestions.load_pretrained_features``; None for no feature matching. It is called
             in the background when the page first asks. Call :meth:`close` at the end.
 
     Attributes:
-        proposed: the frames to label, including those already labelled.
+        proposed: the frames to label, including those already labelled or marked as empty.
         suspects: by frame, the labels that the ``fit`` of the model contradicts; they come first.
 
     Raises:
@@ -93,9 +93,10 @@ class AnnotationSession(LabelProject):
                 self.skeleton = named_edges(self.names, self.model.keypoints["edges"])
         if labels:
             self.save_imported()
-        num_animals = min(map(len, self.instances.values()), default=0)
-        selected = select_frames(self.data, num_frames, self.instances, self.model, num_animals)
-        self.proposed = sorted({*self.instances, *selected})
+        done = {*self.instances, *self.empty}
+        num_animals = min((len(self.instances.get(frame, ())) for frame in done), default=0)
+        selected = select_frames(self.data, num_frames, done, self.model, num_animals)
+        self.proposed = sorted({*done, *selected})
         listed = [] if model is None else _read_suspects(model)
         self.suspects = locate_suspects(self.data, self.names, self.instances, listed)
         self._suggester = None
@@ -114,8 +115,9 @@ class AnnotationSession(LabelProject):
         ``/keypoints/{add,rename,remove,connect}``. A body sent to ``/points`` replaces that frame's
         keypoints: their list, or ``points`` (or ``instances``, a list of such lists) with the
         ``names`` that the sender knows and those that are ``unchecked``. With ``base``, the
-        instances that the sender last knew, it is merged instead. One sent to ``/keypoints``
-        lists the arguments, and gets the new state with a ``message``.
+        instances that the sender last knew, it is merged instead, and ``empty`` beside
+        ``instances`` sets or clears the frame's mark. One sent to ``/keypoints`` lists the
+        arguments, and gets the new state with a ``message``.
         """
         if path == "/state" or path.startswith("/points/"):
             self.refresh()
@@ -145,8 +147,8 @@ class AnnotationSession(LabelProject):
                         raise ValueError("the points were changed elsewhere. Reload the page.")
                     points, unchecked = body.get("points", ()), body.get("unchecked", ())
                     if "instances" in body:
-                        instances, base = body["instances"], body.get("base")
-                        return {"frames": self.set_instances(*frame, instances, unchecked, base)}
+                        change = body["instances"], unchecked, body.get("base"), body.get("empty")
+                        return {"frames": self.set_instances(*frame, *change)}
                     return {"frames": self.set_points(*frame, points, unchecked)}
             if body is not None:
                 return {"frames": self.set_points(*frame, body)}
@@ -157,7 +159,7 @@ class AnnotationSession(LabelProject):
                 recorded = _recorded_part(self.data, *frame)
             landmarks = _to_page_points(self._predict(*frame)) if self.discovered else []
             details = {"landmarks": landmarks, "size": size, "unchecked": unchecked}
-            details["recorded"] = recorded
+            details |= {"recorded": recorded, "empty": frame in self.empty}
             details["note"] = NO_DETECTOR_NOTE if self._model_needs_crops else ""
             if causes := [suspect.cause for suspect in self.suspects.get(frame, ())]:
                 details["note"] = f"Check this frame: {'; '.join(causes)}."
@@ -192,6 +194,7 @@ class AnnotationSession(LabelProject):
                 ],
                 "suspects": list(self.suspects),
                 "labelled": sorted(self.instances),
+                "empty": sorted(self.empty),
                 "incomplete": sorted(self.unchecked),
                 "whole_frames": self.data.has_whole_frames,
                 "model": self.model is not None,
@@ -202,8 +205,8 @@ class AnnotationSession(LabelProject):
         """Return a frame's ``instances``, and whether they are a ``guess`` rather than labels.
 
         The guess is the model's prediction or, without a model, tracked by optical flow from the
-        nearest labelled frame. There is at least one instance, possibly without points. ``points``
-        is the only one, and None if there are several.
+        nearest labelled frame; a frame that is marked as empty gets none. There is at least one
+        instance, possibly without points. ``points`` is the only one, or None if there are several.
         """
         xy = self.instances.get((clip, t))
         is_guess = xy is None
@@ -215,6 +218,9 @@ class AnnotationSession(LabelProject):
 
     def _guess(self, clip: int, t: int) -> Array:
         """Return the keypoints (N, J, 2) in [-1, 1] of a frame without labels; N may be 0."""
+        nobody, marked = np.empty((0, len(self.names), 2)), [i for c, i in self.empty if c == clip]
+        if t in marked:
+            return nobody
         if self.model is not None and not self.discovered and not self._model_needs_crops:
             if uses_detector(self.model, self.data):
                 store = FrameStore(self.data.root, PREVIEW_SIZE_PX)  # with its own connection
@@ -223,8 +229,10 @@ class AnnotationSession(LabelProject):
             return self._predict(clip, t)[None]
         labels = self.instances
         nearby = [i for c, i in labels if c == clip and abs(i - t) <= MAX_TRACKING_FRAMES]
+        # An animal cannot be followed through a frame that does not show it.
+        nearby = [i for i in nearby if not any(min(i, t) < m < max(i, t) for m in marked)]
         if not nearby:
-            return np.empty((0, len(self.names), 2))
+            return nobody
         start = min(nearby, key=lambda i: abs(i - t))
         step = 1 if t > start else -1
         with self._store_lock:
@@ -246,11 +254,13 @@ class AnnotationSession(LabelProject):
         self._check_frame(clip, t)
         answer = Suggestion()
         with self._store_lock:
+            if (clip, t) in self.empty:
+                return {"points": None, "pending": False, "note": ""}
             if self.has_several_instances:  # each point would be matched on any of the animals
                 return {"points": None, "pending": False, "note": NO_MATCHING_NOTE}
             labels = {f: self.instances[f][0] for f in self._edit_order if f in self.instances}
             if self._suggester is not None:
-                done = labels.keys() - self.unchecked.keys()
+                done = (labels.keys() - self.unchecked.keys()) | self.empty
                 upcoming = [f for f in self.proposed if f > (clip, t) and f not in done][:2]
                 answer = self._suggester.suggest((clip, t), self.names, labels, upcoming)
         is_tracked = (clip, t) not in labels and any(

@@ -8,6 +8,7 @@ hidden. Every click is saved to DATA/points.csv, in DeepLabCut's layout and in
 pixels of the recording. After the first frame, the page suggests points with
 the network DINOv2-small, which is downloaded once (88 MB).
 
+Press E to mark a frame that shows no animal; the marks go to DATA/empty.json.
 You can add, rename and remove points in the page. To label several animals in
 a frame, prepare the set with `--set autocrop=false`.
 
@@ -115,6 +116,7 @@ def run(
     from zoo.annotate import PAGE, AnnotationSession
     from zoo.annotate.suggestions import load_pretrained_features
     from zoo.cli.web_server import create_server, run_server
+    from zoo.fewshot.empty_frames import EMPTY_FILE
     from zoo.fewshot.label_table import check_prepared
     from zoo.models.load import best_device
 
@@ -132,6 +134,10 @@ def run(
         f"{session.file}: {count} frames have points",
         *(f"{file}: the labels of a removed point" for file in session.backups),
     ]
+    if session.empty:
+        lines.insert(
+            1, f"{Path(data, EMPTY_FILE)}: {len(session.empty)} frames are marked as empty"
+        )
     if session.unchecked:
         lacking = ", ".join(sorted(set().union(*session.unchecked.values())))
         lines.append(
@@ -140,7 +146,8 @@ def run(
         )
     if count:
         lines.append(f"next: {_fit_command(data, model)}")
-    return CommandResult({"file": session.file, "frames": count, "points": session.names}, lines)
+    document = {"file": session.file, "frames": count, "points": session.names}
+    return CommandResult({**document, "empty": len(session.empty)}, lines)
 
 
 def _fit_command(data: str, model: str | None) -> str:

@@ -2,7 +2,8 @@
 
 Counts clips, frames and labels, decodes every image and compares checksums.
 Checks the labels that `fit` would use: their scale and orientation, stand-ins
-for hidden points, points outside the crops, and duplicates.
+for hidden points, points outside the crops, and duplicates. Checks and counts
+the frames that are marked as empty.
 Lists what is missing from the official release, and the configs this affects.
 """
 
@@ -27,6 +28,7 @@ def run(folder: str) -> CommandResult:
     from components.data.store.reader import FrameStore, is_prepared, prepare_hint
     from components.data.store.validate import validate_store
     from zoo.commands.prepare import find_configs_using
+    from zoo.fewshot.empty_frames import read_empty
     from zoo.fewshot.label_table import LABELS_FILE
 
     if is_native_dataset(folder):
@@ -35,11 +37,12 @@ def run(folder: str) -> CommandResult:
     if not is_prepared(folder):
         hint = prepare_hint(folder) or "Make one with `keypoint-zoo prepare`."
         raise FileNotFoundError(f"'{folder}' is not a prepared set. {hint}")
-    report = validate_store(folder)
+    report, num_empty = validate_store(folder), 0
     if not report.faults:
         file = Path(folder, LABELS_FILE)
         try:
             store = FrameStore(folder, annotations=str(file) if file.is_file() else None)
+            num_empty = len(read_empty(store))
         except ValueError as error:
             findings = [Finding(str(error), is_error=True)]
         else:
@@ -53,6 +56,8 @@ def run(folder: str) -> CommandResult:
     ]
     title, size = report.about.get("title", folder), report.about.get("image_size")
     lines = [f"{folder}: {title}, images of {size} pixels", *format_table(rows)]
+    if num_empty:
+        lines.append(f"marked as empty: {num_empty} frames")
     lines += [f"error: {text}" for text in report.faults]
     lines += [f"note: {text}" for text in report.remarks]
     if report.skipped:
@@ -63,5 +68,5 @@ def run(folder: str) -> CommandResult:
         lines.append(f"{'affects' if incomplete else 'used by'} {', '.join(configs)}")
     if not report.faults:
         lines.append("no errors")
-    document = {**report._asdict(), "configs": configs}
+    document = {**report._asdict(), "empty": num_empty, "configs": configs}
     return CommandResult(document, lines, FAILED if report.faults else OK)

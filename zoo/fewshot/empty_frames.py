@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 from collections.abc import Collection
 
+from components.data.formats.text import decode_text
 from components.data.store.reader import FrameStore
 from registry.io.atomic import atomic_write
 from zoo.fewshot.label_table import FrameId, frame_name
@@ -23,21 +24,31 @@ def read_empty(data: FrameStore) -> list[FrameId]:
     """
     if not (file := data.root / EMPTY_FILE).is_file():
         return []
+    names, cause = None, ""
     try:
-        names = json.loads(file.read_bytes())
-    except (ValueError, RecursionError):
-        names = None
+        names = json.loads(decode_text(file.read_bytes(), file))
+    except (json.JSONDecodeError, RecursionError) as error:
+        cause = f" ({error})"
     if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
         raise ValueError(
-            f"'{file}' is no list of frames, such as [\"clip/000012\"]. Correct or delete it."
+            f"'{file}' is no list of frames, such as [\"clip/000012\"]{cause}. Correct or delete it."
         )
-    wanted = set(names)
-    clips = (c for c, clip in enumerate(data.names()) if any(n.startswith(clip) for n in wanted))
-    frames = ((clip, t) for clip in clips for t in range(data.lengths[clip]))
-    found = {frame: name for frame in frames if (name := frame_name(data, frame)) in wanted}
-    if unknown := sorted(wanted - set(found.values())):
+    found = find_frames(data, set(names))
+    if unknown := sorted({*names} - {*found.values()}):
         raise ValueError(f"'{file}': the set has no frame '{unknown[0]}'. Correct or remove it.")
     return [frame for frame in found if not len(data.instances(*frame))]
+
+
+def find_frames(data: FrameStore, names: Collection[str]) -> dict[FrameId, str]:
+    """Return, in ascending order, the frames whose `frame_name` is one of these, and that name."""
+    folders = {name[:i] for name in names for i, letter in enumerate(name) if letter == "/"}
+    return {
+        (clip, t): name
+        for clip, folder in enumerate(data.names())
+        if folder in folders
+        for t, frame in enumerate(data.frame_names(clip))
+        if (name := f"{folder}/{frame}") in names
+    }
 
 
 def write_empty(data: FrameStore, frames: Collection[FrameId]) -> None:
