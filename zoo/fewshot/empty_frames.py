@@ -31,7 +31,8 @@ def read_empty(data: FrameStore) -> list[FrameId]:
         cause = f" ({error})"
     if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
         raise ValueError(
-            f"'{file}' is no list of frames, such as [\"clip/000012\"]{cause}. Correct or delete it."
+            f"'{file}' is no list of frames, such as [\"clip/000012\"]{cause}. "
+            "Correct or delete it."
         )
     found = find_frames(data, set(names))
     if unknown := sorted({*names} - {*found.values()}):
