@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from dataclasses import dataclass
 
 import numpy as np
@@ -18,6 +19,8 @@ MIN_SAMPLES = 6  # whole ones of each animal, for it to be judged by its looks
 MAX_EVIDENCE = 2.0  # of one sample, in nats: the next one shares its light and its posture
 NUM_ROUNDS = 2  # of assigning the segments and learning from them
 
+Pair = tuple[int, int]  # two individuals, the lower number first
+
 
 @dataclass(frozen=True, eq=False)
 class Samples:
@@ -25,15 +28,84 @@ class Samples:
 
     Attributes:
         features: (B, D).
+        places: (B,) complex, the mean position.
         weights: (B,), the share of that time in which it was seen so.
         segments: (B,), to which each belongs.
         times: (B,) int, which counts those short times.
+        poses, colours: of the M detections of the recording.
+        is_clear: (M,), which of these the samples consist of.
     """
 
     features: Array
+    places: Array
     weights: Array
     segments: Array
     times: Array
+    poses: Poses
+    colours: Array | None
+    is_clear: Array
+
+    def sum_evidence(self, ratios: Array, num_segments: int) -> Array:
+        """Return the evidence (S,) of each segment, from log likelihood ratios (B,)."""
+        bounded = np.nan_to_num(ratios).clip(-MAX_EVIDENCE, MAX_EVIDENCE)
+        return np.bincount(self.segments, self.weights * bounded, num_segments)
+
+
+@dataclass(frozen=True, eq=False)
+class Looks:
+    """A linear discriminant of N individuals, and how it fares on samples that it has not seen.
+
+    Attributes:
+        samples: of the recording.
+        individuals: (S,), to which it has assigned each segment.
+        directions: (N, D), by which the features enter the log likelihood of each individual.
+        held_out: (B, N), those log likelihoods by a discriminant of other stretches of time; NaN
+            for an individual that these do not show.
+    """
+
+    samples: Samples
+    individuals: Array
+    directions: Array
+    held_out: Array
+
+    def evidence(self, a: int, b: int) -> Array:
+        """Return the calibrated `Evidence` (S,); it is 0 unless the two are told apart."""
+        ratios = self.ratios(a, b) * self.reliability(a, b)
+        return self.samples.sum_evidence(ratios, len(self.individuals))
+
+    def ratios(self, a: int, b: int) -> Array:
+        """Return the held-out log likelihood ratios (B,) of two individuals."""
+        ratios: Array = self.held_out[:, a] - self.held_out[:, b]
+        return ratios
+
+    def rows_of(self, a: int, b: int) -> tuple[Array, Array]:
+        """Return the samples of each of two individuals that have such a ratio."""
+        owners, is_known = self.individuals[self.samples.segments], np.isfinite(self.ratios(a, b))
+        return np.flatnonzero(is_known & (owners == a)), np.flatnonzero(is_known & (owners == b))
+
+    def margin(self, a: int, b: int) -> tuple[float, float]:
+        """Return the mean and the variance of the ratios in favour of each sample's individual."""
+        groups, ratios, weights = self.rows_of(a, b), self.ratios(a, b), self.samples.weights
+        if min(weights[group].sum() for group in groups) < MIN_SAMPLES:
+            return 0.0, 1.0
+        margins = np.r_[ratios[groups[0]], -ratios[groups[1]]]
+        shares = np.concatenate([weights[group] / weights[group].sum() for group in groups]) / 2
+        mean = float(shares @ margins)
+        # At least that of the discriminant's own model, in which it is twice the mean.
+        return mean, max(float(shares @ (margins - mean) ** 2), 2 * abs(mean), 1e-6)
+
+    def reliability(self, a: int, b: int) -> float:
+        """Return the factor that calibrates the ratios."""
+        mean, variance = self.margin(a, b)
+        # These looks have assigned the segments, which lets even noise reach about one deviation.
+        return 2 * max(mean - math.sqrt(variance), 0) / variance
+
+
+def describe(poses: Poses, colours: Array | None, rows: Array) -> tuple[Array, Array]:
+    """Return the shape and colours (n, D) of some detections, and their places (n,)."""
+    centres = poses.points[rows].mean(axis=1)
+    shape = np.abs(poses.points[rows] - centres[:, None])
+    return shape if colours is None else np.hstack((shape, colours[rows])), centres
 
 
 def collect_samples(poses: Poses, colours: Array | None, segments: Array, length: int) -> Samples:
@@ -53,23 +125,20 @@ def collect_samples(poses: Poses, colours: Array | None, segments: Array, length
     keys = segments[clear] * stride + frames[clear] // length
     keys, index, counts = np.unique(keys, return_inverse=True, return_counts=True)
     sums = np.zeros((len(keys), poses.points.shape[1] + (0 if colours is None else len(colours.T))))
+    places = np.zeros(len(keys), complex)
     for start in range(0, len(clear), CHUNK):
-        rows = clear[start : start + CHUNK]
-        shape = np.abs(poses.points[rows] - poses.points[rows].mean(axis=1, keepdims=True))
-        features = shape if colours is None else np.hstack((shape, colours[rows]))
+        features, centres = describe(poses, colours, clear[start : start + CHUNK])
         np.add.at(sums, index[start : start + CHUNK], features)
-    return Samples(sums / counts[:, None], counts / length, *np.divmod(keys, stride))
+        np.add.at(places, index[start : start + CHUNK], centres)
+    means = sums / counts[:, None], places / counts
+    return Samples(*means, counts / length, keys // stride, keys % stride, poses, colours, is_clear)
 
 
-def learn_looks(
-    samples: Samples, encounters: Encounters, count: int, known: Evidence
-) -> tuple[Array, Evidence]:
-    """Return a first guess of each segment's individual (S,), and the evidence of their looks.
+def learn_looks(samples: Samples, encounters: Encounters, count: int, known: Evidence) -> Looks:
+    """Return the looks of the individuals, with a first guess of each segment's individual.
 
     A linear discriminant learns from the segments of one moment, which are different animals for
-    certain. It then assigns the other segments, and learns from these too. The evidence for a pair
-    is calibrated on stretches of time that the discriminant has not seen. It is 0 unless the two
-    are told apart there.
+    certain. It then assigns the other segments, and learns from these too.
 
     Args:
         samples: of the recording.
@@ -79,40 +148,32 @@ def learn_looks(
     """
     individuals = encounters.resolve(encounters.tracks, count, known)
     if samples.weights.sum() < 2 * MIN_SAMPLES:
-        return individuals, lambda a, b: np.zeros(len(individuals))
+        directions = np.zeros((count, samples.features.shape[1]))
+        return Looks(samples, individuals, directions, samples.features @ directions.T)
     everything, learned = np.ones(len(samples.weights), bool), _clearest_moment(samples)
     precision = _precision(samples)
 
-    def discriminate(learned: Array) -> Array:
-        """Return the log likelihood (B, count) of each individual; NaN for an unseen one."""
+    def discriminate(learned: Array) -> tuple[Array, Array]:
+        """Return log likelihoods (B, count) and directions; NaN for an unseen individual."""
         members = np.eye(count)[individuals[samples.segments]].T * samples.weights * learned
         totals = members.sum(axis=1, keepdims=True)
         means = members @ samples.features / np.where(totals > 0, totals, np.nan)
         directions = means @ precision
-        fits: Array = samples.features @ directions.T - (directions * means).sum(axis=1) / 2
-        return fits
-
-    def summed(ratios: Array) -> Array:
-        bounded = np.nan_to_num(ratios).clip(-MAX_EVIDENCE, MAX_EVIDENCE)
-        return np.bincount(samples.segments, samples.weights * bounded, len(individuals))
+        return samples.features @ directions.T - (directions * means).sum(axis=1) / 2, directions
 
     def guess(fits: Array) -> Evidence:
-        return lambda a, b: summed(fits[:, a] - fits[:, b]) + known(a, b)
+        return lambda a, b: (
+            samples.sum_evidence(fits[:, a] - fits[:, b], len(individuals)) + known(a, b)
+        )
 
     for _ in range(NUM_ROUNDS):
-        individuals = encounters.resolve(individuals, count, guess(discriminate(learned)))
+        individuals = encounters.resolve(individuals, count, guess(discriminate(learned)[0]))
         learned = everything
     order = np.argsort(samples.times, kind="stable")
     held_out = np.empty((len(order), count))
     for fold in np.array_split(order, NUM_FOLDS):
-        held_out[fold] = discriminate(~np.isin(samples.times, samples.times[fold]))[fold]
-    owners = individuals[samples.segments]
-
-    def evidence(a: int, b: int) -> Array:
-        ratios = held_out[:, a] - held_out[:, b]
-        return summed(ratios * _reliability(ratios, samples.weights, owners == a, owners == b))
-
-    return individuals, evidence
+        held_out[fold] = discriminate(~np.isin(samples.times, samples.times[fold]))[0][fold]
+    return Looks(samples, individuals, discriminate(everything)[1], held_out)
 
 
 def _clearest_moment(samples: Samples) -> Array:
@@ -134,17 +195,3 @@ def _precision(samples: Samples) -> Array:
     covariance = (residuals.T * samples.weights) @ residuals / degrees
     diagonal = np.diag(SHRINKAGE * covariance.diagonal() + NOISE**2)
     return np.linalg.inv((1 - SHRINKAGE) * covariance + diagonal)
-
-
-def _reliability(ratios: Array, weights: Array, is_first: Array, is_second: Array) -> float:
-    """Return the factor that calibrates held-out log likelihood ratios (B,) of two animals."""
-    groups = [each & np.isfinite(ratios) for each in (is_first, is_second)]
-    if min(weights[group].sum() for group in groups) < MIN_SAMPLES:
-        return 0.0
-    margins = np.r_[ratios[groups[0]], -ratios[groups[1]]]
-    shares = np.concatenate([weights[group] / weights[group].sum() for group in groups]) / 2
-    mean = shares @ margins
-    # At least that of the discriminant's own model, in which it is twice the mean.
-    variance = max(shares @ (margins - mean) ** 2, 2 * abs(mean), 1e-6)
-    # The segments were assigned by these looks, which lets even noise reach about one deviation.
-    return float(2 * max(mean - np.sqrt(variance), 0) / variance)

@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
+from itertools import combinations
 
 import numpy as np
 
 from components.data.media.video import DEFAULT_FPS
 from components.trackers._encounters import Encounters, Evidence, find_encounters
 from components.trackers._id_switches import GAP, SIMILAR
-from components.trackers._looks import collect_samples, learn_looks
+from components.trackers._looks import Looks, Pair, collect_samples, learn_looks
+from components.trackers._surroundings import differ_in_shared_places, judge_swaps
 from components.trackers.pose_motion import Linked, PoseMotion
 from registry.instances import Identities, Instances, PossibleIdSwitch
 from registry.roles import TRACKERS
 
 SAMPLE_S, MIN_SAMPLE_FRAMES = 0.5, 3  # over which an animal's looks are averaged
+JUMP_SHARE = 0.2  # of that time, over which they are averaged on each side of a swap
 ANCHOR_EVIDENCE = 1e4  # in nats, as are the next two
 MAX_MARGIN = 4.0  # of a doubtful moment: the other choice has a probability of about 2 % or more
 MAX_TRUST = 10.0  # in the looks, however long they are seen; overruling clear motion is doubtful
@@ -29,6 +32,10 @@ class Appearance(PoseMotion):
     are learned from the pieces of the recording itself, and count only for those pairs that they
     tell apart in stretches which were held out. A swap is then undone where it happened. Animals
     that look alike keep the tracks of their motion. Anchors are always obeyed.
+
+    Light, floor and perspective also make two animals differ. Unless a pair differs where both
+    have been, its looks therefore count only if they jump at the swaps that they call for. A
+    difference that was never seen in like surroundings leaves an encounter doubtful.
 
     Frame by frame, and if animals come and go in unknown number, only the motion is used.
 
@@ -69,13 +76,8 @@ class Appearance(PoseMotion):
         if colours is not None and len(rows) < len(colours):
             colours = colours[rows]
         samples = collect_samples(poses, colours, segments, length)
-        owners, looks = learn_looks(samples, encounters, count, lambda a, b: votes[a] - votes[b])
-
-        def evidence(a: int, b: int) -> np.ndarray:
-            total: np.ndarray = looks(a, b) + votes[a] - votes[b]
-            return total
-
-        owners = encounters.resolve(owners, count, evidence)
+        looks = learn_looks(samples, encounters, count, lambda a, b: votes[a] - votes[b])
+        owners, evidence = _decide(looks, encounters, votes, max(round(JUMP_SHARE * length), 1))
         numbers = np.arange(count) if has_anchors else np.argsort(owners[:count])
         individuals = np.full(len(instances), -1)
         individuals[rows[is_tracked]] = numbers[owners[segments[is_tracked]]]
@@ -91,6 +93,31 @@ def _cut(linked: Linked, count: int, spacing: int, anchored: np.ndarray) -> Enco
     tracks = [np.concatenate(parts) for parts in linked.packed]
     tracks += [np.zeros(0, int)] * (count - len(tracks))
     return find_encounters(linked.poses, tracks, linked.step, linked.memory, spacing, anchored)
+
+
+def _decide(
+    looks: Looks, encounters: Encounters, votes: np.ndarray, window: int
+) -> tuple[np.ndarray, Evidence]:
+    """Return the individual (S,) of each segment, and the evidence that can settle a doubt.
+
+    Args:
+        looks, encounters: of the recording.
+        votes: (N, S), the evidence of the anchors for each individual.
+        window: as in `judge_swaps`.
+    """
+
+    def evidence_of(pairs: Collection[Pair]) -> Evidence:
+        return lambda a, b: votes[a] - votes[b] + (looks.evidence(a, b) if (a, b) in pairs else 0)
+
+    owners, count = looks.individuals, len(votes)
+    distinct = {pair for pair in combinations(range(count), 2) if looks.reliability(*pair)}
+    shared = {pair for pair in distinct if differ_in_shared_places(looks, *pair)}
+    while True:
+        owners = encounters.resolve(owners, count, evidence_of(distinct))
+        confirmed, refuted = judge_swaps(looks, encounters, owners, distinct - shared, window)
+        if not refuted:
+            return owners, evidence_of(shared | confirmed)
+        distinct -= refuted
 
 
 def _iter_doubts(
