@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import nullcontext
 from typing import Any
 
 import torch
-from torch import Tensor, nn
+from torch import Tensor
 from torch.nn import functional as F
 
 from components.data.landmark_cache import fingerprint
-from components.layers.pretrained.backbone import describe_backbone, fixed_input_size, load_backbone
+from components.layers.pretrained.backbone import fixed_input_size, load_backbone
+from components.layers.pretrained.backbone_encoder import BackboneEncoder
 from components.ops.backend.tracing import is_exporting
 from registry.contract import Encoding
 from registry.data.feature_cache import active_feature_cache
@@ -22,7 +23,7 @@ DINOV2_SMALL = "hf:facebook/dinov2-small@ed25f3a31f01632728cabb09d1542f84ab7b005
 
 
 @ENCODERS.register_module("encoders/pretrained")
-class Pretrained(nn.Module):
+class Pretrained(BackboneEncoder):
     """Resize, run a backbone, and concatenate some of its layers at the size of the first.
 
     The default is DINOv2-small: its features match parts across objects without any training, it
@@ -46,11 +47,6 @@ class Pretrained(nn.Module):
     Source: none
     """
 
-    fetches_weights = True
-
-    mean: Tensor
-    std: Tensor
-
     def __init__(
         self,
         *,
@@ -61,35 +57,18 @@ class Pretrained(nn.Module):
         frozen: bool = True,
         amp: bool = False,
     ) -> None:
-        super().__init__()
         if not layers:
             raise ValueError("layers is empty; name at least one, such as layers=(-1,).")
         # such a model has a position grid, which is resampled once, when it is built
         image_size = input_size if fixed_input_size(name) else None
-        backbone: Any = load_backbone(name, weights, image_size, layers)
-        self.backbone = backbone.requires_grad_(not frozen)
-        self.input_size, self.frozen, self.amp = input_size, frozen, amp
-        for key in ("mean", "std"):
-            value = torch.tensor(backbone.pretrained_cfg[key]).view(1, 3, 1, 1)
-            self.register_buffer(key, value, persistent=False)
-        self.out_channels = backbone.out_channels
-        self._settings = f"{name} {backbone.layers} {input_size} {self.mean} {self.std}"
+        backbone = load_backbone(name, weights, image_size, layers)
+        super().__init__(backbone.requires_grad_(not frozen), frozen)
+        self.input_size, self.amp = input_size, amp
+        self.out_channels = self.backbone.out_channels
+        self._settings = f"{name} {self.backbone.layers} {input_size} {self.mean} {self.std}"
         if amp and fast_bfloat16("cpu", backward=False):  # only the host's features are cached
             self._settings += " bfloat16"
         self._key_memo: tuple[Any, str] = (None, "")
-        self.train()
-
-    @staticmethod
-    def describe_weights(arguments: Mapping[str, Any]) -> dict[str, Any]:
-        """Return name and licence of the pretrained backbone; see :func:`describe_backbone`."""
-        return describe_backbone(arguments["name"], arguments["weights"])
-
-    def train(self, mode: bool = True) -> Pretrained:
-        """Set the mode; a frozen backbone stays in evaluation mode."""
-        super().train(mode)
-        if self.frozen:
-            self.backbone.eval()
-        return self
 
     def forward(self, image: Tensor) -> Encoding:
         if self.frozen and not image.requires_grad and not is_exporting():

@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from itertools import pairwise
-from typing import Any
 
-import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.attention import MapAttention
 from components.layers.blocks import conv_norm_relu
 from components.layers.conv import Conv2d
-from components.layers.pretrained.backbone import describe_backbone, freeze_first, load_backbone
+from components.layers.pretrained.backbone import freeze_first, load_backbone
+from components.layers.pretrained.backbone_encoder import BackboneEncoder
 from registry.contract import Encoding
 from registry.roles import ENCODERS
 
@@ -22,7 +21,7 @@ ATTENTION_HEADS = 3
 
 
 @ENCODERS.register_module("encoders/pretrained_unet")
-class PretrainedUNet(nn.Module):
+class PretrainedUNet(BackboneEncoder):
     """Some stages of a backbone -> self-attention on the coarsest -> a narrow upward path.
 
     It learns subjects that vary much, such as people in photographs, from far fewer images than
@@ -52,10 +51,6 @@ class PretrainedUNet(nn.Module):
     """
 
     fills = ("maps", "features")
-    fetches_weights = True
-
-    mean: Tensor
-    std: Tensor
 
     def __init__(
         self,
@@ -68,22 +63,18 @@ class PretrainedUNet(nn.Module):
         attention_layers: int = 2,
         frozen_share: float = 0.05,
     ) -> None:
-        super().__init__()
         if not widths or len(widths) != len(layers):
             raise ValueError(f"widths={tuple(widths)} needs one number for each of the layers.")
         if attention_layers and widths[-1] % ATTENTION_HEADS:
             raise ValueError(f"with attention, the last width must divide by {ATTENTION_HEADS}.")
         if not 0 <= frozen_share <= 1:
             raise ValueError(f"frozen_share={frozen_share} must be from 0 to 1.")
-        backbone: Any = load_backbone(name, weights, None, layers)
+        backbone = load_backbone(name, weights, None, layers)
         freeze_first(backbone, frozen_share)
-        self.backbone, self.frozen = backbone, frozen_share == 1
-        for key in ("mean", "std"):
-            value = torch.tensor(backbone.pretrained_cfg[key]).view(1, 3, 1, 1)
-            self.register_buffer(key, value, persistent=False)
+        super().__init__(backbone, frozen=frozen_share == 1)
         self.laterals = nn.ModuleList(
             nn.Sequential(*conv_norm_relu(channels, width, kernel=1))
-            for channels, width in zip(backbone.channels(), widths)
+            for channels, width in zip(self.backbone.channels(), widths)
         )
         self.attention = (
             MapAttention(widths[-1], attention_layers, ATTENTION_HEADS)
@@ -94,19 +85,6 @@ class PretrainedUNet(nn.Module):
         self.before = nn.ModuleList(nn.Sequential(*conv_norm_relu(b, a)) for a, b in pairs)
         self.after = nn.ModuleList(nn.Sequential(*conv_norm_relu(a, a)) for a, _ in pairs)
         self.head = Conv2d(widths[0], num_landmarks, 3, padding=1)
-        self.train()
-
-    @staticmethod
-    def describe_weights(arguments: Mapping[str, Any]) -> dict[str, Any]:
-        """Return name and licence of the pretrained backbone; see :func:`describe_backbone`."""
-        return describe_backbone(arguments["name"], arguments["weights"])
-
-    def train(self, mode: bool = True) -> PretrainedUNet:
-        """Set the mode; a frozen backbone stays in evaluation mode."""
-        super().train(mode)
-        if self.frozen:
-            self.backbone.eval()
-        return self
 
     def forward(self, image: Tensor) -> Encoding:
         levels = self.backbone((image - self.mean) / self.std)

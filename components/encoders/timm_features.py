@@ -2,22 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Any
-
 import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.blocks import conv_norm_relu
 from components.layers.conv import Conv2d
-from components.layers.pretrained.backbone import describe_backbone, load_backbone
+from components.layers.pretrained.backbone import load_backbone
+from components.layers.pretrained.backbone_encoder import BackboneEncoder
 from registry.contract import Encoding
 from registry.roles import ENCODERS
 
 
 @ENCODERS.register_module("encoders/timm_features")
-class TimmFeatures(nn.Module):
+class TimmFeatures(BackboneEncoder):
     """Every backbone level reduced to ``width`` channels, upsampled and added; two convolutions.
 
     Args:
@@ -46,11 +44,6 @@ class TimmFeatures(nn.Module):
 
     fills = ("maps", "features")
 
-    fetches_weights = True
-
-    mean: Tensor
-    std: Tensor
-
     def __init__(
         self,
         *,
@@ -61,30 +54,12 @@ class TimmFeatures(nn.Module):
         width: int = 32,
         image_size: int | None = None,
     ) -> None:
-        super().__init__()
-        self.frozen = frozen
-        backbone: Any = load_backbone(name, weights, image_size)  # Any: timm's attributes
-        self.backbone = backbone.requires_grad_(not frozen)
-        for key in ("mean", "std"):
-            value = torch.tensor(backbone.pretrained_cfg[key]).view(1, 3, 1, 1)
-            self.register_buffer(key, value, persistent=False)
-        channels = backbone.feature_info.channels()
+        backbone = load_backbone(name, weights, image_size)
+        super().__init__(backbone.requires_grad_(not frozen), frozen)
+        channels = self.backbone.feature_info.channels()
         self.levels = nn.ModuleList(Conv2d(c, width, 1) for c in channels)
         head = conv_norm_relu(width, width, norm="instance")
         self.head = nn.Sequential(*head, Conv2d(width, num_landmarks, 1))
-        self.train()
-
-    @staticmethod
-    def describe_weights(arguments: Mapping[str, Any]) -> dict[str, Any]:
-        """Return name and licence of the pretrained backbone; see :func:`describe_backbone`."""
-        return describe_backbone(arguments["name"], arguments["weights"])
-
-    def train(self, mode: bool = True) -> TimmFeatures:
-        """Set the mode; a frozen backbone stays in evaluation mode."""
-        super().train(mode)
-        if self.frozen:
-            self.backbone.eval()
-        return self
 
     def forward(self, image: Tensor) -> Encoding:
         size = (image.shape[-2] // 2, image.shape[-1] // 2)

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from itertools import pairwise
-from typing import Any
 
-import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
 from components.layers.conv import Conv2d
-from components.layers.pretrained.backbone import describe_backbone, load_backbone
+from components.layers.pretrained.backbone import load_backbone
+from components.layers.pretrained.backbone_encoder import BackboneEncoder
 from registry.contract import Encoding
 from registry.roles import ENCODERS
 
@@ -19,7 +17,7 @@ NUM_LEVELS = 4  # strides 32 to 4 in a ResNet
 
 
 @ENCODERS.register_module("encoders/timm_pyramid")
-class TimmPyramid(nn.Module):
+class TimmPyramid(BackboneEncoder):
     """The four coarsest levels of a backbone, added from coarse to fine, then two convolutions.
 
     Args:
@@ -40,19 +38,10 @@ class TimmPyramid(nn.Module):
     """
 
     fills = ("maps", "features")
-    fetches_weights = True
-
-    mean: Tensor
-    std: Tensor
 
     def __init__(self, *, num_landmarks: int, name: str, weights: str, width: int = 256) -> None:
-        super().__init__()
-        backbone: Any = load_backbone(name, weights)  # Any: timm's attributes
-        self.backbone = backbone
-        for key in ("mean", "std"):
-            value = torch.tensor(backbone.pretrained_cfg[key]).view(1, 3, 1, 1)
-            self.register_buffer(key, value, persistent=False)
-        channels = backbone.feature_info.channels()[: -NUM_LEVELS - 1 : -1]  # coarsest first
+        super().__init__(load_backbone(name, weights))
+        channels = self.backbone.feature_info.channels()[: -NUM_LEVELS - 1 : -1]  # coarsest first
         self.laterals = nn.ModuleList(
             nn.Sequential(*_conv_norm(c, width), nn.ReLU()) for c in channels
         )
@@ -65,11 +54,6 @@ class TimmPyramid(nn.Module):
             Conv2d(width, num_landmarks, 3, padding=1, bias=False),
             nn.BatchNorm2d(num_landmarks),
         )
-
-    @staticmethod
-    def describe_weights(arguments: Mapping[str, Any]) -> dict[str, Any]:
-        """Return name and licence of the pretrained backbone; see :func:`describe_backbone`."""
-        return describe_backbone(arguments["name"], arguments["weights"])
 
     def forward(self, image: Tensor) -> Encoding:
         features = self.backbone((image - self.mean) / self.std)[::-1]

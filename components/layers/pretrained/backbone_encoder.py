@@ -1,0 +1,48 @@
+"""What the encoders that are built on a pretrained backbone have in common."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+import torch
+from torch import Tensor, nn
+
+from components.layers.pretrained.backbone import describe_backbone
+
+
+class BackboneEncoder(nn.Module):
+    """Holds a backbone, and the ``mean`` and ``std`` (1, 3, 1, 1) that normalise its images.
+
+    A subclass takes the arguments ``name`` and ``weights``, and decides which parameters train.
+
+    Args:
+        backbone: from ``load_backbone``.
+        frozen: keep it in evaluation mode, so that its batch statistics stay.
+    """
+
+    fetches_weights = True
+
+    mean: Tensor
+    std: Tensor
+
+    def __init__(self, backbone: Any, frozen: bool = False) -> None:
+        super().__init__()
+        self.backbone: Any = backbone  # Any: timm's attributes
+        self.frozen = frozen
+        for key in ("mean", "std"):
+            value = torch.tensor(backbone.pretrained_cfg[key]).view(1, 3, 1, 1)
+            self.register_buffer(key, value, persistent=False)
+        self.train()
+
+    @staticmethod
+    def describe_weights(arguments: Mapping[str, Any]) -> dict[str, Any]:
+        """Return name and licence of the pretrained backbone; see :func:`describe_backbone`."""
+        return describe_backbone(arguments["name"], arguments["weights"])
+
+    def train(self, mode: bool = True) -> BackboneEncoder:
+        """Set the mode; a frozen backbone stays in evaluation mode."""
+        super().train(mode)
+        if self.frozen:
+            self.backbone.eval()
+        return self
