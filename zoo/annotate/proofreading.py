@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import math
-import threading
 from collections.abc import Iterator
 from functools import lru_cache
 from itertools import islice
 from pathlib import Path
 from typing import Any
 
-import cv2
 import numpy as np
 
 from components.data.media.images import Frame, read_frame
@@ -21,6 +19,7 @@ from components.data.media.video import (
     VideoReader,
 )
 from registry.runtime.progress import track_progress
+from zoo.annotate.serving import SerialSession, encode_jpeg
 from zoo.results.overlays import TRAIL_FRAMES
 from zoo.results.result_files import ResultFiles
 from zoo.results.tracks import Tracks
@@ -29,7 +28,7 @@ PAGE = Path(__file__).with_suffix(".html")
 NUM_CACHED_IMAGES = 64  # a moment is stepped through back and forth
 
 
-class ProofreadingSession:
+class ProofreadingSession(SerialSession):
     """Shows the frames of a result, and saves swaps to all of its files.
 
     The video is decoded once at the start, since only then is seeking in it exact. Arguments and
@@ -51,33 +50,29 @@ class ProofreadingSession:
         self._frames: Iterator[Frame] = iter(())
         self._next_frame = len(tracks.xy)  # the one that `_frames` yields next
         self._get_image = lru_cache(NUM_CACHED_IMAGES)(self._encode_image)
-        self._lock, self._is_closed = threading.Lock(), False
+        super().__init__()
 
     def close(self) -> None:
-        """Wait for a swap that is being saved, and accept no further one."""
-        with self._lock:
-            self._is_closed, self._frames = True, iter(())
+        """Accept no further swap, and release the video."""
+        super().close()
+        self._frames = iter(())
 
-    def handle_request(self, path: str, body: Any) -> Any:
-        """Answer the page; see `zoo.cli.web_server.create_server`."""
-        with self._lock:
-            if self._is_closed:
-                raise ValueError("annotate has ended. Run it again.")
-            match path.split("/")[1:], body:
-                case ["state"], None:
-                    return self._get_state()
-                case ["image", frame], None:
-                    return self._get_image(self._parse_frame(frame))
-                case ["points", frame], None:
-                    return self._get_points(self._parse_frame(frame))
-                case ["swap"], [int(first), int(second), int(frame)]:
-                    self._save((first, second, frame), [*self.swaps, (first, second, frame)])
-                    return self._get_state()
-                case ["undo"], []:
-                    if not self.swaps:
-                        raise ValueError("there is no swap to undo.")
-                    self._save(self.swaps[-1], self.swaps[:-1])
-                    return self._get_state()
+    def _answer(self, path: str, body: Any) -> Any:
+        match path.split("/")[1:], body:
+            case ["state"], None:
+                return self._get_state()
+            case ["image", frame], None:
+                return self._get_image(self._parse_frame(frame))
+            case ["points", frame], None:
+                return self._get_points(self._parse_frame(frame))
+            case ["swap"], [int(first), int(second), int(frame)]:
+                self._save((first, second, frame), [*self.swaps, (first, second, frame)])
+                return self._get_state()
+            case ["undo"], []:
+                if not self.swaps:
+                    raise ValueError("there is no swap to undo.")
+                self._save(self.swaps[-1], self.swaps[:-1])
+                return self._get_state()
         raise LookupError(path)
 
     def _save(self, swap: tuple[int, int, int], swaps: list[tuple[int, int, int]]) -> None:
@@ -141,7 +136,7 @@ class ProofreadingSession:
                 self._frames, skipped = self._reader.pick(range(t, len(tracks.xy))), 0
             image = next(islice(self._frames, skipped, None))
             self._next_frame = t + 1
-        return cv2.imencode(".jpg", image[..., ::-1], [cv2.IMWRITE_JPEG_QUALITY, 92])[1].tobytes()
+        return encode_jpeg(image)
 
 
 def _open_video(path: str, tracks: Tracks) -> VideoReader:

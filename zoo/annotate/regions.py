@@ -2,23 +2,21 @@
 
 from __future__ import annotations
 
-import threading
 from pathlib import Path
 from typing import Any
-
-import cv2
 
 from components.data.formats.regions import Regions, parse_regions, read_regions, write_regions
 from components.data.media.files import is_image
 from components.data.store.reader import is_prepared
 from registry.io.folders import claim_file, sha256
+from zoo.annotate.serving import SerialSession, encode_jpeg
 from zoo.recordings.recording import ImageRecording, VideoRecording, check_exists
 
 PAGE = Path(__file__).with_suffix(".html")
 NUM_FRAMES = 8  # from all over the recording, which show whether the camera has moved
 
 
-class RegionSession:
+class RegionSession(SerialSession):
     """Shows some frames of a recording, and saves each change of the regions to their file.
 
     Args:
@@ -45,40 +43,27 @@ class RegionSession:
         if not (images := [frame.image for frame in source.sample(NUM_FRAMES)]):
             raise OSError(f"no frame of '{recording}' can be read. Give another recording.")
         self._size = images[0].shape[1], images[0].shape[0]
-        self._images = [
-            cv2.imencode(".jpg", image[..., ::-1], [cv2.IMWRITE_JPEG_QUALITY, 92])[1].tobytes()
-            for image in images
-            if image.shape == images[0].shape
-        ]
+        self._images = [encode_jpeg(image) for image in images if image.shape == images[0].shape]
         self.regions: Regions | None = None
-        self._lock, self._is_closed = threading.Lock(), False
+        super().__init__()
         self._load()
 
-    def close(self) -> None:
-        """Wait for a change that is being saved, and accept no further one."""
-        with self._lock:
-            self._is_closed = True
-
-    def handle_request(self, path: str, body: Any) -> Any:
-        """Answer the page; see `zoo.cli.web_server.create_server`."""
-        with self._lock:
-            if self._is_closed:
-                raise ValueError("annotate has ended. Run it again.")
-            match path.split("/")[1:], body:
-                case ["state"], None:
-                    revision = self._get_revision()
-                    self._load()
-                    return {
-                        "file": str(self.file),
-                        "size": self._size,
-                        "frames": len(self._images),
-                        "regions": self.regions.to_dict()["regions"] if self.regions else [],
-                        "revision": revision,
-                    }
-                case ["image", index], None if index.isdecimal():
-                    return self._images[int(index)]
-                case ["regions"], {"revision": str(revision), "regions": list(entries)}:
-                    return {"revision": self._save(entries, revision)}
+    def _answer(self, path: str, body: Any) -> Any:
+        match path.split("/")[1:], body:
+            case ["state"], None:
+                revision = self._get_revision()
+                self._load()
+                return {
+                    "file": str(self.file),
+                    "size": self._size,
+                    "frames": len(self._images),
+                    "regions": self.regions.to_dict()["regions"] if self.regions else [],
+                    "revision": revision,
+                }
+            case ["image", index], None if index.isdecimal():
+                return self._images[int(index)]
+            case ["regions"], {"revision": str(revision), "regions": list(entries)}:
+                return {"revision": self._save(entries, revision)}
         raise LookupError(path)
 
     def _get_revision(self) -> str:

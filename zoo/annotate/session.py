@@ -19,6 +19,7 @@ from registry.runtime.threads import take_turns
 from zoo.annotate.frame_selection import select_frames
 from zoo.annotate.instances import track_instances
 from zoo.annotate.project import PREVIEW_SIZE_PX, LabelProject
+from zoo.annotate.serving import encode_jpeg
 from zoo.annotate.skeleton import named_edges
 from zoo.annotate.suggestions import FeatureFunction, Suggester, Suggestion
 from zoo.annotate.whole_frames import detect_instances, read_window, uses_detector
@@ -171,11 +172,11 @@ class AnnotationSession(LabelProject):
                 if self._latest_detail == frame:
                     store = FrameStore(self.data.root, PREVIEW_SIZE_PX)  # with its own connection
                     if not store.has_whole_frames:
-                        return _encode_jpeg(store.detailed(*frame))
+                        return encode_jpeg(store.detailed(*frame))
                     if (image := read_window(store, frame)) is not None:
-                        return _encode_jpeg(image)
+                        return encode_jpeg(image)
         with self._store_lock:
-            return _encode_jpeg(self.data.image(*frame))
+            return encode_jpeg(self.data.image(*frame))
 
     @property
     def state(self) -> dict[str, Any]:
@@ -293,10 +294,6 @@ def _recorded_part(data: FrameStore, clip: int, t: int) -> list[list[float]]:
     corners = np.array([(0, 0), size or (np.inf, np.inf)])
     fractions: list[list[float]] = ((corners - window[:2]) / window[2:]).clip(0, 1).tolist()
     return fractions
-
-
-def _encode_jpeg(image: Array) -> bytes:
-    return cv2.imencode(".jpg", image[..., ::-1], [cv2.IMWRITE_JPEG_QUALITY, 92])[1].tobytes()
 
 
 def _read_suspects(model: str) -> list[SuspectLabel]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import re
 import webbrowser
 from collections.abc import Callable
 from http import HTTPStatus
@@ -15,6 +16,7 @@ from typing import Any
 from zoo.cli.output import notice
 
 PNG_SIGNATURE = b"\x89PNG"
+INCLUDE = re.compile(rb"<!-- include ([\w.]+) -->")
 
 
 def create_server(
@@ -23,7 +25,7 @@ def create_server(
     """Return a server for a page, bound to localhost but not yet running.
 
     Args:
-        page: the HTML file.
+        page: the HTML file. ``<!-- include NAME -->`` in it stands for the file NAME beside it.
         handler: called with a request's path and its JSON body, or None without a body. Returns
             an encoded image or a JSON value. A LookupError becomes status 404; a ValueError,
             TypeError or OSError becomes status 400 with its message.
@@ -36,7 +38,7 @@ def create_server(
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
             if self.path == "/":
-                self._send("text/html; charset=utf-8", page.read_bytes())
+                self._send("text/html; charset=utf-8", _read_page(page))
             else:
                 self._dispatch(None)
 
@@ -89,6 +91,12 @@ def create_server(
         allow_reuse_address = os.name != "nt"  # Windows would let it share a port that is in use
 
     return Server(("127.0.0.1", port), Handler)
+
+
+def _read_page(page: Path) -> bytes:
+    return INCLUDE.sub(
+        lambda name: page.with_name(name[1].decode()).read_bytes(), page.read_bytes()
+    )
 
 
 def run_server(server: ThreadingHTTPServer, *, browser: bool) -> None:

@@ -192,7 +192,7 @@ def test_marking_in_a_browser(data):
         press("n")
         page.wait_for_selector("#status:has-text('All proposed frames are labelled')")
         page.reload()
-        page.wait_for_selector("#frames .empty").click()
+        page.click("#frames .empty")
         page.wait_for_selector("#empty-mark")
         assert page.evaluate("countSuggestions()") == 0
         press("e")
