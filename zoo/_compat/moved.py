@@ -29,6 +29,7 @@ MOVED_MODULES = {
     "zoo.folder": "zoo.package.writer",
     "zoo.hub": "zoo.hub.lookup",
     "zoo.index": "zoo.catalog.index",
+    "zoo.inference.track_formats": "zoo.results.track_formats",
     "zoo.inference.tracks": "zoo.results.tracks",
     "zoo.label_free": "zoo.evaluation.label_free_scores",
     "zoo.leaderboard": "zoo.reports.leaderboard",
@@ -222,6 +223,10 @@ RENAMED = {
         "no_weights_text": "zoo.catalog.missing_weights:no_weights_message",
         "licence_of": "zoo.package.schema:get_license",
         "problems": "plugin_problems",
+    },
+    "zoo.inference.track_formats": {
+        "CALIBRATED": "components.data.formats.nwb:CALIBRATED",
+        "MAX_JITTER_S": "zoo.results.nwb_writer:MAX_JITTER_S",
     },
     "zoo.label_free": {"label_free": "score_without_labels"},
     "zoo.leaderboard": {

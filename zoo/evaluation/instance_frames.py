@@ -24,7 +24,7 @@ from components.data.sources.label_matching import (
     strip_suffixes,
 )
 from registry.evaluation.instance_metrics import Frame, animal_lengths, box_areas
-from zoo.results.track_formats import to_labels
+from zoo.results.track_arrays import to_labels
 from zoo.results.tracks import Tracks
 
 Poses = str | os.PathLike[str] | Labels | Annotations | Tracks | Array

@@ -21,6 +21,7 @@ from registry.errors import ConfigError
 from registry.instances import PossibleIdSwitch
 from zoo.results import track_formats
 from zoo.results.time_axis import put_on_time_axis
+from zoo.results.track_arrays import to_labels
 
 Array = NDArray[Any]
 
@@ -297,7 +298,7 @@ class Tracks:
 
     def rows(self) -> tuple[Annotations, list[int]]:
         """Return one row per frame and individual, and each row's individual, counted from 1."""
-        labels = track_formats.to_labels(self, decimals=4)
+        labels = to_labels(self, decimals=4)
         return Annotations.from_labels(labels), (labels.individual_ids + 1).tolist()
 
 
