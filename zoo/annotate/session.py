@@ -148,8 +148,10 @@ class AnnotationSession(LabelProject):
                         raise ValueError("the points were changed elsewhere. Reload the page.")
                     points, unchecked = body.get("points", ()), body.get("unchecked", ())
                     if "instances" in body:
-                        change = body["instances"], unchecked, body.get("base"), body.get("empty")
-                        return {"frames": self.set_instances(*frame, *change)}
+                        instances, base = body["instances"], body.get("base")
+                        empty = body.get("empty")
+                        self.set_instances(*frame, instances, unchecked, base, empty)
+                        return {"frames": len(self.instances)}
                     return {"frames": self.set_points(*frame, points, unchecked)}
             if body is not None:
                 return {"frames": self.set_points(*frame, body)}
