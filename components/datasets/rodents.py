@@ -60,6 +60,8 @@ class Rodents:
             and tail_tip; None for all. An ear's point is its centre.
         coat: "black", "grey", "brown", "white", "hooded" or "piebald"; None for any.
         floor: "plain", "bedding", "grid", "wood", "dark" or "mottled"; None for any.
+        apparatus: add what makes real recordings hard: the edges of a cage, dark objects, loose
+            cables, tinted shelters, ruffled or featureless fur, and microscopes on the head.
         seed: seed of all random choices.
     """
 
@@ -78,6 +80,7 @@ class Rodents:
         points: Sequence[str] | None = None,
         coat: str | None = None,
         floor: str | None = None,
+        apparatus: bool = False,
         seed: int = 0,
     ) -> None:
         check_choices(
@@ -99,7 +102,7 @@ class Rodents:
         check_range(NAME, "animals", animals, 1, MAX_ANIMALS)
         self.split, self.image_size, self.seed = split, image_size, seed
         self.clips, self.frames_per_clip = clips, frames_per_clip
-        self.view, self.coat, self.floor = view, coat, floor
+        self.view, self.coat, self.floor, self.apparatus = view, coat, floor, apparatus
         self._columns = _select(points)
         self.keypoint_names = tuple(KEYPOINT_NAMES[j] for j in self._columns)
         self.edges, self.flip_pairs = (
@@ -180,6 +183,7 @@ class Rodents:
             self._columns if self.view == "crop" else None,
             self.coat,
             self.floor,
+            self.apparatus,
         )
 
 
@@ -195,6 +199,8 @@ def write_clip(
     label_every: int = 1,
     coat: str | None = None,
     floor: str | None = None,
+    apparatus: bool = False,
+    absent: Sequence[range] = (),
     seed: int = 0,
 ) -> Array:
     """Write a video of rodents in an arena, at 30 frames per second, and their true keypoints.
@@ -207,11 +213,13 @@ def write_clip(
         size: width and height in pixels, both even.
         body_length: from snout to tail base, in pixels; each animal differs from it a little.
         animals: their number.
-        points, coat, floor, seed: as for `Rodents`.
+        points, coat, floor, apparatus, seed: as for `Rodents`.
+        absent: for the first animals, the frames in which each is not in the arena.
         label_every: the label file has frame 0 and every so many frames after it.
 
     Returns:
-        The keypoints (frames, animals, J, 2) in pixels, also the hidden ones.
+        The keypoints (frames, animals, J, 2) in pixels, also the hidden ones; NaN for an absent
+        animal.
 
     Raises:
         ValueError: a choice or keypoint is unknown, or a number is outside its range.
@@ -230,12 +238,14 @@ def write_clip(
     if size[0] % 2 or size[1] % 2:
         raise ValueError(f"datasets/rodents: a video needs an even width and height, not {size}.")
     columns, lengths, counts = _select(points), (body_length, body_length), (animals, animals)
-    scene = Scene((seed, len(SPLITS), 0), size, frames, lengths, counts, None, coat, floor)
+    scene = Scene(
+        (seed, len(SPLITS), 0), size, frames, lengths, counts, None, coat, floor, apparatus
+    )
     xy = np.empty((frames, animals, len(columns), 2), np.float32)
     visible = np.empty(xy.shape[:3], bool)
 
     def render(t: int) -> Array:
-        frame = scene.render(t)
+        frame = scene.render(t, [index for index, away in enumerate(absent[:animals]) if t in away])
         xy[t], visible[t] = frame.xy[:, columns], frame.visible[:, columns]
         return frame.image
 

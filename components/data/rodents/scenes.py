@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from functools import cached_property
 from typing import NamedTuple
 
@@ -11,6 +11,7 @@ import numpy as np
 
 from components.data.generated.cameras import random_camera, record
 from components.data.generated.noise import Array, Rng, log_uniform, random_direction, smooth_noise
+from components.data.rodents import apparatus as rig
 from components.data.rodents.arenas import FLOORS, draw_arena, random_arena
 from components.data.rodents.behaviour import simulate
 from components.data.rodents.body import Body, pose_body, random_build
@@ -27,6 +28,8 @@ from components.data.rodents.drawing import (
 )
 
 CROP_JITTER = 0.035  # deviation of a crop's centre from that of the animal, in sides of the crop
+FURS = {"plain": 0.45, "silhouette": 0.3, "ruffled": 0.25}  # in a scene with apparatus
+IMPLANT_SHARE = 0.35  # of such scenes
 MIN_HALF_ARENA = 0.7  # body lengths
 
 
@@ -58,6 +61,7 @@ class Scene:
         follow: the keypoints of the first animal on which each frame is centred; None for a fixed
             view of the whole arena.
         coat, floor: one of `COATS` and of `FLOORS`; None for any.
+        apparatus: add the parts of a rig, shelters, and in some scenes large implants.
     """
 
     def __init__(
@@ -70,7 +74,9 @@ class Scene:
         follow: Sequence[int] | None = None,
         coat: str | None = None,
         floor: str | None = None,
+        apparatus: bool = False,
     ) -> None:
+        self._has_apparatus = apparatus
         self._seed, self._size, self._coat, self._floor = tuple(seed), size, coat, floor
         rng = self._rng(0)
         unit = self._unit = log_uniform(rng, *body_length)
@@ -137,7 +143,25 @@ class Scene:
         rng = self._rng(2)
         usual = _choose(rng, COATS)  # cage mates are mostly of one strain
         kinds = [usual if rng.random() < 0.75 else _choose(rng, COATS) for _ in self._builds]
-        return [random_coat(rng, self._coat or kind) for kind in kinds]
+        coats = [random_coat(rng, self._coat or kind) for kind in kinds]
+        if not self._has_apparatus:
+            return coats
+        if rng.random() < 0.5:  # then nothing but their outlines tells them apart
+            coats = coats[:1] * len(coats)
+        fur = _choose(rng, FURS)
+        return [rig.vary_coat(rng, coat, fur) for coat in coats]
+
+    @cached_property
+    def _implants(self) -> dict[int, rig.Implant]:
+        rng = self._rng(5)
+        is_worn = self._has_apparatus and rng.random() < IMPLANT_SHARE
+        wearers = [i for i in range(len(self._builds)) if is_worn and (not i or rng.random() < 0.4)]
+        return {index: rig.random_implant(rng) for index in wearers}
+
+    @cached_property
+    def _covers(self) -> list[Sprite]:
+        size = self._backdrop[1].shape[1::-1]
+        return list(rig.draw_covers(self._rng(6), size, self._unit)) if self._has_apparatus else []
 
     @cached_property
     def _backdrop(self) -> tuple[complex, Array, Array | None, Array]:
@@ -162,10 +186,16 @@ class Scene:
         # cameras expose a dark scene for longer
         brightest = max(float(image[::4, ::4].mean()), self._coats[0].brightness)
         lighting *= max(rng.uniform(0.3, 0.75) / (brightest * float(lighting.mean())), 1)
-        return corner, cv2.cvtColor(image, cv2.COLOR_RGB2RGBA), gloss, lighting
+        if self._has_apparatus:
+            rig.draw_walls(rng, image, self._arena.distance(z), self._unit)
+        image = cv2.cvtColor(image, cv2.COLOR_RGB2RGBA)
+        if self._has_apparatus:
+            for thing in rig.draw_things(rng, (width, height), self._unit):
+                paste(image, thing)
+        return corner, image, gloss, lighting
 
-    def render(self, frame: int) -> RodentFrame:
-        """Draw a frame."""
+    def render(self, frame: int, absent: Collection[int] = ()) -> RodentFrame:
+        """Draw a frame without the `absent` animals, whose keypoints are NaN."""
         (width, height), origin = self._size, complex(self._origins[frame])
         corner, backdrop, gloss, lighting = self._backdrop
         left, top = int((origin - corner).real), int((origin - corner).imag)
@@ -174,8 +204,9 @@ class Scene:
         bodies = self._bodies(frame)
         xy = _to_xy(bodies)
         visible = np.asarray(((xy >= -0.5) & (xy < (width - 0.5, height - 0.5))).all(axis=2))
+        visible[list(absent)] = False
         sprites = {}
-        for index in self._order:
+        for index in (index for index in self._order if index not in absent):
             body, pose = bodies[index], self._poses[frame][index]
             offset = body.keypoints - complex(width, height) / 2
             gaps = np.maximum(np.abs(offset.real) - width / 2, np.abs(offset.imag) - height / 2)
@@ -202,6 +233,15 @@ class Scene:
         for index in sprites:
             if (colour := self._coats[index].cable) is not None:
                 paste(image, self._draw_cable(frame, index, bodies[index], colour))
+        for cover in self._covers:
+            paste(image, cover._replace(left=cover.left - left, top=cover.top - top))
+        for index in sorted(sprites.keys() & self._implants.keys()):
+            body = bodies[index]
+            facing = complex(np.exp(1j * np.angle(body.keypoints[0] - body.keypoints[3])))
+            implant = self._implants[index]
+            for sprite in rig.draw_implant(implant, body.crown, facing, -origin, body.length):
+                paste(image, sprite)
+        xy[list(absent)] = np.nan
         image *= cv2.merge([lighting[window]] * 4)
         return RodentFrame(
             record(self._camera, image, self._rng(4, frame)), identities, xy, visible

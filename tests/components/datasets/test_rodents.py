@@ -144,3 +144,21 @@ def test_a_refused_clip_leaves_no_file(options, tmp_path):
     with pytest.raises(ValueError, match="datasets/rodents"):
         write_clip(tmp_path / "a.mp4", tmp_path / "a.csv", **{"body_length": 20, **options})
     assert not list(tmp_path.iterdir())
+
+
+def test_apparatus_changes_the_image_but_not_the_poses():
+    plain, rig = (Rodents(apparatus=each, seed=2) for each in (False, True))
+    for index in range(8):
+        np.testing.assert_array_equal(plain.render(index).xy, rig.render(index).xy)
+    assert not np.array_equal(plain.image(0), rig.image(0))
+
+
+def test_an_absent_animal_is_neither_drawn_nor_labelled(tmp_path):
+    video, labels = tmp_path / "clip.mp4", tmp_path / "labels.csv"
+    looks = {"size": (160, 128), "body_length": 40, "coat": "white", "floor": "dark"}
+    xy = write_clip(video, labels, frames=3, absent=[range(1, 2)], **looks)
+    assert np.isnan(xy).all(axis=(1, 2, 3)).tolist() == [False, True, False]
+    assert read_table(labels).has_points.sum() == 2
+    x, y = xy[0, 0, 4].round().astype(int)
+    before, without, _ = (image[y, x].mean() for image in iter_video_frames(video))
+    assert before > without + 30
