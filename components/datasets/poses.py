@@ -12,6 +12,7 @@ from numpy.typing import NDArray
 from components.data.formats.detect_format import read_labels
 from components.data.formats.labels import MISSING, Labels, keypoint_indices
 from components.data.store.reader import is_prepared, prepare_hint, read_prepared
+from components.ops.flips import flip_order
 from components.ops.pixel_coordinates import from_pixel
 from registry.roles import DATASETS
 
@@ -34,6 +35,9 @@ class Poses:
         edges: limbs, as pairs of names or positions among the keypoints kept; those of a COCO file
             if neither `edges` nor `select` is given.
         flip_pairs: (left, right) keypoints, also by name or position.
+        facing_camera: exchange the keypoints of `flip_pairs` in each pose that is seen from behind.
+            A skeleton image does not show left and right, so a regressor that learned both views
+            would put both keypoints of a pair in their middle.
         fit: "image" keeps each pose where it is in its image; "box" gives it a random size and
             position, as a prior for images of another dataset.
         size: (width, height) of the images, for files that do not contain it.
@@ -64,6 +68,7 @@ class Poses:
         select: tuple[str | int, ...] = (),
         edges: tuple[tuple[str | int, ...], ...] = (),
         flip_pairs: tuple[tuple[str | int, ...], ...] = (),
+        facing_camera: bool = False,
         fit: str = "image",
         size: tuple[int, int] | None = None,
         box_height: tuple[float, float] = (0.6, 0.9),
@@ -97,6 +102,8 @@ class Poses:
         self.flip_pairs = tuple(keypoint_indices(self.keypoint_names, pair) for pair in flip_pairs)
 
         xy = xy[complete][:, selected]
+        if facing_camera:
+            xy = _face_camera(xy, self.flip_pairs)
         if fit == "box":
             reference = list(keypoint_indices(self.keypoint_names, torso)) or list(
                 range(len(selected))
@@ -132,6 +139,18 @@ class Poses:
     def keypoints(self, index: int) -> Array:
         """Return pose `index`, (K, 2) float32 in normalized coordinates."""
         return self._poses[index].copy()
+
+
+def _face_camera(xy: Array, flip_pairs: tuple[tuple[int, ...], ...]) -> Array:
+    """Exchange left and right in those poses (N, K, 2) whose left keypoints are on the left."""
+    if not flip_pairs:
+        raise ValueError("datasets/poses: facing_camera needs flip_pairs.")
+    left, right = np.transpose(flip_pairs)
+    offsets = xy[:, left, 0] - xy[:, right, 0]
+    # The pairs that stay closest together, such as hips and shoulders, cross least often.
+    weights = 1 / np.square(offsets).mean(axis=0).clip(1e-12)
+    is_behind = (offsets * weights).sum(axis=1) < 0
+    return np.where(is_behind[:, None, None], xy[:, flip_order(xy.shape[1], flip_pairs)], xy)
 
 
 def _place_randomly(

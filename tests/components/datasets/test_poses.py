@@ -94,3 +94,16 @@ def test_errors(coco, tmp_path):
     (tmp_path / "a.csv").write_text("id,x0,y0,x1,y1\na,0,63,,\n")
     with pytest.raises(ValueError, match=r"no pose of 1 in .* has all keypoints"):
         Poses(source=str(tmp_path / "a.csv"))
+
+
+def test_poses_from_behind_get_the_names_of_poses_from_the_front(tmp_path):
+    file = tmp_path / "poses.csv"
+    header = ",".join(f"{name}_{axis}" for name in ("lh", "rh", "lw", "rw") for axis in "xy")
+    # The first person has crossed arms, and the second is seen from behind.
+    file.write_text(
+        f"file,{header}\na.png,55,50,45,50,30,30,70,30\nb.png,45,50,55,50,20,30,80,35\n"
+    )
+    options = {"source": str(file), "size": (100, 100), "flip_pairs": ((0, 1), (2, 3))}
+    plain, turned = Poses(**options), Poses(**options, facing_camera=True)
+    np.testing.assert_array_equal(turned.keypoints(0), plain.keypoints(0))
+    np.testing.assert_array_equal(turned.keypoints(1), plain.keypoints(1)[[1, 0, 3, 2]])
