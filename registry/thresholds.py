@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import asdict, dataclass, fields
+from dataclasses import asdict, dataclass, field, fields
 from numbers import Real
 from typing import Any
 
@@ -19,12 +19,18 @@ RANGES: dict[str, tuple[float, float]] = {
     "max_chunk_megapixels": (0, 256),
     "follow_chunk_factor": (1, 16),
     "num_spare_detections": (0, 1000),
+    "max_faint_frames": (0, MAX_FRAMES),
     "peak_radius": (0, 0.5),
     "min_step_px": (0.001, 1000),
     "free_steps": (0.001, 1000),
     "decode_frames_behind": (0, MAX_FRAMES),
     "decode_frames_ahead": (0, MAX_FRAMES),
 }
+
+
+def _added(default: Any) -> Any:
+    """Return a field that is left out of the text by which unfinished predictions are known."""
+    return field(default=default, repr=False)
 
 
 # A model that was stored without these values gets the defaults, so a default must never change.
@@ -40,6 +46,12 @@ class PredictThresholds:
         min_instance_score: a detection with a lower score is no animal.
         min_expected_score: the same, while fewer than the given number of animals are found.
         high_instance_score: a detection with this score certainly is an animal.
+        min_presence: an instance with a lower score is faint. It counts only if it continues a
+            clear one in a video, or touches one in an image, whatever number of animals is given.
+        max_faint_frames: for which a faint instance continues a clear one, unless it ends in one.
+        fallback_score_ratio: in a frame without a clear instance, the keypoints are looked for in
+            a wider view. They count if their mean score is this share of the model's
+            ``min_mean_score``. 0 turns that off.
         min_pose_distance: two crops whose poses are nearer than this show the same animal.
         min_point_distance: two points that are nearer than this are on the same part of a body.
         chunk_frames: the length of the chunks of a video, which are processed independently.
@@ -64,6 +76,8 @@ class PredictThresholds:
         near_zooms: those that are tried if the score is already sufficient without a zoom.
         smaller_zooms: tried in turn, for as long as the smallest zoom so far is the best.
         larger_zooms: the same for the largest.
+        max_worse_zooms: ``zooms`` are tried from the largest on. Once one is good enough, the
+            search ends after so many worse ones.
         min_zoom_gain: the factor by which a zoom must raise the score to be chosen.
         min_near_zoom_gain: what a near zoom must add to the score. It must also halve its gap to 1.
         min_zoom_score_ratio: no zoom is chosen below this share of the model's ``min_mean_score``.
@@ -87,6 +101,9 @@ class PredictThresholds:
     min_instance_score: float = 0.25
     min_expected_score: float = 0.15
     high_instance_score: float = 0.6
+    min_presence: float = _added(0.25)
+    max_faint_frames: int = _added(8)
+    fallback_score_ratio: float = _added(0.0)
     min_pose_distance: float = 0.1
     min_point_distance: float = 0.04
     chunk_frames: int = 16
@@ -112,6 +129,7 @@ class PredictThresholds:
     near_zooms: tuple[float, ...] = (0.7, 1.4)
     smaller_zooms: tuple[float, ...] = (0.25,)
     larger_zooms: tuple[float, ...] = (5.6, 8.0, 11.0)
+    max_worse_zooms: int = _added(MAX_ZOOMS)
     min_zoom_gain: float = 1.3
     min_near_zoom_gain: float = 0.02
     min_zoom_score_ratio: float = 1 / 3
@@ -130,15 +148,15 @@ class PredictThresholds:
     decode_frames_ahead: int = 32
 
     def __post_init__(self) -> None:
-        for field in fields(self):
-            name, value = field.name, getattr(self, field.name)
-            if isinstance(field.default, tuple):
+        for item in fields(self):
+            name, value = item.name, getattr(self, item.name)
+            if isinstance(item.default, tuple):
                 expected = f"a list of at most {MAX_ZOOMS} numbers from 0.01 to 100"
                 is_valid = isinstance(value, (list, tuple)) and len(value) <= MAX_ZOOMS
                 if is_valid := is_valid and all(_is_within(each, 0.01, 100) for each in value):
                     object.__setattr__(self, name, tuple(value))
             else:
-                is_whole = isinstance(field.default, int)
+                is_whole = isinstance(item.default, int)
                 least, most = RANGES.get(name, (1, MAX_FRAMES) if is_whole else (0, 1000))
                 expected = f"a {'whole ' * is_whole}number from {least} to {most}"
                 is_valid = _is_within(value, least, most) and (type(value) is int or not is_whole)
@@ -152,7 +170,7 @@ class PredictThresholds:
         Raises:
             ValueError: a name is unknown, or a value is invalid.
         """
-        names = [field.name for field in fields(cls)]
+        names = [item.name for item in fields(cls)]
         for name in values or ():
             if name not in names:
                 raise ValueError(f"predict_thresholds has no '{name}'.{did_you_mean(name, names)}")

@@ -71,7 +71,7 @@ class Ensemble(Detector):
     """
 
     decode_over_time = True
-    predict_options = frozenset({"guides", "tta_skip_confidence"})
+    predict_options = frozenset({"guides", "quick", "tta_skip_confidence"})
     tta_skip_confidence: float | None = None
 
     def __init__(
@@ -120,6 +120,7 @@ class Ensemble(Detector):
         *,
         tta_skip_confidence: float | None = None,
         guides: Tensor | None = None,
+        quick: bool = False,
     ) -> Outputs:
         """Detect the landmarks of images.
 
@@ -131,10 +132,16 @@ class Ensemble(Detector):
             guides: (B, K, 2) in [-1, 1], where the landmarks are expected, as from the frame
                 before. Peaks near them are preferred, in place of the prior and, without a
                 ``feature_encoder``, of the rotations. They do not raise a score.
+            quick: use only ``encoder``, without rotations and prior. Its scores serve to compare
+                crops, and are not calibrated.
 
         Shapes:
             (B, 3, H, W) in [0, 1] -> Outputs with landmarks
         """
+        if quick:
+            pixels = images if self.feature_encoder is None else F.avg_pool2d(images, 2)
+            found = self.bottleneck(maps := self._encode_maps(pixels).contiguous())
+            return Outputs(landmarks=replace(found, score=self._score([(1.0, maps)], found.xy)[1]))
         if guides is not None:
             is_small = self.feature_encoder is None
             members = [(1.0, self._encode_maps(images))] if is_small else self.members(images)

@@ -120,9 +120,10 @@ class TopDownModel(Network, Protocol):
         decode_over_time: whether the points of a video are chosen among the peaks of
             ``landmarks.prob``, such that they move smoothly.
         tta_rotations: the most passes through its network that one crop takes.
-        predict_options: the keyword arguments that ``predict`` takes, of these two. ``guides``
+        predict_options: the keyword arguments that ``predict`` takes, of these three. ``guides``
             (B, K, 2) in [-1, 1] are the expected keypoints. Above ``tta_skip_confidence``, it may
-            skip test-time augmentation.
+            skip test-time augmentation. With ``quick``, it may be rough, since its scores only
+            compare crops.
         tta_skip_confidence: its own default for that argument, which then also applies to videos.
         predict_thresholds: the settings of the stages around its networks. If the pipeline takes a
             mapping as an argument of this name, its packages store all of the values.

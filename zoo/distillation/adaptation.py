@@ -4,17 +4,20 @@ from __future__ import annotations
 
 import json
 import shutil
-from collections.abc import Iterator, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 
-from components.data.formats.coco import write_coco
+from components.data.formats.coco import read_coco, write_coco
 from components.data.formats.labels import Labels, make_labels
+from components.data.media.images import read_image
 from components.data.media.resize import resize_by_halving, to_normalized
 from components.data.store.reader import FrameStore, is_prepared
 from components.visualization.images import write_png
+from registry.build import build
 from registry.config.loader import load_config
 from registry.data.loader import evenly_spaced
 from registry.errors import ConfigError
@@ -22,6 +25,7 @@ from registry.instances import Detections
 from registry.io import checkpoint, provenance
 from registry.io.atomic import atomic_write
 from registry.runtime.progress import track_progress, write_line
+from registry.thresholds import THRESHOLDS_KEY
 from zoo.distillation.self_labels import SelfLabeller
 from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES
@@ -30,12 +34,14 @@ from zoo.recordings.frame import Array, Frame
 from zoo.recordings.inputs import open_recordings
 from zoo.recordings.recording import Recording
 from zoo.training.part_training import discard_checkpoint, train_part, write_image_dataset
+from zoo.training.presence import MAX_FRAMES, best_scores, calibrate_presence, erase_animals
 
 NUM_FRAMES = 200  # that are labelled, from all over the recordings
 MIN_ANIMALS = 10  # in all of them together
 MAX_CROP_SHARE = 0.9  # of a frame's longer side; a larger crop shows that the frame is one already
 SINGLE_SHARE = 0.95  # of the frames have at most one animal, if the recording is of one
 OVERSAMPLING = 1.4  # frames are written this much larger than the detector sees them
+EMPTY_PREFIX, EMPTY_SHARE = "empty_", 0.1  # of the frames that show an arena without its animals
 SUMMARY_FILE = "found.json"  # written last, so that its folder is complete
 DETECTOR_OUTPUTS = ("extra.center_logits", "extra.log_sides")  # which its losses read
 # The configs are made for new networks, and would erase what these ones know.
@@ -127,6 +133,8 @@ def prepare_adaptation(
         weights = {f"pipeline.{key}": value for key, value in weights.items()}
         checkpoint.save({"iteration": 0, "model": weights}, file)
         discard_checkpoint(folder / "detector")
+    if (threshold := _calibrate_presence(node["instance_detector"], file, folder)) is not None:
+        node[THRESHOLDS_KEY] = {**(node.get(THRESHOLDS_KEY) or {}), "min_presence": threshold}
 
     parts = [name for name, _ in model.named_children() if node.get(name)]
     own = {
@@ -166,6 +174,21 @@ def _adapt_detector(
     return train_part(cfg, folder / "detector", "detector", model.instance_detector.state_dict())
 
 
+def _calibrate_presence(node: Mapping[str, Any], weights: Path, folder: Path) -> float | None:
+    """Return ``min_presence`` of the adapted detector; None if no empty arena could be made."""
+    if not (empty := sorted(folder.glob(f"frames/{EMPTY_PREFIX}*.png"))):
+        return None
+    boxes = read_coco(folder / "frames/instances.json")
+    assert boxes.boxes is not None
+    detector = build(node, "model.instance_detector", "detectors").eval()
+    checkpoint.load_submodule(detector, checkpoint.load(weights), "instance_detector", str(weights))
+    zoom = float(np.median(boxes.boxes[:, 2])) / detector.crop_sides[1]  # the frames are reduced
+    others = [folder / "frames" / name for name in sorted(set(boxes.files))]
+    return calibrate_presence(
+        *(best_scores(detector, map(read_image, files), zoom) for files in (others, empty))
+    )
+
+
 def _label_frames(
     model: Any, recordings: Sequence[Recording]
 ) -> Iterator[tuple[SelfLabeller, Frame, Labels]]:
@@ -189,7 +212,9 @@ def _write_labelled_images(
     for name in ("crops", "frames"):  # of an interrupted call
         shutil.rmtree(folder / name, ignore_errors=True)
     points, frames, detector = {}, list[tuple[Array, float]](), model.instance_detector
+    by_recording = defaultdict[SelfLabeller, list[int]](list)
     for labeller, frame, labels in _label_frames(model, recordings):
+        by_recording[labeller].append(len(frames))
         assert labels.boxes is not None
         centers = (labels.boxes[:, :2] + labels.boxes[:, 2:] / 2 - 0.5).astype(np.float32)
         sides = labels.boxes[:, 2].astype(np.float32)
@@ -217,7 +242,10 @@ def _write_labelled_images(
     )
     counts = np.array([len(boxes) for boxes, _ in frames])
     usual = int(np.quantile(counts[counts > 0], 0.75))
-    _write_boxes(folder / "frames/instances.json", frames, usual)
+    # In a frame with the usual number of animals, any other detection is taken to be false. Another
+    # frame may hide an animal, which the detector must not learn as background.
+    complete = {t: scale * boxes for t, (boxes, scale) in enumerate(frames) if len(boxes) >= usual}
+    _write_boxes(folder / "frames", complete, by_recording.values())
     sides = np.concatenate([boxes[:, 2] for boxes, _ in frames])
     summary = {
         "crop_sides": np.percentile(sides, (2, 50, 98)).astype(float).round(1).tolist(),
@@ -227,17 +255,25 @@ def _write_labelled_images(
         temporary.write_text(json.dumps(summary), encoding="utf-8")
 
 
-def _write_boxes(file: Path, frames: Sequence[tuple[Array, float]], usual: int) -> None:
-    """Write a COCO file of the frames that have the usual number of animals, or more.
+def _write_boxes(folder: Path, boxes: Mapping[int, Array], recordings: Iterable[list[int]]) -> None:
+    """Write the COCO file of frames with these boxes (N, 4), and of each recording's empty arena.
 
-    In such a frame, any other detection is taken to be false. Another frame may hide an animal,
-    which the detector must not learn as background.
+    ``recordings`` lists the numbers of the frames of each.
     """
-    kept = {
-        f"{t:04d}.png": scale * boxes
-        for t, (boxes, scale) in enumerate(frames)
-        if len(boxes) >= usual
-    }
-    files = [name for name, boxes in kept.items() for _ in boxes]
-    no_points = np.empty((len(files), 0, 2))
-    write_coco(file, make_labels((), files, no_points, boxes=np.concatenate(list(kept.values()))))
+    files = [f"{t:04d}.png" for t, each in boxes.items() for _ in each]
+    rows = list(boxes.values())
+    for numbers in ([t for t in each if t in boxes] for each in recordings):
+        frames = [
+            (
+                read_image(folder / f"{t:04d}.png"),
+                np.column_stack((boxes[t][:, :2] + boxes[t][:, 2:] / 2, boxes[t][:, 2])),
+            )
+            for t in (numbers[i] for i in evenly_spaced(len(numbers), 2 * MAX_FRAMES))
+        ]
+        if (arena := erase_animals(frames)) is not None:
+            for t in numbers[:: round(1 / EMPTY_SHARE)]:
+                files.append(f"{EMPTY_PREFIX}{t:04d}.png")
+                rows.append(np.full((1, 4), np.nan))
+                write_png(folder / files[-1], arena)
+    labels = make_labels((), files, np.empty((len(files), 0, 2)), boxes=np.concatenate(rows))
+    write_coco(folder / "instances.json", labels)

@@ -10,14 +10,17 @@ import cv2
 import numpy as np
 from numpy.typing import NDArray
 
+from registry.instances import Detections
 from registry.runtime.progress import write_line
 from zoo.inference.chain.detection import TopDown, WholeFrames
+from zoo.inference.chain.presence import OnlinePresence
 from zoo.inference.chain.zoom import choose_zoom, score_frames
 from zoo.inference.predict import make_predictor
 from zoo.models.model import Model
 from zoo.recordings.frame import Array, Frame
 
 WARM_UP_SIZE = (640, 480)
+NUM_CROWDED_FRAMES = 5
 NUM_WARM_UP_CALLS = 2  # ONNX Runtime plans its memory in the first, and allocates it in the second
 
 
@@ -38,8 +41,8 @@ class LivePredictor:
     """Finds the landmarks of one frame at a time, for closed-loop experiments.
 
     Call it with each frame of a camera. The points are those that :func:`zoo.predict` finds without
-    decoding over time: none depends on another frame. Only the rows of several animals do: each
-    keeps its row, as far as earlier frames tell. Use one object per camera, from one thread.
+    decoding over time: earlier frames only decide which animals are reported, and in which rows.
+    Each keeps its row, also if others come into view. Use one object per camera, from one thread.
 
     The constructor does all slow work, so that the first frame takes as long as any other. On a
     CPU, light U-Nets run in ONNX Runtime if that is installed.
@@ -78,7 +81,7 @@ class LivePredictor:
         device: str | None = None,
         num_individuals: int | None = None,
     ) -> None:
-        self._bgr = bgr
+        self._bgr, self._num_crowded = bgr, 0
         examples = [] if example is None else [self._to_frame(example)]
         predictor = make_predictor(
             model, device, min_score=min_score, num_individuals=num_individuals
@@ -102,6 +105,8 @@ class LivePredictor:
     def reset(self) -> None:
         """Forget which animal has which row, as before a new trial."""
         self._track = self._tracking.start()
+        self._keep_present = OnlinePresence(self._chain.pose.model.predict_thresholds)
+        self._expected: Array | None = None
         self._num_rows = self._tracking.num_individuals or 1
 
     def __call__(self, frame: NDArray[np.uint8]) -> Poses:
@@ -119,13 +124,33 @@ class LivePredictor:
             ValueError: the frame is of another type or shape.
         """
         chain = replace(self._chain, zoom=self.zoom)
-        [found] = chain.step([self._to_frame(frame)]).estimates
+        if isinstance(chain.detection, TopDown):
+            chain = replace(chain, detection=replace(chain.detection, expected=self._expected))
+        step = chain.step([self._to_frame(frame)])
+        self._mention_others(step.detections[0])
+        found = self._keep_present(step.estimates[0])
+        self._expected = np.median(found.xy, axis=1)
         rows = self._track(found)
         self._num_rows = max(self._num_rows, int(rows.max(initial=0)) + 1)
         points = np.full((self._num_rows, len(self.names), 3), np.nan, np.float32)
         points[rows[rows >= 0]] = found.peaks[rows >= 0, :, 0]
         points[points[..., 2] < self._min_score, :2] = np.nan
         return Poses(points[..., :2], points[..., 2])
+
+    def _mention_others(self, detections: Detections) -> None:
+        """Say once if a few frames in a row show more animals than have a row."""
+        limit = self._chain.detection.num_individuals
+        high = self._chain.pose.model.predict_thresholds.high_instance_score
+        if limit is None or self._num_crowded >= NUM_CROWDED_FRAMES:
+            return
+        self._num_crowded = (self._num_crowded + 1) * bool(
+            (detections.scores[limit:] >= high).any()
+        )
+        if self._num_crowded == NUM_CROWDED_FRAMES:
+            write_line(
+                f"the frames seem to show more animals than {limit}. To keep the others, give "
+                "their number as num_individuals."
+            )
 
     def _to_frame(self, frame: NDArray[np.uint8]) -> Frame:
         image = _check_frame(frame)

@@ -37,6 +37,7 @@ from zoo.inference.chain.detection import TopDown, WholeFrames
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.loop import Chain, frames_per_task, stream_together
 from zoo.inference.chain.pose import PoseEstimator, video_options
+from zoo.inference.chain.presence import find_present
 from zoo.inference.chain.resume_file import ResumeFile
 from zoo.inference.chain.temporal_decoding import NUM_PEAKS, decode
 from zoo.inference.chain.tracking import Tracking, is_continuous
@@ -252,6 +253,8 @@ class Predictor:
             columns, followed = list[Array](), []
             for index, search in enumerate(searches):
                 estimates = everywhere.take_frames(index, len(searches))
+                thresholds = self.model.predict_thresholds
+                estimates = estimates.select(find_present(estimates, thresholds, is_video))
                 self._check_estimates(search, recording, estimates, is_video)
                 identities, own = self._track(search, recording, estimates, given)
                 first = sum(column.shape[1] for column in columns)
@@ -259,7 +262,6 @@ class Predictor:
                 moments = identities.possible_switches
                 switches += enumerate(_renumber(each, predicted, first) for each in moments)
                 individuals, count = identities.individuals, search.tracking.num_individuals
-                thresholds = self.model.predict_thresholds
                 columns.append(decode(estimates, individuals, count, is_video, thresholds))
                 search.scores.append(estimates.keypoint_scores.mean(axis=1)[individuals >= 0])
                 followed.append(own._replace(names={first + i: n for i, n in own.names.items()}))
@@ -516,7 +518,7 @@ def _in_region(chain: Chain, region: Region, is_video: bool) -> Chain:
     """Return a chain that sees only a region, and keeps at most its number of animals."""
     if not isinstance(chain.detection, TopDown):
         return replace(chain, region=region)
-    detection = replace(chain.detection, given_count=region.animals, may_be_empty=True)
+    detection = replace(chain.detection, given_count=region.animals)
     return _with_shortcuts(replace(chain, detection=detection, region=region), is_video)
 
 

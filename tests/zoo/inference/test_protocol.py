@@ -117,7 +117,9 @@ def test_thresholds_change_the_result_and_are_stored_with_a_model(tmp_path):
 
 def test_the_defaults_stay_those_of_the_models_that_store_none():
     # A new threshold may be left out here, if its default does what was done before it.
-    text = json.dumps(asdict(PredictThresholds()))
+    # The presence of an animal is the exception: an empty arena got one before.
+    added = {"min_presence", "max_faint_frames", "fallback_score_ratio", "max_worse_zooms"}
+    text = json.dumps({k: v for k, v in asdict(PredictThresholds()).items() if k not in added})
     assert hashlib.sha256(text.encode()).hexdigest()[:16] == "aeac4a7ea2136120"
 
 

@@ -119,7 +119,7 @@ def test_each_photograph_of_a_folder_has_its_own_size(tmp_path):
     ],
 )
 def test_the_zoom_is_that_of_the_clearly_best_score(monkeypatch, scores, expected):
-    monkeypatch.setattr(zoom_module, "score_frames", lambda *args: scores.get(args[-1], 0.1))
+    monkeypatch.setattr(zoom_module._Scorer, "__call__", lambda _, zoom: scores.get(zoom, 0.1))
     detection = TopDown(make_model().instance_detector, 48, min_mean_score=0.8)
     assert zoom_module.choose_zoom(detection, None, [None]) == expected
 

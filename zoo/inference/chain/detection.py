@@ -12,6 +12,7 @@ import numpy as np
 
 from components.data.media.grayscale import expand_gray
 from components.data.media.resize import fit_image
+from registry.assignment import match
 from registry.instances import Detections
 from registry.protocols import InstanceDetector, with_defaults
 from registry.thresholds import DEFAULT_THRESHOLDS, PredictThresholds
@@ -99,8 +100,8 @@ class TopDown:
             if that was so in all training frames, and otherwise unlimited.
         min_mean_score: the model's; a pose with a lower mean score lowers that of its instance.
         thresholds: the model's.
-        may_be_empty: whether a frame without any clear instance keeps none, although a number is
-            given. That of a region is only an upper limit.
+        expected: (N, 2), where the animals were in the frame before. If more are detected than a
+            frame keeps, clear detections near these places are preferred.
     """
 
     detector: InstanceDetector
@@ -108,7 +109,7 @@ class TopDown:
     given_count: int | None = None
     min_mean_score: float = 0.0
     thresholds: PredictThresholds = DEFAULT_THRESHOLDS
-    may_be_empty: bool = False
+    expected: Array | None = None
 
     is_top_down: ClassVar[bool] = True
 
@@ -142,10 +143,21 @@ class TopDown:
         """Return the clear detections, and faint ones as far as the given number needs them."""
         count = int((detections.scores >= self.thresholds.min_instance_score).sum())
         if (limit := self.num_individuals) is not None:
+            if count > limit and len(known := self._near_expected(detections[:count])) == limit:
+                return known
             # one more may stand in for a duplicate, or for clutter that the training lacked
             has_spare = limit > 1 or self.detector.any_size
             count = max(min(count, limit + has_spare), self.given_count or 0)
         return detections[:count]
+
+    def _near_expected(self, detections: Detections) -> Detections:
+        if self.expected is None:
+            return detections[:0]
+        limits = self.thresholds
+        least = min(limits.high_instance_score, detections.scores[0] / limits.continuity_bonus)
+        clear = detections[detections.scores >= least]
+        distances = np.linalg.norm(clear.centers[:, None] - self.expected, axis=-1)
+        return clear[match(distances / clear.sides[:, None], limits.max_shift)[0]]
 
     def crop(self, frame: Frame, detections: Detections) -> list[Frame]:
         """Return the squares at the model's size; beyond the frame, its border is repeated."""
@@ -187,8 +199,6 @@ class TopDown:
     def conclude(self, chosen: Estimates) -> Estimates:
         """Rate and sort the animals of a frame, and give a point that two share to one of them."""
         order = np.argsort(-(scores := self.rate(chosen)), kind="stable")
-        if self.may_be_empty and scores.max(initial=0) < self.thresholds.min_instance_score:
-            order = order[:0]
         peaks, sides = chosen.peaks[order], chosen.sides[order]
         if self.detector.resolves_contacts:
             peaks = _assign_shared_points(peaks, self.thresholds.min_point_distance * sides)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import numpy as np
 
@@ -46,9 +46,15 @@ class Estimates:
         if step == 1 and not first:
             return self
         rows = (self.frames >= first) & ((self.frames - first) % step == 0)
+        return replace(self.select(rows), counts=self.counts[first::step])
+
+    def select(self, rows: Array) -> Estimates:
+        """Return all frames, with only those instances that a mask (M,) selects."""
+        if rows.all():
+            return self
         appearance = None if self.appearance is None else self.appearance[rows]
         fields = self.scores[rows], self.sides[rows], self.peaks[rows], appearance
-        return Estimates(self.counts[first::step], *fields)
+        return Estimates(np.bincount(self.frames[rows], minlength=len(self.counts)), *fields)
 
     @property
     def frames(self) -> Array:

@@ -19,8 +19,11 @@ from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.following import Follower
 from zoo.inference.chain.keyframes import detect_in_keyframes, find_missed_frames
 from zoo.inference.chain.pose import ForwardPass, PoseEstimator
-from zoo.inference.chain.zoom import choose_zoom, score_estimates
+from zoo.inference.chain.zoom import find_own_zoom, score_estimates
 from zoo.recordings.frame import Frame
+
+# In sides of a usual crop: a view around a faint detection, and a frame that is taken as a whole.
+WIDER_VIEW, MAX_WHOLE_VIEW = 1.3, 2.0
 
 
 class Step(NamedTuple):
@@ -77,7 +80,12 @@ class Chain:
         step = self._find(frames)
         for t, (frame, found) in enumerate(zip(frames, step.estimates)):
             if self.zoom_each:
-                found = self._find_at_own_zoom(frame, found)
+                found = self._find_at_own_zoom(frame, found, step.detections[t])
+            if (
+                self.detection.is_top_down
+                and self.pose.model.predict_thresholds.fallback_score_ratio
+            ):
+                found = self._find_in_wider_view(frame, found, step.detections[t])
             if self.describes:
                 found = replace(found, appearance=describe(frame, found))
             if self.region is not None:
@@ -86,16 +94,41 @@ class Chain:
             step.estimates[t] = found
         return step
 
-    def _find_at_own_zoom(self, frame: Frame, found: Estimates) -> Estimates:
+    def _find_at_own_zoom(self, frame: Frame, found: Estimates, seen: Detections) -> Estimates:
         """Return a frame's instances at another zoom, if only that one shows them clearly."""
         detection = self.detection
         assert isinstance(detection, TopDown)
         if score_estimates(detection, found) >= (expected := detection.min_mean_score):
             return found
-        if (zoom := choose_zoom(detection, self.pose, [frame])) == self.zoom:
+        better = find_own_zoom(detection, self.pose, frame, seen[: len(found.scores)])
+        if better is None:
             return found
-        [other] = self._estimate([frame], detection.detect([frame], zoom)).estimates
+        [other] = self._estimate([frame], [better]).estimates
         return other if score_estimates(detection, other) >= expected else found
+
+    def _find_in_wider_view(self, frame: Frame, found: Estimates, seen: Detections) -> Estimates:
+        """Return a frame's instances; if none is clear, one that the pose network finds alone."""
+        detection = self.detection
+        assert isinstance(detection, TopDown)
+        limits, crop_sides = detection.thresholds, detection.detector.crop_sides
+        if (found.scores >= limits.min_presence).any() or crop_sides is None:
+            return found
+        size, side = np.array(frame.image.shape[1::-1]), self.zoom * crop_sides[1]
+        if size.max() <= MAX_WHOLE_VIEW * side:
+            center, wider = (size - 1) / 2, max(size.max(), side)
+        elif len(seen):
+            center, wider = seen.centers[0], WIDER_VIEW * side
+        else:
+            return found
+        score, views = np.float32([max(limits.min_presence, limits.min_instance_score)]), []
+        for each in (wider, side):  # the first view tells where to put the second
+            crop = Detections(center[None], np.float32([each]), score)
+            peaks, _ = self.pose.estimate(detection.crop(frame, crop))
+            views.append(view := Estimates.of_frame(score, crop.sides, peaks))
+            center = (view.xy[0].min(axis=0) + view.xy[0].max(axis=0)) / 2
+        best = max(views, key=lambda view: float(view.keypoint_scores.mean()))
+        needed = limits.fallback_score_ratio * detection.min_mean_score
+        return best if best.keypoint_scores.mean() >= needed else found
 
     def _find(self, frames: Sequence[Frame]) -> Step:
         if self.follows and isinstance(self.detection, TopDown):

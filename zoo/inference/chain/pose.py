@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -53,6 +53,12 @@ class PoseEstimator:
     def takes_guides(self) -> bool:
         """Whether the model can be told where to expect the keypoints."""
         return "guides" in self.model.predict_options
+
+    def quick(self) -> PoseEstimator:
+        """Return one that is faster and less exact if the model can be, to compare crops."""
+        if "quick" not in self.model.predict_options:
+            return self
+        return replace(self, num_peaks=1, options={"quick": True})
 
     def estimate(
         self, crops: Sequence[Frame], guides: Array | None = None

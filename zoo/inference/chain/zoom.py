@@ -3,15 +3,51 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import cache
 
 import numpy as np
 
+from registry.instances import Detections
+from registry.thresholds import PredictThresholds
 from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.pose import PoseEstimator
 from zoo.recordings.frame import Frame
 
 NUM_ZOOM_FRAMES = 6  # of a recording, on which the zooms are tried
+# Crops whose centres and sides differ by less than these shares of a side give the same pose.
+SAME_CENTER, SAME_SIDE = 0.08, 0.12
+
+
+class _Scorer:
+    """Scores zooms on some frames. A crop that several zooms propose is estimated only once."""
+
+    def __init__(self, detection: TopDown, pose: PoseEstimator, frames: Sequence[Frame]) -> None:
+        self._detection, self._pose, self._frames = detection, pose, frames
+        self._known: list[list[tuple[Detections, float]]] = [[] for _ in frames]
+        self.detect = cache(lambda zoom: detection.detect(frames, zoom))
+
+    def __call__(self, zoom: float) -> float:
+        """Return how clearly the frames show an animal at a zoom, from 0 to 1."""
+        return self.score(self.detect(zoom))
+
+    def score(self, detections: Sequence[Detections]) -> float:
+        """Return the same for these detections of each frame."""
+        best, high = [0.0] * len(self._frames), self._detection.thresholds.high_instance_score
+        for t, found in enumerate(detections):
+            for row, score in enumerate(found.scores[:2].tolist()):
+                if (shown := min(score / high, 1)) > best[t]:
+                    best[t] = max(best[t], shown * self._mean_score(t, found[[row]]))
+        count = (len(best) + 1) // 2  # the better half, since the animal may be absent
+        return float(sum(sorted(best, reverse=True)[:count])) / count
+
+    def _mean_score(self, t: int, crop: Detections) -> float:
+        for other, score in self._known[t]:
+            if _is_same_crop(crop, other):
+                return score
+        peaks, _ = self._pose.estimate(self._detection.crop(self._frames[t], crop))
+        self._known[t].append((crop, score := float(peaks[0, :, 0, 2].mean())))
+        return score
 
 
 def choose_zoom(detection: TopDown, pose: PoseEstimator, frames: Sequence[Frame]) -> float:
@@ -21,9 +57,10 @@ def choose_zoom(detection: TopDown, pose: PoseEstimator, frames: Sequence[Frame]
     """
     if not frames or not (expected := detection.min_mean_score):
         return 1.0
+    scorer = _Scorer(detection, pose, frames)
 
     def rate(zoom: float) -> tuple[float, float]:
-        return score_frames(detection, pose, frames, zoom), zoom
+        return scorer(zoom), zoom
 
     thresholds, any_size = detection.thresholds, detection.detector.any_size
     unzoomed, _ = rate(1.0)
@@ -33,31 +70,63 @@ def choose_zoom(detection: TopDown, pose: PoseEstimator, frames: Sequence[Frame]
         near_zooms = thresholds.near_zooms if needed < 1 else ()
         best_score, zoom = max(map(rate, near_zooms), default=(0.0, 1.0))
         return zoom if best_score > needed else 1.0
-    best_score, zoom = max(map(rate, thresholds.zooms), default=(unzoomed, 1.0))
+    best_score, zoom = _search(scorer, thresholds, thresholds.zooms, unzoomed, expected)
     min_score = thresholds.min_zoom_score_ratio * expected
-    further = {
-        min(thresholds.zooms, default=0.0): thresholds.smaller_zooms,
-        max(thresholds.zooms, default=0.0): thresholds.larger_zooms,
-    }
-    for candidate in further.get(zoom, ()) if best_score > min_score else ():
-        if (rated := rate(candidate))[0] <= best_score:
-            break
-        best_score, zoom = rated
     gain = 1 if any_size else thresholds.min_zoom_gain
     if best_score <= max(gain * unzoomed, min_score):
         best_score, zoom = unzoomed, 1.0
-    if any_size:  # several zooms score alike, and the detector is surest in their middle
-        score, measured = rate(_measure_zoom(detection, frames, zoom))
+    crop_sides = detection.detector.crop_sides if any_size else None
+    if crop_sides and (sides := [each.sides[0] for each in scorer.detect(zoom) if len(each)]):
+        # Several zooms score alike, and the detector is surest in their middle.
+        score, measured = rate(round(float(np.median(sides) / crop_sides[1]), 2))
         return measured if score >= thresholds.measured_zoom_ratio * best_score else zoom
     return zoom
 
 
-def _measure_zoom(detection: TopDown, frames: Sequence[Frame], zoom: float) -> float:
-    """Return the zoom that suits the crops which the detector proposes at another one."""
-    if (crop_sides := detection.detector.crop_sides) is None:
-        return zoom
-    sides = [side for found in detection.detect(frames, zoom) for side in found.sides[:1]]
-    return round(float(np.median(sides) / crop_sides[1]), 2) if sides else zoom
+def find_own_zoom(
+    detection: TopDown, pose: PoseEstimator, frame: Frame, seen: Detections
+) -> Detections | None:
+    """Return an image's detections at the zoom that suits it; None if ``seen`` are as good.
+
+    Many photographs are unclear for other reasons, so the zooms are compared by quick passes.
+    """
+    thresholds = detection.thresholds
+    if detection.detector.any_size and (seen.scores >= thresholds.high_instance_score).any():
+        return None  # such a detector measures the size itself, so the pose is just a hard one
+    scorer = _Scorer(detection, pose.quick(), [frame])
+    current = scorer.score([seen])
+    score, zoom = _search(
+        scorer, thresholds, (1.0, *thresholds.zooms), current, detection.min_mean_score
+    )
+    [found] = scorer.detect(zoom)
+    return found if score > current and not (len(seen) and _is_same_crop(found, seen)) else None
+
+
+def _search(
+    scorer: _Scorer,
+    thresholds: PredictThresholds,
+    zooms: Sequence[float],
+    unzoomed: float,
+    expected: float,
+) -> tuple[float, float]:
+    """Return the best score and its zoom, among these or beyond their ends."""
+    tried = list[tuple[float, float]]()
+    for candidate in sorted(zooms, reverse=True):  # the smallest takes the longest
+        tried.append((scorer(candidate), candidate))
+        num_worse = len(tried) - 1 - tried.index(max(tried))
+        if num_worse >= thresholds.max_worse_zooms and max(unzoomed, max(tried)[0]) >= expected:
+            break
+    best_score, zoom = max(tried, default=(unzoomed, 1.0))
+    further = {
+        min(zooms, default=0.0): thresholds.smaller_zooms,
+        max(zooms, default=0.0): thresholds.larger_zooms,
+    }
+    is_promising = best_score > thresholds.min_zoom_score_ratio * expected
+    for candidate in further.get(zoom, ()) if is_promising else ():
+        if (score := scorer(candidate)) <= best_score:
+            break
+        best_score, zoom = score, candidate
+    return best_score, zoom
 
 
 def score_estimates(detection: TopDown, estimates: Estimates) -> float:
@@ -70,11 +139,10 @@ def score_frames(
     detection: TopDown, pose: PoseEstimator, frames: Sequence[Frame], zoom: float
 ) -> float:
     """Return how clearly some frames show an animal at a zoom, from 0 to 1."""
-    best = []
-    for frame, detections in zip(frames, detection.detect(frames, zoom)):
-        if len(found := detections[:2]):
-            peaks, _ = pose.estimate(detection.crop(frame, found))
-            estimates = Estimates.of_frame(found.scores, found.sides, peaks)
-            best.append(score_estimates(detection, estimates))
-    count = (len(frames) + 1) // 2  # the better half, since the animal may be absent
-    return float(sum(sorted(best, reverse=True)[:count])) / count
+    return _Scorer(detection, pose, frames)(zoom)
+
+
+def _is_same_crop(one: Detections, other: Detections) -> bool:
+    """Return whether the first crops of both nearly coincide."""
+    side, distance = one.sides[0], np.hypot(*(one.centers[0] - other.centers[0]))
+    return bool(distance < SAME_CENTER * side and abs(other.sides[0] - side) < SAME_SIDE * side)
