@@ -26,6 +26,10 @@ levels = 4
 min_labels_for_large = 300
 large_encoder = "encoders/pretrained_unet"  # on the pixels; None keeps both networks small
 large_attention_layers = 2  # in the head on the backbone
+# Few labels would make such networks forget what they know. If those of --init have all keypoints,
+# fit only adapts them: at a lower learning rate, and mostly on their own pseudo-labels.
+adapt_only = False
+adaptation_lr_factor = 0.1
 
 # Validation. With fewer labels than this, three further runs are each tested on a third of them.
 min_labels_for_split = 100

@@ -26,6 +26,7 @@ from registry.io import checkpoint
 from registry.io.atomic import atomic_write
 from registry.io.locks import exclusive_lock
 from registry.runtime.device import select_device
+from registry.thresholds import THRESHOLDS_KEY
 from zoo.fewshot.batch_norm import correct_batch_norm
 from zoo.fewshot.config_options import mirrored_pairs
 from zoo.fewshot.head_training import HEAD_FILE, build_feature_encoder, load_head
@@ -132,6 +133,9 @@ class Assembler:
             detector = build(plan.detector.config, f"model.{DETECTOR}", "detectors")
             detector.load_state_dict(plan.detector.weights)
             model.instance_detector = detector
+            if thresholds := plan.detector.thresholds:
+                own = cfg["model"].get(THRESHOLDS_KEY) or {}
+                cfg["model"][THRESHOLDS_KEY] = {**thresholds, **own}
             if node := plan.recipe.model.get("tracker"):
                 cfg["model"]["tracker"] = node
                 model.tracker = build(node, "model.tracker", "trackers")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
@@ -14,7 +14,8 @@ from components.data.store.reader import FrameStore
 from registry.errors import ConfigError
 from registry.runtime.device import select_device
 from zoo.fewshot.config_options import MOSTLY_UPRIGHT_ROTATION_DEG, is_mostly_upright
-from zoo.fewshot.label_table import labelled_instances
+from zoo.fewshot.cross_validation import NUM_FOLDS
+from zoo.fewshot.label_table import among, frame_name, labelled_instances
 from zoo.fewshot.recipe import PIXELS, Recipe
 from zoo.fewshot.schedule import MIN_FINETUNING_EPOCHS, PLAN_FILE, Schedule, Stage, StageMaker
 from zoo.fewshot.sizes import apply_sizes, choose_sizes
@@ -169,7 +170,7 @@ def open_budget(
     *,
     has_backbone: bool,
     has_begun: bool,
-    num_known: int,
+    known: Collection[str],
     initial_sizes: dict[str, Any] | None,
 ) -> Budget:
     """Return the budget of a ``fit``, with the schedule that its folder began with, if any.
@@ -179,13 +180,14 @@ def open_budget(
         recipe: with the number of keypoints.
         has_backbone: whether a head is trained.
         has_begun: whether anything in ``out`` is trained.
-        num_known: labels that the initial model has learned; they cannot validate it.
+        known: frames that the initial model has learned; they cannot validate it.
         initial_sizes: those of the model of ``--init``, which are kept.
 
     Raises:
         ConfigError: ``plan`` is not the one that the folder began with.
     """
-    count = sum(map(len, labelled_instances(store).values()))
+    counts = {frame_name(store, frame): len(xy) for frame, xy in labelled_instances(store).items()}
+    count, num_known = sum(counts.values()), sum(counts[name] for name in among(counts, known))
     minutes, plan, start = request
     split = count >= recipe.cfg["min_labels_for_split"]
     split &= not num_known or count - num_known >= MIN_NEW_LABELS
@@ -201,6 +203,7 @@ def open_budget(
         schedule = _schedule_without_plan(replace(maker, split=False))
     else:
         schedule = given or _new_schedule(maker, store, initial_sizes, minutes)
+        schedule.tests_new_labels = count - num_known >= NUM_FOLDS
     maker = replace(maker, recipe=apply_sizes(recipe, schedule.sizes), split=schedule.split)
     if minutes is None and given is None and schedule.config_iterations != maker.iterations(PIXELS):
         schedule = replace(schedule, stages=maker.default_stages(), history=[], is_complete=True)
@@ -240,6 +243,7 @@ def _new_schedule(
     sizes = choose_sizes(maker, store, scale) if initial is None else initial
     if is_mostly_upright(store):
         sizes = {"rotation": MOSTLY_UPRIGHT_ROTATION_DEG, **sizes}
+    maker = replace(maker, recipe=apply_sizes(recipe, sizes))
     return Schedule(
         stages=maker.default_stages()[: None if minutes is None else 1],
         split=maker.split,
@@ -262,9 +266,9 @@ def _schedule_without_plan(maker: StageMaker) -> Schedule:
 
 
 def _restarted(schedule: Schedule) -> Schedule:
-    return replace(
-        schedule, minutes=None, is_complete=True, seconds=0.0, time_correction=1.0, history=[]
-    )
+    """Return the steps of a schedule, without what belongs to one run of it."""
+    progress: dict[str, Any] = {"seconds": 0.0, "time_correction": 1.0, "history": []}
+    return replace(schedule, minutes=None, is_complete=True, tests_new_labels=False, **progress)
 
 
 def _largest(fits: Callable[[float], bool], high: float) -> float:

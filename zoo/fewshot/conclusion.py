@@ -5,6 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
+import torch
+
+from components.ops.stats.calibration import TYPICAL, calibrated_logits
 from registry.config.loader import load_config
 from registry.evaluation.evaluator import evaluate, write_metrics
 from registry.io import provenance
@@ -29,6 +32,7 @@ def conclude(
     models, history = choose_models(plan, validation), plan.schedule.history
     folders = [_score_baselines(run, validation.stage) for run in plan.tested_runs]
     predictions = {method: candidate.held_out for method, candidate in models.items()}
+    mass = torch.from_numpy(models["heatmaps"].mass)
     result = summarize(
         plan.store,
         predictions,
@@ -38,6 +42,7 @@ def conclude(
         probe,
         out,
         plan.schedule.split,
+        calibrated_logits(mass, mass.new_tensor(TYPICAL)).numpy(),
     )
     provenance.record_scores(out)
     advice.draw_learning_curve(history, out)
@@ -46,6 +51,7 @@ def conclude(
     return replace(
         result,
         has_detector=plan.detector is not None and result.folder == out,
+        tests_from_scratch=plan.tests_from_scratch,
         num_missed=detected.num_missed,
         crops_per_second={
             m: advice.crops_per_second(method_folder(out, m), images) for m in models

@@ -17,6 +17,7 @@ from components.ops.stats.aggregate import aggregate_frames
 from zoo.fewshot.label_table import Array
 
 NUM_FOLDS = 3  # with the final model, four runs: they share two or four cores evenly
+NO_FOLD = -1  # of a frame that every run learns from
 MAX_HELD_OUT_SHARE = 0.7  # of the labelled frames
 # A validation split has a seventh of the labels up to a limit, in stretches of neighbouring frames.
 SPLIT_DIVISOR, MAX_SPLIT_SIZE, NUM_STRETCHES, MIN_RECORDINGS_FOR_SPLIT = 7, 50, 7, 10
@@ -46,6 +47,19 @@ class HeldOutPredictions(NamedTuple):
 def assign_folds(num_frames: int) -> Array:
     """Return the fold (F,) of each labelled frame, as ``datasets/frames`` assigns them."""
     return np.arange(num_frames) * NUM_FOLDS // num_frames
+
+
+def choose_folds(recordings: Sequence[str], candidates: Array) -> tuple[Array, bool]:
+    """Return folds (F,), and whether a fold run learns no label of the recordings of its fold.
+
+    Args:
+        recordings: the name of each labelled frame's.
+        candidates: (F,) bool, the frames that may be held out; the others get `NO_FOLD`.
+    """
+    names, folds = np.array(list(recordings)), np.full(len(recordings), NO_FOLD)
+    whole = folds_by_recording(names[candidates].tolist())
+    folds[candidates] = assign_folds(int(candidates.sum())) if whole is None else whole
+    return folds, whole is not None and not np.isin(names[candidates], names[~candidates]).any()
 
 
 def folds_by_recording(recordings: Sequence[str]) -> Array | None:

@@ -26,6 +26,7 @@ from zoo.fewshot.detection.frames import RecordingError
 from zoo.fewshot.detection.held_out import DetectedCrops, detect_held_out
 from zoo.fewshot.label_table import (
     LABELS_FILE,
+    among,
     matches_label_table,
     open_labelled,
     single_poses,
@@ -95,7 +96,8 @@ def fit(
             landmarks is tested on the same folds and saved in ``out/ridge``; the result describes
             the better method.
         init: a model from ``fit`` to continue from, as for ``zoo.load``. Its outputs are kept for
-            keypoints of the same name.
+            keypoints of the same name. The tests start from it too, and hold out only labels that
+            it has not learned.
         options: overrides, as a mapping or as ``KEY=VALUE`` strings. The recipe's variables and
             parts (``model.prior``) are set by their keys, and the config NAME of a part by
             ``origins.NAME.KEY``. Other keys (``train.lr``) mean the network on the pixels, but
@@ -148,7 +150,7 @@ def _fit(
     initial, initial_sizes = None, None
     if init is not None:
         initial = load(init)
-        initial_sizes = warm_start.initial_options(initial, init, recipe)
+        initial_sizes = warm_start.initial_options(initial, init, recipe, store)
     if model is not None:
         load_landmark_model(model)  # a wrong one is refused before anything is trained
     has_begun = settings.has_begun(out)
@@ -161,7 +163,7 @@ def _fit(
         request,
         has_backbone=has_backbone,
         has_begun=has_begun,
-        num_known=len(known),
+        known=known,
         initial_sizes=initial_sizes,
     )
     schedule, recipe, log = budget.schedule, budget.maker.recipe, (out / LOG_FILE).absolute()
@@ -186,6 +188,8 @@ def _fit(
         probe = None if model is None else LinearProbe(model, dataset)
         write_labels(saved_labels, table)
 
+        if schedule.tests_new_labels:
+            known = among(table.files, known)
         plan = make_plan(store, recipe, schedule, out, has_backbone, detector, known)
         if init is not None and initial is not None:
             plan = warm_start.start_from(plan, initial, init)

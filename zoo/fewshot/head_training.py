@@ -104,7 +104,9 @@ def train_head(
                 None,
             )
         share = 1 if run.fold is None else plan.schedule.fold_ratio
-        options = length_options(cfg, share * settings.head_iterations, settings.batch_factor)
+        options = length_options(
+            cfg, share * settings.head_iterations, settings.batch_factor, settings.lr_factor
+        )
         dataset = _write_dataset(plan, labels, folder / "head_labels.csv")
         if pseudo_labels:
             others = _write_dataset(plan, pseudo_labels, folder / "head_pseudo_labels.csv")

@@ -52,6 +52,17 @@ def frame_name(store: FrameStore, frame: FrameId) -> str:
     return f"{store.name(frame[0])}/{store.frame_name(*frame)}"
 
 
+def among(names: Iterable[str], others: Iterable[str]) -> set[str]:
+    """Return those names of frames that are among others, as whole frames or as crops of them."""
+
+    def whole(name: str) -> str:
+        # the crops of `fit` are CLIP/STEM/NUMBER/FRAME
+        return re.sub(r"/([^/]+)/\d+/(?=\1(\.[^/.]*)?$)", "/", name)
+
+    frames = set(map(whole, others))
+    return {name for name in names if whole(name) in frames}
+
+
 def from_normalized(
     store: FrameStore, poses: Iterable[tuple[FrameId, Array]], names: Sequence[str] = ()
 ) -> Labels:

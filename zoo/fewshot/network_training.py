@@ -82,7 +82,9 @@ def _train_part(plan: Runs, run: Run, part: str, stage: int) -> None:
         return
     share = 1 if run.fold is None else plan.schedule.fold_ratio
     iterations = math.ceil(share * settings.iterations)
-    options: dict[str, Any] = length_options(run.cfg, iterations, settings.batch_factor)
+    options: dict[str, Any] = length_options(
+        run.cfg, iterations, settings.batch_factor, settings.lr_factor
+    )
     if run.fold is not None:  # only the final run becomes a model that describes its images
         options |= {"train.measure_images": False, "train.panels_every": 0}
     if stage:

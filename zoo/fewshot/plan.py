@@ -17,6 +17,7 @@ from registry.data.loader import evenly_spaced
 from registry.runtime.progress import track_progress, write_line
 from zoo.fewshot import cross_validation as cv
 from zoo.fewshot.detection.decision import TrainedDetector
+from zoo.fewshot.empty_frames import read_empty
 from zoo.fewshot.label_table import Array, FrameId, locate_frames, single_poses, write_labels
 from zoo.fewshot.recipe import FEATURES, PIXELS, Recipe
 from zoo.fewshot.schedule import Schedule
@@ -92,6 +93,12 @@ class Runs:
         """The runs that have held-out frames."""
         return [run for run in self.runs if run.held_out]
 
+    @property
+    def tests_from_scratch(self) -> bool:
+        """Whether the final run starts from another model, but the tested ones do not."""
+        first, last = (run.cfg["train"].get("init") for run in (self.runs[0], self.final))
+        return bool(last and not first)
+
     def unlabelled(self, run: Run, count: int) -> list[FrameId]:
         """Return those of ``count`` evenly spaced frames that may get pseudo-labels in a run.
 
@@ -105,7 +112,7 @@ class Runs:
             folds = np.array([fold_of.get(name, -1) for name in _recordings(store, frames)])
         else:
             folds = self.folds[np.abs(sampled[:, None] - store.labelled).argmin(axis=1)]
-        labelled = set(self.labels.row_places)
+        labelled = {*self.labels.row_places, *read_empty(store)}
         return [f for f, fold in zip(frames, folds) if fold != run.fold and f not in labelled]
 
     def refine(self, cfg: dict[str, Any], stage: int) -> dict[str, Any]:
@@ -143,7 +150,7 @@ def make_plan(
 ) -> Runs:
     """Divide the labels, and write those of each tested run into ``out``.
 
-    ``known`` names frames that must not be in a validation split.
+    ``known`` names frames that must not be held out.
     """
     base, head_cfg = recipe.configs[PIXELS], recipe.configs[FEATURES] if has_backbone else None
     shares = _checked_share(labelled)
@@ -157,17 +164,15 @@ def make_plan(
     store = FrameStore(labelled.root, dataset["image_size"], annotations=dataset["annotations"])
     points = single_poses(store)
     recordings = _recordings(store, points.row_places)
+    is_new = np.array([name not in known for name in points.files])
     if schedule.split:
-        is_new = np.array([name not in known for name in points.files])
         folds, by_recording = cv.choose_split(recordings, is_new)
     else:
-        whole = cv.folds_by_recording(recordings)
-        folds = cv.assign_folds(len(points)) if whole is None else whole
-        by_recording = whole is not None
+        folds, by_recording = cv.choose_folds(recordings, is_new | (not schedule.tests_new_labels))
     testable = replace(points, xy=cv.mask_unlearnable(points.xy, folds))
 
     folder, runs = (out / TRIALS_DIR).absolute(), []
-    for fold in [0] if schedule.split else np.unique(folds).tolist():
+    for fold in [0] if schedule.split else np.unique(folds[folds != cv.NO_FOLD]).tolist():
         name = FINAL_RUN if schedule.split else f"without_{fold + 1}"
         labels, others = points.select(folds != fold), np.flatnonzero(folds == fold)
         held_out = testable.select(others[evenly_spaced(len(others), MAX_HELD_OUT)])

@@ -60,6 +60,8 @@ class FitResult(ReleasedFitFields):
             of other frames of the labelled recordings.
         has_detector: whether the model finds its instances in whole frames. The errors are then
             those in the crops of a detector that has not seen these frames.
+        tests_from_scratch: whether the tests began without the model of ``init``, since it has
+            learned nearly all the labels. The errors are then upper limits.
         suspect_labels: the labels that the held-out predictions contradict, the worst first; also
             in suspect_labels.csv. Each has ``recording``, ``frame``, ``keypoint``,
             ``exchanged_with``, and in pixels ``x``, ``y``, ``predicted_x`` and ``predicted_y``.
@@ -92,6 +94,7 @@ class FitResult(ReleasedFitFields):
     learning_curve: Sequence[StageScores] = ()
     error_with_twice_the_labels: float | None = None
     limited_by: Literal["labels", "minutes"] = "labels"
+    tests_from_scratch: bool = False
 
     def load(self, device: str = "cpu") -> Model:
         """Return the trained model in evaluation mode; see ``zoo.load``."""
@@ -122,18 +125,19 @@ def summarize(
     probe: LinearProbe | None,
     out: Path,
     split: bool = False,
+    confidence: Array | None = None,
 ) -> FitResult:
     """Write each method's cross-validation error to its metrics.json; describe the best one.
 
     The labels that the held-out predictions contradict are written to ``out`` too. With
-    ``split``, the tested run is the model itself.
+    ``split``, the tested run is the model itself. ``confidence`` (F, J) is that of ``heatmaps``.
     """
     names, held_out = store.keypoint_names, predictions["heatmaps"]
     labels = single_poses(store)
     num_frames = len({(store.file(c), store.frame_name(c, t)) for c, t in labels.row_places})
     frame_of = dict(zip(labels.files, labels.row_places))
     frames = [frame_of[name] for name in held_out.frame_names]
-    suspects = find_suspects(store, frames, held_out.labels, held_out.predicted)
+    suspects = find_suspects(store, frames, held_out.labels, held_out.predicted, confidence)
     write_suspects(out, suspects)
     baselines = cv.mean_baseline_errors([run / "metrics.json" for run in fold_runs])
     rows = {method: cv.error_row(each, names, baselines) for method, each in predictions.items()}
@@ -158,7 +162,8 @@ def summarize(
 
     best_method = min((m for m in rows if m not in ALTERNATIVES), key=lambda m: rows[m]["value"])
     best = rows[best_method]
-    ratio = 1.0 if split else (1 - 1 / len(set(folds))) ** cv.LEARNING_CURVE_EXPONENT
+    held_out_share = np.mean(folds != cv.NO_FOLD) / len(fold_runs)  # of a fold run, on average
+    ratio = 1.0 if split else float(1 - held_out_share) ** cv.LEARNING_CURVE_EXPONENT
     # shrink towards the mean: the keypoints' ranking is more reliable than their differences
     keypoint_errors = ratio * np.sqrt([best["value"] * best["extra"][name] for name in names])
     is_in_a_crop = (np.abs(normalize(store, labels)) <= 1).all(axis=-1).any(axis=0)

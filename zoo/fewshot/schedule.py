@@ -17,11 +17,16 @@ PLAN_FILE = "plan.json"  # in the folder of the `fit`
 SIZE_VARIABLES = ("image_size", "width", "levels")
 ENCODER_KEY, ATTENTION_KEY = f"model.{PIXELS}", f"model.{FEATURES}.attention_layers"
 DETECTOR_KEYS = (f"model.{DETECTOR}.encoder", f"model.{DETECTOR}.input_side")
-PLANNED_OPTIONS = (*SIZE_VARIABLES, "rotation", ENCODER_KEY, ATTENTION_KEY, *DETECTOR_KEYS)
+ADAPTATION_KEYS = ("adapt_only", "feature_weights", "model.prior", "model.bottleneck")
+PLANNED_OPTIONS = (
+    *(*SIZE_VARIABLES, "rotation"),
+    *(ENCODER_KEY, ATTENTION_KEY, *DETECTOR_KEYS, *ADAPTATION_KEYS),
+)
 # Options that set a length by hand; the number of labels and the device then change nothing.
 LENGTH_OPTIONS = ("train.iterations", "num_views", "num_unlabelled", "self_training_ratio")
 MIN_VIEWS = 40  # a head gets a view of at least so many labelled frames
 MAX_UNLABELLED = 2000  # frames, which are held in memory
+ADAPTATION_SHARE = 0.1  # of the first stage, and of the labelled views, with `adapt_only`
 GPU_FACTOR = 8  # on the default scale
 MIN_FINETUNING_EPOCHS, GPU_FINETUNING_EPOCHS = 3, 40
 
@@ -36,6 +41,7 @@ class Stage:
         num_unlabelled: frames that the stage before it may label.
         batch_factor: multiplies the batch sizes of the configs.
         finetune: whether the backbone is trained with the head, on new views in every step.
+        lr_factor: multiplies the learning rates of the configs.
     """
 
     iterations: int
@@ -44,6 +50,7 @@ class Stage:
     num_unlabelled: int = 0
     batch_factor: int = 1
     finetune: bool = False
+    lr_factor: float = 1.0
 
 
 @dataclass(frozen=True)
@@ -74,6 +81,8 @@ class Schedule:
         fold_ratio: of a fold run's steps to those of the run on all labels.
         detector_iterations: steps of the detector.
         validate_detector: whether held-out frames are cropped by a detector that has not seen them.
+        tests_new_labels: whether tests start from the model of ``--init`` and hold out only labels
+            that it has not learned. Without it, they start from scratch if it has learned any.
         sizes: the recipe's `PLANNED_OPTIONS`, as far as they were chosen for the data.
         config_iterations: ``train.iterations`` when the stages were planned.
         minutes: the budget; None without one.
@@ -88,6 +97,7 @@ class Schedule:
     fold_ratio: float = 1.0
     detector_iterations: int = 0
     validate_detector: bool = True
+    tests_new_labels: bool = False
     sizes: dict[str, Any] = field(default_factory=dict)
     config_iterations: int = 0
     minutes: float | None = None
@@ -128,8 +138,12 @@ class Schedule:
                 value, allowed = getattr(each, item.name), kinds.get(str(item.type))
                 if allowed and not (type(value) in allowed and 0 <= value < math.inf):
                     raise ValueError(f"{item.name} is {value!r}")
-        if not self.stages or not all(s.iterations and s.batch_factor for s in self.stages):
-            raise ValueError("it needs stages, each with iterations and a batch_factor")
+        if not self.stages or not all(
+            s.iterations and s.batch_factor and s.lr_factor for s in self.stages
+        ):
+            raise ValueError(
+                "it needs stages, each with iterations, a batch_factor and an lr_factor"
+            )
         if not self.time_correction:
             raise ValueError("time_correction is 0")
         if not self.fold_ratio or (any(s.finetune for s in self.stages) and not self.split):
@@ -194,8 +208,10 @@ class StageMaker:
 
     def first(self, scale: float) -> Stage:
         """Return the stage on the labels alone."""
+        # An initial model that is only adapted must still be itself when it makes pseudo-labels.
+        scale *= ADAPTATION_SHARE if self.recipe.cfg["adapt_only"] else 1
         iterations, head = (math.ceil(scale * self.iterations(part)) for part in (PIXELS, FEATURES))
-        return Stage(iterations, head, self._num_views(scale))
+        return Stage(iterations, head, self._num_views(scale), lr_factor=self._lr_factor**2)
 
     def later(self, scale: float) -> Stage:
         """Return a stage on labels and pseudo-labels."""
@@ -205,14 +221,18 @@ class StageMaker:
         ratio = cfg["self_training_ratio"] * (1.5 if self.split and not self.is_fixed else 1)
         head = cfg["feature_self_training_ratio"] * self.iterations(FEATURES)
         # Without a backbone, a pseudo-label costs next to nothing.
-        count = round(cfg["num_unlabelled"]) * (1 if self.has_backbone else 2)
+        count = round(cfg["num_unlabelled"]) * (
+            1 if self.has_backbone and not cfg["adapt_only"] else 2
+        )
+        share = ADAPTATION_SHARE if cfg["adapt_only"] else 1
         count = min(count, pixels["iterations"] * pixels["batch_size"])
         return Stage(
             iterations=math.ceil(scale * ratio * pixels["iterations"] / factor),
             head_iterations=math.ceil(scale * head / factor),
-            num_views=self._num_views(max(scale, min(4 * scale, 1))),
+            num_views=self._num_views(share * max(scale, min(4 * scale, 1))),
             num_unlabelled=min(round(count * scale**0.5), max(count, MAX_UNLABELLED)),
             batch_factor=factor,
+            lr_factor=self._lr_factor,
         )
 
     def finetuning(self, num_images: float) -> Stage:
@@ -233,6 +253,11 @@ class StageMaker:
     def detector_iterations(self, scale: float) -> int:
         """Return the steps of the detector."""
         return math.ceil(scale * self.iterations(DETECTOR))
+
+    @property
+    def _lr_factor(self) -> float:
+        cfg = self.recipe.cfg
+        return float(cfg["adaptation_lr_factor"]) if cfg["adapt_only"] else 1.0
 
     def _num_views(self, scale: float) -> int:
         head = self.recipe.configs.get(FEATURES)

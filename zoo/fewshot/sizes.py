@@ -14,6 +14,7 @@ from registry.data.loader import evenly_spaced
 from registry.errors import ConfigError
 from registry.io.downloads import MissingWeightsError
 from registry.runtime.progress import write_line
+from zoo.fewshot.config_options import MOSTLY_UPRIGHT_ROTATION_DEG
 from zoo.fewshot.detection.frames import crops_around
 from zoo.fewshot.label_table import is_filmed, labelled_instances
 from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, Recipe
@@ -91,6 +92,28 @@ def sizes_of(model: Model, ref: str | Path, recipe: Recipe) -> dict[str, Any]:
         values = network(DETECTOR_KEYS[0], detector["encoder"]), detector["input_side"]
         sizes |= dict(zip(DETECTOR_KEYS, values))
     return sizes
+
+
+def adaptation_options(
+    model: Model, ref: str | Path, recipe: Recipe, store: FrameStore, num_known: int
+) -> dict[str, Any]:
+    """Return the options that keep what a model's large networks know, if the labels are few.
+
+    ``num_known`` is how many of the set's keypoints the model has; it must have them all.
+    """
+    node, _ = describe_as_part(ref, model.package, "model")
+    is_large = (node.get(PIXELS) or {}).get("type") == LARGE_ENCODER
+    is_few = len(store.labelled) < recipe.cfg["min_labels_for_split"]
+    if not (is_large and is_few and num_known == len(store.keypoint_names)):
+        return {}
+    # A few labels would decide these worse than the data of that model did.
+    options = {"adapt_only": True, "model.bottleneck": node["bottleneck"], "model.prior": None}
+    weight = getattr(model, "feature_weight", 0)
+    options |= {"feature_weights": [weight]} if weight else {}
+    options |= {"rotation": MOSTLY_UPRIGHT_ROTATION_DEG} if model.tta_rotations == 1 else {}
+    if "num_landmarks" in node["bottleneck"]:  # it has learned the order of its own keypoints
+        del options["model.bottleneck"]
+    return {k: v for k, v in options.items() if k.removeprefix("model.") not in recipe.chosen}
 
 
 def apply_sizes(recipe: Recipe, sizes: Mapping[str, Any]) -> Recipe:

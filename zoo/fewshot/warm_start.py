@@ -11,6 +11,7 @@ import torch
 from torch import nn
 
 from components.data.formats.deeplabcut import read_deeplabcut
+from components.data.store.reader import FrameStore
 from registry.build import build
 from registry.config.loader import load_config
 from registry.errors import ConfigError
@@ -20,15 +21,17 @@ from zoo.fewshot.head_training import HEAD_FILE, build_feature_encoder
 from zoo.fewshot.label_table import LABELS_FILE
 from zoo.fewshot.plan import FINAL_RUN, INIT_DIR, Run, Runs
 from zoo.fewshot.recipe import PIXELS, Recipe
-from zoo.fewshot.sizes import apply_sizes, sizes_of
+from zoo.fewshot.sizes import adaptation_options, apply_sizes, sizes_of
 from zoo.fewshot.stage_folders import TRIALS_DIR
 from zoo.models.model import Model
 
 HEAD_OUTPUTS = ("out", "linear")  # the layers of a head that have a channel for each keypoint
 
 
-def initial_options(model: Model, ref: str | Path, recipe: Recipe) -> dict[str, Any]:
-    """Return the options with which a recipe continues from a model.
+def initial_options(
+    model: Model, ref: str | Path, recipe: Recipe, store: FrameStore
+) -> dict[str, Any]:
+    """Return the options with which a recipe continues from a model on a labelled set.
 
     Raises:
         ConfigError: its encoder differs from the recipe's by more than the number of keypoints.
@@ -42,14 +45,15 @@ def initial_options(model: Model, ref: str | Path, recipe: Recipe) -> dict[str, 
             f"--init: '{ref}' has another network than fit trains. Give a model that fit made "
             "with the same --cfg-options, or leave out --init."
         )
-    return options
+    num_known = len(match_keypoints(store.keypoint_names, model.keypoints["names"]))
+    return options | adaptation_options(model, ref, recipe, store, num_known)
 
 
 def start_from(plan: Runs, model: Model, ref: str | Path) -> Runs:
     """Write a model's weights for the runs to start from; return the plan that does.
 
-    Outputs are kept for keypoints of the same name. Fold runs start from scratch if the model is a
-    run on the same dataset, since it knows the labels that they are tested on.
+    Outputs are kept for keypoints of the same name. Fold runs start from scratch only if they must
+    be tested on labels that the model has learned.
     """
     names = plan.store.keypoint_names
     rows = match_keypoints(names, model.keypoints["names"])
@@ -75,8 +79,12 @@ def start_from(plan: Runs, model: Model, ref: str | Path) -> Runs:
     def warm(run: Run) -> Run:
         return replace(run, cfg=load_config(run.cfg, {"train.init": {"encoder": INIT_DIR}}))
 
-    clips = {plan.store.name(clip) for clip, _ in plan.labels.row_places}
-    knows_labels = any(name.rpartition("/")[0] in clips for name in learned_frames(ref))
+    clips, known = (
+        {plan.store.name(clip) for clip, _ in plan.labels.row_places},
+        learned_frames(ref),
+    )
+    knows_labels = any(name.rpartition("/")[0] in clips for name in known)
+    knows_labels &= not plan.schedule.tests_new_labels
     runs = [run if knows_labels and run.fold is not None else warm(run) for run in plan.runs]
     return replace(plan, runs=runs)
 

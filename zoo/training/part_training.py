@@ -54,13 +54,14 @@ def train_part(cfg: Mapping[str, Any], folder: Path, part: str, initial: Weights
 
 
 def length_options(
-    cfg: Mapping[str, Any], iterations: float, batch_factor: int = 1
+    cfg: Mapping[str, Any], iterations: float, batch_factor: int = 1, lr_factor: float = 1.0
 ) -> dict[str, Any]:
-    """Return the options that give a config so many steps, and a multiple of its batch size."""
+    """Return the options that give a config so many steps, and multiply batch size and lr."""
     settings = cfg["train"]
     wanted = {
         "iterations": max(math.ceil(iterations), 1),
         "batch_size": batch_factor * settings["batch_size"],
+        "lr": lr_factor * settings["lr"],
     }
     return {f"train.{key}": value for key, value in wanted.items() if value != settings[key]}
 

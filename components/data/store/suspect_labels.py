@@ -24,6 +24,7 @@ SUSPECTS_FILE = "suspect_labels.csv"  # in the folder of a fit
 MIN_ERROR_RATIO = 4  # to the median error of the keypoint, and to that of all
 MIN_EXCHANGE_RATIO = 2.5  # of two keypoints' errors to those after exchanging them
 MIN_ERROR = 0.16  # in [-1, 1], so 8 % of the crop's side
+MIN_WRONG_LABELS, WRONG_LABEL_SHARE = 4, 0.02  # so many may be wrong, and this share beyond them
 
 FrameId = tuple[int, int]
 
@@ -62,7 +63,11 @@ class SuspectLabel:
 
 
 def find_suspects(
-    store: FrameStore, frames: Sequence[FrameId], labels: Array, predicted: Array
+    store: FrameStore,
+    frames: Sequence[FrameId],
+    labels: Array,
+    predicted: Array,
+    confidence: Array | None = None,
 ) -> list[SuspectLabel]:
     """Return the labels with an unusually large error, the worst first; an exchange counts once.
 
@@ -70,13 +75,19 @@ def find_suspects(
         store: the set that the frames are of.
         frames: clip and frame of each of the F.
         labels, predicted: (F, J, 2) in [-1, 1]; labels are NaN where there is none.
+        confidence: (F, J) on any scale. If large errors are more frequent than wrong labels are,
+            the model makes them itself, and only those in its surest predictions are listed.
     """
     # distances[f, a, b] is that from the label of a to the prediction of b
     distances = np.linalg.norm(labels[:, :, None] - predicted[:, None], axis=-1)
     errors = np.diagonal(distances, axis1=1, axis2=2)
-    known = np.ma.masked_invalid(errors)
+    known = np.ma.masked_array(errors, ~np.isfinite(errors))
     usual = np.maximum(np.ma.median(known, axis=0).filled(0), np.ma.median(known))
     excess = np.nan_to_num(errors / np.maximum(MIN_ERROR_RATIO * usual, MIN_ERROR))
+    if confidence is not None:
+        excess *= confidence >= _reliable_confidence(
+            confidence[~known.mask], excess[~known.mask] > 1
+        )
     names, suspects, explained = store.keypoint_names, [], set()
     for f, j in sorted(np.argwhere(excess > 1).tolist(), key=lambda at: -excess[at[0], at[1]]):
         if (f, j) in explained:
@@ -94,6 +105,14 @@ def find_suspects(
         partner = names[other] if is_exchanged else ""
         suspects.append(SuspectLabel(*place, names[j], partner, x, y, predicted_x, predicted_y))
     return suspects
+
+
+def _reliable_confidence(confidence: Array, is_far: Array) -> float:
+    """Return the least confidence (N,) from which on few predictions are far from their labels."""
+    levels, level_of = np.unique(-confidence, return_inverse=True)
+    counts, num_far = (np.bincount(level_of, weights).cumsum() for weights in (None, is_far))
+    is_reliable = num_far <= MIN_WRONG_LABELS + WRONG_LABEL_SHARE * counts
+    return -float(levels[is_reliable].max(initial=-np.inf))
 
 
 def write_suspects(folder: Path, suspects: Sequence[SuspectLabel]) -> None:

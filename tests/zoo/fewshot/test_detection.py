@@ -4,11 +4,14 @@ import errno
 import json
 import shutil
 
+import cv2
 import numpy as np
 import pytest
 import torch
 
 import zoo
+from components.data.formats.coco import read_coco
+from components.data.media.images import read_image
 from components.data.media.resize import fit_affine, to_pixels
 from components.data.media.video_writer import write_video
 from components.data.store.reader import FrameStore
@@ -21,6 +24,7 @@ from zoo.cli import main
 from zoo.fewshot.detection import decision
 from zoo.fewshot.detection.frames import crops_around, crops_on_trunks
 from zoo.fewshot.detection.held_out import detect_held_out
+from zoo.fewshot.empty_frames import write_empty
 from zoo.fewshot.label_table import from_normalized, labelled_instances, open_labelled, write_labels
 from zoo.fewshot.recipe import load_recipe
 from zoo.fewshot.schedule import Schedule
@@ -221,3 +225,18 @@ def test_crops_of_bent_bodies_are_centred_on_the_trunk_unless_the_points_crowd_a
     assert np.nanmax(np.hypot(*(bent - (x, y)).T)) < side / 2
     headed = np.array([(0, 0), (-4, 6), (4, 6), (0, 60)], float)
     np.testing.assert_array_equal(crops_on_trunks([headed]), crops_around([headed]))
+
+
+@pytest.mark.parametrize("is_marked", [False, True])
+def test_the_detector_sees_the_empty_arena(is_marked, tmp_path):
+    store = prepare(tmp_path, 1, "autocrop=false")
+    write_empty(store, [(0, 3)] * is_marked)
+    detection = learn_detector(store, recipe(), tmp_path / "trials", None)
+    [file] = tmp_path.glob("trials/whole_frames/*.json")
+    labels = read_coco(file)
+    assert len(labels.frames) - len(labels) == 1 + is_marked
+    arena = read_image(file.with_name(labels.frames[-1]))
+    assert np.abs(arena - cv2.resize(floor(), arena.shape[1::-1]).astype(int)).max() < 60
+    assert 0.15 <= detection.thresholds["min_presence"] <= 0.5
+    # Only if the animal may be absent is a frame without a detection left as it is.
+    assert ("fallback_score_ratio" in detection.thresholds) != is_marked

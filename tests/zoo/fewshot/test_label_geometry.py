@@ -4,7 +4,8 @@ import numpy as np
 import pytest
 
 from components.data.formats.mirror_symmetry import infer_mirroring
-from zoo.fewshot.cross_validation import folds_by_recording
+from zoo.fewshot.cross_validation import choose_folds, folds_by_recording
+from zoo.fewshot.label_table import among
 
 SIDE_VIEW = [0.5 - 0.4j, 0.2 - 0.1j, -0.5 - 0.1j, 0.2 + 0.5j, -0.4 + 0.5j]
 TOP_VIEW = [-0.5j, -0.2 - 0.3j, 0.2 - 0.3j, 0.1j, 0.5j]
@@ -44,3 +45,16 @@ def test_folds_split_no_recording():
     assert folds_by_recording("aaabb").tolist() == [0, 0, 0, 1, 1]
     assert folds_by_recording("aaaaaaaaab") is None  # one label would have to teach all the others
     assert folds_by_recording("aaaa") is None
+
+
+def test_labels_that_the_initial_model_knows_are_never_held_out():
+    is_new = np.array([False, False, True, True, True])
+    folds, by_recording = choose_folds("aabcd", is_new)
+    assert (folds.tolist(), by_recording) == ([-1, -1, 0, 1, 2], True)
+    assert not choose_folds("abbcd", is_new)[1]  # it has seen the recording b
+
+
+def test_a_frame_is_known_whether_it_was_learned_whole_or_as_a_crop():
+    crops = ["day/1/a/1/a.png", "day/1/b/2/b.png", "clip/000007/1/000007"]
+    assert among(crops, ["day/1/a.png", "clip/000007", "day/2/b.png"]) == {crops[0], crops[2]}
+    assert among(["day/1/a.png", "day/1/c.png"], crops) == {"day/1/a.png"}

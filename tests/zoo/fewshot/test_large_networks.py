@@ -11,7 +11,7 @@ from components.data.formats.csv_tables import write_csv
 from components.data.formats.labels import make_labels
 from components.data.store.reader import FrameStore
 from components.visualization.images import write_png
-from registry import build
+from registry import build, load_config
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.io.downloads import MissingWeightsError
@@ -109,6 +109,10 @@ def test_fit_continues_from_a_model_with_larger_networks(tmp_path):
     options |= {"train.iterations": 1, "min_labels_for_split": 100, "num_unlabelled": 0}
     zoo.fit(data, more, options=options, init=tmp_path / "first")
     assert json.loads((more / "trials/all/config.json").read_text())["rotation"] == 30
+    stages = Schedule.load(more / "plan.json").stages  # twenty labels only adapt these networks
+    assert [stage.lr_factor for stage in stages] == pytest.approx([0.01, 0.1])
+    trained = json.loads((more / "trials/all/config.json").read_text())["train"]
+    assert trained["lr"] == pytest.approx(0.1 * load_config("named_frames")["train"]["lr"])
     head = checkpoint.load(more / "trials/init/head.pth")["model"]
     torch.testing.assert_close(head, first.feature_encoder.heads[0].state_dict())
     assert type(zoo.load(more).encoder) is type(first.encoder)

@@ -64,7 +64,8 @@ class InstanceCrops:
         """Yield ``<clip>/<frame>/<instance>``."""
         images = iter_whole_frames(self.store, self.frames)
         for key, image in track_progress(images, len(self.frames), "cropping"):
-            frame = self.frames[key]
+            if (frame := self.frames[key]).is_empty:
+                continue
             crops = self.crops[key] if frame.labels else self._detect(image)
             for index, (x, y, side) in enumerate(crops):
                 yield RawClip(

@@ -32,6 +32,7 @@ from zoo.fewshot.detection.frames import (
     window_crops,
 )
 from zoo.fewshot.detection.held_out import held_out_boxes
+from zoo.fewshot.detection.presence import choose_thresholds, collect_empty_images
 from zoo.fewshot.detection.trial import crops_are_better
 from zoo.fewshot.label_table import LABELS_FILE, Array
 from zoo.fewshot.recipe import DETECTOR, PIXELS, Recipe
@@ -54,12 +55,14 @@ class TrainedDetector(NamedTuple):
         config, weights: of a component of the role ``detectors``.
         crops: the set that the keypoint networks must learn from; None if the given one serves.
         single: whether every labelled frame shows one animal.
+        thresholds: the ``predict_thresholds`` that decide whether an animal is present.
     """
 
     config: dict[str, Any]
     weights: Weights
     crops: Path | None
     single: bool
+    thresholds: Mapping[str, float]
 
 
 def learn_detector(
@@ -87,7 +90,7 @@ def learn_detector(
 
     Returns:
         None if whole frames are better, or if they are gone and the stored crops can serve; never
-        if the user has changed the detector or the tracker.
+        if the user has changed the detector or the tracker, or has marked a frame as empty.
 
     Raises:
         ConfigError: the folder's detector has learned from other labels, or whole frames are needed
@@ -107,6 +110,7 @@ def learn_detector(
             raise ConfigError(f"a frame has several animals, so model.{DETECTOR} cannot be None.")
         return None
     needs_crops = not single or (not keep_frames and _gains_from_crops(frames, crops, is_cropped))
+    is_required |= any(frame.is_empty for frame in frames.values())  # only it can find nothing
     needs_crops |= is_required and not is_cropped
     if not (needs_crops or is_cropped):
         return None
@@ -123,17 +127,22 @@ def learn_detector(
             is_open = single and not (is_cropped or is_required)
             is_open = is_open and _crop_share(frames, crops) > MIN_SHARE_FOR_TRIAL
             if schedule.validate_detector and needs_crops:
-                boxes = held_out_boxes(recipe, store, frames, targets, folder, iterations, digest)
+                boxes = held_out_boxes(
+                    recipe, store, frames, targets, folder, initial, iterations, digest
+                )
                 steps = TRIAL_SHARE * iterations
                 if is_open and not crops_are_better(
                     recipe, store, frames, crops, boxes, folder, steps
                 ):
                     return None
+            empty = collect_empty_images(store, frames, targets)
             config, weights = train_detector(
-                recipe, store, frames, targets, folder, initial, iterations
+                recipe, store, frames, targets, folder, initial, iterations, empty
             )
             about = {"detector": config, "new_crops": needs_crops, "labels": digest}
             about["on_trunks"] = not single
+            detector = build_detector(config, weights)
+            about["thresholds"] = choose_thresholds(detector, store, frames, empty, single)
             folder.mkdir(parents=True, exist_ok=True)
             checkpoint.save({"config": json.dumps(about), "model": weights}, file)
             discard_checkpoint(folder / RUN_DIR)
@@ -162,7 +171,9 @@ def learn_detector(
             "command continues."
         ) from error
     new_crops = folder / CROPS_DIR if about["new_crops"] else None
-    return TrainedDetector(about["detector"], state["model"], new_crops, single)
+    return TrainedDetector(
+        about["detector"], state["model"], new_crops, single, about.get("thresholds", {})
+    )
 
 
 def other_labels_error(out: Path) -> ConfigError:
@@ -233,7 +244,7 @@ def _targets(frames: Frames, crops: Mapping[FrameKey, Array] | None, is_cropped:
     targets = {
         key: (window_crops(frame.windows or frame.others), none)
         for key, frame in frames.items()
-        if frame.labels or len(frame.others) == 1
+        if frame.labels or (len(frame.others) == 1 and not frame.is_empty)
     }
     # Other recordings may be seen from another distance, or have crops that did not follow.
     low, high = np.percentile(
@@ -249,6 +260,7 @@ def _digest(store: FrameStore, frames: Frames) -> str:
         for key, frame in frames.items()
         for xy in frame.labels.xy
     )
+    rows += [key.name for key, frame in frames.items() if frame.is_empty]
     return hashlib.sha256(ascii((store.keypoint_names, rows)).encode()).hexdigest()
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import shutil
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -44,11 +44,13 @@ def train_detector(
     folder: Path,
     initial: nn.Module | None,
     iterations: float,
+    empty: Sequence[Array] = (),
 ) -> tuple[dict[str, Any], Weights]:
     """Return the config and the weights of the recipe's detector, trained in ``folder``.
 
     The recipe's variables ``crop_sides`` and ``input_side`` are derived from the targets. A
-    detector without trainable parameters is only built.
+    detector without trainable parameters is only built. ``empty`` are whole frames (H, W, 3)
+    without an animal.
 
     Raises:
         RecordingError: the whole frames cannot be read.
@@ -71,7 +73,7 @@ def train_detector(
         return config, detector.state_dict()
     scale = min(OVERSAMPLING * input_side / crop_sides[1], 1.0)
     selected = {key: frames[key] for key in keys}
-    file = _write_coco(store, selected, targets, scale, folder / FRAMES_DIR)
+    file = _write_coco(store, selected, targets, empty, scale, folder / FRAMES_DIR)
     cfg = recipe.configs[DETECTOR]
     options = {"data.train.annotations": str(file.absolute()), **length_options(cfg, iterations)}
     cfg = load_config(cfg, options)
@@ -87,7 +89,12 @@ def build_detector(config: dict[str, Any], weights: Weights) -> Any:
 
 
 def _write_coco(
-    store: FrameStore, frames: Frames, targets: Targets, scale: float, folder: Path
+    store: FrameStore,
+    frames: Frames,
+    targets: Targets,
+    empty: Sequence[Array],
+    scale: float,
+    folder: Path,
 ) -> Path:
     """Write the frames, resized by ``scale``, and a COCO file of their crops; return that file."""
     shutil.rmtree(folder, ignore_errors=True)  # an interrupted call may have had other labels
@@ -96,10 +103,15 @@ def _write_coco(
     whole_frames = track_progress(
         iter_whole_frames(store, frames), len(frames), "reading whole frames"
     )
-    for number, (key, image) in enumerate(whole_frames, 1):
+
+    def write(number: int, image: Array) -> tuple[int, int]:
         width, height = (max(round(scale * side), 1) for side in image.shape[1::-1])
-        factors = np.array([width, height]) / image.shape[1::-1]
         write_png(folder / f"{number}.png", resize_by_halving(image, width, height))
+        return width, height
+
+    for number, (key, image) in enumerate(whole_frames, 1):
+        width, height = write(number, image)
+        factors = np.array([width, height]) / image.shape[1::-1]
         for is_ignored, crops in enumerate(targets[key]):
             xy = frames[key].labels.xy[: 0 if is_ignored else None]
             for index, (x, y, side) in enumerate(crops):
@@ -109,7 +121,14 @@ def _write_coco(
                 boxes.append([*corner, scale * side, scale * side])
                 poses.append((xy[index] * factors).round(2) if index < len(xy) else unknown)
                 is_crowd.append(bool(is_ignored))
+    for number, image in enumerate(empty, len(frames) + 1):  # a row without a box
+        files.append(f"{number}.png")
+        sizes.append(write(number, image))
+        boxes.append([np.nan] * 4)
+        poses.append(unknown)
+        is_crowd.append(False)
     fields: dict[str, Any] = {"boxes": np.array(boxes, float), "is_crowd": np.array(is_crowd)}
     labels = make_labels(store.keypoint_names, files, poses, sizes=sizes, **fields)
-    write_coco(folder / "instances.json", labels)
-    return folder / "instances.json"
+    # Under another name, a run that began without the empty frames starts again.
+    write_coco(file := folder / f"instances{'_and_empty' if empty else ''}.json", labels)
+    return file

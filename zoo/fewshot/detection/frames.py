@@ -19,6 +19,7 @@ from components.data.media.resize import Crop, fit_image
 from components.data.sources.instance_crops import POINT_BOX
 from components.data.store.reader import FrameStore
 from registry.data.loader import evenly_spaced
+from zoo.fewshot.empty_frames import read_empty
 from zoo.fewshot.label_table import (
     Array,
     FrameId,
@@ -56,6 +57,7 @@ class WholeFrame:
         labels: its labelled instances.
         windows: of the stored frame that each of them was labelled in.
         others: windows of the stored frames without labels.
+        is_empty: whether all of these are marked as showing no animal.
     """
 
     file: Path | None
@@ -63,18 +65,20 @@ class WholeFrame:
     labels: Labels
     windows: list[Crop]
     others: list[Crop]
+    is_empty: bool = False
 
 
 Frames = dict[FrameKey, WholeFrame]
 
 
 def collect_frames(store: FrameStore, num_unlabelled: int) -> Frames:
-    """Return the labelled frames and evenly spaced others, in the order of their recordings."""
+    """Return the labelled, the empty and evenly spaced other frames, by recording and time."""
+    empty = set(read_empty(store))
     labelled = labelled_instances(store)
     sampled = locate_frames(store, evenly_spaced(int(store.lengths.sum()), num_unlabelled))
     files: dict[FrameKey, Path | None] = {}
     views = defaultdict(set)
-    for view in [*labelled, *sampled]:
+    for view in [*labelled, *empty, *sampled]:
         file = store.source_image(*view)
         key = FrameKey(store.file(view[0]), store.frame_name(*view))
         key = key if file is None else FrameKey(str(file.parent), file.name)
@@ -95,7 +99,7 @@ def collect_frames(store: FrameStore, num_unlabelled: int) -> Frames:
         labels = replace(labels, xy=labels.xy.astype(np.float32))  # as its stored digest has them
         windows = [store.window(*view) for view in labels.row_places]
         others = [store.window(*view) for view in own if view not in labelled]
-        frames[key] = WholeFrame(files[key], own, labels, windows, others)
+        frames[key] = WholeFrame(files[key], own, labels, windows, others, empty.issuperset(own))
     return frames
 
 

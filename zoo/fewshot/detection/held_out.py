@@ -12,6 +12,7 @@ from typing import Any
 import cv2
 import numpy as np
 import torch
+from torch import nn
 
 from components.data.media.resize import Crop, fit_affine, fit_image, to_normalized, to_pixels
 from components.data.store.reader import FrameStore
@@ -72,12 +73,14 @@ def held_out_boxes(
     frames: Frames,
     targets: Targets,
     folder: Path,
+    initial: nn.Module | None,
     iterations: int,
     digest: str,
 ) -> Boxes:
     """Return the detections in each labelled frame by a detector of the other half of them.
 
-    They are kept in ``folder`` under the ``digest`` of the labels.
+    It starts from ``initial``, as the model's does. The detections are kept in ``folder`` under
+    the ``digest`` of the labels.
 
     Raises:
         RecordingError: the whole frames cannot be read.
@@ -88,7 +91,7 @@ def held_out_boxes(
         for learned, tested in halves(keys):
             shutil.rmtree(folder / RUN_DIR, ignore_errors=True)  # short, so it begins again
             half, steps = {key: targets[key] for key in learned}, ITERATION_SHARE * iterations
-            trained = train_detector(recipe, store, frames, half, folder / RUN_DIR, None, steps)
+            trained = train_detector(recipe, store, frames, half, folder / RUN_DIR, initial, steps)
             found |= _detect(build_detector(*trained), store, {key: frames[key] for key in tested})
         shutil.rmtree(folder / RUN_DIR, ignore_errors=True)
         rows = [found[key].round(2).tolist() for key in keys if key in found]

@@ -107,3 +107,12 @@ def test_the_page_opens_them_one_by_one(session):
         page.wait_for_selector("#note:has-text('seem to be exchanged')")
         page.evaluate("nextUnlabelledFrame()")
         page.wait_for_selector("#note:has-text('left_ear is 1')")
+
+
+def test_a_model_that_often_errs_contradicts_only_where_it_is_sure(sets):
+    labels, frames = held_out(sets[1]).predicted, [(0, t) for t in range(8)]
+    predicted, confidence = labels.copy(), np.full(labels.shape[:2], 0.9)
+    predicted[:, 1] += 0.7
+    confidence[1:, 1] = 0.2
+    assert len(find_suspects(sets[1], frames, labels, predicted, confidence)) == 1
+    assert len(find_suspects(sets[1], frames, labels, predicted)) == 8
