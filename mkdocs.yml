@@ -69,6 +69,7 @@ nav:
   - Results:
       - Bundled models: results/models.md
       - Rodents in another lab: results/rodents.md
+      - People: results/people.md
       - Keypoints from labels: results/few-labels.md
       - Several animals: results/several-animals.md
       - Accuracy without labels: results/accuracy.md

@@ -199,8 +199,9 @@ ENTRIES = {
         "recording, and `keypoint-zoo fit --init named-person` adapts it to your own labels.\n\n"
         "**It is not for** identifying or watching individuals, for medical measurements, or for "
         "anything on which a person's safety depends, such as detecting falls.",
-        split="It learned from 6,000 generated crops and 2,500 generated frames, and from no "
-        "photograph. The table under Results scores 200 further generated crops.",
+        split="Its joints were learned from 6,000 generated crops, and from no photograph. Its "
+        "detector learned from 3,700 generated frames, and from some 200 model-labelled frames of "
+        "the videos. The table under Results scores 200 further generated crops.",
         failures=(
             "Skirts, robes and other wide clothes, children, and people in wheelchairs or without "
             "a limb: no generated figure is like them. It reports all 14 joints for everyone.",

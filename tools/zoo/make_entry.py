@@ -67,7 +67,9 @@ def render_notes(name: str, licence_text: str) -> str:
     if recording.licence == "CC-BY-4.0":  # it asks for a link, and has no notice of the owner
         terms = ": <https://creativecommons.org/licenses/by/4.0/>. No frame of it is included."
     if recording.terms:
-        terms = f". {recording.terms}"
+        terms = f". {recording.terms}" + (
+            f" This notice also applies:\n\n{quoted}" if quoted else ""
+        )
     paragraphs = [
         entry.purpose,
         "The picture shows only what the model predicts on its test data.",

@@ -69,28 +69,38 @@ def prepare_rodents(raw: Path, out: Path) -> None:
 
 
 def prepare_mocap(raw: Path, out: Path) -> None:
-    """Copy the poses that ``named-person`` learns from, and the images that it is scored on.
+    """Copy the poses and videos that ``named-person`` learns from, and what it is scored on.
 
     The folder has poses.npz, with ``joints`` (N, 15, 3) and their ``names``. Beside it lie
     people_lsp and people_jhmdb, each with a labels.csv. The first has the photographs, whose names
     begin with train_ or test_. The second has the videos, and a clips.csv with ``file`` and
-    ``split``; its labels name a frame as CLIP/NUMBER.
+    ``split``; its labels name a frame as CLIP/NUMBER. The videos without labels are those in
+    people_falls/videos, and video_people_intel/video.mp4.
     """
     shutil.copyfile(raw / "poses.npz", out / "poses.npz")
     for name in ("lsp", "jhmdb"):
         shutil.copytree(raw.parent / f"people_{name}", out / name)
+    shutil.copytree(raw.parent / "people_falls/videos", out / "homes")
+    shutil.copyfile(raw.parent / "video_people_intel/video.mp4", out / "visitors.mp4")
 
 
 NAMED_RECORDINGS = {
     "mocap": Recording(
         folder="pose_prior_cmu",
-        source="mocap.cs.cmu.edu, 6,005 poses of 124 clips",
-        licence="CMU's own",
-        credit="figures drawn in the poses of the CMU Graphics Lab Motion Capture Database",
+        source="mocap.cs.cmu.edu, 6,005 poses of 124 clips; "
+        "github.com/ekramalam/GMDCSA24-A-Dataset-for-Human-Fall-Detection-in-Videos, 23 clips at "
+        "5abac7693229; and github.com/intel-iot-devkit/sample-videos, "
+        "`one-by-one-person-detection.mp4` at 579788908228",
+        licence="CMU's own for the poses, MIT for GMDCSA24 and CC-BY-4.0 for Intel's video",
+        credit="figures drawn in the poses of the CMU Graphics Lab Motion Capture Database, clips "
+        "of GMDCSA24 (Alam et al. 2024) and a sample video of Intel",
+        other_notices=("people_falls/LICENSE.txt",),
         prepare=prepare_mocap,
-        terms="The data may be used in research and in products, but not resold. No pose is "
-        'included. CMU asks for this credit: "The data used in this project was obtained from '
-        'mocap.cs.cmu.edu. The database was created with funding from NSF EIA-0196217."',
+        terms="The poses may be used in research and in products, but not resold. No pose or "
+        'frame is included. CMU asks for this credit: "The data used in this project was '
+        "obtained from mocap.cs.cmu.edu. The database was created with funding from NSF "
+        'EIA-0196217." The terms of CC-BY-4.0 are at '
+        "<https://creativecommons.org/licenses/by/4.0/>.",
     ),
     "rodents": Recording(
         folder="video_mouse_tracktor",

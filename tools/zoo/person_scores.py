@@ -27,7 +27,7 @@ from components.data.media.video import VideoReader
 from components.datasets.figures import Figures
 
 THRESHOLD = 0.2  # of the torso
-NUM_FIGURES = 150  # of each appearance
+NUM_FIGURES = 100  # of each appearance
 _LEGS = {"belly": [0, 0.6], "thigh": [0, 1], "shin": [0, 0.96]}
 _TRUNK = {"chest": [0, 1], "belly": [0, 1], "trapezius": [0, 1]}
 _SLEEVES = {"upper_arm": [0, 1], "forearm": [0, 0.92]}

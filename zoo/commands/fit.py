@@ -39,6 +39,7 @@ MAX_LISTED_SUSPECTS = 5
 ADDED_FIELDS = (
     *("held_out", "has_detector", "suspect_labels", "num_held_out", "num_missed"),
     *("crops_per_second", "learning_curve", "error_with_twice_the_labels", "limited_by"),
+    "tests_from_scratch",
 )
 
 
@@ -155,6 +156,11 @@ def _describe_errors(result: FitResult) -> list[str]:
         f"Tests that learned from part of your {result.num_labelled_frames} labelled frames had "
         f"{result.cross_validation_error:.1f} % on the rest.",
     ]
+    if result.tests_from_scratch:
+        lines.append(
+            "These tests began from scratch, since the model of --init has learned nearly all the "
+            "labels. The true error may be much lower."
+        )
     if result.best_baseline is not None:
         method, error = result.best_baseline
         lines.append(f"For comparison, the best simple method ({method}) has {error:.1f} %.")

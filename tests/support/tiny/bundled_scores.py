@@ -13,4 +13,4 @@ WITHOUT_LABELS = (
     "keypointgan-worm",
 )
 FROM_FIT = ("named-bees", "named-mouse", "named-people", "named-worm")
-EXPECTED = {*PUPPETS, *WITHOUT_LABELS, *FROM_FIT, "named-treadmill", "named-rodent"}
+EXPECTED = {*PUPPETS, *WITHOUT_LABELS, *FROM_FIT, "named-treadmill", "named-rodent", "named-person"}
