@@ -132,15 +132,14 @@ class Ensemble(Detector):
             guides: (B, K, 2) in [-1, 1], where the landmarks are expected, as from the frame
                 before. Peaks near them are preferred, in place of the prior and, without a
                 ``feature_encoder``, of the rotations. They do not raise a score.
-            quick: use only ``encoder``, without rotations and prior. Its scores serve to compare
-                crops, and are not calibrated.
+            quick: leave out any ``feature_encoder``, and then the rotations and the prior too. Such
+                scores serve to compare crops, and are not calibrated.
 
         Shapes:
             (B, 3, H, W) in [0, 1] -> Outputs with landmarks
         """
-        if quick:
-            pixels = images if self.feature_encoder is None else F.avg_pool2d(images, 2)
-            found = self.bottleneck(maps := self._encode_maps(pixels).contiguous())
+        if quick and self.feature_encoder is not None:
+            found = self.bottleneck(maps := self._encode_maps(F.avg_pool2d(images, 2)).contiguous())
             return Outputs(landmarks=replace(found, score=self._score([(1.0, maps)], found.xy)[1]))
         if guides is not None:
             is_small = self.feature_encoder is None

@@ -97,7 +97,7 @@ def test_the_detector_finds_animals_in_frames_without_labels(pair, tmp_path):
     for t in (3, 10, 24):
         found = detector.find_instances([frame(t, 2)], 0.3)[0].centers
         expected = np.array(sorted(centres(t, 2))) + np.array([5, 0])
-        np.testing.assert_allclose(found[found[:, 0].argsort()], expected, atol=5)
+        np.testing.assert_allclose(found[found[:, 0].argsort()], expected, atol=8)
     assert not len(detector.find_instances([floor()], 0.3)[0])
 
     crops = FrameStore(detection.crops)

@@ -463,9 +463,14 @@ def test_a_changed_project_continues_from_its_model(fitted, data, tmp_path, caps
     torch.testing.assert_close(new.encoder.net.head.weight[0], old.encoder.net.head.weight[1])
     head = checkpoint.load(tmp_path / "more/trials/init/head.pth")["model"]
     assert torch.equal(head["linear.weight"][0], old.feature_encoder.heads[-1].linear.weight[1])
-    # the old model knows the frames that the trials are tested on
+    # The tests start from the old model too, and are of frames that it has not learned.
     trial = zoo.load(tmp_path / "more/trials/without_1").encoder.net.first[0].weight
-    assert (trial - old.encoder.net.first[0].weight).abs().max() > 1e-4
+    torch.testing.assert_close(trial, old.encoder.net.first[0].weight)
+    tested = {
+        f for file in tmp_path.glob("more/trials/*_test.csv") for f in read_labels(file).frames
+    }
+    assert tested
+    assert not tested & set(read_labels(fitted.folder / "trials/points.csv").frames)
     assert main([*args, "train.lr=1e-9"]) == 2
     assert "began with --init" in capsys.readouterr().err
     assert main([*args, "train.lr=1e-9", "--init", str(fitted.folder / "small")]) == 2

@@ -19,7 +19,7 @@ from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.following import Follower
 from zoo.inference.chain.keyframes import detect_in_keyframes, find_missed_frames
 from zoo.inference.chain.pose import ForwardPass, PoseEstimator
-from zoo.inference.chain.zoom import find_own_zoom, score_estimates
+from zoo.inference.chain.zoom import choose_zoom, score_estimates
 from zoo.recordings.frame import Frame
 
 # In sides of a usual crop: a view around a faint detection, and a frame that is taken as a whole.
@@ -80,7 +80,7 @@ class Chain:
         step = self._find(frames)
         for t, (frame, found) in enumerate(zip(frames, step.estimates)):
             if self.zoom_each:
-                found = self._find_at_own_zoom(frame, found, step.detections[t])
+                found = self._find_at_own_zoom(frame, found)
             if (
                 self.detection.is_top_down
                 and self.pose.model.predict_thresholds.fallback_score_ratio
@@ -94,16 +94,16 @@ class Chain:
             step.estimates[t] = found
         return step
 
-    def _find_at_own_zoom(self, frame: Frame, found: Estimates, seen: Detections) -> Estimates:
+    def _find_at_own_zoom(self, frame: Frame, found: Estimates) -> Estimates:
         """Return a frame's instances at another zoom, if only that one shows them clearly."""
         detection = self.detection
         assert isinstance(detection, TopDown)
         if score_estimates(detection, found) >= (expected := detection.min_mean_score):
             return found
-        better = find_own_zoom(detection, self.pose, frame, seen[: len(found.scores)])
-        if better is None:
+        # Many photographs are unclear for other reasons, so the zooms are compared by quick passes.
+        if (zoom := choose_zoom(detection, self.pose.quick(), [frame])) == self.zoom:
             return found
-        [other] = self._estimate([frame], [better]).estimates
+        [other] = self._estimate([frame], detection.detect([frame], zoom)).estimates
         return other if score_estimates(detection, other) >= expected else found
 
     def _find_in_wider_view(self, frame: Frame, found: Estimates, seen: Detections) -> Estimates:
@@ -120,9 +120,9 @@ class Chain:
             center, wider = seen.centers[0], WIDER_VIEW * side
         else:
             return found
-        score, views = np.float32([max(limits.min_presence, limits.min_instance_score)]), []
+        score, views = np.array([max(limits.min_presence, limits.min_instance_score)], "f"), []
         for each in (wider, side):  # the first view tells where to put the second
-            crop = Detections(center[None], np.float32([each]), score)
+            crop = Detections(center[None], np.array([each]), score)
             peaks, _ = self.pose.estimate(detection.crop(frame, crop))
             views.append(view := Estimates.of_frame(score, crop.sides, peaks))
             center = (view.xy[0].min(axis=0) + view.xy[0].max(axis=0)) / 2

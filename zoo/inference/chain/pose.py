@@ -58,7 +58,7 @@ class PoseEstimator:
         """Return one that is faster and less exact if the model can be, to compare crops."""
         if "quick" not in self.model.predict_options:
             return self
-        return replace(self, num_peaks=1, options={"quick": True})
+        return replace(self, options={**self.options, "quick": True})
 
     def estimate(
         self, crops: Sequence[Frame], guides: Array | None = None

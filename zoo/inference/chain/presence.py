@@ -46,8 +46,7 @@ def find_present(estimates: Estimates, thresholds: PredictThresholds, is_video: 
     nearest = np.fmin(since, until)
     # An animal does not vanish and return in one place, however long it stays faint there.
     is_between = np.isfinite(nearest) & ~np.isnan(since + until)
-    is_present = is_between | (nearest <= thresholds.max_faint_frames)
-    return is_present
+    return np.asarray(is_between | (nearest <= thresholds.max_faint_frames))
 
 
 class OnlinePresence:

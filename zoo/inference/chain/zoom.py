@@ -29,12 +29,8 @@ class _Scorer:
 
     def __call__(self, zoom: float) -> float:
         """Return how clearly the frames show an animal at a zoom, from 0 to 1."""
-        return self.score(self.detect(zoom))
-
-    def score(self, detections: Sequence[Detections]) -> float:
-        """Return the same for these detections of each frame."""
         best, high = [0.0] * len(self._frames), self._detection.thresholds.high_instance_score
-        for t, found in enumerate(detections):
+        for t, found in enumerate(self.detect(zoom)):
             for row, score in enumerate(found.scores[:2].tolist()):
                 if (shown := min(score / high, 1)) > best[t]:
                     best[t] = max(best[t], shown * self._mean_score(t, found[[row]]))
@@ -70,8 +66,8 @@ def choose_zoom(detection: TopDown, pose: PoseEstimator, frames: Sequence[Frame]
         near_zooms = thresholds.near_zooms if needed < 1 else ()
         best_score, zoom = max(map(rate, near_zooms), default=(0.0, 1.0))
         return zoom if best_score > needed else 1.0
-    best_score, zoom = _search(scorer, thresholds, thresholds.zooms, unzoomed, expected)
     min_score = thresholds.min_zoom_score_ratio * expected
+    best_score, zoom = _search(scorer, thresholds, unzoomed, expected)
     gain = 1 if any_size else thresholds.min_zoom_gain
     if best_score <= max(gain * unzoomed, min_score):
         best_score, zoom = unzoomed, 1.0
@@ -83,34 +79,14 @@ def choose_zoom(detection: TopDown, pose: PoseEstimator, frames: Sequence[Frame]
     return zoom
 
 
-def find_own_zoom(
-    detection: TopDown, pose: PoseEstimator, frame: Frame, seen: Detections
-) -> Detections | None:
-    """Return an image's detections at the zoom that suits it; None if ``seen`` are as good.
-
-    Many photographs are unclear for other reasons, so the zooms are compared by quick passes.
-    """
-    thresholds = detection.thresholds
-    if detection.detector.any_size and (seen.scores >= thresholds.high_instance_score).any():
-        return None  # such a detector measures the size itself, so the pose is just a hard one
-    scorer = _Scorer(detection, pose.quick(), [frame])
-    current = scorer.score([seen])
-    score, zoom = _search(
-        scorer, thresholds, (1.0, *thresholds.zooms), current, detection.min_mean_score
-    )
-    [found] = scorer.detect(zoom)
-    return found if score > current and not (len(seen) and _is_same_crop(found, seen)) else None
-
-
 def _search(
     scorer: _Scorer,
     thresholds: PredictThresholds,
-    zooms: Sequence[float],
     unzoomed: float,
     expected: float,
 ) -> tuple[float, float]:
-    """Return the best score and its zoom, among these or beyond their ends."""
-    tried = list[tuple[float, float]]()
+    """Return the best score and its zoom, among ``zooms`` or beyond their ends."""
+    zooms, tried = thresholds.zooms, list[tuple[float, float]]()
     for candidate in sorted(zooms, reverse=True):  # the smallest takes the longest
         tried.append((scorer(candidate), candidate))
         num_worse = len(tried) - 1 - tried.index(max(tried))

@@ -112,7 +112,8 @@ def test_the_page_opens_them_one_by_one(session):
 def test_a_model_that_often_errs_contradicts_only_where_it_is_sure(sets):
     labels, frames = held_out(sets[1]).predicted, [(0, t) for t in range(8)]
     predicted, confidence = labels.copy(), np.full(labels.shape[:2], 0.9)
-    predicted[:, 1] += 0.7
-    confidence[1:, 1] = 0.2
+    wrong = np.arange(8), np.arange(8) % 4
+    predicted[wrong] += 0.7
+    confidence[wrong] = [0.9, *[0.2] * 7]
     assert len(find_suspects(sets[1], frames, labels, predicted, confidence)) == 1
     assert len(find_suspects(sets[1], frames, labels, predicted)) == 8
