@@ -76,6 +76,8 @@ class PredictThresholds:
         near_zooms: those that are tried if the score is already sufficient without a zoom.
         smaller_zooms: tried in turn, for as long as the smallest zoom so far is the best.
         larger_zooms: the same for the largest.
+        same_crop_distance: crops of two zooms count as one if their centres and their sides differ
+            by less. That spares passes of a slow network.
         max_worse_zooms: ``zooms`` are tried from the largest on. Once one is good enough, the
             search ends after so many worse ones.
         min_zoom_gain: the factor by which a zoom must raise the score to be chosen.
@@ -129,6 +131,7 @@ class PredictThresholds:
     near_zooms: tuple[float, ...] = (0.7, 1.4)
     smaller_zooms: tuple[float, ...] = (0.25,)
     larger_zooms: tuple[float, ...] = (5.6, 8.0, 11.0)
+    same_crop_distance: float = _added(0.0)
     max_worse_zooms: int = _added(MAX_ZOOMS)
     min_zoom_gain: float = 1.3
     min_near_zoom_gain: float = 0.02

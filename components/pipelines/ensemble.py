@@ -63,6 +63,7 @@ class Ensemble(Detector):
             means ``trackers/appearance`` with its defaults.
         predict_thresholds: those values of :class:`registry.thresholds.PredictThresholds` that
             differ from the defaults, by name.
+        edges: pairs of keypoints that overlays join by a line.
 
     Attributes:
         tta_skip_confidence: the default of that argument of :meth:`predict`.
@@ -89,6 +90,7 @@ class Ensemble(Detector):
         instance_detector: InstanceDetector | Pipeline | None = None,
         tracker: Tracker | OnlineTracker | None = None,
         predict_thresholds: Mapping[str, float | Sequence[float]] | None = None,
+        edges: Sequence[tuple[int, int]] = (),
     ) -> None:
         super().__init__(encoder=encoder, bottleneck=bottleneck, tta_rotations=tta_rotations)
         if not 0 <= feature_weight <= 1:
@@ -99,7 +101,7 @@ class Ensemble(Detector):
         self.feature_weight = 0.0 if feature_encoder is None else feature_weight
         self.tta_flip_pairs, self.calibration = tta_flip_pairs, calibration
         self.min_mean_score, self.instance_detector = min_mean_score, instance_detector
-        self.tracker = tracker
+        self.tracker, self.edges = tracker, [(a, b) for a, b in edges]
         self.predict_thresholds = PredictThresholds.from_mapping(predict_thresholds)
         self.fills = self.infers = self.infers | {"landmarks.score"}
 
@@ -107,6 +109,10 @@ class Ensemble(Detector):
     def calibrated(self) -> bool:
         """Whether the scores were calibrated on held-out labels."""
         return tuple(self.calibration) != UNCALIBRATED
+
+    def limbs(self) -> list[tuple[int, int]]:
+        """Return the pairs of keypoints that are joined."""
+        return list(self.edges)
 
     def forward(self, batch: Batch) -> Outputs:
         """Detect the landmarks of the driving image."""

@@ -51,6 +51,7 @@ HIDDEN = {"type": "losses/hidden"}
 ENSEMBLE = {
     "feature_weight": 0.75,
     "min_mean_score": 0.5,
+    "edges": SUBJECT.edges,
     "predict_thresholds": {
         # The detector is less sure of real people than of figures.
         "min_instance_score": 0.2,
@@ -58,6 +59,7 @@ ENSEMBLE = {
         "high_instance_score": 0.4,
         "fallback_score_ratio": 0.8,
         # Each zoom costs passes through DINOv2, and the detector covers a wide range by itself.
+        "same_crop_distance": 0.1,
         "max_worse_zooms": 1,
         "zooms": (0.35, 0.6, 1.7, 2.8),
         "smaller_zooms": (0.2,),

@@ -15,8 +15,6 @@ from zoo.inference.chain.pose import PoseEstimator
 from zoo.recordings.frame import Frame
 
 NUM_ZOOM_FRAMES = 6  # of a recording, on which the zooms are tried
-# Crops whose centres and sides differ by less than these shares of a side give the same pose.
-SAME_CENTER, SAME_SIDE = 0.08, 0.12
 
 
 class _Scorer:
@@ -39,7 +37,9 @@ class _Scorer:
 
     def _mean_score(self, t: int, crop: Detections) -> float:
         for other, score in self._known[t]:
-            if _is_same_crop(crop, other):
+            shift = np.hypot(*(crop.centers[0] - other.centers[0]))
+            limit = self._detection.thresholds.same_crop_distance * crop.sides[0]
+            if max(shift, abs(crop.sides[0] - other.sides[0])) <= limit:
                 return score
         peaks, _ = self._pose.estimate(self._detection.crop(self._frames[t], crop))
         self._known[t].append((crop, score := float(peaks[0, :, 0, 2].mean())))
@@ -116,9 +116,3 @@ def score_frames(
 ) -> float:
     """Return how clearly some frames show an animal at a zoom, from 0 to 1."""
     return _Scorer(detection, pose, frames)(zoom)
-
-
-def _is_same_crop(one: Detections, other: Detections) -> bool:
-    """Return whether the first crops of both nearly coincide."""
-    side, distance = one.sides[0], np.hypot(*(one.centers[0] - other.centers[0]))
-    return bool(distance < SAME_CENTER * side and abs(other.sides[0] - side) < SAME_SIDE * side)
