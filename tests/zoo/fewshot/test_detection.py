@@ -88,7 +88,7 @@ def test_the_detector_finds_animals_in_frames_without_labels(pair, tmp_path):
         "model.instance_detector.encoder.width": 8,
         "model.instance_detector.encoder.levels": 2,
         "origins.instance_detector.image_size": 64,
-        "origins.instance_detector.train.iterations": 150,
+        "origins.instance_detector.train.iterations": 250,
     }
     detection = learn_detector(pair, recipe(**options), tmp_path, None, validate=True)
     detector = build(detection.config, "detector", "detectors").eval()
@@ -97,7 +97,7 @@ def test_the_detector_finds_animals_in_frames_without_labels(pair, tmp_path):
     for t in (3, 10, 24):
         found = detector.find_instances([frame(t, 2)], 0.3)[0].centers
         expected = np.array(sorted(centres(t, 2))) + np.array([5, 0])
-        np.testing.assert_allclose(found[found[:, 0].argsort()], expected, atol=8)
+        np.testing.assert_allclose(found[found[:, 0].argsort()], expected, atol=5)
     assert not len(detector.find_instances([floor()], 0.3)[0])
 
     crops = FrameStore(detection.crops)
