@@ -26,6 +26,7 @@ levels = 4
 min_labels_for_large = 300
 large_encoder = "encoders/pretrained_unet"  # on the pixels; None keeps both networks small
 large_attention_layers = 2  # in the head on the backbone
+large_lr = 0.005  # of the one on the pixels; at the usual rate, it forgets its pretraining
 # Few labels would make such networks forget what they know. If those of --init have all keypoints,
 # fit only adapts them: at a lower learning rate, and mostly on their own pseudo-labels.
 adapt_only = False

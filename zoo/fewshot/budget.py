@@ -22,6 +22,7 @@ from zoo.fewshot.sizes import apply_sizes, choose_sizes
 from zoo.fewshot.timing import Timing
 
 PLANNED_SHARE = 0.96  # of the budget; stages rather take longer than predicted
+MIN_USED_SHARE = 0.7  # of the budget; with less, another stage is tried
 REPORT_SECONDS = 12.0  # for the imports, and for the scores and speeds at the end
 MIN_SCALE = 0.05  # of the first stage, however small the budget
 MIN_LATER_SCALE = 0.3  # a shorter stage would not make up for the restart of its learning rate
@@ -87,7 +88,10 @@ class Budget:
 
     def note_duration(self, index: int, seconds: float) -> None:
         """Correct later predictions by the time of a stage that ran from its beginning."""
-        self.schedule.time_correction = max(round(seconds / self._predict(index), 3), 0.001)
+        schedule = self.schedule
+        schedule.time_correction = max(round(seconds / self._predict(index), 3), 0.001)
+        if schedule.minutes is not None and self.seconds < MIN_USED_SHARE * 60 * schedule.minutes:
+            schedule.is_complete = False  # what was meant to be the last stage was much faster
 
     def add_stage(self) -> bool:
         """Plan and save one more stage if the budget allows it; return whether it does."""

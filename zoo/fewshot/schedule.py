@@ -18,9 +18,13 @@ SIZE_VARIABLES = ("image_size", "width", "levels")
 ENCODER_KEY, ATTENTION_KEY = f"model.{PIXELS}", f"model.{FEATURES}.attention_layers"
 DETECTOR_KEYS = (f"model.{DETECTOR}.encoder", f"model.{DETECTOR}.input_side")
 ADAPTATION_KEYS = ("adapt_only", "feature_weights", "model.prior", "model.bottleneck")
+BATCH_KEY = "train.batch_size"
+LARGE_BATCH_FACTOR = 4  # in smaller batches, the noise erases what a pretrained network knows
+BEND_KEY = "data.transforms.1.driving_warp.displacement"
 PLANNED_OPTIONS = (
     *(*SIZE_VARIABLES, "rotation"),
     *(ENCODER_KEY, ATTENTION_KEY, *DETECTOR_KEYS, *ADAPTATION_KEYS),
+    *("train.lr", BATCH_KEY, BEND_KEY),
 )
 # Options that set a length by hand; the number of labels and the device then change nothing.
 LENGTH_OPTIONS = ("train.iterations", "num_views", "num_unlabelled", "self_training_ratio")
@@ -28,7 +32,7 @@ MIN_VIEWS = 40  # a head gets a view of at least so many labelled frames
 MAX_UNLABELLED = 2000  # frames, which are held in memory
 ADAPTATION_SHARE = 0.1  # of the first stage, and of the labelled views, with `adapt_only`
 GPU_FACTOR = 8  # on the default scale
-MIN_FINETUNING_EPOCHS, GPU_FINETUNING_EPOCHS = 3, 40
+MIN_FINETUNING_EPOCHS, GPU_FINETUNING_EPOCHS = 10, 40  # three gained nothing on faces or people
 
 
 @dataclass(frozen=True)
@@ -210,7 +214,8 @@ class StageMaker:
         """Return the stage on the labels alone."""
         # An initial model that is only adapted must still be itself when it makes pseudo-labels.
         scale *= ADAPTATION_SHARE if self.recipe.cfg["adapt_only"] else 1
-        iterations, head = (math.ceil(scale * self.iterations(part)) for part in (PIXELS, FEATURES))
+        steps = self._pixel_iterations, self.iterations(FEATURES)
+        iterations, head = (math.ceil(scale * count) for count in steps)
         return Stage(iterations, head, self._num_views(scale), lr_factor=self._lr_factor**2)
 
     def later(self, scale: float) -> Stage:
@@ -227,7 +232,7 @@ class StageMaker:
         share = ADAPTATION_SHARE if cfg["adapt_only"] else 1
         count = min(count, pixels["iterations"] * pixels["batch_size"])
         return Stage(
-            iterations=math.ceil(scale * ratio * pixels["iterations"] / factor),
+            iterations=math.ceil(scale * ratio * self._pixel_iterations / factor),
             head_iterations=math.ceil(scale * head / factor),
             num_views=self._num_views(share * max(scale, min(4 * scale, 1))),
             num_unlabelled=min(round(count * scale**0.5), max(count, MAX_UNLABELLED)),
@@ -253,6 +258,12 @@ class StageMaker:
     def detector_iterations(self, scale: float) -> int:
         """Return the steps of the detector."""
         return math.ceil(scale * self.iterations(DETECTOR))
+
+    @property
+    def _pixel_iterations(self) -> float:
+        """The config's steps, or fewer on as many images if a larger batch was chosen for it."""
+        is_larger = BATCH_KEY in self.recipe.derived
+        return self.iterations(PIXELS) / (LARGE_BATCH_FACTOR if is_larger else 1)
 
     @property
     def _lr_factor(self) -> float:

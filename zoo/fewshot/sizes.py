@@ -20,8 +20,11 @@ from zoo.fewshot.label_table import is_filmed, labelled_instances
 from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, Recipe
 from zoo.fewshot.schedule import (
     ATTENTION_KEY,
+    BATCH_KEY,
+    BEND_KEY,
     DETECTOR_KEYS,
     ENCODER_KEY,
+    LARGE_BATCH_FACTOR,
     SIZE_VARIABLES,
     StageMaker,
 )
@@ -116,6 +119,22 @@ def adaptation_options(
     return {k: v for k, v in options.items() if k.removeprefix("model.") not in recipe.chosen}
 
 
+def large_training_options(recipe: Recipe) -> dict[str, Any]:
+    """Return the options with which the shipped configs train and read the large networks."""
+    cfg = recipe.configs[PIXELS]
+    options: dict[str, Any] = {"train.lr": recipe.cfg["large_lr"]}
+    if not any(key.endswith(BATCH_KEY) for key in recipe.options):
+        options[BATCH_KEY] = LARGE_BATCH_FACTOR * cfg["train"]["batch_size"]
+    if "bottleneck" not in recipe.chosen:  # the others would put an unclear foot between both feet
+        options["model.bottleneck"] = {"type": "bottlenecks/peak"}
+    # Hundreds of photographs have poses enough, so they need not be bent.
+    warps = [each.get("driving_warp") or {} for each in cfg["data"].get("transforms") or ()][1:2]
+    is_set = any(key.startswith("data.transforms") for key in recipe.options)
+    if warps and "displacement" in warps[0] and not is_set:
+        options[BEND_KEY] = 0.0
+    return options
+
+
 def apply_sizes(recipe: Recipe, sizes: Mapping[str, Any]) -> Recipe:
     """Return a recipe with such options, which may have been chosen for other keypoints."""
     if isinstance(node := sizes.get(ENCODER_KEY), Mapping):
@@ -141,7 +160,7 @@ def _large_networks(maker: StageMaker, store: FrameStore) -> dict[str, Any]:
             raise
         write_line(f"the small model is trained from scratch: {error.__cause__}")
         return {}
-    sizes: dict[str, Any] = {ENCODER_KEY: node}
+    sizes: dict[str, Any] = {ENCODER_KEY: node, **large_training_options(maker.recipe)}
     if FEATURES not in maker.recipe.chosen:
         sizes[ATTENTION_KEY] = cfg["large_attention_layers"]
     return sizes

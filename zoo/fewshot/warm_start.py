@@ -21,7 +21,8 @@ from zoo.fewshot.head_training import HEAD_FILE, build_feature_encoder
 from zoo.fewshot.label_table import LABELS_FILE
 from zoo.fewshot.plan import FINAL_RUN, INIT_DIR, Run, Runs
 from zoo.fewshot.recipe import PIXELS, Recipe
-from zoo.fewshot.sizes import adaptation_options, apply_sizes, sizes_of
+from zoo.fewshot.schedule import ENCODER_KEY
+from zoo.fewshot.sizes import adaptation_options, apply_sizes, large_training_options, sizes_of
 from zoo.fewshot.stage_folders import TRIALS_DIR
 from zoo.models.model import Model
 
@@ -46,7 +47,10 @@ def initial_options(
             "with the same --cfg-options, or leave out --init."
         )
     num_known = len(match_keypoints(store.keypoint_names, model.keypoints["names"]))
-    return options | adaptation_options(model, ref, recipe, store, num_known)
+    adaptation = adaptation_options(model, ref, recipe, store, num_known)
+    return options | (
+        adaptation or (large_training_options(recipe) if ENCODER_KEY in options else {})
+    )
 
 
 def start_from(plan: Runs, model: Model, ref: str | Path) -> Runs:

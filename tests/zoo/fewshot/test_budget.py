@@ -104,6 +104,17 @@ def test_a_budget_is_kept_and_more_minutes_continue(
     assert schedule.stages[: len(before)] == before
 
 
+def test_a_last_stage_that_was_much_faster_than_predicted_gets_another(monkeypatch, tmp_path):
+    machine = Machine(monkeypatch, 1)
+    schedule = Schedule([], True, 0.5, minutes=10, is_complete=False)
+    budget = Budget(tmp_path, schedule, maker(805), 0.0)
+    budget.plan_first_stage()
+    machine.now = budget.timing.stage_seconds(schedule.stages[0], None)
+    assert budget.add_stage() and schedule.is_complete
+    machine.slowdown = 0.3
+    assert machine.run(budget, 1) == pytest.approx(10, rel=0.1)
+
+
 def test_a_stage_costs_the_views_that_its_frames_get(monkeypatch):
     Machine(monkeypatch, 1)
     timing = Timing(maker(150), 0.5)  # 129 frames train
@@ -161,7 +172,7 @@ def test_labels_help_as_far_as_training_frames_are_found_better():
         ({"stages": []}, "needs stages"),
         ({"stages": [{"iterations": "many", "head_iterations": 1, "num_views": 1}]}, "'many'"),
         ({"stages": [{"iterations": 1}]}, "head_iterations"),
-        ({"sizes": {"train.lr": 1}}, "sizes can only have"),
+        ({"sizes": {"train.clip": 1}}, "sizes can only have"),
         ({"fold_ratio": -1}, "fold_ratio is -1"),
         ({"step": 1}, "step"),
     ],

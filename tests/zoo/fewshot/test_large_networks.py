@@ -73,13 +73,20 @@ def test_larger_networks_need_many_photographs_and_time(monkeypatch):
 
     large = {"type": "encoders/pretrained_unet"}
     assert chosen(download=offline) == {"width": 24}
-    assert chosen() == {"model.encoder": large, "model.feature_encoder.attention_layers": 2}
+    assert chosen()["model.encoder"] == large
     assert chosen(150) == chosen(is_filmed=True) == chosen(has_backbone=False) == {"width": 24}
     assert chosen(scale=10) == {}
     recipe = sizes.apply_sizes(load_recipe(None, {"num_landmarks": 5}), chosen())
     assert recipe.configs["encoder"]["model"]["encoder"] == {**large, "num_landmarks": 5}
     assert recipe.configs["feature_encoder"]["model"]["encoder"]["attention_layers"] == 2
-    assert not recipe.chosen  # so validation may still leave out the head
+    assert recipe.configs["encoder"]["train"]["lr"] < 0.01
+    usual = load_recipe(None, {"num_landmarks": 5})
+    batches = [each.configs["encoder"]["train"]["batch_size"] for each in (usual, recipe)]
+    steps = [StageMaker(each, 1000, True, True, 0).first(1).iterations for each in (usual, recipe)]
+    assert batches == [4, 16] and steps == [800, 200]  # the same number of images
+    bend = recipe.configs["feature_encoder"]["model"]["augmentation"][1]["driving_warp"]
+    assert (bend["displacement"], recipe.model["bottleneck"]["type"]) == (0, "bottlenecks/peak")
+    assert recipe.chosen <= {"bottleneck"}  # so validation may still leave out the head
 
 
 @pytest.mark.parametrize(("share", "is_trained"), [(0, True), (0.05, True), (1, False)])
