@@ -150,9 +150,11 @@ def _describe_errors(result: FitResult) -> list[str]:
         "",
         f"On average, expect an error of {result.expected_error:.1f} % of the crop's width "
         f"(95 % interval: {low:.1f} to {high:.1f} %).",
-        "This holds for new recordings too, since whole recordings were held out for the test."
+        "This holds for new recordings, since whole recordings were held out for the test. Expect "
+        "less in those that you have labelled."
         if result.held_out == "recordings"
-        else "This holds for the recordings that you have labelled. Expect more in others.",
+        else "This holds for the recordings that you have labelled. In others it can be twice as "
+        "large. To test on new ones, label several, each prepared from its own video or folder.",
         f"Tests that learned from part of your {result.num_labelled_frames} labelled frames had "
         f"{result.cross_validation_error:.1f} % on the rest.",
     ]
