@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import hashlib
-import json
 import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
 import numpy as np
 
@@ -17,32 +15,21 @@ from components.data.formats.labels import Labels
 from components.data.formats.regions import Region, Regions, read_regions
 from registry.build import build
 from registry.errors import ConfigError
-from registry.instances import Identities, PossibleIdSwitch
-from registry.io.provenance import digest_files
+from registry.instances import PossibleIdSwitch
 from registry.protocols import Tracker, with_defaults
 from registry.runtime.progress import write_line
-from registry.thresholds import DEFAULT_THRESHOLDS
-from zoo.inference.anchors import (
-    assign_anchors,
-    check_fits_regions,
-    complete_names,
-    read_identities,
-    select_part,
-    select_recording,
-    select_region,
-)
-from zoo.inference.chain.appearance import VALUES_PER_KEYPOINT
 from zoo.inference.chain.backend import MIN_PASSES, accelerate
 from zoo.inference.chain.detection import TopDown, WholeFrames
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.loop import Chain, frames_per_task, stream_together
 from zoo.inference.chain.pose import PoseEstimator, video_options
 from zoo.inference.chain.presence import find_present
-from zoo.inference.chain.resume_file import ResumeFile
 from zoo.inference.chain.temporal_decoding import NUM_PEAKS, decode
 from zoo.inference.chain.tracking import Tracking, is_continuous
 from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES, choose_zoom
 from zoo.inference.diagnostics import Diagnostics
+from zoo.inference.identities import Followed, GivenIdentities
+from zoo.inference.resume_keys import ResumeKeys
 from zoo.models.model import Model
 from zoo.recordings.frame import Array, Frame
 from zoo.recordings.part import to_part
@@ -72,12 +59,9 @@ class _Search:
     diagnostics: Diagnostics
     scores: list[Array] = field(default_factory=list)  # by clip, the mean of each kept instance
 
-
-class _Followed(NamedTuple):
-    """What became of the identities that a person has given in one region or recording."""
-
-    num_poses: int  # that the tracks pass through
-    names: dict[int, str]  # of the individuals that have such a pose
+    @property
+    def name(self) -> str:
+        return self.diagnostics.name
 
 
 class Predictor:
@@ -136,14 +120,20 @@ class Predictor:
         self.model, self.preprocess = model, preprocess
         self.batch_size, self.amp = max(batch_size, 1), amp
         self.fps, self.min_score, self.smooth = fps, min_score, smooth
-        self._input_digests: dict[Path, str] = {}  # all clips of a prepared set share one file
         self.top_down: TopDown | None = None
-        self._labels_file = identities or ""
-        self._labels: Labels | None = None
+        self._identities = GivenIdentities()
         if identities is not None:
-            self._labels = labels = self._read_identities(identities, name, num_individuals)
-            if num_individuals is None and regions is None:
-                num_individuals = len(labels.individuals)
+            if model.instance_detector is None or not self._tracker.uses_anchors:
+                raise ConfigError(
+                    f"{name} needs a detector and a tracker such as {DEFAULT_TRACKER} to use "
+                    "--identities. Leave that out, or fit the model again."
+                )
+            keypoints, has_regions = list(model.keypoints["names"]), regions is not None
+            self._identities = GivenIdentities.read(
+                identities, keypoints, num_individuals, has_regions
+            )
+            if num_individuals is None and not has_regions:
+                num_individuals = self._identities.num_named
         if model.instance_detector is not None:
             if num_individuals is not None and num_individuals < 1:
                 raise ConfigError(f"--individuals must be 1 or more, not {num_individuals}.")
@@ -152,22 +142,7 @@ class Predictor:
             raise ConfigError(
                 f"{name} has no detector, so it cannot count animals. Leave out --individuals."
             )
-
-    def _read_identities(self, path: str | Path, name: str, count: int | None) -> Labels:
-        if self.model.instance_detector is None or not self._tracker.uses_anchors:
-            raise ConfigError(
-                f"{name} needs a detector and a tracker such as {DEFAULT_TRACKER} to use "
-                "--identities. Leave that out, or fit the model again."
-            )
-        labels = read_identities(path, list(self.model.keypoints["names"]))
-        num_named = len(labels.individuals)
-        is_counted = count is not None or self.regions is not None
-        if (not is_counted and num_named < 2) or (count or math.inf) < num_named:
-            raise ConfigError(
-                f"'{path}' names the individuals {', '.join(labels.individuals)}. Give the "
-                "number of all animals with --individuals."
-            )
-        return labels
+        self._resume_keys = ResumeKeys(model, self.top_down)
 
     @cached_property
     def _tracker(self) -> Any:
@@ -239,24 +214,30 @@ class Predictor:
         """
         is_video = self.fps is not None or recording.is_from_video()
         searches = self._make_searches(recording, is_video)
-        points, switches, followed = [], list[tuple[int, PossibleIdSwitch]](), list[_Followed]()
+        points, switches, followed = [], list[tuple[int, PossibleIdSwitch]](), list[Followed]()
         for clip in recording.clips:
             iter_estimates = partial(self._iter_estimates, searches, recording, clip)
             if resume_files:
-                file = self._resume_file(resume_files[clip], searches[0].chain, recording, clip)
+                file = self._resume_keys.open(
+                    resume_files[clip], searches[0].chain, recording, clip
+                )
                 everywhere = file.collect(iter_estimates)
             else:
                 everywhere = Estimates.concatenate(iter_estimates(0))
             length = len(everywhere.counts) // len(searches)
             predicted = recording.predicted_frames(length)
-            given = self._select_identities(recording, length, proofread)
+            given = self._identities.select(recording, length, proofread)
             columns, followed = list[Array](), []
+            if (fps := self.fps or recording.stated_fps()) and recording.part is not None:
+                fps /= recording.part.step
             for index, search in enumerate(searches):
                 estimates = everywhere.take_frames(index, len(searches))
                 thresholds = self.model.predict_thresholds
                 estimates = estimates.select(find_present(estimates, thresholds, is_video))
                 self._check_estimates(search, recording, estimates, is_video)
-                identities, own = self._track(search, recording, estimates, given)
+                identities, own = self._identities.track(
+                    search.tracking, estimates, given, fps, search.chain.region, search.name
+                )
                 first = sum(column.shape[1] for column in columns)
                 # Doubts of different regions cannot be compared, so they keep their ranks.
                 moments = identities.possible_switches
@@ -272,7 +253,7 @@ class Predictor:
             tracks,
             tracked=is_tracked,
             doubtful=tuple(moment for _, moment in sorted(switches, key=lambda item: item[0])),
-            individuals=self._name_individuals(recording, tracks, given, followed),
+            individuals=self._identities.name(recording, tracks.xy.shape[1], given, followed),
             predicted_frames=predicted,
         )
         tracks, distance = self._filter(tracks, recording, is_video)
@@ -281,7 +262,7 @@ class Predictor:
         needs_labels = [s.diagnostics.report(np.concatenate(s.scores), hint) for s in searches]
         remarks = [remark for search in searches for remark in search.diagnostics.ood_remarks]
         num_followed = sum(each.num_poses for each in followed)
-        is_anchored = self._labels is None and 0 < num_followed == len(proofread or ())
+        is_anchored = self._identities.labels is None and 0 < num_followed == len(proofread or ())
         return Prediction(tracks, distance, remarks, any(needs_labels), is_anchored)
 
     def _make_searches(self, recording: Recording, is_video: bool) -> list[_Search]:
@@ -322,7 +303,7 @@ class Predictor:
         self, search: _Search, recording: Recording, estimates: Estimates, is_video: bool
     ) -> None:
         """Say if no animal was found, and give up tracking in images that seem unrelated."""
-        name, tracking = search.diagnostics.name, search.tracking
+        name, tracking = search.name, search.tracking
         if not len(estimates.scores):
             write_line(f"{name}: no animal was found. If it shows one, it needs labels.")
         if not is_video and not (tracking.tracker and self._is_sequence(recording, estimates)):
@@ -332,59 +313,6 @@ class Predictor:
                     f"{name}: the animals are not tracked, since the images seem unrelated. If "
                     "they are the frames of one recording, add --fps."
                 )
-
-    def _select_identities(
-        self, recording: Recording, length: int, proofread: Labels | None
-    ) -> Labels | None:
-        """Return the poses that the tracks must follow in the ``length`` frames that were read."""
-        given = proofread
-        if self._labels is not None:
-            given = select_recording(self._labels, self._labels_file, recording, length)
-            if recording.regions is not None:
-                check_fits_regions(given, recording.regions, self._labels_file)
-        return None if given is None else select_part(given, recording.predicted_frames(length))
-
-    def _track(
-        self, search: _Search, recording: Recording, estimates: Estimates, given: Labels | None
-    ) -> tuple[Identities, _Followed]:
-        """Return the identities in one region, and how they follow the given ones."""
-        tracking, region = search.tracking, search.chain.region
-        fps = self.fps or recording.stated_fps()
-        if fps and recording.part is not None:
-            fps /= recording.part.step
-        if given is not None and region is not None:
-            given = select_region(
-                given, region, region.individuals if self._labels is None else None
-            )
-        if given is not None and region is not None and region.animals == 1:
-            names = dict(enumerate(given.individuals))
-            return tracking.track(estimates, fps), _Followed(len(given), names)
-        if given is None or tracking.tracker is None or not self._tracker.uses_anchors:
-            if self._labels is not None:
-                name = search.diagnostics.name
-                write_line(f"{name}: --identities is ignored, since nothing is tracked.")
-            return tracking.track(estimates, fps), _Followed(0, {})
-        anchors = assign_anchors(given, estimates)
-        anchors[anchors >= (tracking.num_individuals or math.inf)] = -1
-        identities = tracking.track(estimates, fps, anchors)
-        kept = anchors[(anchors >= 0) & (anchors == identities.individuals)].tolist()
-        return identities, _Followed(len(kept), {i: given.individuals[i] for i in kept})
-
-    def _name_individuals(
-        self, recording: Recording, tracks: Tracks, given: Labels | None, followed: list[_Followed]
-    ) -> Sequence[str]:
-        """Return the tracks' names; one takes a given name only if it follows such a pose."""
-        numbers = [str(index + 1) for index in range(tracks.xy.shape[1])]
-        names = numbers if recording.regions is None else recording.regions.individuals
-        if self._labels is not None and given is not None:
-            known = {index: name for each in followed for index, name in each.names.items()}
-            names = complete_names([known.get(index) for index in range(len(names))], names)
-            write_line(
-                f"{recording.path}: {self._labels_file} has {len(given)} poses in it, and the "
-                f"tracks follow {sum(each.num_poses for each in followed)}. The individuals are, "
-                f"in order: {', '.join(names)}."
-            )
-        return () if names == numbers and recording.regions is None else tuple(names)
 
     def _filter(
         self, tracks: Tracks, recording: Recording, is_video: bool
@@ -457,41 +385,6 @@ class Predictor:
     @cached_property
     def _accelerated_model(self) -> Model:
         return accelerate(self.model)
-
-    @cached_property
-    def _weights_digest(self) -> str:
-        digest = hashlib.sha256()
-        for name, value in sorted(self.model.state_dict().items()):
-            digest.update(name.encode() + value.detach().cpu().contiguous().numpy().tobytes())
-        return digest.hexdigest()
-
-    def _resume_file(self, path: Path, chain: Chain, recording: Recording, clip: int) -> ResumeFile:
-        # Stored files hold the digest of one of these keys, so they must not change.
-        rest = f" {chain.pose.num_peaks} peaks" if chain.pose.num_peaks > 1 else ""
-        if recording.is_prepared:
-            rest += f" {clip}"
-        elif top_down := self.top_down:
-            rest += f" {chain.zoom} {top_down.num_individuals} {top_down.given_count is not None}"
-        if (
-            not recording.is_prepared
-            and recording.reader
-            and recording.reader.is_mirrored_or_oblique
-        ):
-            rest += " as displayed"  # the keys without this are of frames in another orientation
-        if self.model.predict_thresholds != DEFAULT_THRESHOLDS:
-            rest += f" {self.model.predict_thresholds}"
-        if recording.regions is not None:
-            rest += f" {json.dumps(recording.regions.to_dict())}"
-        if recording.part is not None:
-            rest += f" {recording.part}"
-        file = recording.data_file.absolute()
-        if file not in self._input_digests:
-            self._input_digests[file] = digest_files([file])
-        key, status = f"{self._weights_digest} {self._input_digests[file]}{rest}", file.stat()
-        former_key = f"{self._weights_digest} {file} {status.st_size} {status.st_mtime_ns}{rest}"
-        shape, is_top_down = chain.pose.shape, chain.detection.is_top_down
-        appearance_length = chain.describes * VALUES_PER_KEYPOINT * shape[0]
-        return ResumeFile(path, key, shape, is_top_down, former_key, appearance_length)
 
     def _is_sequence(self, recording: Recording, estimates: Estimates) -> bool:
         """Return whether images have one size, and their animals move little between two."""
