@@ -58,6 +58,8 @@ class PredictThresholds:
         max_chunk_megapixels: large frames come in shorter chunks, of at most this size.
         follow_chunk_factor: multiplies the chunk length for several animals, since a hidden animal
             is only recovered within a chunk.
+        bilinear_crops: whether a crop is shrunk by halving and bilinear interpolation, which is
+            several times as fast as averaging by area.
         tta_skip_confidence: in a video, test-time augmentation is skipped above this confidence.
         keyframe_min_score: a single animal's crop is interpolated only between such detections.
         keyframe_max_shift: it is interpolated only if it moves less between two keyframes.
@@ -111,6 +113,7 @@ class PredictThresholds:
     chunk_frames: int = 16
     max_chunk_megapixels: float = 2**23 / 1e6
     follow_chunk_factor: int = 3
+    bilinear_crops: bool = _added(False)
     tta_skip_confidence: float = 0.8
 
     keyframe_min_score: float = 0.4
@@ -158,6 +161,8 @@ class PredictThresholds:
                 is_valid = isinstance(value, (list, tuple)) and len(value) <= MAX_ZOOMS
                 if is_valid := is_valid and all(_is_within(each, 0.01, 100) for each in value):
                     object.__setattr__(self, name, tuple(value))
+            elif isinstance(item.default, bool):
+                expected, is_valid = "true or false", isinstance(value, bool)
             else:
                 is_whole = isinstance(item.default, int)
                 least, most = RANGES.get(name, (1, MAX_FRAMES) if is_whole else (0, 1000))

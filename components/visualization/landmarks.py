@@ -36,6 +36,7 @@ def draw_landmarks(
     names: Sequence[str] = (),
     past: np.ndarray | None = None,
     size: int = 0,
+    inplace: bool = False,
 ) -> np.ndarray:
     """Return a copy of an image with points and limbs on it.
 
@@ -46,8 +47,9 @@ def draw_landmarks(
         names: written beside the points, except numbers.
         past: (T, K, 2) earlier positions, drawn as thin trails.
         size: side of the region that the points span, which sets their radius; 0 for the image.
+        inplace: draw on the image itself, which must be contiguous.
     """
-    image, side = image.copy(), max(image.shape[:2])
+    image, side = image if inplace else image.copy(), max(image.shape[:2])
     size = min(size or side, side)
     palette = make_palette(len(pixels))
     visible = np.isfinite(pixels).all(axis=-1)

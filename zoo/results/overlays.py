@@ -97,19 +97,18 @@ def draw_tracks(
         trail: number of earlier frames that a trail covers.
     """
     history = tracks.xy[max(t - trail, 0) : t + 1]
-    num_individuals = history.shape[1]
+    num_individuals, image = history.shape[1], image.copy()
     if tracks.regions is not None:
         outlines = [np.rint(region.corners).astype(np.int32) for region in tracks.regions.regions]
-        image = np.asarray(
-            cv2.polylines(image.copy(), outlines, True, OUTLINE_COLOUR, 1, cv2.LINE_AA)
-        )
+        cv2.polylines(image, outlines, True, OUTLINE_COLOUR, 1, cv2.LINE_AA)
     for index in range(num_individuals):
         name = tracks.individuals[index] if tracks.individuals else str(index + 1)
         labels = (
             tracks.names if num_individuals == 1 else [f"#{name}" if name.isdecimal() else name]
         )
-        image = draw_landmarks(
-            image, history[-1, index], tracks.edges, names=labels, past=history[:, index], size=size
+        past = history[:, index]
+        draw_landmarks(
+            image, past[-1], tracks.edges, names=labels, past=past, size=size, inplace=True
         )
     return image
 

@@ -51,6 +51,8 @@ def fit_image(
     fit: str = "stretch",
     crop: Crop | None = None,
     border: int = cv2.BORDER_CONSTANT,
+    *,
+    bilinear: bool = False,
 ) -> tuple[Array, Array]:
     """Cut, pad and resize an image to a square.
 
@@ -63,6 +65,7 @@ def fit_image(
             long one.
         crop: (left, top, width, height) in original pixels, cut out first.
         border: OpenCV's border mode for pixels outside the image; black by default.
+        bilinear: shrink as :func:`resize_by_halving` does, instead of averaging by area.
 
     Returns:
         The resized image, and the affine from original pixels to normalized coordinates.
@@ -79,6 +82,9 @@ def fit_image(
         above, below = max(-top, 0), max(bottom - height, 0)
         before, after = max(-left, 0), max(right - width, 0)
         region = cv2.copyMakeBorder(region, above, below, before, after, border)
+    affine = fit_affine((width, height), fit, crop)
+    if bilinear:
+        return resize_by_halving(region, image_size, image_size), affine
     # each axis separately: averaged when shrinking, interpolated when enlarging
     while min(w, h) >= 8 * image_size and not (w % 2 or h % 2):  # 4 times as fast, nearly equal
         w, h = w // 2, h // 2
@@ -90,7 +96,7 @@ def fit_image(
     else:
         resized = cv2.resize(region, reduced_size, interpolation=cv2.INTER_AREA)
     resized = cv2.resize(resized, (image_size, image_size), interpolation=cv2.INTER_LINEAR)
-    return resized, fit_affine((width, height), fit, crop)
+    return resized, affine
 
 
 def fit_affine(size: tuple[int, int], fit: str = "stretch", crop: Crop | None = None) -> Array:

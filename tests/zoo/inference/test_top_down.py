@@ -11,7 +11,9 @@ import zoo
 from components.data.media.video_writer import write_video
 from registry.errors import ConfigError
 from registry.instances import Detections, Identities
+from registry.thresholds import PredictThresholds
 from tests.support.tiny.colour_animals import NUM_FRAMES, SIDE, draw, make_model, truth
+from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.resume_file import ResumeFile
 from zoo.inference.predictor import Predictor
@@ -27,6 +29,17 @@ def clip(tmp_path_factory):
 
 
 @pytest.mark.parametrize("zoom", [1, 3])
+def test_bilinear_crops_show_what_averaged_ones_do():
+    noise = np.random.default_rng(0).integers(256, size=(40, 50, 3), dtype=np.uint8)
+    frame = Frame(cv2.resize(noise, (500, 400), interpolation=cv2.INTER_CUBIC))
+    found = Detections(np.array([[60.0, 200], [250, 200]]), np.array([277.0, 90]), np.ones(2))
+    averaged = TopDown(None, 64).crop(frame, found)
+    fast = TopDown(None, 64, thresholds=PredictThresholds(bilinear_crops=True)).crop(frame, found)
+    for one, other in zip(averaged, fast, strict=True):
+        assert np.array_equal(one.affine, other.affine)
+        assert 0 < np.abs(one.image.astype(int) - other.image).mean() < 6
+
+
 def test_centres_are_in_pixels_of_a_frame_of_any_size(zoom):
     image = draw([[(35, 20), (7, 20)], [(230, 111), (230, 83)]], (251, 139), zoom)
     found = make_model().instance_detector.detect(image, 0.3, zoom)

@@ -161,13 +161,13 @@ class TopDown:
 
     def crop(self, frame: Frame, detections: Detections) -> list[Frame]:
         """Return the squares at the model's size; beyond the frame, its border is repeated."""
-        crops = []
+        crops, size, bilinear = [], self.image_size, self.thresholds.bilinear_crops
         for center, exact_side in zip(detections.centers.tolist(), detections.sides.tolist()):
             side = max(round(exact_side), 2)
             left, top = (round(coordinate + (1 - side) / 2) for coordinate in center)
             window = left, top, side, side
             fitted = fit_image(
-                frame.image, self.image_size, "stretch", window, cv2.BORDER_REPLICATE
+                frame.image, size, "stretch", window, cv2.BORDER_REPLICATE, bilinear=bilinear
             )
             crops.append(Frame(*fitted))
         return crops
@@ -191,7 +191,7 @@ class TopDown:
         scores, xy, kept = self.rate(candidates), candidates.xy, list[int]()
         is_duplicate = self.lies_on if self.detector.resolves_contacts else self._is_near
         for index in np.argsort(-scores * bonus, kind="stable"):
-            is_new = not is_duplicate(xy[index], xy[kept], candidates.sides[index])
+            is_new = not (kept and is_duplicate(xy[index], xy[kept], candidates.sides[index]))
             if is_new and (self.given_count or scores[index] >= self.thresholds.min_instance_score):
                 kept.append(index)
         return np.array(kept[: self.num_individuals], int)

@@ -59,19 +59,20 @@ class ResumeFile:
             if self.appearance_length:
                 self._add_appearance()
             start, data = self._read_whole_frames()
+            size = len(data)
+            del data  # the rows wait on the disk, while the frames take the memory
             with contextlib.ExitStack() as stack:
                 writer = None
                 for estimates in iter_estimates(start):
                     if writer is None:  # opened late, so that an unreadable input leaves no file
                         writer = stack.enter_context(file.open("r+b" if start else "wb"))
                         writer.write(header)
-                        writer.seek(len(header) + len(data))
+                        writer.seek(len(header) + size)
                         writer.truncate()
-                    chunk = self._to_rows(estimates).astype("<f4").tobytes()
-                    data += chunk
-                    writer.write(chunk)
+                    size += writer.write(self._to_rows(estimates).astype("<f4").tobytes())
                     writer.flush()
-        return self._from_rows(np.frombuffer(data, "<f4").reshape(-1, self._row_length))
+            rows = np.fromfile(file, "<f4", size // 4, offset=len(header)) if size else np.zeros(0)
+        return self._from_rows(rows.reshape(-1, self._row_length))
 
     @property
     def _row_length(self) -> int:
