@@ -8,6 +8,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
@@ -34,23 +35,25 @@ class Finished(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Checkout:
-    """A version of the project, which runs with this interpreter and its libraries.
+    """A version of the project, which runs with this interpreter, or another program.
 
     Attributes:
-        root: the absolute path of the folder that holds ``zoo``.
-        threads: for torch; None for its choice.
+        root: the absolute path of the folder that holds ``zoo``; None for another program.
+        threads: the cores that it may use; None for all. Outside Linux, only torch is limited.
+        program: what is started.
     """
 
-    root: Path
+    root: Path | None
     threads: int | None = None
+    program: str = sys.executable
 
     def run(self, *words: str | Path, stdin: str = "") -> Finished:
-        """Run ``python WORDS`` in an empty folder, which is then deleted with all results.
+        """Run ``PROGRAM WORDS`` in an empty folder, which is then deleted with all results.
 
         Raises:
             ZooError: the process failed.
         """
-        paths = filter(None, [str(self.root), os.environ.get("PYTHONPATH")])
+        paths = filter(None, [self.root and str(self.root), os.environ.get("PYTHONPATH")])
         env = {**os.environ, "PYTHONPATH": os.pathsep.join(paths), "PYTHONIOENCODING": "utf-8"}
         if self.threads is not None:
             env |= dict.fromkeys(("OMP_NUM_THREADS", "MKL_NUM_THREADS"), str(self.threads))
@@ -64,9 +67,10 @@ class Checkout:
             source.seek(0)
             start = time.perf_counter()
             with subprocess.Popen(
-                [sys.executable, *words], stdin=source, stdout=out, stderr=err, cwd=folder, env=env
+                [self.program, *words], stdin=source, stdout=out, stderr=err, cwd=folder, env=env
             ) as process:
                 try:
+                    _limit_cores(process.pid, self.threads)
                     processor, mib = _wait(process)
                 except BaseException:
                     process.terminate()
@@ -79,11 +83,17 @@ class Checkout:
         if process.returncode:
             reason = stderr.splitlines()[-1] if stderr else f"exit status {process.returncode}"
             command = " ".join(map(str, words))
-            raise ZooError(
-                f"`python {command}` failed with the code in {self.root}: "
-                + reason.removeprefix("error: ")
-            )
+            what = f"`python {command}` failed with the code in {self.root}"
+            what = what if self.root else f"`{self.program} {command}` failed"
+            raise ZooError(f"{what}: {reason.removeprefix('error: ')}")
         return Finished(stdout, seconds, processor, mib)
+
+
+def _limit_cores(pid: int, count: int | None) -> None:
+    """Bind a process that has just begun to some cores, since FFmpeg has threads of its own."""
+    if count is not None and hasattr(os, "sched_setaffinity"):
+        with suppress(ProcessLookupError):
+            os.sched_setaffinity(pid, sorted(os.sched_getaffinity(0))[:count])
 
 
 def _wait(process: subprocess.Popen[bytes]) -> tuple[float, float]:

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import json
+import os
+import shlex
+import shutil
 import statistics
 import tempfile
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -31,6 +34,10 @@ def measure_commands(
     model: str | None = None,
     baseline: str | None = None,
     progress: Callable[[str], None] = lambda _: None,
+    *,
+    num_individuals: int | None = None,
+    peers: Sequence[str] = (),
+    only_model: bool = False,
 ) -> dict[str, Any]:
     """Time whole commands, in turns with those of a baseline.
 
@@ -38,9 +45,13 @@ def measure_commands(
         rounds: how often each runs.
         threads: for torch; None for its choice.
         video: a file; None for a generated clip.
-        model: a few-label model, as for ``zoo.load``; None for ``FEW_LABEL_MODEL``.
+        model: a few-label model, as for ``zoo.load``; None for ``FEW_LABEL_MODEL``. Two references
+            with a comma between them are those for this code and for the baseline.
         baseline: the folder of another checkout or release.
         progress: is told what runs next.
+        num_individuals: is passed to ``predict`` for that model.
+        peers: other programs, each as ``NAME=COMMAND``, in which ``{video}`` stands for the file.
+        only_model: time only that model, the peers and decoding.
 
     Returns:
         ``video`` (``name``, ``frames``, ``width``, ``height``), ``rounds``, ``notes``, and the
@@ -52,8 +63,10 @@ def measure_commands(
 
     Raises:
         FileNotFoundError: the video does not exist, or the baseline is no checkout.
+        ValueError: a peer is not of that form.
         ZooError: a command failed.
     """
+    programs = dict(map(_parse_peer, peers))
     checkouts = {"current": Checkout(ROOT, threads)}
     if baseline is not None:
         if not Path(baseline, "zoo", "__main__.py").is_file():
@@ -65,7 +78,8 @@ def measure_commands(
     if video is not None and not Path(video).is_file():
         raise FileNotFoundError(f"the video '{video}' is not a file.")
     current, model = checkouts["current"], model or FEW_LABEL_MODEL
-    ref = str(Path(model).resolve()) if Path(model).exists() else model
+    given = [model] if Path(model).exists() or baseline is None else model.split(",", 1)
+    refs = [str(Path(each).resolve()) if Path(each).exists() else each for each in given]
     notes = []
     with tempfile.TemporaryDirectory() as folder:
         progress("preparing")
@@ -82,44 +96,54 @@ def measure_commands(
         for name, checkout in checkouts.items():
             # this also fills the caches of bytecode and files, so that no round is needed for that
             substitute = Path(folder, "untrained") if name == "baseline" else ""
+            ref = refs[-1 if name == "baseline" else 0]
             few_label = _probe(checkout, "few_label_model", ref, substitute)
             if few_label["ref"] != ref:
                 notes.append(
-                    f"The baseline cannot load {model}. It runs its own named_frames with "
+                    f"The baseline cannot load {ref}. It runs its own named_frames with "
                     "rotation=180 and --crop instead, untrained, which takes as long as trained."
                 )
-            crop = [] if few_label["detector"] else ["--crop"]
-            on_video: dict[str, list[str | Path]] = {
+            tracking: list[str | Path] = ["predict", few_label["ref"], clip]
+            tracking += [] if few_label["detector"] else ["--crop"]
+            tracking += ["--individuals", str(num_individuals)] if num_individuals else []
+            rows: dict[str, list[str | Path]] = {
                 "prepare video": ["prepare", "video", clip],
                 "predict, whole frames": ["predict", WHOLE_FRAME_MODEL, clip, "--no-video"],
                 "predict, whole frames, overlay": ["predict", WHOLE_FRAME_MODEL, clip],
-                "predict, few labels, crop": [
-                    *("predict", few_label["ref"], clip, "--no-video", *crop)
-                ],
+                "predict, few labels, crop": [*tracking, "--no-video"],
+                "predict, few labels, crop, overlay": tracking,
+                "predict, one image": ["predict", WHOLE_FRAME_MODEL, image],
             }
-            on_image: dict[str, list[str | Path]] = {
-                "predict, one image": ["predict", WHOLE_FRAME_MODEL, image]
-            }
-            for title, words in (on_video | on_image).items():
-                count = frames if title in on_video else 0
-                run = partial(_time, checkout, count, "-m", "zoo", *words, "--out", "out")
-                commands.setdefault(title, {})[name] = run
-            steps = _probe(checkout, "count_steps", FIRST_CONFIG)
-            training[name] = partial(_time_training, checkout, steps)
+            for title, words in rows.items():
+                if not only_model or words[: len(tracking)] == tracking:
+                    count = frames if clip in words else 0
+                    run = partial(_time, checkout, count, "-m", "zoo", *words, "--out", "out")
+                    commands.setdefault(title, {})[name] = run
+            if not only_model:
+                steps = _probe(checkout, "count_steps", FIRST_CONFIG)
+                training[name] = partial(_time_training, checkout, steps)
+        for title, (program, *arguments) in programs.items():
+            peer = Checkout(None, threads, program)
+            filled = (each.replace("{video}", str(clip)) for each in arguments)
+            commands[title] = {"current": partial(_time, peer, frames, *filled)}
 
-        live = {"current": partial(_probe, current, "latency", ref, clip)}
+        live = {"current": partial(_probe, current, "latency", refs[0], clip)}
         groups: dict[str, Mapping[str, Mapping[str, Measurement]]] = {
             "commands": commands,
-            "training": {f"train {FIRST_CONFIG}": training},
-            "latency": {"zoo.LivePredictor": live},
+            "training": {} if only_model else {f"train {FIRST_CONFIG}": training},
+            "latency": {} if only_model else {"zoo.LivePredictor": live},
         }
         results = {key: run_in_turns(group, rounds, progress) for key, group in groups.items()}
     notes += [
-        f"Whole frames and the image: {WHOLE_FRAME_MODEL}. Few labels and latency: {model}.",
+        f"Few labels and latency: {model}.",
         "Commands include their start-up; memory is that of their largest process.",
-        f"Training is extrapolated from {NUM_STEPS} steps of the config and of each that it trains "
-        "first, without start-up, data loading and evaluation.",
     ]
+    if not only_model:
+        notes += [
+            f"Whole frames and the image: {WHOLE_FRAME_MODEL}.",
+            f"Training is extrapolated from {NUM_STEPS} steps of the config and of each that it "
+            "trains first, without start-up, data loading and evaluation.",
+        ]
     source = {"name": video or "generated", "frames": frames, "width": width, "height": height}
     return {"video": source, "rounds": rounds, **results, "notes": notes}
 
@@ -132,22 +156,34 @@ def run_in_turns(
     Beside a variant ``baseline``, ``current`` also gets ``speedup`` and ``processor_speedup``: the
     baseline's wall and CPU time over its own.
     """
-    results: dict[str, dict[str, Figures]] = {}
-    for title, variants in rows.items():
-        samples: dict[str, list[Figures]] = {name: [] for name in variants}
-        for number in range(rounds):
+    samples = {title: {name: list[Figures]() for name in row} for title, row in rows.items()}
+    for number in range(rounds):
+        for title, variants in rows.items():
             for name, measure in variants.items():
                 progress(f"{title}: {name}, round {number + 1} of {rounds}")
-                samples[name].append(measure())
+                samples[title][name].append(measure())
+    results: dict[str, dict[str, Figures]] = {}
+    for title, row in samples.items():
         medians = results[title] = {
             name: {key: statistics.median(run[key] for run in runs) for key in runs[0]}
-            for name, runs in samples.items()
+            for name, runs in row.items()
         }
         if "baseline" in medians:
             current, baseline = medians["current"], medians["baseline"]
             current["speedup"] = baseline["seconds"] / current["seconds"]
             current["processor_speedup"] = baseline["processor"] / current["processor"]
     return results
+
+
+def _parse_peer(text: str) -> tuple[str, list[str]]:
+    """Return the name and the words of ``NAME=COMMAND``; no shell ever sees them."""
+    name, _, command = text.partition("=")
+    if not name or "{video}" not in command:
+        raise ValueError(f"--peer '{text}' must be NAME=COMMAND, with {{video}} in the command.")
+    words = shlex.split(command, posix=os.name != "nt")
+    if shutil.which(words[0]) is None:
+        raise FileNotFoundError(f"--peer {name}: '{words[0]}' is no program. Give its whole path.")
+    return name, words
 
 
 def _probe(checkout: Checkout, function: str, *arguments: str | Path) -> Any:

@@ -10,7 +10,8 @@ files, videos).
 `benchmark commands` is not part of `all`, and takes minutes. It times whole
 commands in fresh processes: prepare and predict on a video beside decoding
 alone, predict of one image, steps of keypointgan_puppets, and the latency of
-zoo.LivePredictor. With --baseline, another checkout runs in turns with it.
+zoo.LivePredictor. With --baseline, another checkout runs in turns with it,
+and with --peer another program.
 
 `benchmark serve CONFIG` trains a config step by step on request, so that
 another program can be timed alternately with it. It reads the lines info, time
@@ -99,7 +100,24 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "--video", metavar="FILE", help="for commands; default: a generated clip of 640 x 480"
     )
     parser.add_argument(
-        "--model", metavar="REF", help="for commands: a model from `fit`; default: named-mouse"
+        "--model",
+        metavar="REF",
+        help="for commands: a model from `fit`, or REF,REF with that of the baseline; default: "
+        "named-mouse",
+    )
+    parser.add_argument(
+        "--individuals", type=int, metavar="N", help="for commands: passed on for that model"
+    )
+    parser.add_argument(
+        "--only-model",
+        action="store_true",
+        help="for commands: time only that model, the peers and decoding",
+    )
+    parser.add_argument(
+        "--peer",
+        action="append",
+        metavar="NAME=COMMAND",
+        help="for commands: another program, with {video} for the file and with absolute paths",
     )
     parser.add_argument(
         "--baseline", metavar="DIR", help="for commands: another checkout to compare with"
@@ -119,6 +137,9 @@ def run(
     video: str | None = None,
     model: str | None = None,
     baseline: str | None = None,
+    individuals: int | None = None,
+    only_model: bool = False,
+    peer: Sequence[str] | None = None,
 ) -> CommandResult:
     """Run the command."""
     if any(count is not None and count < 1 for count in (rounds, threads, batch)):
@@ -134,10 +155,18 @@ def run(
         from zoo.benchmark.whole_commands import measure_commands
 
         progress = partial(notice, passing=True)
-        document = measure_commands(rounds or 3, threads, video, model, baseline, progress)
+        document = measure_commands(
+            *(rounds or 3, threads, video, model, baseline, progress),
+            num_individuals=individuals,
+            peers=peer or (),
+            only_model=only_model,
+        )
         return CommandResult(document, _format_commands(document))
-    if video or model or baseline:
-        raise UsageError("--video, --model and --baseline belong to `benchmark commands`.")
+    if video or model or baseline or individuals or only_model or peer:
+        raise UsageError(
+            "--video, --model, --individuals, --only-model, --peer and --baseline belong to "
+            "`benchmark commands`."
+        )
     notice("importing torch ...", passing=True)
     from registry.runtime.device import fast_bfloat16, use_device
     from registry.runtime.process_state import use_threads
@@ -209,5 +238,5 @@ def _format_commands(document: dict[str, Any]) -> list[str]:
                     row.append("" if math.isnan(value) else template.format(value))
                 rows.append(row)
         filled = [column for column in zip(*rows) if any(column[1:])]
-        lines += ["", *format_table(list(zip(*filled)))]
+        lines += ["", *format_table(list(zip(*filled)))] if filled else []
     return [*lines, "", *document["notes"]]

@@ -45,7 +45,7 @@ def test_the_real_commands_run_and_fill_the_tables(tmp_path, monkeypatch, capsys
     document = json.loads((tmp_path / "b.json").read_text())
     assert document["video"] == {"name": "generated", "frames": 12, "width": 640, "height": 480}
     rates = [row["current"].get("frames_per_second") for row in document["commands"].values()]
-    assert rates == [24] * 5 + [None]
+    assert rates == [24] * 6 + [None]
     cfg = load_config("keypointgan_puppets")
     configs = {"keypointgan_puppets": cfg, **cfg.get("origins", {})}
     total = sum(config["train"]["iterations"] * steps[name] for name, config in configs.items())
@@ -76,6 +76,28 @@ def test_variants_take_turns_and_their_medians_are_compared():
     }
 
 
+def test_a_peer_and_a_baseline_with_its_own_model_take_turns_with_the_model(monkeypatch, capsys):
+    calls = []
+
+    def record(checkout, *words, stdin=""):
+        words = list(map(str, words))
+        replies = {"write_first_frame": [64, 48], "decode": 30}
+        reply = replies.get(words[1], {"ref": words[2], "detector": True})
+        calls.append((checkout.root, words))
+        return Finished(json.dumps(reply), 2.0, 2.0, 100)
+
+    monkeypatch.setattr(Checkout, "run", record)
+    peer = f'other="{sys.executable}" track --input {{video}}'
+    options = ["--model", "new,old", "--baseline", str(ROOT), "--individuals", "2", "--peer", peer]
+    assert main(["benchmark", "commands", "--only-model", "--rounds", "2", *options]) == 0
+    clip, timed = calls[0][1][2], calls[5:]
+    assert timed[:6] == timed[6:]
+    assert [words[3] for _, words in timed[1:5]] == ["new", "old"] * 2
+    assert timed[1][1][4:8] == [clip, "--individuals", "2", "--no-video"]
+    assert timed[5] == (None, ["track", "--input", clip])
+    assert "other 15 15 2.0 s" in " ".join(capsys.readouterr().out.split())
+
+
 def test_an_unknown_model_is_replaced_only_on_request(tmp_path):
     with pytest.raises(ZooError):
         probes.few_label_model("no-such-entry")
@@ -90,6 +112,8 @@ def test_an_unknown_model_is_replaced_only_on_request(tmp_path):
         (["commands", "--video", "missing.mp4"], "'missing.mp4' is not a file"),
         (["commands", "--baseline", str(ROOT / "docs")], "Give the folder of a checkout"),
         (["commands", "--batch", "4"], "Leave out"),
+        (["commands", "--peer", "other=track clip.mp4"], "with {video} in the command"),
+        (["commands", "--peer", "other=no-such-program {video}"], "is no program"),
         (["ops", "--video", "clip.mp4"], "belong to `benchmark commands`"),
     ],
 )
