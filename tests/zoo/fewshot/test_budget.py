@@ -110,7 +110,8 @@ def test_a_last_stage_that_was_much_faster_than_predicted_gets_another(monkeypat
     budget = Budget(tmp_path, schedule, maker(805), 0.0)
     budget.plan_first_stage()
     machine.now = budget.timing.stage_seconds(schedule.stages[0], None)
-    assert budget.add_stage() and schedule.is_complete
+    assert budget.add_stage()
+    assert schedule.is_complete
     machine.slowdown = 0.3
     assert machine.run(budget, 1) == pytest.approx(10, rel=0.1)
 

@@ -83,7 +83,8 @@ def test_larger_networks_need_many_photographs_and_time(monkeypatch):
     usual = load_recipe(None, {"num_landmarks": 5})
     batches = [each.configs["encoder"]["train"]["batch_size"] for each in (usual, recipe)]
     steps = [StageMaker(each, 1000, True, True, 0).first(1).iterations for each in (usual, recipe)]
-    assert batches == [4, 16] and steps == [800, 200]  # the same number of images
+    assert batches == [4, 16]
+    assert steps == [800, 200]
     bend = recipe.configs["feature_encoder"]["model"]["augmentation"][1]["driving_warp"]
     assert (bend["displacement"], recipe.model["bottleneck"]["type"]) == (0, "bottlenecks/peak")
     assert recipe.chosen <= {"bottleneck"}  # so validation may still leave out the head

@@ -29,17 +29,6 @@ def clip(tmp_path_factory):
 
 
 @pytest.mark.parametrize("zoom", [1, 3])
-def test_bilinear_crops_show_what_averaged_ones_do():
-    noise = np.random.default_rng(0).integers(256, size=(40, 50, 3), dtype=np.uint8)
-    frame = Frame(cv2.resize(noise, (500, 400), interpolation=cv2.INTER_CUBIC))
-    found = Detections(np.array([[60.0, 200], [250, 200]]), np.array([277.0, 90]), np.ones(2))
-    averaged = TopDown(None, 64).crop(frame, found)
-    fast = TopDown(None, 64, thresholds=PredictThresholds(bilinear_crops=True)).crop(frame, found)
-    for one, other in zip(averaged, fast, strict=True):
-        assert np.array_equal(one.affine, other.affine)
-        assert 0 < np.abs(one.image.astype(int) - other.image).mean() < 6
-
-
 def test_centres_are_in_pixels_of_a_frame_of_any_size(zoom):
     image = draw([[(35, 20), (7, 20)], [(230, 111), (230, 83)]], (251, 139), zoom)
     found = make_model().instance_detector.detect(image, 0.3, zoom)
@@ -172,3 +161,14 @@ def test_a_number_of_animals_needs_a_detector_and_must_be_positive(clip):
         zoo.predict("named-treadmill", clip, num_individuals=2)
     with pytest.raises(ConfigError, match="1 or more, not 0"):
         zoo.predict(make_model(), clip, num_individuals=0)
+
+
+def test_bilinear_crops_show_what_averaged_ones_do():
+    noise = np.random.default_rng(0).integers(256, size=(40, 50, 3), dtype=np.uint8)
+    frame = Frame(cv2.resize(noise, (500, 400), interpolation=cv2.INTER_CUBIC))
+    found = Detections(np.array([[60.0, 200], [250, 200]]), np.array([277.0, 90]), np.ones(2))
+    averaged = TopDown(None, 64).crop(frame, found)
+    fast = TopDown(None, 64, thresholds=PredictThresholds(bilinear_crops=True)).crop(frame, found)
+    for one, other in zip(averaged, fast, strict=True):
+        assert np.array_equal(one.affine, other.affine)
+        assert 0 < np.abs(one.image.astype(int) - other.image).mean() < 6
