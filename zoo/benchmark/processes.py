@@ -53,7 +53,7 @@ class Checkout:
         Raises:
             ZooError: the process failed.
         """
-        paths = filter(None, [self.root and str(self.root), os.environ.get("PYTHONPATH")])
+        paths = filter(None, [str(self.root or ""), os.environ.get("PYTHONPATH")])
         env = {**os.environ, "PYTHONPATH": os.pathsep.join(paths), "PYTHONIOENCODING": "utf-8"}
         if self.threads is not None:
             env |= dict.fromkeys(("OMP_NUM_THREADS", "MKL_NUM_THREADS"), str(self.threads))

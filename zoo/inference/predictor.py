@@ -218,7 +218,7 @@ class Predictor:
         for clip in recording.clips:
             iter_estimates = partial(self._iter_estimates, searches, recording, clip)
             if resume_files:
-                file = self._resume_keys.open(
+                file = self._resume_keys.make_file(
                     resume_files[clip], searches[0].chain, recording, clip
                 )
                 everywhere = file.collect(iter_estimates)

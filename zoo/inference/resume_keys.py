@@ -18,10 +18,10 @@ from zoo.recordings.recording import Recording
 
 
 class ResumeKeys:
-    """Opens the resume files of one model. Stored files hold these keys, so they must not change.
+    """Keys the resume files of one model. Stored files hold these keys, so they must not change.
 
     Args:
-        model: its weights are digested when the first file is opened.
+        model: its weights are digested when the first file is made.
         top_down: the stage that detects, with the user's number of animals; None without one.
     """
 
@@ -29,7 +29,7 @@ class ResumeKeys:
         self._model, self._top_down = model, top_down
         self._input_digests: dict[Path, str] = {}  # all clips of a prepared set share one file
 
-    def open(self, path: Path, chain: Chain, recording: Recording, clip: int) -> ResumeFile:
+    def make_file(self, path: Path, chain: Chain, recording: Recording, clip: int) -> ResumeFile:
         """Return the file for the estimates of a chain in one clip."""
         file, rest = recording.data_file.absolute(), self._describe(chain, recording, clip)
         if file not in self._input_digests:
