@@ -32,7 +32,7 @@ MIN_VIEWS = 40  # a head gets a view of at least so many labelled frames
 MAX_UNLABELLED = 2000  # frames, which are held in memory
 ADAPTATION_SHARE = 0.1  # of the first stage, and of the labelled views, with `adapt_only`
 GPU_FACTOR = 8  # on the default scale
-MIN_FINETUNING_EPOCHS, GPU_FINETUNING_EPOCHS = 10, 40  # three gained nothing on faces or people
+MIN_FINETUNING_EPOCHS, GPU_FINETUNING_EPOCHS = 10, 40  # shorter fine-tuning gains very little
 
 
 @dataclass(frozen=True)
