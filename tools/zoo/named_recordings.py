@@ -68,6 +68,12 @@ def prepare_rodents(raw: Path, out: Path) -> None:
     shutil.copytree(raw.parent / "mouse_openfield", out / "open_field", ignore=skipped)
 
 
+def prepare_rodents_v2(raw: Path, out: Path) -> None:
+    """Copy the same, and rodents_labs/xmwell_openfield with its images and labels.csv."""
+    prepare_rodents(raw, out)
+    shutil.copytree(raw.parent / "rodents_labs/xmwell_openfield", out / "xmwell")
+
+
 def prepare_mocap(raw: Path, out: Path) -> None:
     """Copy the poses and videos that ``named-person`` learns from, and what it is scored on.
 
@@ -111,6 +117,20 @@ NAMED_RECORDINGS = {
         "video of the Talmo Lab",
         prepare=prepare_rodents,
         other_notices=("animals_together/LICENSE_sam-track.txt",),
+    ),
+    "rodents_v2": Recording(
+        folder="video_mouse_tracktor",
+        source="github.com/vivekhsridhar/tracktor, `videos/mouse_video.mp4` at 3a2537aada17; "
+        "github.com/talmolab/sam-track, `tests/data/mice.mp4` at b16bfe75bac9; and "
+        "github.com/XMWell/Open-Field-Test, `DLC model/labeled-data` at 2f7a480ae912",
+        licence="MIT for the first and the third, and BSD-3-Clause for the second",
+        credit="generated rodents, an example video of Tracktor (Vivek Hari Sridhar), a test "
+        "video of the Talmo Lab, and frames that XMWell recorded and labelled",
+        prepare=prepare_rodents_v2,
+        other_notices=(
+            "animals_together/LICENSE_sam-track.txt",
+            "rodents_labs/xmwell_openfield/LICENSE.txt",
+        ),
     ),
     "named_hive": replace(RECORDINGS["bees"], prepare=prepare_hive),
     "named_worm": replace(RECORDINGS["worm"], prepare=prepare_worm),

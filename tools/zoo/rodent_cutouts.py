@@ -1,6 +1,6 @@
-"""Real mice for ``named-rodent``: labelled by a model, cut out, recoloured and put on other floors.
+"""Real mice for the rodent models: labelled, cut out, recoloured and put on other floors.
 
-Both recordings show dark mice under a static camera, so a mouse is what darkens the background.
+All recordings show dark mice under a static camera, so a mouse is what darkens the background.
 """
 
 from __future__ import annotations
@@ -11,10 +11,9 @@ from typing import Any, NamedTuple
 
 import cv2
 import numpy as np
-from recordings import Array
+from recordings import Array, read_labels
 from rodent_sets import (
     ABSENT,
-    CROP_SIDE,
     CROP_SIZE,
     FRAME_SIZE,
     LENGTH_IN_CROP,
@@ -25,19 +24,24 @@ from rodent_sets import (
 
 from components.data.generated.cameras import random_camera, record
 from components.data.generated.noise import Rng, log_uniform, random_direction, smooth_noise
+from components.data.media.images import read_image
 from components.data.media.resize import resize_by_halving
 from components.data.media.video import VideoReader
+from components.data.rodents import apparatus
 from components.data.rodents.arenas import FLOORS, draw_arena, random_arena
 from components.data.rodents.body import KEYPOINT_NAMES
-from components.data.rodents.scenes import CROP_JITTER
+from components.data.rodents.drawing import paste
+from components.data.rodents.scenes import CROP_JITTER, IMPLANT_SHARE
 from registry.data.loader import evenly_spaced
 from zoo.distillation.self_labels import SelfLabeller
 from zoo.recordings.frame import Frame
 
-TAIL_BASE = KEYPOINT_NAMES.index("tail_base")
+NECK, TAIL_BASE = KEYPOINT_NAMES.index("neck"), KEYPOINT_NAMES.index("tail_base")
 NUM_FRAMES = 250  # of each recording
 MAX_LENGTH = 64  # pixels; frames with longer mice are reduced, so that warping does not alias
 UNCHANGED_SHARE = 0.3  # of the examples keep their own floor and colour
+NEIGHBOUR_SHARE = 0.5  # of the others get a second mouse, if they get apparatus
+MAX_LABEL_DISTANCE = 0.12  # body lengths from a person's label, for the model's pose to count
 
 
 class RealFrame(NamedTuple):
@@ -49,54 +53,78 @@ class RealFrame(NamedTuple):
     length: float
 
 
+Recordings = Sequence[Sequence[RealFrame]]
+
+
 def label_video(model: Any, video: Path, count: int, stop: int | None = None) -> list[RealFrame]:
     """Return those frames before ``stop`` in which the model is sure of all ``count`` mice."""
     reader = VideoReader(video)
     images = list(reader.pick(evenly_spaced(stop or len(reader), NUM_FRAMES)))
     labeller = SelfLabeller(model, [Frame(image) for image in images[:: NUM_FRAMES // 6]])
     found = [(image, labeller(Frame(image))) for image in images]
-    found = [(image, each) for image, each in found if each.is_animal.sum() == count]
-    length = np.median([each.crops[each.is_animal, 2] for _, each in found]) / CROP_SIDE
+    found = [(image, each) for image, each in found if len(each.xy) == count]
+    poses = [(image, each.xy) for image, each in found if np.isfinite(each.xy[:, TRUNK]).all()]
+    return _to_frames(poses, images[::5])
+
+
+def complete_labels(model: Any, folder: Path, recording: str) -> list[RealFrame]:
+    """Return the frames of a recording of XMWell's open field, with the model's further points.
+
+    Its labels.csv has the nose, the head and the tail base. The model's points are taken where it
+    agrees with the first and the last.
+    """
+    _, files, labels = read_labels(folder / "labels.csv")
+    rows = [row for row, file in enumerate(files) if Path(file).name.startswith(f"{recording}__")]
+    images = [read_image(folder / files[row]) for row in rows]
+    labeller, poses = SelfLabeller(model, [Frame(image) for image in images]), []
+    limit = MAX_LABEL_DISTANCE * np.linalg.norm(labels[rows, 0] - labels[rows, 2], axis=1).max()
+    for image, (nose, head, tail) in zip(images, labels[rows]):
+        xy = np.full((1, len(KEYPOINT_NAMES), 2), np.nan)
+        for found in labeller(Frame(image)).xy[:1]:
+            if (np.linalg.norm(found[[0, TAIL_BASE]] - (nose, tail), axis=1) < limit).all():
+                xy[0] = found
+        xy[0, [0, TAIL_BASE]] = nose, tail
+        if np.isnan(xy[0, TRUNK]).any():
+            xy[0, TRUNK] = 0.45 * head + 0.55 * tail
+        poses.append((image, xy))
+    return _to_frames(poses, images)
+
+
+def _to_frames(poses: Sequence[tuple[Array, Array]], images: Sequence[Array]) -> list[RealFrame]:
+    """Reduce images with their poses (N, J, 2), and cut them out of the background of `images`."""
+    every = np.concatenate([xy for _, xy in poses])
+    length = np.nanpercentile(np.linalg.norm(every[:, 0] - every[:, TAIL_BASE], axis=1), 80)
     scale = min(MAX_LENGTH / float(length), 1)
     width, height = (round(scale * side) for side in images[0].shape[1::-1])
-    greys = [resize_by_halving(image, width, height).mean(axis=2) for image in images[::5]]
+    greys = [resize_by_halving(image, width, height).mean(axis=2) for image in images]
     background, frames = np.percentile(greys, 80, axis=0), []
-    for image, labels in found:
-        rows = labels.is_animal
-        if labels.is_sure[rows, TRUNK].all():
-            image, xy = (
-                resize_by_halving(image, width, height),
-                scale * (labels.xy[rows] + 0.5) - 0.5,
-            )
-            opacity = _cut_out(image, background, xy, scale * length)
-            xy[~labels.is_sure[rows]] = np.nan
-            frames.append(RealFrame(image, opacity, xy, scale * float(length)))
-    # The detector's sides are too rough to teach it sizes.
-    poses = np.concatenate([frame.xy for frame in frames])
-    walking = np.nanpercentile(np.linalg.norm(poses[:, 0] - poses[:, TAIL_BASE], axis=1), 80)
-    return [frame._replace(length=float(walking)) for frame in frames]
+    for image, xy in poses:
+        image, xy = resize_by_halving(image, width, height), scale * (xy + 0.5) - 0.5
+        opacity = _cut_out(image, background, xy, scale * length)
+        frames.append(RealFrame(image, opacity, xy, scale * float(length)))
+    return frames
 
 
 def _cut_out(image: Array, background: Array, poses: Array, length: float) -> Array:
     near = np.zeros(background.shape, np.uint8)
-    for xy in np.rint(poses).astype(np.int32):
-        cv2.polylines(
-            near, [xy[[0, TRUNK - 1, TRUNK, TAIL_BASE]]], False, (1,), round(0.6 * length)
-        )
-        cv2.polylines(near, [xy[TAIL_BASE:]], False, (1,), round(0.14 * length))
+    for xy in poses:
+        for points, width in ((xy[[0, NECK, TRUNK, TAIL_BASE]], 0.7), (xy[TAIL_BASE:], 0.2)):
+            line = np.rint(points[np.isfinite(points[:, 0])]).astype(np.int32)
+            if len(line):
+                cv2.polylines(near, [line], False, (1,), round(width * length))
     darkness = 1 - image.mean(axis=2) / background.clip(1)
     opacity: Array = (near * ((darkness - 0.15) / 0.3).clip(0, 1)).astype(np.float32)
     return opacity
 
 
-def real_crop(recordings: Sequence[Sequence[RealFrame]], index: int) -> Example:
-    """Return a crop around the trunk of a real mouse."""
+def real_crop(recordings: Recordings, index: int, has_rig: bool = False) -> Example:
+    """Return a crop around the trunk of a real mouse; a rig brings neighbours and apparatus."""
     rng = np.random.default_rng((2, index))
     place = CROP_SIZE * (0.5 + CROP_JITTER * rng.normal(size=2).clip(-2, 2))
-    return _draw(rng, recordings, CROP_SIZE, log_uniform(rng, *LENGTH_IN_CROP), place)
+    return _draw(rng, recordings, CROP_SIZE, log_uniform(rng, *LENGTH_IN_CROP), place, has_rig)
 
 
-def real_background(recordings: Sequence[Sequence[RealFrame]], index: int) -> Example:
+def real_background(recordings: Recordings, index: int) -> Example:
     """Return a crop of a real frame whose centre is far from all mice."""
     rng = np.random.default_rng((5, index))
     frames = recordings[rng.integers(len(recordings))]
@@ -110,17 +138,34 @@ def real_background(recordings: Sequence[Sequence[RealFrame]], index: int) -> Ex
     return Example(image, ABSENT, np.array([length]))
 
 
-def real_frame(recordings: Sequence[Sequence[RealFrame]], index: int) -> Example:
+def real_frame(recordings: Recordings, index: int, has_rig: bool = False) -> Example:
     """Return a wider view, with a real mouse anywhere in it."""
     rng = np.random.default_rng((3, index))
     place = rng.uniform(0, FRAME_SIZE, 2)
-    return _draw(rng, recordings, FRAME_SIZE, log_uniform(rng, *LENGTH_IN_FRAME), place)
+    return _draw(rng, recordings, FRAME_SIZE, log_uniform(rng, *LENGTH_IN_FRAME), place, has_rig)
 
 
 def _draw(
-    rng: Rng, recordings: Sequence[Sequence[RealFrame]], size: int, length: float, place: Array
+    rng: Rng, recordings: Recordings, size: int, length: float, place: Array, has_rig: bool
 ) -> Example:
     frames = recordings[rng.integers(len(recordings))]
+    image, opacity, xy = _place(rng, frames, size, length, place)
+    if rng.random() > UNCHANGED_SHARE and opacity.max() > 0.9:
+        if has_rig and len(xy) == 1 and rng.random() < NEIGHBOUR_SHARE:
+            step = rng.uniform(0.4, 0.95) * length * random_direction(rng)
+            beside = place + np.array([step.real, step.imag])
+            other, cover, points = _place(rng, frames, size, length, beside)
+            shown = (cover if rng.random() < 0.5 else cover * (1 - opacity))[..., None]
+            image = (image + shown * (other.astype(np.float32) - image)).astype(np.uint8)
+            opacity, xy = np.maximum(opacity, cover), np.concatenate((xy, points))
+        image = _paste(rng, image, opacity, length, xy[0] if has_rig else None)
+    return Example(image, xy, np.full(len(xy), length))
+
+
+def _place(
+    rng: Rng, frames: Sequence[RealFrame], size: int, length: float, place: Array
+) -> tuple[Array, Array, Array]:
+    """Return image, opacity and poses of one of the frames, turned, with a trunk at `place`."""
     frame = frames[rng.integers(len(frames))]
     xy, scale = rng.permutation(frame.xy), length / frame.length
     affine = cv2.getRotationMatrix2D((0, 0), rng.uniform(0, 360), scale)
@@ -134,13 +179,14 @@ def _draw(
         )
         for layer in (frame.image, frame.opacity)
     )
-    if rng.random() > UNCHANGED_SHARE and opacity.max() > 0.9:
-        image = _paste(rng, image, opacity, length)
-    return Example(image, xy @ affine[:, :2].T + affine[:, 2], np.full(len(xy), length))
+    return image, opacity, xy @ affine[:, :2].T + affine[:, 2]
 
 
-def _paste(rng: Rng, image: Array, opacity: Array, length: float) -> Array:
-    """Return the mice in another coat, on a generated floor, as a generated camera sees them."""
+def _paste(rng: Rng, image: Array, opacity: Array, length: float, wearer: Array | None) -> Array:
+    """Return the mice in another coat, on a generated floor, as a generated camera sees them.
+
+    With the pose (J, 2) of a `wearer` of implants, there is also apparatus.
+    """
     # the minimum keeps the light floor out of the mouse's rim
     grey = cv2.erode(image.mean(axis=2, dtype=np.float32), np.ones((2, 2), np.uint8)) + 12
     shading = (grey / np.median(grey[opacity > 0.9])).clip(0.4, 2.5)[..., None]
@@ -159,9 +205,24 @@ def _paste(rng: Rng, image: Array, opacity: Array, length: float) -> Array:
     arena = random_arena(rng, *half_sides, random_direction(rng))
     kind = rng.choice(list(FLOORS), p=np.array([*FLOORS.values()]) / sum(FLOORS.values()))
     floor, _ = draw_arena(rng, arena, kind, float(fur[opacity > 0.9].mean()), z, length)
+    if wearer is not None:
+        apparatus.draw_walls(rng, floor, arena.distance(z), length)
     shift = np.column_stack((np.eye(2), 0.06 * length * rng.normal(size=2)))
     shadow = cv2.GaussianBlur(cv2.warpAffine(opacity, shift, opacity.shape), (0, 0), 0.04 * length)
     floor = floor * (1 - rng.uniform(0, 0.5) * shadow[..., None])
     scene = (floor + opacity[..., None] * (fur - floor)).astype(np.float32)
-    camera = random_camera(rng, length, enlarges=False)
-    return record(camera, cv2.cvtColor(scene, cv2.COLOR_RGB2RGBA), rng)
+    scene = cv2.cvtColor(scene, cv2.COLOR_RGB2RGBA)
+    if wearer is not None:
+        _add_apparatus(rng, scene, wearer, length)
+    return record(random_camera(rng, length, enlarges=False), scene, rng)
+
+
+def _add_apparatus(rng: Rng, scene: Array, wearer: Array, length: float) -> None:
+    sprites = list(apparatus.draw_covers(rng, scene.shape[1::-1], length))
+    snout, neck = (complex(*wearer[index]) for index in (0, NECK))
+    if rng.random() < IMPLANT_SHARE and abs(snout - neck) > 1:
+        crown, facing = 0.35 * snout + 0.65 * neck, (snout - neck) / abs(snout - neck)
+        implant, middle = apparatus.random_implant(rng), complex(*scene.shape[1::-1]) / 2
+        sprites += apparatus.draw_implant(implant, crown, facing, middle, length)
+    for sprite in sprites:
+        paste(scene, sprite)

@@ -1,11 +1,11 @@
-"""The sets that ``named-rodent`` learns from: crops with keypoints, and frames with boxes."""
+"""The sets that the rodent models learn from: crops with keypoints, and frames with boxes."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import generated_sets
 import numpy as np
@@ -35,25 +35,36 @@ class Example(NamedTuple):
 Draw = Callable[[int], Example]
 
 
-def generate_crop(index: int, coat: str | None = None) -> Example:
-    """Return a crop around the trunk of a generated animal, which may have neighbours."""
-    scene = Scene((0, index), (CROP_SIZE,) * 2, 1, LENGTH_IN_CROP, (1, 3), [TRUNK], coat)
+def generate_crop(index: int, **options: Any) -> Example:
+    """Return a crop around the trunk of a generated animal, which may have neighbours.
+
+    The options, here and below, are those of ``Scene``.
+    """
+    scene = Scene((0, index), (CROP_SIZE,) * 2, 1, LENGTH_IN_CROP, (1, 3), [TRUNK], **options)
     frame = scene.render(0)
     return Example(frame.image, frame.xy, scene.body_lengths)
 
 
-def generate_background(index: int) -> Example:
+def generate_background(index: int, **options: Any) -> Example:
     """Return a crop of the floor or the wall beside a generated animal."""
-    scene = Scene((4, index), (5 * CROP_SIZE // 2, CROP_SIZE), 1, LENGTH_IN_CROP, (1, 1), [TRUNK])
+    size = 5 * CROP_SIZE // 2, CROP_SIZE
+    scene = Scene((4, index), size, 1, LENGTH_IN_CROP, (1, 1), [TRUNK], **options)
     return Example(scene.render(0).image[:, :CROP_SIZE].copy(), ABSENT, scene.body_lengths)
 
 
-def generate_frame(index: int, coat: str | None = None) -> Example:
+def generate_frame(index: int, **options: Any) -> Example:
     """Return a whole arena, or a part of a larger one around an animal."""
     follow = None if index % 2 else [TRUNK]
-    scene = Scene((1, index), (FRAME_SIZE,) * 2, 1, LENGTH_IN_FRAME, (1, 3), follow, coat)
+    scene = Scene((1, index), (FRAME_SIZE,) * 2, 1, LENGTH_IN_FRAME, (1, 3), follow, **options)
     frame = scene.render(0)
     return Example(frame.image, frame.xy, scene.body_lengths)
+
+
+def generate_empty_frame(index: int, **options: Any) -> Example:
+    """Return such a view without its animal."""
+    follow = None if index % 2 else [TRUNK]
+    scene = Scene((6, index), (FRAME_SIZE,) * 2, 1, LENGTH_IN_FRAME, (1, 1), follow, **options)
+    return Example(scene.render(0, absent=[0]).image, ABSENT[:0], np.empty(0))
 
 
 def write_crops(out: Path, **parts: tuple[Draw, range]) -> None:

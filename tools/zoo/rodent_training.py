@@ -105,13 +105,13 @@ def _evaluate(run: Path) -> None:
     (run / NOTES_FILE).write_text(notes, encoding="utf-8")
 
 
-def train_keypoints(name: str, iterations: int, init: str | None = None) -> Path:
+def train_keypoints(name: str, iterations: int, init: str | None = None, data: Path = DATA) -> Path:
     """Train the network on the crops, or resume it; ``init`` names an earlier run."""
     warp = {"type": "warps/similarity", "rotation": 180, "scale": 0.12, "shift": 0.03}
     options = {
         "num_landmarks": len(KEYPOINT_NAMES),
         "flip_pairs": ((1, 2),),
-        "data.train.root": str(DATA / "crops"),
+        "data.train.root": str(data / "crops"),
         "data.fit": None,
         "data.test": None,
         "data.optional": (),
@@ -131,13 +131,13 @@ def train_keypoints(name: str, iterations: int, init: str | None = None) -> Path
     return train_run("named_frames", name, options)
 
 
-def train_detector(name: str, iterations: int, init: str | None = None) -> Path:
+def train_detector(name: str, iterations: int, init: str | None = None, data: Path = DATA) -> Path:
     """Train the detector on the frames, or resume it; ``init`` names an earlier run."""
     side = CROP_SIDE * TYPICAL_LENGTH
     options = {
         "crop_sides": (side / 2, side, side * 2),
         "input_side": CROP_SIDE * INPUT_LENGTH,
-        "data.train.annotations": str(DATA / "frames/instances.json"),
+        "data.train.annotations": str(data / "frames/instances.json"),
         "data.train.zoom": ZOOM,
         "data.train.paste": 0.0,
         "data.transforms": [LIGHTING],
