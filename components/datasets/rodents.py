@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections import OrderedDict
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -200,7 +200,7 @@ def write_clip(
     coat: str | None = None,
     floor: str | None = None,
     apparatus: bool = False,
-    absent: Sequence[range] = (),
+    absent: Sequence[Container[int]] = (),
     seed: int = 0,
 ) -> Array:
     """Write a video of rodents in an arena, at 30 frames per second, and their true keypoints.

@@ -13,6 +13,7 @@ from pathlib import Path
 from named_training import fit_entry
 from person_training import make_person
 from rodent_training import make_rodent
+from rodent_v2_training import make_rodent_v2
 
 from registry.training.runner import train_and_evaluate
 from zoo.catalog.index import find_entry
@@ -234,6 +235,31 @@ ENTRIES = {
             "black mouse, the ears' points may lie in front of the ears.",
         ),
         train=make_rodent,
+    ),
+    "named-rodent-v2": BundledEntry(
+        recording="rodents_v2",
+        purpose="It finds mice and rats from above, alone or together, also on bedding and with an "
+        "implant and its cable. Its points are the snout, ears, neck, trunk, tail base and four "
+        "points of the tail. It needs no labels of yours. `keypoint-zoo distill named-rodent-v2 "
+        "clip.mp4` adapts it to a recording, and `keypoint-zoo fit --init named-rodent-v2` to your "
+        "own labels.",
+        split="It starts from `named-rodent`, and went on with 30,000 generated crops, most of "
+        "them with apparatus, and 12,000 crops of the real mice. Most of these were cut out, "
+        "recoloured and put on generated floors. Another 3,500 crops and 1,200 frames show no "
+        "animal. XMWell's snouts and tail bases are that lab's labels, and the ears in the Talmo "
+        "Lab's video are from the poses that come with it. All other points of real mice are "
+        "model-labelled. The table under Results scores 500 further generated crops with "
+        "apparatus.",
+        failures=(
+            "Real rats, white or patterned coats and shelters: it knows them only generated or "
+            "recoloured, and was scored on none.",
+            "Animals that lie on each other, and a snout under an implant.",
+            "Clutter and reflections, which it may take for further animals. Give the number of "
+            "animals with `--individuals`.",
+            "Views from the side or from below, pups, and animals in a huddle.",
+            "Ears and the tip of a faint tail, which are less exact than snout and tail base.",
+        ),
+        train=make_rodent_v2,
     ),
     # Made by `keypoint-zoo fit`.
     "named-bees": BundledEntry(

@@ -5,7 +5,7 @@ All recordings show dark mice under a static camera, so a mouse is what darkens 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -29,7 +29,7 @@ from components.data.media.resize import resize_by_halving
 from components.data.media.video import VideoReader
 from components.data.rodents import apparatus
 from components.data.rodents.arenas import FLOORS, draw_arena, random_arena
-from components.data.rodents.body import KEYPOINT_NAMES
+from components.data.rodents.body import EAR_POINT_AHEAD, KEYPOINT_NAMES
 from components.data.rodents.drawing import paste
 from components.data.rodents.scenes import CROP_JITTER, IMPLANT_SHARE
 from registry.data.loader import evenly_spaced
@@ -37,6 +37,7 @@ from zoo.distillation.self_labels import SelfLabeller
 from zoo.recordings.frame import Frame
 
 NECK, TAIL_BASE = KEYPOINT_NAMES.index("neck"), KEYPOINT_NAMES.index("tail_base")
+EARS = slice(1, 3)
 NUM_FRAMES = 250  # of each recording
 MAX_LENGTH = 64  # pixels; frames with longer mice are reduced, so that warping does not alias
 UNCHANGED_SHARE = 0.3  # of the examples keep their own floor and colour
@@ -56,22 +57,49 @@ class RealFrame(NamedTuple):
 Recordings = Sequence[Sequence[RealFrame]]
 
 
-def label_video(model: Any, video: Path, count: int, stop: int | None = None) -> list[RealFrame]:
-    """Return those frames before ``stop`` in which the model is sure of all ``count`` mice."""
+def label_video(
+    model: Any,
+    video: Path,
+    count: int,
+    stop: int | None = None,
+    faces: Mapping[int, Array] | None = None,
+) -> list[RealFrame]:
+    """Return those frames before ``stop`` in which the model is sure of all ``count`` mice.
+
+    ``faces`` has, by frame number, the snout and the centres of both ears (N, 3, 2). If it is
+    given, a mouse has only the ears that it gets from there, since the model guesses its own.
+    """
     reader = VideoReader(video)
-    images = list(reader.pick(evenly_spaced(stop or len(reader), NUM_FRAMES)))
+    numbers = evenly_spaced(stop or len(reader), NUM_FRAMES)
+    images = list(reader.pick(numbers))
     labeller = SelfLabeller(model, [Frame(image) for image in images[:: NUM_FRAMES // 6]])
     found = [(image, labeller(Frame(image))) for image in images]
-    found = [(image, each) for image, each in found if len(each.xy) == count]
-    poses = [(image, each.xy) for image, each in found if np.isfinite(each.xy[:, TRUNK]).all()]
+    poses = []
+    for number, (image, labels) in zip(numbers, found):
+        if len(xy := labels.xy.copy()) == count and np.isfinite(xy[:, TRUNK]).all():
+            if faces is not None:
+                for pose in xy:
+                    pose[EARS] = _find_ears(pose, faces.get(number, ()))
+            poses.append((image, xy))
     return _to_frames(poses, images[::5])
+
+
+def _find_ears(pose: Array, faces: Iterable[Array]) -> Array | float:
+    """Return the ears' keypoints (2, 2) of the face that has this pose's snout, or NaN."""
+    length = np.linalg.norm(pose[0] - pose[TAIL_BASE])
+    for face in faces:
+        if np.linalg.norm(face[0] - pose[0]) < MAX_LABEL_DISTANCE * length:
+            ahead = face[0] - face[EARS].mean(axis=0)
+            ears: Array = face[EARS] + EAR_POINT_AHEAD * length * ahead / np.linalg.norm(ahead)
+            return ears
+    return np.nan
 
 
 def complete_labels(model: Any, folder: Path, recording: str) -> list[RealFrame]:
     """Return the frames of a recording of XMWell's open field, with the model's further points.
 
     Its labels.csv has the nose, the head and the tail base. The model's points are taken where it
-    agrees with the first and the last.
+    agrees with the first and the last. The ears are moved so that the head lies between them.
     """
     _, files, labels = read_labels(folder / "labels.csv")
     rows = [row for row, file in enumerate(files) if Path(file).name.startswith(f"{recording}__")]
@@ -84,6 +112,8 @@ def complete_labels(model: Any, folder: Path, recording: str) -> list[RealFrame]
             if (np.linalg.norm(found[[0, TAIL_BASE]] - (nose, tail), axis=1) < limit).all():
                 xy[0] = found
         xy[0, [0, TAIL_BASE]] = nose, tail
+        centers = xy[0, EARS] + head - xy[0, EARS].mean(axis=0)
+        xy[0, EARS] = _find_ears(xy[0], [np.vstack((nose, centers))])
         if np.isnan(xy[0, TRUNK]).any():
             xy[0, TRUNK] = 0.45 * head + 0.55 * tail
         poses.append((image, xy))

@@ -1,10 +1,11 @@
 """Score a model on DeepLabCut's mouse in an open field, which no bundled model has learned.
 
-    python tools/zoo/rodent_scores.py MODEL FOLDER [--variants NAME ...]
+    python tools/zoo/rodent_scores.py MODEL FOLDER [--variants NAME ...] [--presence CLIPS]
 
 FOLDER is DeepLabCut's example, with CollectedData.csv. The score is the share of the labelled
 points that the model's first animal has within a tenth of the body's length, in whole frames. That
 length is the median distance from the snout to the base of the tail. A missing point is wrong.
+With --presence, it also counts false and missed animals in generated clips where they come and go.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ from recordings import Array, read_labels
 
 import zoo
 from components.data.media.images import read_image
+from components.datasets.rodents import write_clip
 from components.visualization.images import write_png
 from zoo.fewshot.warm_start import match_keypoints
 
@@ -54,6 +56,33 @@ def score(
     return {name: round(float(find_correct(model, folder, name).mean()), 3) for name in variants}
 
 
+def score_presence(model: zoo.Model, clips: int, apparatus: bool) -> dict[str, float]:
+    """Return the shares of empty frames with an animal, and of present animals that are missed.
+
+    Every second clip has two animals. Each is empty at first, and again in its middle.
+    """
+    true, found = [], []
+    for seed in range(clips):
+        absent = [{*range(20), *range(70, 90)}, {*range(35), *range(60, 90)}][: 1 + seed % 2]
+        with tempfile.TemporaryDirectory() as folder:
+            xy = write_clip(
+                video := Path(folder, "clip.mp4"),
+                frames=130,
+                size=(320, 240),
+                body_length=45,
+                animals=len(absent),
+                apparatus=apparatus,
+                absent=absent,
+                seed=seed,
+            )
+            tracks = zoo.predict(model, video, num_individuals=len(absent))
+        true.append(np.isfinite(xy).any(axis=(2, 3)).sum(axis=1))
+        found.append(np.isfinite(tracks.xy).any(axis=(2, 3)).sum(axis=1))
+    there, seen = np.concatenate(true), np.concatenate(found)
+    false, missed = (seen[there == 0] > 0).mean(), (there - seen).clip(0).sum() / there.sum()
+    return {"false": round(float(false), 4), "missed": round(float(missed), 4)}
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
@@ -61,8 +90,11 @@ def main() -> None:
     parser.add_argument("model", metavar="MODEL")
     parser.add_argument("folder", metavar="FOLDER", type=Path)
     parser.add_argument("--variants", nargs="+", choices=VARIANTS, default=[*VARIANTS])
+    parser.add_argument("--presence", metavar="CLIPS", type=int, default=0)
     args = parser.parse_args()
-    print(score(zoo.load(args.model), args.folder, args.variants))
+    print(score(model := zoo.load(args.model), args.folder, args.variants))
+    for apparatus in (False, True) if args.presence else ():
+        print(f"{apparatus=}", score_presence(model, args.presence, apparatus))
 
 
 if __name__ == "__main__":

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
+from typing import Any
 
 from generated_training import assemble_ensemble, schedule, train_run
 from named_training import NOTES_FILE
@@ -12,6 +14,7 @@ from rodent_cutouts import label_video, real_background, real_crop, real_frame
 from rodent_scores import score
 from rodent_sets import (
     CROP_SIDE,
+    Draw,
     generate_background,
     generate_crop,
     generate_frame,
@@ -56,7 +59,13 @@ def make_rodent(name: str) -> Path:
         _add_real_mice(zoo.load(first))
     keypoints = train_keypoints("keypoints_mixed", 11_000, "keypoints_generated")
     assemble(keypoints, train_detector("detector_mixed", 9000, "detector_generated"), run)
-    _evaluate(run)
+    evaluate_on_crops(run, DATA)
+    notes = (
+        "**It is tested in another lab**, on the 58 labelled frames of DeepLabCut's mouse in an "
+        f"open field, which it never learned from. {describe_score(run, DATA)} The place of the "
+        "ears' points was chosen after looking at these frames."
+    )
+    (run / NOTES_FILE).write_text(notes, encoding="utf-8")
     return run
 
 
@@ -85,24 +94,25 @@ def _add_real_mice(model: zoo.Model) -> None:
     )
 
 
-def _evaluate(run: Path) -> None:
-    """Score a run on further generated crops, and write the notes with its score in another lab."""
+def evaluate_on_crops(run: Path, data: Path, draw: Draw = generate_crop) -> None:
+    """Score a run on further generated crops."""
     cfg = load_config(run / "config.json")
     for split, start in (("fit", 2 * NUM_CROPS), ("test", 3 * NUM_CROPS)):
-        write_crops(DATA / split, generated=(generate_crop, range(start, start + 500)))
-        cfg["data"][split] = {**cfg["data"]["train"], "root": str(DATA / split)}
+        write_crops(data / split, generated=(draw, range(start, start + 500)))
+        cfg["data"][split] = {**cfg["data"]["train"], "root": str(data / split)}
     (run / "config.json").write_text(json.dumps(cfg, indent=2) + "\n", encoding="utf-8")
     rows = evaluate(load_pipeline(cfg, run / "last.pth"), cfg, selection="last")
     write_metrics(rows, run / "metrics.json")
-    scores = score(zoo.load(run), DATA / "open_field")
+
+
+def describe_score(run: Path, data: Path) -> str:
+    """Return a sentence with the scores of a run in DeepLabCut's open field."""
+    scores = score(zoo.load(run), data / "open_field")
     listed = ", ".join(f"{value:.2f} {variant}" for variant, value in scores.items())
-    notes = (
-        "**It is tested in another lab**, on the 58 labelled frames of DeepLabCut's mouse in an "
-        "open field, which it never learned from. The share of snouts, ears and tail bases within "
-        f"a tenth of the body's length is {listed} (`tools/zoo/rodent_scores.py`). The place of "
-        "the ears' points was chosen after looking at these frames."
+    return (
+        "The share of snouts, ears and tail bases within a tenth of the body's length is "
+        f"{listed} (`tools/zoo/rodent_scores.py`)."
     )
-    (run / NOTES_FILE).write_text(notes, encoding="utf-8")
 
 
 def train_keypoints(name: str, iterations: int, init: str | None = None, data: Path = DATA) -> Path:
@@ -149,9 +159,16 @@ def train_detector(name: str, iterations: int, init: str | None = None, data: Pa
     return train_run("instance_detector", name, options)
 
 
-def assemble(keypoints: Path, detector: Path, out: Path) -> Path:
+def assemble(
+    keypoints: Path,
+    detector: Path,
+    out: Path,
+    draw: Draw = generate_crop,
+    thresholds: Mapping[str, Any] | None = None,
+) -> Path:
     """Write a run whose model has both networks, with scores calibrated on generated crops."""
-    examples = [generate_crop(NUM_CROPS + index) for index in range(NUM_CALIBRATION_CROPS)]
+    examples = [draw(NUM_CROPS + index) for index in range(NUM_CALIBRATION_CROPS)]
     crops = [(each.image, each.xy[0]) for each in examples]
     parts = {"instance_detector": (detector, "detector")}
-    return assemble_ensemble(keypoints, parts, {"min_mean_score": MIN_MEAN_SCORE}, crops, out)
+    arguments = {"min_mean_score": MIN_MEAN_SCORE, "predict_thresholds": thresholds}
+    return assemble_ensemble(keypoints, parts, arguments, crops, out)

@@ -20,11 +20,13 @@ from components.data.generated.noise import (
     random_tint,
     smooth_noise,
 )
+from components.data.rodents.body import Build
 from components.data.rodents.coats import Coat
 from components.data.rodents.drawing import Canvas, Sprite
 
 _CIRCLE = np.exp(2j * np.pi * np.arange(20) / 20)
 _CORNERS = np.array([1 + 1j, 1 - 1j, -1 - 1j, -1 + 1j])
+_SKIN = np.array([1, 0.75, 0.65])
 _STEPS = np.arange(29)[:, None] / 28
 _BEZIER = np.array([1, 3, 3, 1]) * _STEPS ** np.arange(4) * (1 - _STEPS) ** np.arange(4)[::-1]
 
@@ -49,7 +51,7 @@ def random_implant(rng: Rng) -> Implant:
         colours=np.stack(colours),
         base=rng.uniform(0.04, 0.085),
         width=rng.uniform(0.04, 0.15),
-        reach=complex(rng.normal(0.03, 0.07), rng.normal(0, 0.06)),
+        reach=complex(rng.normal(0.08, 0.1), rng.normal(0, 0.07)),
         cable_width=log_uniform(rng, 0.008, 0.04) * (rng.random() < 0.88),
         anchor=log_uniform(rng, 0.3, 6) * random_direction(rng),
         slack=rng.uniform(0, 1.2) * random_direction(rng),
@@ -64,14 +66,25 @@ def draw_implant(
     top, half = crown + unit * facing * implant.reach, unit * facing * implant.width / 2
     canvas = Canvas(np.array([crown, top]), 0.15 * unit, 2)
     canvas.fill(crown + unit * implant.base * _CIRCLE[None], cement)
-    shaft = np.linspace(crown, top, 5)[:, None] + 0.75 * half * _CORNERS
-    canvas.fill(shaft, device * np.linspace(0.6, 1, 5)[:, None])
+    shaft = np.linspace(crown, top, 7)[:, None] + 0.75 * half * _CORNERS
+    canvas.fill(shaft, np.stack((0.6 * device, 0.8 * device, device, lid, device, lid, device)))
     canvas.fill(top + half * np.stack((_CORNERS, 0.5 * _CORNERS + 0.2)), np.stack((device, lid)))
     yield canvas.finish()
     if implant.cable_width:
         anchor, slack = middle + unit * implant.anchor, unit * implant.slack
         line = _BEZIER @ np.array([top, top + facing * slack, (top + anchor) / 2 + slack, anchor])
         yield _stroke(line, unit * implant.cable_width / 2, cable, 0.9)
+
+
+def vary_build(rng: Rng, build: Build) -> Build:
+    """Return a build whose head is as short as a lowered one looks, or as long as a raised one.
+
+    A network then has to see the ears, where it would otherwise guess them from the snout.
+    """
+    return build._replace(
+        head_length=build.head_length * log_uniform(rng, 0.6, 1.5),
+        ear_radius=build.ear_radius * rng.uniform(0.9, 1.25),
+    )
 
 
 def vary_coat(rng: Rng, coat: Coat, kind: str) -> Coat:
@@ -86,6 +99,9 @@ def vary_coat(rng: Rng, coat: Coat, kind: str) -> Coat:
         fur[..., :3] *= factor
         dimmed = {part: factor * getattr(coat, part) for part in ("ears", "ear_hollows", "nose")}
         coat = coat._replace(**dimmed, brightness=factor * coat.brightness, sheen=0.1 * coat.sheen)
+    if coat.brightness < 0.3 and rng.random() < 0.65:  # thin ears let the floor's light through
+        ears = coat.ears + log_uniform(rng, 0.05, 0.4) * _SKIN ** rng.uniform(0, 1.5)
+        coat = coat._replace(ears=ears * rng.uniform(0.5, 1), ear_hollows=ears)
     return coat._replace(fur=fur)
 
 

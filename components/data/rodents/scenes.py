@@ -92,6 +92,9 @@ class Scene:
         self._arena = random_arena(rng, half_width, half_height, turn)
         is_rat = rng.random() < 0.35
         self._builds = [random_build(rng, is_rat) for _ in range(count)]
+        if apparatus:
+            varied = self._rng(7)
+            self._builds = [rig.vary_build(varied, build) for build in self._builds]
         self._order = rng.permutation(count).tolist()  # from the lowest to the topmost
         self._tilt = random_direction(rng) * rng.uniform(0, 0.75) ** 2
         self._perspective = rng.uniform(0, 0.4) / max(half_width, half_height)
