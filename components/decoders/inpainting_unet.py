@@ -23,7 +23,7 @@ class InpaintingUNet(nn.Module):
 
     Args:
         pose_channels: channels of the drawn pose: 1 for a pose image, K for a map per landmark.
-        appearance_channels: channels of the appearance.
+        appearance_channels: channels of the appearance; 0 for a decoder without one.
         width: channels at full size; 2, 4, 8 and 8 times as many at the four smaller sizes.
 
     Shapes:
@@ -59,8 +59,9 @@ class InpaintingUNet(nn.Module):
                 nn.init.zeros_(layer.bias)
 
     def forward(self, drawn: Tensor, appearance: Appearance | None) -> Tensor:
-        x = self.first(torch.cat((need(appearance, "image"), drawn), dim=1))
-        skips = []
+        if self.input_channels[1]:
+            drawn = torch.cat((need(appearance, "image"), drawn), dim=1)
+        x, skips = self.first(drawn), []
         for down in self.downs:
             skips.append(x)
             x = down(x)

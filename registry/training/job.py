@@ -9,6 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 import torch
 from mmengine.dist import get_dist_info, get_rank
 from torch import Tensor, nn
@@ -144,11 +145,20 @@ class Job:
         batch = to_batch(collate([items[0]]), torch.device("cpu"), self.module.transforms)
         views = [x for x in (batch.source, batch.driving, batch.warped) if x is not None]
         per_item = 1  # without data.views, only unchanged images are cached
-        if views and self.data.views is not None:
+        if views and self.data.views is not None and not self._are_plain_frames(views, items[0]):
             per_item = self.data.views * len({view.numpy().tobytes() for view in views})
         if self.scored and self.data.fit == self.data.train and not self.module.transforms:
             per_item -= 1  # already counted
         return count + len(items.item_indices) * per_item
+
+    def _are_plain_frames(self, views: list[Tensor], item: Mapping[str, Any]) -> bool:
+        """Return whether an item's views are frames of its clip as they are, which items share."""
+        plain = to_batch(collate([item]), torch.device("cpu"), ())
+        frames = [x[0] for x in (plain.source, plain.driving) if x is not None]
+        if not all(any(map(image.equal, frames)) for view in views for image in view):
+            return False
+        draws = (self.datasets("train").sample(0, np.random.default_rng(seed)) for seed in range(3))
+        return len({np.asarray(each["target"]).tobytes() for each in draws}) == 1
 
     def _load_init_weights(self, pipeline: nn.Module) -> None:
         """Load the parts that start from the trained weights of another config."""

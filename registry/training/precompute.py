@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 from typing import Any
 
 import torch
+from torch import Tensor
 from torch import distributed as dist
 
 from registry._compat.configs import with_first_names
@@ -55,15 +57,27 @@ def fill_feature_cache(job: Job, rank: int, world_size: int) -> None:
     num_used = job.settings.iterations * batch_size * world_size
     indices = range(rank, min(len(items.item_indices) * job.data.views, num_used), world_size)
     pipeline.eval()
+    seen: set[bytes] = set()
     with progress_bar(len(indices), "features of data.train", "items") as progress, torch.no_grad():
         for start in range(0, len(indices), batch_size):
             chunk = indices[start : start + batch_size]
             batch = to_batch(collate([items[i] for i in chunk]), device, job.module.transforms)
             # only a pipeline that renders reads the source
             source = batch.source if hasattr(pipeline, "reconstruct") else None
-            views = {id(x): x for x in (source, batch.driving, batch.warped) if x is not None}
-            for images in views.values():
-                pipeline.predict(images)
+            views = [x for x in (source, batch.driving, batch.warped) if x is not None]
+            for images in views:
+                if len(new := _select_unseen(images, seen)):
+                    pipeline.predict(new)
             if rank == 0:
                 progress.update(len(chunk))
     pipeline.train(was_training)
+
+
+def _select_unseen(images: Tensor, seen: set[bytes]) -> Tensor:
+    """Return the images whose digests are not in ``seen``, and add these; pairs share frames."""
+    rows = []
+    for row, image in enumerate(images.float().cpu().numpy()):
+        if (digest := hashlib.sha256(image.tobytes()).digest()) not in seen:
+            seen.add(digest)
+            rows.append(row)
+    return images[rows]

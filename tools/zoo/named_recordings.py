@@ -13,6 +13,7 @@ from dataclasses import replace
 from pathlib import Path
 
 import numpy as np
+from people_home import prepare_people_home
 from PIL import Image
 from recordings import MODEL_LABELS, RECORDINGS, TRAIN_FRAMES, Array, Recording, read_labels
 
@@ -69,8 +70,12 @@ def prepare_rodents(raw: Path, out: Path) -> None:
 
 
 def prepare_rodents_v2(raw: Path, out: Path) -> None:
-    """Copy the same, and rodents_labs/xmwell_openfield with its images and labels.csv."""
+    """Copy the same, and rodents_labs/xmwell_openfield with its images and labels.csv.
+
+    animals_together/labels/mice_two_black.csv has the poses that come with sam-track's video.
+    """
     prepare_rodents(raw, out)
+    shutil.copyfile(raw.parent / "animals_together/labels/mice_two_black.csv", out / "cage.csv")
     shutil.copytree(raw.parent / "rodents_labs/xmwell_openfield", out / "xmwell")
 
 
@@ -144,6 +149,19 @@ NAMED_RECORDINGS = {
         prepare=prepare_people,
     ),
 }
+
+
+_MOCAP = NAMED_RECORDINGS["mocap"]
+NAMED_RECORDINGS["people_home"] = replace(
+    _MOCAP,
+    source=f"{_MOCAP.source}; and github.com/perfanalytics/pose2sim, two videos at bd9bbb68abc5",
+    licence="CMU's own for the poses, MIT for GMDCSA24, CC-BY-4.0 for Intel's video and "
+    "BSD-3-Clause for Pose2Sim",
+    credit="poses of the CMU Graphics Lab Motion Capture Database and figures drawn in them, clips "
+    "of GMDCSA24 (Alam et al. 2024), a sample video of Intel and a demonstration of Pose2Sim",
+    other_notices=(*_MOCAP.other_notices, "people_multicam/LICENSE.txt"),
+    prepare=prepare_people_home,
+)
 
 
 def _read_by_frame(file: Path) -> tuple[Sequence[str], dict[int, Array]]:

@@ -125,6 +125,7 @@ EXAMPLES = {
     ),
     "encoders/autolink": dict(num_landmarks=3, width=4),
     "encoders/adapted": dict(core=dict(type="encoders/thewlis", num_landmarks=3, widths=(4, 5))),
+    "encoders/conv_head": dict(backbone=FUSION["backbone"], out_channels=3, width=8, upsamplings=1),
     "encoders/embedding": dict(out_channels=6, image_size=32, width=2),
     "encoders/faded_image": {},
     "encoders/feature_head": HEAD,

@@ -1,0 +1,62 @@
+"""A small convolutional network that turns a pretrained backbone's features into maps."""
+
+from __future__ import annotations
+
+from torch import Tensor, nn
+
+from components.layers.blocks import conv_norm_relu, upsample2
+from components.layers.conv import Conv2d
+from registry.contract import Encoding, as_encoding, need
+from registry.protocols import Encoder
+from registry.roles import ENCODERS
+
+
+@ENCODERS.register_module("encoders/conv_head")
+class ConvHead(nn.Module):
+    """backbone -> projection -> convolutions, which halve their width with each doubling of size.
+
+    It takes the place of a paper's pose encoder, and learns from that paper's losses alone. Each
+    output sees only a few patches, so what it draws lies where the features show it.
+
+    Args:
+        backbone: with ``out_channels``, such as ``encoders/pretrained``.
+        out_channels: one for each landmark, or 1 for KeypointGAN's skeleton image.
+        width: channels at the resolution of the backbone's features.
+        upsamplings: how often their size is doubled.
+        dropout: probability of dropping a channel of the backbone in training.
+
+    Shapes:
+        (B, 3, H, W) -> Encoding with maps (B, out_channels, h, w), features
+        (B, width / 2 ** upsamplings, h, w)
+    Range:
+        input as the backbone; output linear
+    Source: none
+    """
+
+    fills = ("maps", "features")
+
+    def __init__(
+        self,
+        *,
+        backbone: Encoder,
+        out_channels: int,
+        width: int = 64,
+        upsamplings: int = 0,
+        dropout: float = 0.1,
+    ) -> None:
+        super().__init__()
+        if backbone.out_channels is None:
+            raise ValueError("the backbone must state its out_channels; use encoders/pretrained.")
+        if width < 2**upsamplings:
+            raise ValueError(f"width={width} cannot be halved {upsamplings} times. Raise it.")
+        self.backbone, self.out_channels = backbone, out_channels
+        layers = [nn.Dropout2d(dropout), *conv_norm_relu(backbone.out_channels, width, kernel=1)]
+        layers += conv_norm_relu(width, width)
+        for _ in range(upsamplings):
+            layers += [*conv_norm_relu(width, width := width // 2), upsample2()]
+            layers += conv_norm_relu(width, width)
+        self.hidden, self.last = nn.Sequential(*layers), Conv2d(width, out_channels, 3, padding=1)
+
+    def forward(self, image: Tensor) -> Encoding:
+        features = self.hidden(need(as_encoding(self.backbone(image)), "maps"))
+        return Encoding(maps=self.last(features), features=features)
