@@ -68,7 +68,7 @@ nav:
       - Troubleshooting: guides/troubleshooting.md
   - Results:
       - Bundled models: results/models.md
-      - Rodents in another lab: results/rodents.md
+      - Rodents in other labs: results/rodents.md
       - People: results/people.md
       - Keypoints from labels: results/few-labels.md
       - Several animals: results/several-animals.md

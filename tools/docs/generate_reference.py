@@ -365,7 +365,8 @@ def _model_section(entry: zoo.Entry, config: dict[str, Any]) -> Iterator[str]:
     if entry.results:
         yield _score_table(entry.results)
     if unseen := entry.unseen_results:
-        yield f"In another lab, scored by `{unseen[0]['source']}`:"
+        sources = " and ".join(dict.fromkeys(f"`{row['source']}`" for row in unseen))
+        yield f"In other labs, according to {sources}:"
         rows = [(r["dataset"], r["setting"], format_number(r["value"])) for r in unseen]
         yield table(("recording", "frames", overview.describe_metric(unseen[0])), rows)
     yield "</details>"

@@ -76,8 +76,8 @@ def main(folder: Path = FIGURES) -> None:
 
 
 def draw_rodents() -> Image.Image:
-    """Return a generated rodent of each coat, with the points that ``named-rodent`` finds."""
-    model, cells = zoo.load("named-rodent"), []
+    """Return a generated rodent of each coat, with the points that ``named-rodent-v2`` finds."""
+    model, cells = zoo.load("named-rodent-v2"), []
     for number, coat in enumerate(COATS):
         scene = Scene((6, number), (CELL_PX,) * 2, 1, (54, 56), (1, 1), [TRUNK], coat)
         image = scene.render(0).image

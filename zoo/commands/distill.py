@@ -9,7 +9,7 @@ images. Images are rotated by up to 15 degrees; if the teacher follows a subject
 that faces any direction, add --cfg-options rotation=180. Repeat the command to
 resume after an interruption.
 
-  keypoint-zoo distill named-rodent clip.mp4 --out work_dirs/adapted
+  keypoint-zoo distill named-rodent-v2 clip.mp4 --out work_dirs/adapted
 
 A model with a detector, given whole frames, is adapted instead: it goes on
 learning from the points that it is sure of, with the config named_frames.

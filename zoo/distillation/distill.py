@@ -57,7 +57,7 @@ def distill(
     the teacher nor its backbone. Repeat the call to resume after an interruption.
 
     Usually, a new network is trained with the config ``distilled_frames``. A teacher with a
-    detector, such as ``named-rodent``, is adapted instead if ``data`` shows whole frames: its
+    detector, such as ``named-rodent-v2``, is adapted instead if ``data`` shows whole frames: its
     detector and its small network go on learning from the points that it is sure of, the latter
     with the config ``named_frames``. Options that shape a network, such as ``width``, or that
     only ``distilled_frames`` has, always train a new one. So does a teacher that is sure of too few

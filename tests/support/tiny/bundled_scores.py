@@ -13,4 +13,5 @@ WITHOUT_LABELS = (
     "keypointgan-worm",
 )
 FROM_FIT = ("named-bees", "named-mouse", "named-people", "named-worm")
-EXPECTED = {*PUPPETS, *WITHOUT_LABELS, *FROM_FIT, "named-treadmill", "named-rodent", "named-person"}
+FOR_OTHER_LABS = ("named-person", "named-rodent", "named-rodent-v2")
+EXPECTED = {*PUPPETS, *WITHOUT_LABELS, *FROM_FIT, *FOR_OTHER_LABS, "named-treadmill"}
