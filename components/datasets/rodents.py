@@ -61,7 +61,8 @@ class Rodents:
         coat: "black", "grey", "brown", "white", "hooded" or "piebald"; None for any.
         floor: "plain", "bedding", "grid", "wood", "dark" or "mottled"; None for any.
         apparatus: add what makes real recordings hard: the edges of a cage, dark objects, loose
-            cables, tinted shelters, ruffled or featureless fur, and microscopes on the head.
+            cables, tinted shelters, ruffled or featureless fur, microscopes on the head, and
+            heads that look shorter or longer.
         seed: seed of all random choices.
     """
 

@@ -14,6 +14,7 @@ import cv2
 import numpy as np
 import pytest
 import torch
+from PIL import Image
 
 from components.data.figure_rendering.skeleton import read_skeleton
 from components.data.sources.native_datasets import SPLITS
@@ -149,6 +150,24 @@ def own_data(name, root, release):
         prepare(reader, root, origin={}, image_size=64)
 
 
+def write_clips_with_prior(root):
+    """Clips with twelve labelled joints, and unpaired poses that also have a head."""
+    rng = np.random.default_rng(0)
+
+    def write_table(name, files, count):
+        head = ["file", *(f"p{k}_{axis}" for k in range(count) for axis in "xy")]
+        rows = [[file, *map(str, rng.uniform(5, 60, 2 * count))] for file in files]
+        (root / name).write_text("\n".join(",".join(row) for row in [head, *rows]))
+
+    for split, table in (("train", "fit.csv"), ("test", "test.csv")):
+        files = [f"{split}/{clip}/{t:03d}.png" for clip in "ab" for t in range(6)]
+        for file in files:
+            (root / file).parent.mkdir(parents=True, exist_ok=True)
+            Image.fromarray(rng.integers(256, size=(64, 64, 3), dtype=np.uint8)).save(root / file)
+        write_table(table, files, 12)
+    write_table("poses.csv", [f"{number}.png" for number in range(8)], 13)
+
+
 @pytest.fixture(scope="session")
 def data(prepared, release, tmp_path_factory):
     """Return a function that makes a folder with all data that a config reads.
@@ -166,6 +185,8 @@ def data(prepared, release, tmp_path_factory):
                 continue
             if name in SPLITS:
                 target.symlink_to(release(name))
+            elif name == "jhmdb":
+                write_clips_with_prior(target)
             elif name == "people_prior":
                 target.symlink_to(prepared("penn_action"))
             elif f"readers/{name}" in READERS.names() and name != "video":

@@ -146,10 +146,15 @@ def test_a_refused_clip_leaves_no_file(options, tmp_path):
     assert not list(tmp_path.iterdir())
 
 
-def test_apparatus_changes_the_image_but_not_the_poses():
+def test_apparatus_changes_the_image_and_the_head_but_not_the_body():
     plain, rig = (Rodents(apparatus=each, seed=2) for each in (False, True))
     for index in range(8):
-        np.testing.assert_array_equal(plain.render(index).xy, rig.render(index).xy)
+        # relative to the neck, since a crop is centred on all points
+        one, other = (
+            xy[:, 3:] - xy[:, 3:4] for xy in (plain.render(index).xy, rig.render(index).xy)
+        )
+        np.testing.assert_allclose(one, other, atol=1e-3)
+    assert not np.array_equal(plain.render(0).xy[:, 0], rig.render(0).xy[:, 0])
     assert not np.array_equal(plain.image(0), rig.image(0))
 
 
