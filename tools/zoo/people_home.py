@@ -1,6 +1,7 @@
 """Make the people-home entries: the CPU configs of two papers, on clips that allow shipping.
 
 They learn from real people at home and from generated figures, and are scored on JHMDB.
+This recipe is untested, and no entry uses it.
 """
 
 from __future__ import annotations
