@@ -48,6 +48,9 @@ class PredictThresholds:
         high_instance_score: a detection with this score certainly is an animal.
         min_presence: an instance with a lower score is faint. It counts only if it continues a
             clear one in a video, or touches one in an image, whatever number of animals is given.
+        clear_keypoint_score: an instance is also clear if its keypoints have this mean score.
+        scenery_tolerance: in a video, a detection is an object if its place looks the same, within
+            so many grey levels, while all animals are elsewhere. 0 turns that off.
         max_faint_frames: for which a faint instance continues a clear one, unless it ends in one.
         fallback_score_ratio: in a frame without a clear instance, the keypoints are looked for in
             a wider view. They count if their mean score is this share of the model's
@@ -106,6 +109,8 @@ class PredictThresholds:
     min_expected_score: float = 0.15
     high_instance_score: float = 0.6
     min_presence: float = _added(0.25)
+    clear_keypoint_score: float = _added(1000.0)
+    scenery_tolerance: float = _added(0.0)
     max_faint_frames: int = _added(8)
     fallback_score_ratio: float = _added(0.0)
     min_pose_distance: float = 0.1

@@ -49,8 +49,10 @@ DATA = Path("data/rodents_v2")
 START = "named-rodent"
 # Of XMWell's recordings. The animal of the two others, 2_D1 and 2_D3, serves to make choices.
 RECORDINGS = ("1_D1", "1_D3", "3_D1", "3_D3", "4_D3", "5_D3", "7_D1", "7_D3", "8_D1", "9_D1")
-# These make a video several times as fast; see registry/thresholds.py.
-THRESHOLDS = {
+THRESHOLDS = {  # see registry/thresholds.py
+    "clear_keypoint_score": 0.85,
+    "scenery_tolerance": 8.0,
+    # These make a video several times as fast.
     "bilinear_crops": True,
     "tta_skip_confidence": 0.3,
     "same_crop_distance": 0.1,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import cached_property, partial
+from functools import cache, cached_property, partial
 from pathlib import Path
 from typing import Any
 
@@ -269,6 +269,7 @@ class Predictor:
         """Return the stages for each region; for the whole frame if there are none."""
         regions = None if recording.is_prepared else recording.regions  # a set has been cut
 
+        @cache
         def sample(count: int) -> list[Frame]:
             frames = recording.sample(count)
             if regions is None:
@@ -290,6 +291,9 @@ class Predictor:
                 f"{recording.path}: the animals seem {zoom:g} times as large as in training."
             )
         chains = [_in_region(whole, r, is_video) for r in regions.regions] if regions else [whole]
+        has_scenery = is_video and self.model.predict_thresholds.scenery_tolerance
+        if has_scenery and whole.detection.is_top_down and (frames := sample(NUM_ZOOM_FRAMES)):
+            chains = [chain.with_scenery(frames) for chain in chains]
         is_ordered = is_video or recording.is_numbered()
         trackings = [self.make_tracking(chain, is_ordered) for chain in chains]
         has_several_images = recording.is_images and (length or 0) > 1

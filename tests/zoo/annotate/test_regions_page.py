@@ -12,7 +12,6 @@ import pytest
 import zoo
 from components.data.formats.regions import read_regions
 from components.data.media.video_writer import write_video
-from components.data.rodents import arenas
 from components.data.rodents.body import KEYPOINT_NAMES
 from components.data.rodents.scenes import Scene
 from tests.support.browser import opened
@@ -128,8 +127,6 @@ def test_regions_are_drawn_changed_and_removed(tmp_path):
 @pytest.mark.slow
 def test_the_guide_gives_the_true_time_in_the_centre_of_four_arenas(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    # The model takes objects in an empty arena for a mouse, so these arenas have none.
-    monkeypatch.setattr(arenas, "_scatter", lambda *_: None)
     Path("clips").mkdir()
     trunks = film_arenas("clips/one.mp4", 0, LENGTH)
     session = RegionSession("clips/one.mp4", "rig.yaml")

@@ -76,6 +76,34 @@ def test_a_given_number_is_an_upper_limit():
     assert np.isfinite(tracks.xy[..., 0, 0]).sum(axis=1).tolist() == [0, 0, 0, 1, 1, 1]
 
 
+def test_clear_keypoints_make_up_for_a_low_score_of_the_detector():
+    found = estimates(["a", "a"])
+    found.peaks[1, ..., 2] = 0.5
+    thresholds = replace(THRESHOLDS, clear_keypoint_score=0.85)
+    assert find_present(found, thresholds, is_video=False).tolist() == [True, False]
+
+
+@pytest.mark.parametrize("noise", [0, 25])
+def test_an_object_is_no_animal_while_that_is_away_but_a_sleeping_animal_stays(noise):
+    model, rng = make_model(), np.random.default_rng(0)
+    resting = faded(draw([[160, 100], [188, 100]]), 0.8)
+    frames = [resting] * 8 + [resting | draw([[x, 40], [x + 28, 40]]) for x in range(20, 180, 10)]
+    frames = [
+        np.maximum(f, rng.integers(noise + 1, size=(140, 250, 1), dtype="u1")) for f in frames
+    ]
+
+    def count(tolerance, num_individuals):
+        model.predict_thresholds = PredictThresholds(
+            min_instance_score=0.5, min_expected_score=0.5, scenery_tolerance=tolerance
+        )
+        tracks = zoo.predict(model, frames, fps=10, num_individuals=num_individuals)
+        return np.isfinite(tracks.xy[..., 0, 0]).sum(axis=1).tolist()
+
+    assert count(0, 1) == [1] * 24
+    assert count(8, 1) == [0] * 8 + [1] * 16
+    assert count(8, 2) == [1] * 8 + [2] * 16
+
+
 @pytest.mark.parametrize("ratio", [0, 0.8])
 def test_a_wider_view_finds_what_the_detector_has_lost_but_no_animal_in_an_empty_frame(ratio):
     model, pose = make_model(single=True, min_mean_score=0.5), [[30, 40], [58, 44]]

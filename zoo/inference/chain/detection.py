@@ -18,6 +18,7 @@ from registry.protocols import InstanceDetector, with_defaults
 from registry.thresholds import DEFAULT_THRESHOLDS, PredictThresholds
 from zoo._compat.top_down import with_find_instances
 from zoo.inference.chain.estimates import Estimates
+from zoo.inference.chain.scenery import Scenery
 from zoo.models.model import Model
 from zoo.models.preprocess import Preprocess
 from zoo.recordings.frame import Array, Frame
@@ -102,6 +103,7 @@ class TopDown:
         thresholds: the model's.
         expected: (N, 2), where the animals were in the frame before. If more are detected than a
             frame keeps, clear detections near these places are preferred.
+        scenery: tells which detections are objects of the arena; these are left out.
     """
 
     detector: InstanceDetector
@@ -110,6 +112,7 @@ class TopDown:
     min_mean_score: float = 0.0
     thresholds: PredictThresholds = DEFAULT_THRESHOLDS
     expected: Array | None = None
+    scenery: Scenery | None = None
 
     is_top_down: ClassVar[bool] = True
 
@@ -137,7 +140,10 @@ class TopDown:
     def detect(self, frames: Sequence[Frame], zoom: float) -> list[Detections]:
         """Return all detections of each frame, including faint ones."""
         images = [expand_gray(frame.image) for frame in frames]
-        return self.detector.find_instances(images, self.thresholds.min_expected_score, zoom)
+        found = self.detector.find_instances(images, self.thresholds.min_expected_score, zoom)
+        if self.scenery is None:
+            return found
+        return [self.scenery.remove_from(each, frame.image) for each, frame in zip(found, frames)]
 
     def shortlist(self, detections: Detections) -> Detections:
         """Return the clear detections, and faint ones as far as the given number needs them."""

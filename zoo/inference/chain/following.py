@@ -117,7 +117,9 @@ class Follower:
             is_detected = kept.crops.scores >= self.thresholds.min_instance_score
             bonus = np.where(is_detected, self.thresholds.continuity_bonus, 1)
             kept = self._choose(kept.join(self._estimate(frame, new)), np.r_[bonus, [1] * len(new)])
-        return kept, is_stable and len(kept.peaks) == count
+        # A pose that is no animal must not keep the detector from finding one that enters.
+        rates = self.detection.rate(kept.to_estimates())
+        return kept, is_stable and int((rates >= self.thresholds.min_expected_score).sum()) == count
 
     def _follow(self, frame: Frame, last: _Found) -> _Found:
         """Return the poses near those of a neighbouring frame; their crops move with them."""

@@ -19,6 +19,8 @@ from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.following import Follower
 from zoo.inference.chain.keyframes import detect_in_keyframes, find_missed_frames
 from zoo.inference.chain.pose import ForwardPass, PoseEstimator
+from zoo.inference.chain.presence import is_clear
+from zoo.inference.chain.scenery import Scenery
 from zoo.inference.chain.zoom import choose_zoom, score_estimates
 from zoo.recordings.frame import Frame
 
@@ -75,9 +77,7 @@ class Chain:
 
     def step(self, frames: Sequence[Frame]) -> Step:
         """Return the instances of a few frames, computed in this thread."""
-        if self.region is not None:
-            frames = [Frame(self.region.cut(frame.image)) for frame in frames]
-        step = self._find(frames)
+        step = self._find(frames := self._cut(frames))
         for t, (frame, found) in enumerate(zip(frames, step.estimates)):
             if self.zoom_each:
                 found = self._find_at_own_zoom(frame, found)
@@ -93,6 +93,22 @@ class Chain:
                 found = replace(found, peaks=found.peaks + offset)
             step.estimates[t] = found
         return step
+
+    def with_scenery(self, sample: Sequence[Frame]) -> Chain:
+        """Return a chain that ignores the objects in some frames of its video, if it can tell."""
+        detection = self.detection
+        if not isinstance(detection, TopDown) or (count := detection.num_individuals) is None:
+            return self
+        limits, frames = detection.thresholds, self._cut(sample)
+        found = self._estimate(frames, detection.detect(frames, self.zoom)).estimates
+        clear = [each.select(is_clear(each, limits)) for each in found]
+        images = [frame.image for frame in frames]
+        scenery = Scenery.from_samples(images, clear, count, limits.scenery_tolerance)
+        return replace(self, detection=replace(detection, scenery=scenery))
+
+    def _cut(self, frames: Sequence[Frame]) -> Sequence[Frame]:
+        region = self.region
+        return frames if region is None else [Frame(region.cut(each.image)) for each in frames]
 
     def _find_at_own_zoom(self, frame: Frame, found: Estimates) -> Estimates:
         """Return a frame's instances at another zoom, if only that one shows them clearly."""

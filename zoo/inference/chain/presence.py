@@ -1,7 +1,7 @@
 """Presence: decide which instances are animals, also where the user has given their number.
 
-An instance with a score of at least ``min_presence`` is clear. A faint one counts only if a clear
-one explains it: in a video the same animal just before or after, in an image one that it touches.
+An instance is clear if its own score or that of its keypoints is high. A faint one counts only if a
+clear one explains it: in a video the same animal just before or after, in an image one it touches.
 """
 
 from __future__ import annotations
@@ -17,9 +17,15 @@ MAX_CONTACT_DISTANCE = 0.5  # between the middles of two poses, in sides of a cr
 NO_LINK = -1
 
 
+def is_clear(estimates: Estimates, thresholds: PredictThresholds) -> Array:
+    """Return which instances (M,) are animals by their own scores."""
+    has_clear_pose = estimates.keypoint_scores.mean(axis=1) >= thresholds.clear_keypoint_score
+    return np.asarray(has_clear_pose | ~(estimates.scores < thresholds.min_presence))
+
+
 def find_present(estimates: Estimates, thresholds: PredictThresholds, is_video: bool) -> Array:
     """Return which of the M instances of a clip (M,) are animals."""
-    is_present: Array = ~(estimates.scores < thresholds.min_presence)
+    is_present = is_clear(estimates, thresholds)
     if is_present.all():
         return is_present
     bounds, frames = np.r_[0, estimates.counts.cumsum()], estimates.frames
@@ -64,7 +70,7 @@ class OnlinePresence:
             distances = _distances(last, slice(None), found, slice(None))
             earlier, later = match(distances, self._thresholds.max_shift)
             counts[later] = self._faint_frames[earlier] + 1
-        counts[~(found.scores < self._thresholds.min_presence)] = 0
+        counts[is_clear(found, self._thresholds)] = 0
         is_present = counts <= self._thresholds.max_faint_frames
         self._last, self._faint_frames = found.select(is_present), counts[is_present]
         return self._last
