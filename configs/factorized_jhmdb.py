@@ -6,9 +6,11 @@ the perceptual reconstruction of a frame from its Gaussian landmarks and from an
 Expects data/jhmdb/train/CLIP/*.png, square frames around one person. For a score, it expects labels
 for some of them in data/jhmdb/fit.csv, and other clips in data/jhmdb/test with test.csv.
 It downloads DINOv2-small (88 MB) and ResNet-18 (47 MB) once. Hardware: one CPU core, on which the
-features of 3,000 frames take 10 minutes, and the training 13 more.
+features of 3,000 frames take 10 minutes, and the training 12 more.
 Differences from the paper:
-- The pose encoder is a small head on frozen DINOv2 features, not a U-Net on the pixels.
+- The pose encoder is a small head on frozen DINOv2 features, not a U-Net on the pixels. Its
+  landmarks start at clusters of the foreground's features, and learn at a tenth of the rate. This
+  start gives most of its accuracy: see docs/results/papers.md.
 - Colours are not jittered, since each jittered image would need features of its own.
 - The background network corrects the masked source instead of drawing it anew, the mask starts at a
   quarter instead of a half, and the foreground's colours are bounded.
@@ -16,7 +18,7 @@ Differences from the paper:
   and not four taps of VGG-19 with fixed weights.
 - Images have 64 pixels, not 128, and 16 landmarks, not 30. The networks are a quarter as wide or
   less, and the mask has half the resolution.
-- It takes 1,500 steps of 4 pairs, each in both directions, with a learning rate that is twenty
+- It takes 1,000 steps of 4 pairs, each in both directions, with a learning rate that is twenty
   times as high and falls in the second half. There is no weight decay.
 - A frame has four fixed sources, 5 to 40 frames before or after it.
 - The regression has an intercept.
@@ -29,10 +31,11 @@ width = 8
 model = dict(
     type="pipelines/reconstruction",
     symmetric_pairs=True,
+    fit_encoder=True,
     encoder=dict(
-        type="encoders/conv_head",
-        backbone=dict(type="encoders/pretrained"),
-        out_channels=num_landmarks,
+        type="encoders/feature_head",
+        encoder=dict(type="encoders/pretrained"),
+        num_landmarks=num_landmarks,
     ),
     bottleneck=dict(type="bottlenecks/gaussian", covariance="fitted"),
     rasterizer=dict(type="rasterizers/gaussian", image_size=image_size),
@@ -94,14 +97,20 @@ data = dict(
     transforms=[dict(type="transforms/both_ways")],
 )
 train = dict(
-    iterations=1500,
+    iterations=1000,
     batch_size=4,
     lr=2e-3,
     betas=(0.9, 0.99),
     clip=1.0,
     amp=True,
-    lr_factors=((0, 0.05), (50, 1.0), (750, 1.0), (1500, 0.02)),
+    lr_factors=((0, 0.05), (50, 1.0), (500, 1.0), (1000, 0.02)),
     panels_every=500,
     checkpoint_every=250,
+)
+# At the full rate, the landmarks drift to whatever tells one clip from another.
+optim_wrapper = dict(
+    paramwise_cfg=dict(
+        custom_keys={"encoder.linear": dict(lr_mult=0.1), "encoder.last": dict(lr_mult=0.1)}
+    )
 )
 evaluate = dict(metrics=dict(regression=dict(type="metrics/regression", intercept=True)))

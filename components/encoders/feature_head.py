@@ -30,8 +30,9 @@ class FeatureHead(nn.Module):
 
     The maps are the sum of a linear layer, two convolutions, and the foreground's logarithm.
     ``pipelines/feature_reconstruction`` fits projection, foreground and linear layer to the
-    training images before the first step (:meth:`learn_images`); other pipelines take them from
-    such a run with ``train.init``. Otherwise the projection is random, and all is foreground.
+    training images before the first step (:meth:`learn_images`), as ``pipelines/reconstruction``
+    does with ``fit_encoder``. Others take them from such a run with ``train.init``. Otherwise the
+    projection is random, and all is foreground.
 
     Args:
         encoder: returns the features as its maps, such as ``encoders/pretrained``.

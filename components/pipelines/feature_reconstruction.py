@@ -7,15 +7,14 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
+from components.steps.fit_encoder import fit_to_images
 from components.steps.select_limbs import select_limbs
 from registry.contract import Appearance, Batch, Landmarks, Outputs, as_encoding, need
-from registry.data.loader import RunCache, evenly_spaced, iter_batches, to_batch, training_subset
-from registry.errors import ConfigError
+from registry.data.loader import RunCache, evenly_spaced
 from registry.protocols import Bottleneck, Decoder, Encoder, Prior, Rasterizer
 from registry.roles import PIPELINES
 
-NUM_FIT_IMAGES = 128  # passed to `encoder.learn_images`
-NUM_FIT_POSES = 1000  # of the prior, whose mean is passed to it too
+NUM_FIT_POSES = 1000  # of the prior, whose mean is passed to `encoder.learn_images`
 
 
 @PIPELINES.register_module("pipelines/feature_reconstruction")
@@ -108,17 +107,9 @@ class FeatureReconstruction(nn.Module):
         Raises:
             ConfigError: they show no object.
         """
-        if (learn_images := getattr(self.encoder, "learn_images", None)) is not None:
-            device = next(self.parameters()).device
-            indices = training_subset(len(dataset), cache.train_size, NUM_FIT_IMAGES)
-            batches = iter_batches(dataset, indices, 16)
-            images = (need(to_batch(arrays, device), "driving") for arrays in batches)
-            try:
-                learn_images(images, None if self.prior is None else _mean_pose(cache.prior))
-            except ValueError as error:
-                raise ConfigError(
-                    f"data.train: {error}. Use images with some background around the subject."
-                ) from error
+        if hasattr(self.encoder, "learn_images"):
+            mean_pose = None if self.prior is None else _mean_pose(cache.prior)
+            fit_to_images(self.encoder, dataset, cache, mean_pose)
         return dataset
 
     def parameter_groups(self) -> dict[str, list[nn.Parameter]]:

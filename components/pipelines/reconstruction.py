@@ -17,10 +17,12 @@ from components.layers.image_pool import ImagePool
 from components.ops.backend.transfer import upload
 from components.ops.confidence import agreement
 from components.ops.flips import nearer_flip
+from components.steps.fit_encoder import fit_to_images
 from components.steps.gan_single_backward import critic_scores, frozen_call
 from components.steps.relative_motion import expand_batch, relative_motion, swap_halves
 from components.steps.select_limbs import select_limbs
 from registry.contract import Appearance, Batch, Landmarks, Layers, Outputs, Pose, as_encoding, need
+from registry.data.loader import RunCache
 from registry.protocols import (
     AppearanceEncoder,
     Bottleneck,
@@ -70,6 +72,7 @@ class Reconstruction(nn.Module):
         flip_pairs: left and right landmarks that this correction swaps.
         symmetric_pairs: training batches come from ``transforms/both_ways``: their second half is
             the first with source and driving image exchanged, so every image is encoded once.
+        fit_encoder: fit ``encoders/feature_head`` to training images before the first step.
 
     Source: keypointgan eq 1; keypointgan eq 3; keypointgan eq 6; keypointgan fig 2
     Source: factorized fig 1
@@ -96,8 +99,11 @@ class Reconstruction(nn.Module):
         reference_bottleneck: Bottleneck | None = None,
         flip_pairs: Sequence[Sequence[int]] = (),
         symmetric_pairs: bool = False,
+        fit_encoder: bool = False,
     ) -> None:
         super().__init__()
+        if fit_encoder and not hasattr(encoder, "learn_images"):
+            raise ValueError("fit_encoder needs an encoder to fit, such as encoders/feature_head.")
         if decoder.out_channels != (3 if compositor is None else compositor.in_channels):
             raise ValueError(
                 f"the decoder gives {decoder.out_channels} channels, which does not fit the "
@@ -133,6 +139,7 @@ class Reconstruction(nn.Module):
         self.reference_bottleneck = reference_bottleneck
         self.flip_pairs = [tuple(pair) for pair in flip_pairs]
         self.symmetric_pairs = symmetric_pairs
+        self.fit_encoder = fit_encoder
         self.blank = rasterizer.blank
         self.uses_prior = (
             isolate_bottleneck or prior_cycle or prior is not None or prior_image_critic is not None
@@ -272,6 +279,16 @@ class Reconstruction(nn.Module):
         if self.compositor is None:
             return foreground, None
         return self.compositor(foreground, drawn, source, need(source_pose, "drawn"))
+
+    def prepare(self, dataset: Any, cache: RunCache) -> Any:
+        """Pass images of ``data.train`` to the encoder, if ``fit_encoder`` is set.
+
+        Raises:
+            ConfigError: they show no object.
+        """
+        if self.fit_encoder:
+            fit_to_images(self.encoder, dataset, cache)
+        return dataset
 
     def parameter_groups(self) -> dict[str, list[nn.Parameter]]:
         """Return the trained parameters, one group per network; gradients are clipped per group."""

@@ -69,6 +69,19 @@ def test_the_foreground_is_the_object(teacher):
     assert foreground[:, [0, -1]][..., [0, -1]].max() < 0.1
 
 
+def test_the_factorized_model_starts_with_a_landmark_on_each_part(folders, tmp_path):
+    found_by = load_config("discovery_frames", discovery.options(*folders))["model"]["encoder"]
+    options = {"model.encoder": found_by, "num_landmarks": 3, "image_size": discovery.SIZE}
+    options |= {"data": {"_delete_": True, "train": discovery.dataset(folders[0])}}
+    options |= {"model.symmetric_pairs": False, "losses.perceptual.weights": "random"}
+    options |= {"train.iterations": 1, "train.panels_every": 0}
+    train(load_config("factorized_jhmdb", options), tmp_path / "run")
+    _, found, centres = predict(tmp_path / "run")
+    distances = np.linalg.norm(found[:, :, None] - centres[:, None], axis=-1).mean(axis=0)
+    assert sorted(distances.argmin(axis=1)) == [0, 1, 2]
+    assert distances.min(axis=1).max() < 6
+
+
 @pytest.mark.slow
 def test_a_prior_names_the_landmarks_without_paired_labels(folders, tmp_path):
     poses = discovery.write_photographs(tmp_path / "others", range(200, 216))
