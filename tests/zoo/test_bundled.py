@@ -10,7 +10,7 @@ import torch
 import zoo
 from components.datasets.puppets import Puppets
 from registry import load_config
-from tests.support.tiny.bundled_scores import EXPECTED, FROM_FIT, WITHOUT_LABELS
+from tests.support.tiny.bundled_scores import EXPECTED, FROM_FIT, PEOPLE_HOME, WITHOUT_LABELS
 from zoo.catalog.index import all_entries
 
 NAMES = [entry.name for entry in all_entries().values() if entry.folder is not None]
@@ -34,7 +34,7 @@ def test_they_are_there_and_small():
     assert set(NAMES) >= EXPECTED
     folders = [all_entries()[name].folder for name in NAMES]
     sizes = [file.stat().st_size for folder in folders for file in folder.rglob("*.*")]
-    assert sum(sizes) <= 40_000_000
+    assert sum(sizes) <= 45_000_000
     assert zoo.names(cached=True) == sorted(NAMES)
 
 
@@ -70,7 +70,7 @@ def test_each_says_how_it_was_made_and_how_good_it_is(name):
     assert reported.flops > 1e6
 
 
-@pytest.mark.parametrize("name", [*WITHOUT_LABELS, *FROM_FIT])
+@pytest.mark.parametrize("name", [*WITHOUT_LABELS, *FROM_FIT, *PEOPLE_HOME])
 def test_a_model_of_a_recording_beats_its_baselines_and_credits_its_data(name):
     entry = all_entries()[name]
     first = entry.results[0]

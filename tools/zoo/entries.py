@@ -11,6 +11,7 @@ from functools import partial
 from pathlib import Path
 
 from named_training import fit_entry
+from people_home import train_people_home
 from person_training import make_person
 from rodent_training import make_rodent
 from rodent_v2_training import make_rodent_v2
@@ -53,6 +54,17 @@ MOUSE_SPLIT = (
     "It learned from crops of the first 5,000 frames, without labels. For the score, a linear map "
     "from its landmarks to four points is fitted on 38 model-labelled frames among these, and "
     "tested on 42 of the second half of the same video."
+)
+PEOPLE_HOME_SPLIT = (
+    "It learned without labels, from 37 short clips of people indoors and 100 clips of generated "
+    "figures. `named-person` only chose where to cut the real clips. It is scored on other people: "
+    "the test clips of JHMDB, which are model-labelled by MediaPipe."
+)
+PEOPLE_HOME_FAILURES = (
+    "Whole frames: it needs a square around one upright person, about 1.35 times their height.",
+    "Precise work: it sees 64 pixels. It is an example of a paper's method, and `named-person` "
+    "is far more accurate.",
+    "Sitting, lying, sport and people who are partly hidden.",
 )
 
 ENTRIES = {
@@ -190,6 +202,31 @@ ENTRIES = {
             "lie close together.",
             "A short clip in which the mouse stays in one place, since the crop is then too wide.",
         ),
+    ),
+    "keypointgan-people-home": BundledEntry(
+        recording="people_home",
+        purpose="It finds 15 named joints of a person with KeypointGAN's method, and never saw an "
+        "image together with its pose. It downloads DINOv2-small (88 MB) once.",
+        split=f"{PEOPLE_HOME_SPLIT} Its unpaired poses are projected motion capture.",
+        failures=(
+            "Unusual poses: its joints are only a tenth nearer to the truth than the mean pose.",
+            *PEOPLE_HOME_FAILURES,
+            "Left and right: it takes everyone to face the camera.",
+        ),
+        train=partial(train_people_home, "keypointgan_jhmdb"),
+    ),
+    "factorized-people-home": BundledEntry(
+        recording="people_home",
+        purpose="It finds 16 unnamed landmarks on a person, with a mask and the background, by the "
+        "factorized model's method. It downloads DINOv2-small (88 MB) once.",
+        split=f"{PEOPLE_HOME_SPLIT} For that score, a linear map from its landmarks to 12 joints "
+        "is fitted on JHMDB's training clips. The map is not part of the weights.",
+        failures=(
+            *PEOPLE_HOME_FAILURES,
+            "Body parts: about a third of its landmarks lie beside the person.",
+            "Pictures: its masks are faint, and its backgrounds still show the person.",
+        ),
+        train=partial(train_people_home, "factorized_jhmdb"),
     ),
     # For other labs' recordings.
     "named-person": BundledEntry(

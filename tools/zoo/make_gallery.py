@@ -74,6 +74,8 @@ class Source(NamedTuple):
 # from the test part.
 SOURCES = {
     "named-mouse": Source("rodents"),
+    "factorized-people-home": Source("figures", has_limbs=False),
+    "people_home": Source("figures"),
     "mouse-arena": Source("video_mouse_tracktor/video.mp4", 7500, 3),
     "mouse-treadmill": Source("mouse_treadmill/videos/test_vid.mp4", 700, has_limbs=False),
     "worm": Source("worm_pseudo/video.mp4", 700, 4),
@@ -180,11 +182,12 @@ def draw_poses(images: Sequence[Image.Image], xy: Array, edges: Edges) -> list[I
     return [panel.finish() for panel in panels]
 
 
-def show_poses(model: zoo.Model, generator: str) -> Picture:
+def show_poses(model: zoo.Model, source: Source) -> Picture:
     """Draw the points in three generated clips."""
+    generator = source.name
     clips = [generate_clip(generator, number, WIDTH // 3, model) for number in range(3)]
     poses = [find_poses(model, frames) for frames in clips]
-    edges, remark = find_edges(model, np.concatenate(poses))
+    edges, remark = find_edges(model, np.concatenate(poses)) if source.has_limbs else ((), "")
     columns = [
         draw_poses([*map(Image.fromarray, frames)], xy, edges) for frames, xy in zip(clips, poses)
     ]
@@ -299,7 +302,7 @@ def draw_picture(model: zoo.Model, source: Source) -> Picture:
         )
     # A model of a real recording would render the look of that recording.
     renders = model.entry.scope == SCOPES[0] and model.keypoints["semantics"] != "annotated"
-    return (show_renders if renders else show_poses)(model, source.name)
+    return show_renders(model, source.name) if renders else show_poses(model, source)
 
 
 def main() -> None:

@@ -152,16 +152,7 @@ NAMED_RECORDINGS = {
 
 
 _MOCAP = NAMED_RECORDINGS["mocap"]
-NAMED_RECORDINGS["people_home"] = replace(
-    _MOCAP,
-    source=f"{_MOCAP.source}; and github.com/perfanalytics/pose2sim, two videos at bd9bbb68abc5",
-    licence="CMU's own for the poses, MIT for GMDCSA24, CC-BY-4.0 for Intel's video and "
-    "BSD-3-Clause for Pose2Sim",
-    credit="poses of the CMU Graphics Lab Motion Capture Database and figures drawn in them, clips "
-    "of GMDCSA24 (Alam et al. 2024), a sample video of Intel and a demonstration of Pose2Sim",
-    other_notices=(*_MOCAP.other_notices, "people_multicam/LICENSE.txt"),
-    prepare=prepare_people_home,
-)
+NAMED_RECORDINGS["people_home"] = replace(_MOCAP, prepare=prepare_people_home)
 
 
 def _read_by_frame(file: Path) -> tuple[Sequence[str], dict[int, Array]]:

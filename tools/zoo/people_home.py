@@ -1,7 +1,6 @@
 """Make the people-home entries: the CPU configs of two papers, on clips that allow shipping.
 
 They learn from real people at home and from generated figures, and are scored on JHMDB.
-This recipe is untested, and no entry uses it.
 """
 
 from __future__ import annotations
@@ -36,12 +35,10 @@ NUM_GENERATED_CLIPS = 100
 def prepare_people_home(raw: Path, out: Path) -> None:
     """Cut clips around people, and project the motion capture.
 
-    The folders are those that ``named_recordings.prepare_mocap`` describes, and people_multicam
-    with its videos.
+    The folders are those that ``named_recordings.prepare_mocap`` describes.
     """
     videos = [raw.parent / "video_people_intel/video.mp4"]
-    for folder in ("people_falls", "people_multicam"):
-        videos += sorted((raw.parent / folder / "videos").glob("*.mp4"))
+    videos += sorted((raw.parent / "people_falls/videos").glob("*.mp4"))
     model = zoo.load("named-person")
     for video in videos:
         for number, clip in enumerate(_cut_clips(model, video)):

@@ -35,7 +35,7 @@ from zoo.package.strict_json import NULL, NUMBER, TEXT
 
 ZOO_DIR = Path(__file__).resolve().parents[1]
 
-SCOPES = ("generated data", "one recording", "tested in other labs")
+SCOPES = ("generated data", "one recording", "a few recordings", "tested in other labs")
 PAPER_RESULT_SCHEMA = {  # a result that a paper reports
     **dict.fromkeys(("dataset", "metric", "unit", "setting", "source"), TEXT),
     **{"value": NUMBER, "recalled?": bool},

@@ -53,7 +53,7 @@ def is_tested_elsewhere(entry: Entry) -> bool:
 
 
 def is_example(entry: Entry) -> bool:
-    """Return whether a model states that it knows only generated data or one recording."""
+    """Return whether a model states that it knows only generated data or few recordings."""
     return entry.scope in SCOPES[:-1]
 
 

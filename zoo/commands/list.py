@@ -26,7 +26,7 @@ TEXT_WIDTH = 80
 GROUP_TITLES = (
     "Models for your recordings:",
     "Models that do not state how far they carry:",
-    "Examples, which know only generated data or one recording:",
+    "Examples, which know only generated data or few recordings:",
 )
 
 

@@ -14,4 +14,5 @@ WITHOUT_LABELS = (
 )
 FROM_FIT = ("named-bees", "named-mouse", "named-people", "named-worm")
 FOR_OTHER_LABS = ("named-person", "named-rodent", "named-rodent-v2")
-EXPECTED = {*PUPPETS, *WITHOUT_LABELS, *FROM_FIT, *FOR_OTHER_LABS, "named-treadmill"}
+PEOPLE_HOME = ("keypointgan-people-home", "factorized-people-home")
+EXPECTED = {*PUPPETS, *WITHOUT_LABELS, *FROM_FIT, *FOR_OTHER_LABS, *PEOPLE_HOME, "named-treadmill"}

@@ -260,6 +260,9 @@ def test_every_config_has_a_row_and_every_row_a_config():
     for name in variants:
         row = OURS[name]
         assert find_entry(name).config == find_entry(row["config"]).config
+        if "options" not in row:  # the same config, trained on other data
+            assert row["dataset"] != OURS[row["config"]]["dataset"]
+            continue
         assert find_entry(name).options == row["options"]
         cfg, base = (
             load_config(find_entry(name).config, row["options"]),
@@ -592,8 +595,8 @@ def test_who_asks_for_weights_that_are_not_there_is_told_the_ways():
         "work_dirs/factorized_bbc --install factorized-bbc",
         "  (2) Use your lab's hf:LAB/factorized-bbc: set KEYPOINT_ZOO_NAMESPACE=LAB",
         "  (3) Take the untrained model: zoo.load('factorized-bbc', pretrained=False)",
-        "  (4) Use 'factorized-puppets', the nearest model with weights. "
-        + find_entry("factorized-puppets").summary,
+        "  (4) Use 'factorized-people-home', the nearest model with weights. "
+        + find_entry("factorized-people-home").summary,
     ]
     assert "'fomm-" in no_weights_message(find_entry("fomm-vox")).splitlines()[-1]
     released = no_weights_message(find_entry("fomm-vox")).splitlines()[2]
