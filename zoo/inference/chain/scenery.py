@@ -40,7 +40,8 @@ class Scenery:
         """Keep those images in which ``count`` instances were found that are not always there."""
         frames, sides = [], np.concatenate([each.sides for each in found])
         if len(sides) and len(images) > 1:
-            tolerance = max(tolerance, NOISE_FACTOR * _noise(*images[:2], float(np.median(sides))))
+            noise = _noise(images[0], images[1], float(np.median(sides)))
+            tolerance = max(tolerance, NOISE_FACTOR * noise)
         for image, instances in zip(images, found, strict=True):
             middles = np.median(instances.xy, axis=1)
             changes = (
