@@ -45,7 +45,14 @@ def test_a_frame_in_many_pairs_goes_through_the_backbone_once(tmp_path, monkeypa
     )
     options = {
         "image_size": 32,
-        "model.encoder.backbone": {"type": "encoders/pretrained", **BACKBONE},
+        "model.encoder": {
+            "_delete_": True,
+            "type": "encoders/conv_head",
+            "backbone": {"type": "encoders/pretrained", **BACKBONE},
+            "out_channels": 16,
+        },
+        "model.fit_encoder": False,
+        "optim_wrapper": {"_delete_": True},
         "losses": {"pixel": {"type": "losses/pixel"}},
         "data.train.root": str(clip.parent),
         "train.iterations": 4,
