@@ -49,6 +49,7 @@ class PredictThresholds:
         min_presence: an instance with a lower score is faint. It counts only if it continues a
             clear one in a video, or touches one in an image, whatever number of animals is given.
         clear_keypoint_score: an instance is also clear if its keypoints have this mean score.
+            A value above 1 turns that off.
         scenery_tolerance: in a video, a detection is an object if its place looks the same, within
             so many grey levels, while all animals are elsewhere. 0 turns that off.
         max_faint_frames: for which a faint instance continues a clear one, unless it ends in one.
