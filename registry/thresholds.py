@@ -65,6 +65,7 @@ class PredictThresholds:
         bilinear_crops: whether a crop is shrunk by halving and bilinear interpolation, which is
             several times as fast as averaging by area.
         tta_skip_confidence: in a video, test-time augmentation is skipped above this confidence.
+        tta_rotation_step: below it, every so many of the rotations are tried; 2 is a half turn.
         keyframe_min_score: a single animal's crop is interpolated only between such detections.
         keyframe_max_shift: it is interpolated only if it moves less between two keyframes.
         keyframe_score_ratio: the detector runs after all if the keypoints of an interpolated crop
@@ -121,6 +122,7 @@ class PredictThresholds:
     follow_chunk_factor: int = 3
     bilinear_crops: bool = _added(False)
     tta_skip_confidence: float = 0.8
+    tta_rotation_step: int = _added(1)
 
     keyframe_min_score: float = 0.4
     keyframe_max_shift: float = 0.3

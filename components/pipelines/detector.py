@@ -80,12 +80,13 @@ class Detector(nn.Module):
         maps = self._encode_maps(images)
         return maps if self.tta_rotations == 1 else self._add_rotations(images, maps)
 
-    def _add_rotations(self, images: Tensor, maps: Tensor) -> Tensor:
-        """Return the mean of the images' own maps and those of their rotations."""
-        for rotation in range(1, self.tta_rotations):
+    def _add_rotations(self, images: Tensor, maps: Tensor, step: int = 1) -> Tensor:
+        """Return the mean of the images' own maps and those of every ``step``-th rotation."""
+        rotations = range(0, self.tta_rotations, step)
+        for rotation in rotations[1:]:
             rotated_maps = self._encode_maps(torch.rot90(images, rotation, (-2, -1)))
             maps = maps + torch.rot90(rotated_maps, -rotation, (-2, -1))
-        return maps / self.tta_rotations
+        return maps / len(rotations)
 
     def infer(self, batch: Batch) -> Outputs:
         """Return the outputs for evaluation: the landmarks of the driving image.

@@ -159,7 +159,8 @@ class Ensemble(Detector):
         mass, score = self._score([(1.0, maps)], found.xy)
         found, unsure = replace(found, score=score), mass.amin(dim=1) < enough
         if unsure.any():
-            better = self.decode([(1.0, self._add_rotations(images[unsure], maps[unsure]))])
+            step = self.predict_thresholds.tta_rotation_step
+            better = self.decode([(1.0, self._add_rotations(images[unsure], maps[unsure], step))])
             found = _replace_rows(found, unsure, better)
         return Outputs(landmarks=found)
 

@@ -55,6 +55,7 @@ THRESHOLDS = {  # see registry/thresholds.py
     # These make a video several times as fast.
     "bilinear_crops": True,
     "tta_skip_confidence": 0.3,
+    "tta_rotation_step": 2,
     "same_crop_distance": 0.1,
     "max_worse_zooms": 2,
     "chunk_frames": 32,

@@ -1,5 +1,7 @@
 """What a video spares: detections between keyframes, and rotations."""
 
+from dataclasses import replace
+
 import numpy as np
 import pytest
 import torch
@@ -94,6 +96,17 @@ def test_only_unclear_frames_of_a_video_get_rotations_and_the_prior():
     unrotated = find(is_video=False)
     assert (np.abs(rotated - unrotated).max(axis=(1, 2)) > 1e-3).all()
     np.testing.assert_allclose(in_video, [unrotated[0], rotated[1], unrotated[2]], atol=1e-4)
+
+
+def test_a_rotation_step_of_two_averages_an_unclear_frame_with_its_half_turn():
+    model = make_model()
+    model.tta_rotations, model.encoder.offset = 4, torch.linspace(0, 1, 24) ** 2
+    model.predict_thresholds = replace(model.predict_thresholds, tta_rotation_step=2)
+    image = torch.from_numpy(draw([[(38, 20), (10, 27)]], (48, 48))).permute(2, 0, 1)[None] / 3000
+    turned = model.encoder(image.flip(-1, -2)).maps.flip(-1, -2)
+    expected = model.bottleneck((model.encoder(image).maps + turned) / 2).xy
+    torch.testing.assert_close(model.predict(image, tta_skip_confidence=2).landmarks.xy, expected)
+    assert not torch.allclose(model.predict(image).landmarks.xy, expected)
 
 
 def test_the_overlay_has_the_rate_of_the_timestamps(predict_to_files, monkeypatch):
