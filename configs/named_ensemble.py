@@ -87,6 +87,8 @@ model = dict(
         resolves_contacts=True,
     ),
     tracker=dict(type="trackers/appearance"),
+    # These shorten the search for the animals' size; see registry/thresholds.py.
+    predict_thresholds=dict(same_crop_distance=0.1, max_worse_zooms=2, own_zoom_score_ratio=0.75),
 )
 losses = dict(hidden=dict(type="losses/hidden"))  # added to those of the network on the pixels
 train = dict(

@@ -87,6 +87,8 @@ class PredictThresholds:
             by less. That spares passes of a slow network.
         max_worse_zooms: ``zooms`` are tried from the largest on. Once one is good enough, the
             search ends after so many worse ones.
+        own_zoom_score_ratio: an image of a folder gets a search of its own if its score is below
+            this share of the model's ``min_mean_score``.
         min_zoom_gain: the factor by which a zoom must raise the score to be chosen.
         min_near_zoom_gain: what a near zoom must add to the score. It must also halve its gap to 1.
         min_zoom_score_ratio: no zoom is chosen below this share of the model's ``min_mean_score``.
@@ -144,6 +146,7 @@ class PredictThresholds:
     larger_zooms: tuple[float, ...] = (5.6, 8.0, 11.0)
     same_crop_distance: float = _added(0.0)
     max_worse_zooms: int = _added(MAX_ZOOMS)
+    own_zoom_score_ratio: float = _added(1.0)
     min_zoom_gain: float = 1.3
     min_near_zoom_gain: float = 0.02
     min_zoom_score_ratio: float = 1 / 3

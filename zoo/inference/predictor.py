@@ -230,9 +230,10 @@ class Predictor:
             columns, followed = list[Array](), []
             if (fps := self.fps or recording.stated_fps()) and recording.part is not None:
                 fps /= recording.part.step
-            for index, search in enumerate(searches):
-                estimates = everywhere.take_frames(index, len(searches))
-                thresholds = self.model.predict_thresholds
+            by_region = [everywhere.take_frames(i, len(searches)) for i in range(len(searches))]
+            del everywhere  # an hour has hundreds of MB, which must not be held twice
+            for search in searches:
+                estimates, thresholds = by_region.pop(0), self.model.predict_thresholds
                 estimates = estimates.select(find_present(estimates, thresholds, is_video))
                 self._check_estimates(search, recording, estimates, is_video)
                 identities, own = self._identities.track(

@@ -19,7 +19,7 @@ from zoo.training.presence import calibrate_presence, erase_animals
 
 THRESHOLDS = replace(DEFAULT_THRESHOLDS, max_faint_frames=2)
 # A capital is a clear instance, and the letter is its place; a dot is a frame without any.
-PLACES = {"a": 0.0, "b": 40.0, "z": 500.0}
+PLACES = {"a": 0.0, "b": 40.0, "c": 45.0, "z": 500.0}
 
 
 def estimates(frames):
@@ -45,6 +45,8 @@ def kept(frames, is_video=True):
         ("Aaaaaaa", "Aaaaaaa"),  # until the recording ends
         ("Aaaaaa.A", "AaaA"),
         (".aaaaA", "aaA"),
+        ("AaabbaaA", "AaabbaaA"),  # its unclear pose jumps about
+        ("AaacccccaA", "AaaaA"),
         (["AZ", "Aa", "Az"], "AZAA"),  # the first animal explains only one of its successors
     ],
 )

@@ -1,6 +1,7 @@
 """Following, order in folders, sizes and given identities, with networks that read colours."""
 
 import hashlib
+from dataclasses import replace
 
 import cv2
 import numpy as np
@@ -106,8 +107,12 @@ def test_numbered_frames_are_tracked_without_a_frame_rate(tmp_path, capsys):
 def test_each_photograph_of_a_folder_has_its_own_size(tmp_path):
     pose = np.array([(74, 40), (46, 40)])
     folder = save(tmp_path / "photos", [draw([pose], (120, 80), zoom) for zoom in (1, 1, 1, 4)])
-    xy = zoo.predict(make_model(single=True, min_mean_score=0.6), folder).xy[:, 0]
-    np.testing.assert_allclose(xy, [pose, pose, pose, 4 * pose], atol=3)
+    model = make_model(single=True, min_mean_score=0.6)
+    for ratio in (1, 0.75, 0):  # at 0, no photograph is unclear enough for a search
+        model.predict_thresholds = replace(model.predict_thresholds, own_zoom_score_ratio=ratio)
+        xy = zoo.predict(model, folder).xy[:, 0]
+        np.testing.assert_allclose(xy[:3], [pose] * 3, atol=3)
+        assert np.allclose(xy[3], 4 * pose, atol=3) == (ratio > 0)
 
 
 @pytest.mark.parametrize(

@@ -39,7 +39,6 @@ def export(video_path: str, folder: Path, backbone: str) -> None:
     train(
         train_labels_path=[labels],
         scale=SCALE,
-        ensure_rgb=True,
         backbone_config=backbone,
         head_configs={"single_instance": {"confmaps": {"output_stride": 4}}},
         max_epochs=1,

@@ -147,6 +147,8 @@ class Follower:
 
     def _find_again(self, frame: Frame, lost: _Found) -> _Found:
         """Return those animals of a neighbouring frame that can be seen near their places there."""
+        if not len(lost.peaks):
+            return lost
         found = self._follow(frame, lost)
         found.crops.scores[:] = self.thresholds.followed_score
         expected = np.maximum(lost.mean_score, self.detection.min_mean_score)

@@ -114,7 +114,8 @@ class Chain:
         """Return a frame's instances at another zoom, if only that one shows them clearly."""
         detection = self.detection
         assert isinstance(detection, TopDown)
-        if score_estimates(detection, found) >= (expected := detection.min_mean_score):
+        expected, ratio = detection.min_mean_score, detection.thresholds.own_zoom_score_ratio
+        if score_estimates(detection, found) >= ratio * expected:
             return found
         # Many photographs are unclear for other reasons, so the zooms are compared by quick passes.
         if (zoom := choose_zoom(detection, self.pose.quick(), [frame])) == self.zoom:

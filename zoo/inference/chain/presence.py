@@ -14,6 +14,7 @@ from zoo.inference.chain.estimates import Estimates
 from zoo.recordings.frame import Array
 
 MAX_CONTACT_DISTANCE = 0.5  # between the middles of two poses, in sides of a crop
+LINK_FACTOR = 1.4  # times ``max_shift``, since the middle of a faint pose jumps about
 NO_LINK = -1
 
 
@@ -43,7 +44,8 @@ def find_present(estimates: Estimates, thresholds: PredictThresholds, is_video: 
     for t in np.union1d(faint_frames, faint_frames + 1):
         if 0 < t < len(estimates.counts):
             earlier, later = rows_of(t - 1), rows_of(t)
-            pairs = match(_distances(estimates, earlier, estimates, later), thresholds.max_shift)
+            distances = _distances(estimates, earlier, estimates, later)
+            pairs = match(distances, LINK_FACTOR * thresholds.max_shift)
             earlier, later = earlier[pairs[0]], later[pairs[1]]
             after[earlier], before[later] = later, earlier
     faint = np.flatnonzero(~is_present)
@@ -68,7 +70,7 @@ class OnlinePresence:
         counts = np.full(len(found.scores), np.inf)
         if (last := self._last) is not None:
             distances = _distances(last, slice(None), found, slice(None))
-            earlier, later = match(distances, self._thresholds.max_shift)
+            earlier, later = match(distances, LINK_FACTOR * self._thresholds.max_shift)
             counts[later] = self._faint_frames[earlier] + 1
         counts[is_clear(found, self._thresholds)] = 0
         is_present = counts <= self._thresholds.max_faint_frames

@@ -17,6 +17,7 @@ from zoo.inference.chain.estimates import Estimates
 from zoo.recordings.frame import Array
 
 PATCH_SIDE, PATCH_CELLS = 0.4, 12  # what is compared: in sides of a crop, and its resolution
+MIN_CELL_PIXELS = 4  # along a side of a cell; more would cost time and remove little noise
 NOISE_FACTOR = 2.0  # a smaller multiple of the typical difference is no change
 MIN_CHANGED_FRAMES = 2  # that must show something else at a place, for its instance to have moved
 
@@ -79,6 +80,8 @@ def _difference(image: Array, other: Array, center: Array, side: float) -> float
     center = center.clip(0, np.array(image.shape[1::-1]) - 1)
     left, top = np.rint(center - PATCH_SIDE * side / 2).clip(0).astype(int).tolist()
     right, bottom = np.rint(center + PATCH_SIDE * side / 2 + 1).astype(int).tolist()
-    change = image[top:bottom, left:right].astype(np.float32) - other[top:bottom, left:right]
+    step = max(int(PATCH_SIDE * side / (MIN_CELL_PIXELS * PATCH_CELLS)), 1)
+    window = np.s_[top:bottom:step, left:right:step]
+    change = cv2.subtract(image[window], other[window], dtype=cv2.CV_32F)
     cells = cv2.resize(change, (PATCH_CELLS, PATCH_CELLS), interpolation=cv2.INTER_AREA)
     return float(np.abs(cells - cells.mean()).max())
