@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import lru_cache
 
 import cv2
 import numpy as np
@@ -18,6 +19,7 @@ def title_strip(text: str, width: int) -> np.ndarray:
     return strip
 
 
+@lru_cache(maxsize=1024)  # an overlay measures the same names in every frame
 def text_width(text: str, scale: float) -> int:
     """Return the width of a text in pixels."""
     return int(cv2.getTextSize(_replace_surrogates(text), FONT, scale, 1)[0][0])

@@ -15,22 +15,21 @@ from importlib.util import find_spec
 from itertools import chain, islice
 from typing import Any, TypeVar
 
-import numpy as np
 import torch
 from torch import Tensor, nn
 from torch.nn.utils import fuse_conv_bn_eval
 
 from components.layers.networks.light_unet import LightUNet
 from registry.runtime.progress import write_line
+from zoo.inference.chain.onnx_graph import to_onnx
 
 Module = TypeVar("Module", bound=nn.Module)
 Item = TypeVar("Item")
 Result = TypeVar("Result")
 Forward = Callable[[Tensor], tuple[Tensor, Tensor]]
 
-MIN_PASSES = 1500  # through a network; each saves about 1 ms, and importing onnx can take 1 s
+MIN_PASSES = 1500  # through a network; fewer do not repay the start of the faster copy
 MAX_PARALLEL_BATCHES = 4  # bounds the memory; a single decoding thread cannot feed more
-OPSET, IR_VERSION = 17, 8  # fixed, since onnx's defaults can be newer than the runtime
 TOLERANCE = 1e-3  # relative to the largest output; rounding causes about 1e-6
 
 
@@ -108,7 +107,7 @@ class OnnxUNet:
     """
 
     def __init__(self, net: Any) -> None:
-        self.graph = _to_onnx(net)
+        self.graph = to_onnx(net)
         # by number of threads; calls that shared a session would share its threads too
         self._idle_sessions = defaultdict[int, deque[Any]](deque)
         side = 2 * net.first[0].stride[0] * 2 ** len(net.down)
@@ -159,57 +158,3 @@ def _fold_batch_norm(net: Any) -> Any:
                 block[i - 1] = fuse_conv_bn_eval(conv, norm)
                 del block[i]
     return net.requires_grad_(False).to(memory_format=torch.channels_last)
-
-
-def _to_onnx(net: Any) -> bytes:
-    """Return ``LightUNet.forward`` as an ONNX model.
-
-    This takes milliseconds. ``torch.onnx.export`` takes ten seconds, which is more than the runtime
-    saves on several minutes of video.
-    """
-    from onnx import TensorProto, helper, numpy_helper
-
-    nodes: list[Any] = []
-    constants: list[Any] = []
-
-    def constant(values: Any) -> str:
-        name = f"constant_{len(constants)}"
-        constants.append(numpy_helper.from_array(np.asarray(values, np.float32), name))
-        return name
-
-    def node(operator: str, *inputs: str, **attributes: Any) -> str:
-        name = f"node_{len(nodes)}"
-        nodes.append(helper.make_node(operator, inputs, [name], **attributes))
-        return name
-
-    def apply(layers: Any, x: str) -> str:
-        for layer in layers:
-            if isinstance(layer, nn.Conv2d):
-                weights = constant(layer.weight), constant(layer.bias)
-                x = node("Conv", x, *weights, strides=layer.stride, pads=2 * layer.padding)
-            elif isinstance(layer, nn.ReLU):
-                x = node("Relu", x)
-            else:
-                raise ValueError(f"the network has a layer {type(layer).__name__}.")
-        return x
-
-    def maps(name: str, channels: int, *sides: str) -> Any:
-        return helper.make_tensor_value_info(name, TensorProto.FLOAT, ["B", channels, *sides])
-
-    x, skips = apply(net.first, "images"), []
-    for down in net.down:
-        skips.append(x)
-        x = apply(down, x)
-    nearest = {"coordinate_transformation_mode": "asymmetric", "nearest_mode": "floor"}
-    for before, after in zip(reversed(net.before), reversed(net.after)):
-        upsampled = node("Resize", apply(before, x), "", constant([1, 1, 2, 2]), **nearest)
-        x = apply(after, node("Add", upsampled, skips.pop()))
-    inputs = [maps("images", net.first[0].in_channels, "H", "W")]
-    outputs = [
-        maps(apply([net.head], x), net.head.out_channels, "h", "w"),
-        maps(x, net.head.in_channels, "h", "w"),
-    ]
-    graph = helper.make_graph(nodes, "light_unet", inputs, outputs, constants)
-    opsets = [helper.make_opsetid("", OPSET)]
-    model = helper.make_model(graph, opset_imports=opsets, ir_version=IR_VERSION)
-    return bytes(model.SerializeToString())
