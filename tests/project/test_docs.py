@@ -163,7 +163,8 @@ def workspace(tmp_path, monkeypatch):
         for i in range(8):
             cv2.imwrite(f"{folder}/{i}.png", frame(2 * i)[..., ::-1])
     arena = "{name: a, circle: {x: 48, y: 40, radius: 40}}"
-    Path("rig.yaml").write_text(f"width: 96\nheight: 80\nregions: [{arena}]")
+    for name in "rig.yaml", "floors.yaml":
+        Path(name).write_text(f"width: 96\nheight: 80\nregions: [{arena}]")
     cv2.imwrite("photo.jpg", frame(20)[..., ::-1])
     cv2.imwrite("other.jpg", frame(34)[..., ::-1])
     for name, chosen in {"fit": range(0, 8, 2), "test": range(1, 8, 2), "poses": range(8)}.items():

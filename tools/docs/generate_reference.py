@@ -64,6 +64,7 @@ API_OBJECTS = (
     "registry.training.runner.train",
     "components.data.media.frame_iterators.iter_video_frames",
     "components.data.media.video_writer.write_video",
+    "components.data.formats.regions.read_regions",
     "components.datasets.puppets.Puppets",
     "components.datasets.rodents.write_clip",
     "components.ops.backend.transfer.upload",
@@ -283,8 +284,14 @@ def model_page(catalogue: Iterable[zoo.Entry]) -> Iterator[str]:
         "[one table](#all-models) sums up at the end."
     )
     yield f"## {FOR_USE}"
-    yield "These models are tested on recordings of other labs, which they have not learned from."
-    for entry, config in groups[FOR_USE]:
+    yield _wrap(
+        "These models are tested on recordings of other labs, which they have not learned from. "
+        "Where a name has several versions, take the latest. The earlier ones stay for the programs "
+        "that use them. Compare versions by their scores in other labs, since each has its own "
+        "generated test images."
+    )
+    latest_first = sorted(groups[FOR_USE], key=lambda item: item[0].name, reverse=True)
+    for entry, config in sorted(latest_first, key=lambda item: item[0].name.rsplit("-v", 1)[0]):
         yield from _model_section(entry, config)
     yield "## About the examples"
     yield _wrap(

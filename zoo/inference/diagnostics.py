@@ -58,9 +58,9 @@ class Diagnostics:
         if self._num_surplus > MAX_SURPLUS_SHARE * self._num_frames:
             where = "in the file of regions" if self._chain.region else "with --individuals"
             write_line(
-                f"{self.name}: {self._num_surplus} frames seem to show more than "
-                f"{self._chain.detection.num_individuals} animals. To keep the others, give their "
-                f"number {where}."
+                f"{self.name}: there seem to be more animals than "
+                f"{self._chain.detection.num_individuals} in {self._num_surplus} of "
+                f"{self._num_frames} frames. To keep the others, give their number {where}."
             )
         scores, expected = scores[np.isfinite(scores)], self._min_mean_score
         needs_labels = bool(len(scores) and expected and scores.mean() < expected)

@@ -28,12 +28,12 @@ from zoo.models.model import Model
 from zoo.models.preprocess import ImageLike
 from zoo.recordings.cropping import crop_recording, list_croppable
 from zoo.recordings.in_memory import ImageList, is_path
-from zoo.recordings.inputs import open_recordings
+from zoo.recordings.inputs import expand_folder_of_videos, open_recordings
 from zoo.recordings.recording import Recording, check_exists, recording_name
 from zoo.results.output_folder import OutputFolder, without_overlays
 from zoo.results.overlays import write_overlays
 from zoo.results.result_record import EarlierResult
-from zoo.results.summary import Summary, measure_found
+from zoo.results.summary import Summary, find_worst_region, measure_found
 from zoo.results.track_formats import FORMATS, FORMATS_WITH_TIMES, check_formats
 from zoo.results.tracks import Tracks
 
@@ -61,6 +61,7 @@ class PredictionResult:
     found: float = 1.0  # share of the frames with an animal; the mean over a given number of them
     filled: int = 0  # points that were interpolated
     summary: Path | None = None  # the table of all recordings in the folder, if there is one
+    worst_region: str = ""  # that of the individual that is found least often, if it is ever absent
 
 
 def predict(
@@ -166,11 +167,14 @@ def predict_recordings(
     """Yield the tracks of each of several recordings; the model is loaded only once.
 
     ``source`` is a list of what :func:`predict` takes, such as the paths of videos; or a prepared
-    set, or a folder of videos that is cropped. The other arguments and the errors are those of
+    set, or a folder of videos. The other arguments and the errors are those of
     :func:`predict`. ``Tracks.source`` names the recording.
     """
     is_one = isinstance(source, (str, os.PathLike)) or hasattr(source, "shape")
     sources = [_check_source(each) for each in cast(Any, [source] if is_one else source)]
+    if not crop:
+        groups = (expand_folder_of_videos(s) if isinstance(s, Path) else [s] for s in sources)
+        sources = [each for group in groups for each in group]
     options: dict[str, Any] = {"fps": fps, "min_score": min_score, "smooth": smooth}
     options |= {"identities": identities, "regions": regions}
     options |= {"frames": frames, "fill_gaps": fill_gaps}
@@ -217,7 +221,7 @@ def predict_to_files(
 
     Args:
         ref: as for ``zoo.load``.
-        inputs: images, folders of images, videos, and sets made by ``keypoint-zoo prepare``.
+        inputs: images, videos, folders of either, and sets made by ``keypoint-zoo prepare``.
         out: folder for the results, ``NAME_landmarks.*``. An input, or the result of another one,
             is never overwritten, and corrections of an earlier result are kept. The other formats
             of an earlier result are written again.
@@ -235,6 +239,8 @@ def predict_to_files(
         ZooError, ConfigError: the model does not exist, or does not take images.
         OSError, ValueError: an input cannot be read, or a result cannot be written.
     """
+    if not crop:  # which makes one set of a folder's videos
+        inputs = [each for path in inputs for each in expand_folder_of_videos(Path(path))]
     paths = list({Path(path).absolute(): Path(path) for path in inputs}.values())
     for path in paths:
         check_exists(path)
@@ -290,9 +296,8 @@ def predict_to_files(
                 has_result = True
                 unread = result.stated - result.frames
                 figures = result.frames, result.found, result.doubtful, result.needs_labels
-                summary.add(
-                    name, source, *figures, f"{unread} frames cannot be read" * bool(unread)
-                )
+                problem = f"{unread} frames cannot be read" * bool(unread)
+                summary.add(name, source, *figures, result.worst_region, problem)
                 if not is_photo:  # thousands of them would each rewrite the table
                     summary.write(create=is_batch)
                 has_summary = is_batch or summary.path.exists()
@@ -460,5 +465,6 @@ def _write_results(
         individuals=tracks.xy.shape[1],
         doubtful=len(tracks.doubtful),
         found=measure_found(tracks, is_counted),
+        worst_region=find_worst_region(tracks),
         filled=0 if tracks.filled is None else int(tracks.filled.sum()),
     )

@@ -4,11 +4,20 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from components.data.media.files import is_image
+from components.data.media.files import is_image, is_video, natural_sort_key
 from components.data.store.reader import AUTOCROP_READERS, FrameStore, is_prepared
 from zoo.models.preprocess import Preprocess
 from zoo.recordings.prepared import PreparedRecording
 from zoo.recordings.recording import ImageRecording, Recording, VideoRecording
+
+
+def expand_folder_of_videos(path: Path) -> list[Path]:
+    """Return the videos in a folder that has no images and is no prepared set; else ``[path]``."""
+    if not path.is_dir() or is_prepared(path):
+        return [path]
+    files = sorted(path.iterdir(), key=natural_sort_key)
+    videos = [] if any(map(is_image, files)) else list(filter(is_video, files))
+    return videos or [path]
 
 
 def open_recordings(path: Path, preprocess: Preprocess, full_size: bool) -> list[Recording]:

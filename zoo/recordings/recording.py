@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import glob
 import re
 from abc import ABC, abstractmethod
 from array import array
@@ -332,8 +333,10 @@ def is_single_image(path: Path) -> bool:
 def check_exists(path: Path) -> None:
     """Raise FileNotFoundError if there is no such input, before a model is loaded for it."""
     if not path.exists():
+        is_cut = path.name and any(path.parent.glob(f"{glob.escape(path.name)} *"))
+        hint = " Put a name that has spaces in quotes." if is_cut else ""
         raise FileNotFoundError(
-            f"there is no input '{path}'. Give an image, a folder of images, or a video."
+            f"there is no input '{path}'. Give an image, a folder of images, or a video.{hint}"
         )
 
 

@@ -13,6 +13,7 @@ from itertools import count
 from pathlib import Path
 
 import numpy as np
+from numpy.typing import NDArray
 
 from components.data.formats.spreadsheet import escape_cell, unescape_cell
 from registry.io.atomic import atomic_write
@@ -22,7 +23,16 @@ from zoo.results.output_folder import TABLE_SUFFIX
 from zoo.results.tracks import Tracks
 
 SUMMARY_FILE = "predict_summary.tsv"
-COLUMNS = ["name", "frames", "found", "doubtful", "needs_labels", "problem", "recording"]
+COLUMNS = [
+    "name",
+    "frames",
+    "found",
+    "doubtful",
+    "needs_labels",
+    "worst_region",
+    "problem",
+    "recording",
+]
 
 Row = dict[str, str]
 
@@ -32,10 +42,23 @@ def measure_found(tracks: Tracks, is_counted: bool) -> float:
 
     If the number of animals was given, it is the mean over them. Otherwise any animal counts.
     """
+    is_found = _is_found(tracks)
+    return float((is_found if is_counted else is_found.any(axis=1)).mean())
+
+
+def find_worst_region(tracks: Tracks) -> str:
+    """Return the region of the individual that is absent most often; "" if there is none."""
+    if tracks.regions is None or (shares := _is_found(tracks).mean(axis=0)).min() == 1:
+        return ""
+    return tracks.regions.region_of(int(shares.argmin())).name
+
+
+def _is_found(tracks: Tracks) -> NDArray[np.bool_]:
+    """Return (T, N) whether an individual has a point in a predicted frame that was not filled."""
     is_found = np.isfinite(tracks.xy[tracks.predicted][..., 0])
     if tracks.filled is not None:
         is_found &= ~tracks.filled[tracks.predicted]
-    return float(is_found.any(axis=2 if is_counted else (1, 2)).mean())
+    return np.asarray(is_found.any(axis=2))
 
 
 class Summary:
@@ -59,15 +82,16 @@ class Summary:
         found: float,
         doubtful: int,
         needs_labels: bool,
+        worst_region: str = "",
         problem: str = "",
     ) -> None:
         """Add the row of a recording that has a result."""
         cells = frames, f"{found:.4f}", doubtful, "yes" if needs_labels else "no"
-        self._add(name, recording, problem, *map(str, cells))
+        self._add(name, recording, problem, *map(str, cells), escape_cell(worst_region))
 
     def add_failure(self, name: str, recording: Path, error: Exception) -> None:
         """Add the row of a recording that has no new result."""
-        self._add(name, recording, " ".join(str(error).split()), "", "", "", "")
+        self._add(name, recording, " ".join(str(error).split()), "", "", "", "", "")
 
     def _add(self, name: str, recording: Path, problem: str, *figures: str) -> None:
         texts = [escape_cell(text) for text in (name, problem, str(recording.absolute()))]

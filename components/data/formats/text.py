@@ -107,7 +107,9 @@ def read_yaml(path: str | os.PathLike[str], *, is_typed: bool = False) -> Any:
             check_limit(path, depth, MAX_DEPTH, "levels of nesting")
         return yaml.load(text, _UniqueKeyLoader if is_typed else yaml.BaseLoader)
     except yaml.YAMLError as error:
-        raise ValueError(f"'{path}' is not valid YAML: {' '.join(str(error).split())}") from error
+        reason = " ".join(str(error).split())
+        hint = " Use spaces in place of tabs." if "'\\t'" in reason else ""
+        raise ValueError(f"'{path}' is not valid YAML: {reason}{hint}") from error
 
 
 def decode_text(data: bytes, path: str | os.PathLike[str]) -> str:

@@ -7,6 +7,7 @@ from contextlib import closing
 from pathlib import Path
 
 import numpy as np
+import pandas
 import pytest
 
 import zoo
@@ -21,6 +22,7 @@ from zoo.cli import main
 from zoo.cli.web_server import create_server
 
 SIDE, LENGTH, FPS, ENTERS = 272, 160, 30, (0, 30, 50, 0)
+WALL = 12
 CORNERS = SIDE * np.array([(0, 0), (1, 0), (0, 1), (1, 1)])
 
 
@@ -129,19 +131,20 @@ def test_the_guide_gives_the_true_time_in_the_centre_of_four_arenas(tmp_path, mo
     monkeypatch.chdir(tmp_path)
     Path("clips").mkdir()
     trunks = film_arenas("clips/one.mp4", 0, LENGTH)
-    session = RegionSession("clips/one.mp4", "rig.yaml")
-    with closing(session), opened(create_server(PAGE, session.handle_request)) as page:
-        pointer = Pointer(page, 2 * SIDE)
-        for corner in CORNERS[::-1]:
-            pointer.drag(corner, corner + SIDE)
-        pointer.wait()
+    for file, wall in ("rig.yaml", 0), ("floors.yaml", WALL):
+        session = RegionSession("clips/one.mp4", file)
+        with closing(session), opened(create_server(PAGE, session.handle_request)) as page:
+            pointer = Pointer(page, 2 * SIDE)
+            for corner in CORNERS[::-1]:
+                pointer.drag(corner + wall, corner + SIDE - wall)
+            pointer.wait()
     regions = read_regions("rig.yaml").regions
     trunks, corners = trunks[:, ::-1], CORNERS[::-1]
     np.testing.assert_allclose([r.values for r in regions], np.c_[corners, corners + SIDE], atol=1)
 
     guide = (ROOT / "docs/guides/arenas.md").read_text(encoding="utf-8")
     [command] = re.findall(r"^keypoint-zoo (predict .*)", guide, re.M)
-    assert main([*shlex.split(command.replace("clips/two.mp4", "")), "--no-video"]) == 0
+    assert main([*shlex.split(command), "--no-video"]) == 0
     tracks = zoo.Tracks.load("results/one_landmarks.csv")
     assert tracks.individuals == ("arena1", "arena2", "arena3", "arena4")
     inside = tracks.xy - corners[:, None]
@@ -149,12 +152,14 @@ def test_the_guide_gives_the_true_time_in_the_centre_of_four_arenas(tmp_path, mo
     found = tracks.xy[:, :, tracks.names.index("trunk")]
     np.testing.assert_array_equal(np.isnan(found), np.isnan(trunks))
 
-    exec(re.search(r"```python\n(.*?)```", guide, re.S)[1], example := {})
-    depth = (SIDE / 4 - np.abs(trunks - corners - SIDE / 2)).min(axis=-1)  # in the centre
-    seconds, measured = (depth > 0).sum(axis=0) / FPS, list(example["centre_s"].values())
+    exec(re.search(r"```python\n(.*?)```", guide, re.S)[1], {})
+    table, floor = pandas.read_csv("arenas.csv"), SIDE - 2 * WALL
+    np.testing.assert_allclose(table.tracked_s, (LENGTH - np.array(ENTERS[::-1])) / FPS, atol=0.01)
+    depth = (floor / 4 - np.abs(trunks - corners - SIDE / 2)).min(axis=-1)  # in the centre
+    seconds, measured = (depth > 0).sum(axis=0) / FPS, table.centre_s.to_numpy()
     assert seconds.sum() > 2
     # In so short a video, the few frames within a pixel or two of the border do not average out.
     unsure = (np.abs(depth) < 2).sum(axis=0) / FPS
     assert (np.abs(measured - seconds) <= 0.02 * seconds + unsure).all(), (measured, seconds)
-    walked = np.nansum(np.linalg.norm(np.diff(trunks, axis=0), axis=-1), axis=0) * 40 / SIDE
-    np.testing.assert_allclose(list(example["distance_cm"].values()), walked, rtol=0.15)
+    walked = np.nansum(np.linalg.norm(np.diff(trunks, axis=0), axis=-1), axis=0) * 40 / floor
+    np.testing.assert_allclose(table.distance_cm, walked, rtol=0.15)

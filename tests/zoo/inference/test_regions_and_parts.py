@@ -304,6 +304,28 @@ def read_summary():
         return [tuple(row.values())[:5] for row in csv.DictReader(file, delimiter="\t")]
 
 
+def test_a_folder_of_videos_stands_for_each_and_the_summary_names_the_worst_region(predict):
+    Path("week").mkdir()
+    for name, absent in ("day 10", 1), ("day 2", None):
+        poses = np.array([[[(54, 40), (26, 40)], [(154, 40), (126, 40)]]] * 4, float)
+        images = [
+            draw(each[:1] if absent == t else each, (200, 80)) for t, each in enumerate(poses)
+        ]
+        write_video(f"week/{name}.mp4", images, 25)
+    arenas = [
+        {"name": name, "rectangle": {"left": x, "top": 0, "right": x + 99, "bottom": 79}}
+        for name, x in (("a", 0), ("=b", 100))
+    ]
+    Path("two.yaml").write_text(json.dumps({"width": 200, "height": 80, "regions": arenas}))
+    assert predict("week --regions two.yaml --no-video") == 0
+    table = pandas.read_csv("out/predict_summary.tsv", sep="\t", keep_default_na=False)
+    assert list(zip(table.name, table.worst_region)) == [("day 10", "'=b"), ("day 2", "")]
+    sources = [Path(each.source).name for each in zoo.predict_recordings(make_model(), "week")]
+    assert sources == ["day 2.mp4", "day 10.mp4"]
+    with pytest.raises(FileNotFoundError, match="in quotes"):
+        zoo.predict(make_model(), "week/day")
+
+
 def test_the_summary_lists_the_worst_first_also_after_further_calls(predict):
     for name, num_absent in (("good", 0), ("=half", 5), ("empty", 10)):
         poses = truth()[:10, 1:2]
