@@ -125,9 +125,21 @@ def build_model(cfg: Mapping[str, Any], *, to_fill: bool = False) -> Any:
             return func(*args, **(kwargs or {}))
 
     with MemoryLimit():
-        return build(
+        pipeline = build(
             without_pretrained(cfg["model"]) if to_fill else cfg["model"], "model", "pipelines"
         )
+    if not to_fill:
+        _init_weights(pipeline)
+    return pipeline
+
+
+def _init_weights(module: Any) -> None:
+    """Apply the ``init_cfg`` of mmengine's ``BaseModule``s in a module, as its ``Runner`` does."""
+    if hasattr(module, "init_cfg") and hasattr(module, "init_weights"):
+        module.init_weights()  # it also calls those of its children
+    else:
+        for child in getattr(module, "children", tuple)():
+            _init_weights(child)
 
 
 def _total_memory_bytes() -> int:
@@ -269,7 +281,8 @@ def find_role(name: Any, path: str, slot: Any = None) -> Role:
         owners = owners or [role.name for role in ROLES.values() if role.find(name)][:1]
         if not owners:
             hint = did_you_mean(name, [known for role in roles for known in role.class_names()])
-            advice = " Register its class in `registry`, and name its module in custom_imports."
+            where = f"registry.{roles[0].name.upper()}" if accepted else "`registry`"
+            advice = f" Register its class in {where}, and name its module in custom_imports."
             kind = roles[0].singular if accepted else "component"
             raise ConfigError(
                 f"{path}: there is no {kind} '{name}'.{hint if 'Did you' in hint else advice}"

@@ -118,7 +118,9 @@ def did_you_mean(word: str, options: Iterable[str]) -> str:
     shared = [prefix for prefix in prefixes if all(name.startswith(prefix) for name in known)]
     prefix_length = max(map(len, shared), default=0)
     suffixes = [name[prefix_length:] for name in known]
-    matches = difflib.get_close_matches(word[prefix_length:], suffixes, n=1, cutoff=0.6)
+    rest = word[prefix_length:]
+    matches = [name for name in suffixes if name.lower() == rest.lower()]
+    matches = matches or difflib.get_close_matches(rest, suffixes, n=1, cutoff=0.6)
     if matches:
         return f" Did you mean '{word[:prefix_length]}{matches[0]}'?"
     return f" Known: {', '.join(known[:12])}{', ...' if len(known) > 12 else ''}." if known else ""

@@ -151,7 +151,7 @@ def import_local(modules: Sequence[str], saved_dirs: Iterable[Path] = ()) -> Non
         if module in sys.modules:
             continue
         prefix = f"plugins: cannot import '{module}'"
-        advice = "Add the folder that contains it to PYTHONPATH."
+        advice = "Add the folder that contains it to PYTHONPATH, or run `python -m zoo` in it."
         parts = module.split(".")
         with plugin_context(prefix, advice):
             files = [find_module_file(".".join(parts[:end])) for end in range(1, len(parts) + 1)]

@@ -45,7 +45,10 @@ def init_config_names(cfg: Mapping[str, Any]) -> list[str]:
     )
     for name in names:
         if not re.fullmatch(r"\w[\w.-]*", name):
-            raise ConfigError(f"train.init: {name!r} is not the name of a config.")
+            raise ConfigError(
+                f"train.init: {name!r} is not the name of a config. To start from a run, put its "
+                "folder beside the work directory, and give only that folder's name."
+            )
     return names
 
 

@@ -28,7 +28,7 @@ UNSUPPORTED_KEYS = {
     "work_dir": "Give --work-dir, or the argument work_dir in Python",
     "resume": "Give --resume, or resume='auto' in Python",
     "launcher": "Give --launcher",
-    "load_from": "Set train.init, or give --resume CHECKPOINT",
+    "load_from": "Set train.init=dict(pipeline='NAME') for a run's folder beside the new one",
     "compile": "Set train.compile",
     "sync_bn": "Set train.sync_batch_norm",
     "activation_checkpointing": "Set train.checkpointing",
@@ -181,6 +181,8 @@ def _check_optim_wrapper(wrapper: Mapping[str, Any]) -> None:
             f"optim_wrapper: {kind[0]} with dtype={kind[1]!r} is not supported. Use OptimWrapper, "
             "or AmpOptimWrapper with dtype='bfloat16'."
         )
+    if isinstance(optimizer := wrapper.get("optimizer"), Mapping) and set(optimizer) == {"lr"}:
+        raise ConfigError("optim_wrapper.optimizer has no 'type'. Give one, or set train.lr.")
     if "optimizer" in wrapper:
         check_has_type(wrapper["optimizer"], "optim_wrapper.optimizer")
     for key in ("paramwise_cfg", "clip_grad"):

@@ -152,6 +152,15 @@ def check_resumable(
             f"{file} was trained with a different {changed}. Resume with its own config "
             f"({work_dir}/config.json), or start a new run in another --work-dir."
         )
+    old_lr, new_lr = (
+        get_optimizer_config(config).get("lr") or dict(config.get("train") or {}).get("lr")
+        for config in (saved_cfg, cfg)
+    )
+    if old_lr != new_lr:
+        return (
+            f"the learning rate was {old_lr} up to iteration {iteration}, and is {new_lr} from "
+            f"there on, before its schedule. {work_dir}/config.json now has the new one"
+        )
     schedulers = [as_list(config.get("param_scheduler")) for config in (saved_cfg, cfg)]
     lengthened = dict(saved_cfg.get("train") or {}).get("iterations") != max_iters
     if json.dumps(schedulers[0]) != json.dumps(schedulers[1]) or (

@@ -68,6 +68,12 @@ class TrainModule(BaseModel):  # type: ignore[misc]
             outputs = self.pipeline(batch)
         with torch.autocast(device.type, enabled=False):
             values = {f"loss_{name}": loss(outputs, batch) for name, loss in self.losses.items()}
+            for name, value in zip(self.losses, values.values()):
+                if not isinstance(value, Tensor):
+                    raise ConfigError(
+                        f"losses.{name} returns a {type(value).__name__}. Return one scalar "
+                        "tensor, and make each further term a loss of its own."
+                    )
             render, target = outputs.render, batch.target
             if render is not None and target is not None and render.shape == target.shape:
                 values["pixel_error"] = (render.detach().to(target) - target).abs().mean()

@@ -2,13 +2,16 @@
 
 import json
 import logging
+from functools import partial
 
 import pytest
 import torch
+from mmengine.model import BaseModule
 from torch import nn
 
 import registry
 import zoo
+from registry.build import build_model
 from registry.io import checkpoint
 from tests.support.runs import THREE_POINTS, write_config
 from zoo.errors import ZooError
@@ -77,6 +80,44 @@ def test_its_run_and_its_package_give_the_same_points(job, tmp_path):
     del registry.ENCODERS.module_dict["Plain"]
     with pytest.raises(ZooError, match="Import the module that registers it"):
         zoo.load(tmp_path / "package")
+
+
+def test_a_loaded_run_is_saved_without_its_config(job, tmp_path):
+    zoo.save(model := zoo.load(tmp_path / "run"), tmp_path / "saved", name="plain", license="mit")
+    torch.testing.assert_close(zoo.load(tmp_path / "saved").state_dict(), model.state_dict())
+
+
+def test_a_run_starts_from_another_and_says_if_it_resumes_at_another_rate(job, tmp_path):
+    options = {"train.init": {"pipeline": "run"}, "train.lr": 1e-12}
+    second = registry.train(registry.load_config(job.cfg, options), tmp_path / "second")
+    for started, trained in zip(second.evaluated().parameters(), job.evaluated().parameters()):
+        torch.testing.assert_close(started, trained)
+    longer = registry.load_config(job.cfg, {"train.iterations": 3, "train.lr": 0.5})
+    registry.train(longer, tmp_path / "run", resume="auto")
+    log = (tmp_path / "run/log.txt").read_text()
+    assert "the learning rate was 0.001 up to iteration 2, and is 0.5" in log
+
+
+def test_init_cfg_applies_and_a_loss_that_returns_a_dict_is_named(job, tmp_path, request):
+    class Constant(BaseModule):
+        def __init__(self):
+            super().__init__({"type": "Constant", "layer": "Conv2d", "val": 0.25})
+            self.conv = nn.Conv2d(3, 3, 1)
+
+        def forward(self, images):
+            return self.conv(images)
+
+    class Terms(nn.Module):
+        def forward(self, outputs, batch):
+            return {"first": outputs.landmarks.xy.mean()}
+
+    for role, cls in (registry.ENCODERS, Constant), (registry.LOSSES, Terms):
+        role.register_module()(cls)
+        request.addfinalizer(partial(role.module_dict.pop, cls.__name__))
+    cfg = {"model": {**job.cfg["model"], "encoder": {"type": "Constant"}}}
+    assert (build_model(cfg).encoder.conv.weight == 0.25).all()
+    with pytest.raises(registry.ConfigError, match=r"losses\.mine returns a dict"):
+        registry.train({**job.cfg, "losses": {"mine": {"type": "Terms"}}}, tmp_path / "terms")
 
 
 def test_a_checkpoint_imports_nothing(job, tmp_path):

@@ -286,7 +286,7 @@ def model_page(catalogue: Iterable[zoo.Entry]) -> Iterator[str]:
     yield f"## {FOR_USE}"
     yield _wrap(
         "These models are tested on recordings of other labs, which they have not learned from. "
-        "Where a name has several versions, take the latest. The earlier ones stay for the programs "
+        "Where a name has several versions, take the latest. The earlier ones stay for programs "
         "that use them. Compare versions by their scores in other labs, since each has its own "
         "generated test images."
     )

@@ -75,6 +75,8 @@ class Parser(argparse.ArgumentParser):
             self.error(f"{'/'.join(action.option_strings)} cannot be '{value}'.{hint}")
         label = action.metavar or action.dest
         noun = "command" if label == argparse.SUPPRESS else str(label).lower()
+        if noun == "command" and value == "test":  # as mmpose calls it
+            hint = " To score a checkpoint, use `evaluate CONFIG --checkpoint FILE`."
         self.error(f"there is no {noun} '{value}'.{hint}")
 
 

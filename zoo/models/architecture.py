@@ -107,7 +107,8 @@ def _check_component(type_: Any, name: str, origins: Sequence[Mapping[str, str]]
         if not role:
             raise MissingArchitectureError(
                 f"Entry '{name}' needs the class '{type_[:80]}', which is not registered. Import "
-                "the module that registers it before zoo.load."
+                "the module that registers it before zoo.load. For the commands, install that "
+                "module as a plugin; `keypoint-zoo new-plugin` writes the files of one."
             )
     if role not in MODEL_ROLES:
         raise IntegrityError(

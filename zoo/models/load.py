@@ -226,6 +226,7 @@ def _load_run(path: str, overrides: Mapping[str, Any] | None, strict: bool) -> M
     )
     model.keypoints["edges"] = [list(edge) for edge in model.limbs()]  # they may be learned
     model.ood_detector = load_ood_detector(run.checkpoint.parent / "usual.json")
+    model.run_config = None if overrides else dict(run.config)
     _prepare_for_inference(model)
     return model
 

@@ -27,8 +27,8 @@ def to_part(frames: slice | range | None) -> range | None:
     if not 0 <= start < min(stop, END) or not 1 <= step < END:
         text = ":".join("" if value is None else str(value) for value in given).removesuffix(":")
         raise ValueError(
-            f"--frames {text} needs a start of 0 or more, a stop above it, and a step of 1 or more. "
-            "These count frames, not seconds."
+            f"--frames {text} needs a start of 0 or more, a stop above it, and a step of 1 or "
+            "more. These count frames, not seconds."
         )
     return None if (start, stop, step) == (0, END, 1) else range(start, min(stop, END), step)
 

@@ -23,16 +23,8 @@ from zoo.results.output_folder import TABLE_SUFFIX
 from zoo.results.tracks import Tracks
 
 SUMMARY_FILE = "predict_summary.tsv"
-COLUMNS = [
-    "name",
-    "frames",
-    "found",
-    "doubtful",
-    "needs_labels",
-    "worst_region",
-    "problem",
-    "recording",
-]
+COLUMNS = ["name", "frames", "found", "doubtful", "needs_labels", "worst_region"]
+COLUMNS += ["problem", "recording"]
 
 Row = dict[str, str]
 

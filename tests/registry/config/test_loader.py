@@ -320,7 +320,8 @@ def test_a_missing_local_plugin(config):
     config.write_text(SMALL + 'plugins = ["no_such_module_of_mine"]\n')
     assert error_of(config) == (
         "plugins: cannot import 'no_such_module_of_mine': ModuleNotFoundError: No module named "
-        "'no_such_module_of_mine'. Add the folder that contains it to PYTHONPATH."
+        "'no_such_module_of_mine'. Add the folder that contains it to PYTHONPATH, or run "
+        "`python -m zoo` in it."
     )
 
 

@@ -60,7 +60,7 @@ def save(
         license: the Hub's name of the weights' licence: ``apache-2.0``, ``cc-by-nc-4.0``,
             ``other``.
         license_text: its text; required for ``other``.
-        cfg: the resolved training config that the model was built from.
+        cfg: the resolved training config that the model was built from; a loaded one knows it.
         evaluation: results, rows of evaluation.json.
         training: facts about the run: dataset, steps, seed, hardware ... Pretrained backbones and
             their licences are added as ``pretrained``.
@@ -87,6 +87,7 @@ def save(
     schema.check_name(name, "name")
     schema.check_license(license, license_text is not None, f"'{name}'")
     package_writer.check_destination(dest, overwrite)
+    cfg = cfg or getattr(model, "run_config", None)
     architecture, preprocess, keypoints = _describe_model(model, cfg, name)
     with torch.random.fork_rng(devices=[]):
         rebuilt = build_architecture(architecture, name)
