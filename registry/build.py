@@ -10,6 +10,8 @@ from copy import deepcopy
 from types import UnionType
 from typing import Any, Literal, Union, get_args, get_origin
 
+from mmengine.logging import MMLogger
+
 from registry._compat.configs import component_name, translate_component
 from registry._compat.import_paths import keep_old_names
 from registry._compat.signatures import accepts_old_names
@@ -136,7 +138,13 @@ def build_model(cfg: Mapping[str, Any], *, to_fill: bool = False) -> Any:
 def _init_weights(module: Any) -> None:
     """Apply the ``init_cfg`` of mmengine's ``BaseModule``s in a module, as its ``Runner`` does."""
     if hasattr(module, "init_cfg") and hasattr(module, "init_weights"):
-        module.init_weights()  # it also calls those of its children
+        logger = MMLogger.get_current_instance()
+        level = logger.level
+        logger.setLevel("WARNING")  # or it lists every parameter on stdout, also under --json
+        try:
+            module.init_weights()  # it also calls those of its children
+        finally:
+            logger.setLevel(level)
     else:
         for child in getattr(module, "children", tuple)():
             _init_weights(child)
