@@ -22,7 +22,7 @@ from zoo.cli import main
 from zoo.cli.web_server import create_server
 
 SIDE, LENGTH, FPS, ENTERS = 272, 160, 30, (0, 30, 50, 0)
-WALL = 12
+WALL = 4
 CORNERS = SIDE * np.array([(0, 0), (1, 0), (0, 1), (1, 1)])
 
 
