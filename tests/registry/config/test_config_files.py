@@ -114,7 +114,7 @@ def test_configs_that_start_from_each_other(tmp_path):
 @pytest.mark.parametrize("name", ["../up", "/tmp/x", "a/b", "", ".", "a\0b", "a\nb"])
 def test_an_origin_is_a_plain_name(name, pose):
     line = refused(pose, {"train.init": {"bottleneck": name}})
-    assert line == f"train.init: {name!r} is not the name of a config."
+    assert line.startswith(f"train.init: {name!r} is not the name of a config. To start from a run")
 
 
 MISTAKES = [

@@ -390,6 +390,7 @@ def test_predict_takes_every_kind_of_model(ask, answer, model, tmp_path):
         "found": 1.0,
         "filled": 0,
         "summary": None,
+        "worst_region": "",
         "landmarks": keypoints["count"],
     }
     head, line = (tmp_path / "one/a_landmarks.csv").read_text().splitlines()
