@@ -133,9 +133,9 @@ class Assembler:
             detector = build(plan.detector.config, f"model.{DETECTOR}", "detectors")
             detector.load_state_dict(plan.detector.weights)
             model.instance_detector = detector
-            own = plan.recipe.model.get(THRESHOLDS_KEY) or {}
-            if thresholds := {**plan.detector.thresholds, **own}:
-                cfg["model"][THRESHOLDS_KEY] = thresholds
+            if thresholds := plan.detector.thresholds:
+                own = cfg["model"].get(THRESHOLDS_KEY) or {}
+                cfg["model"][THRESHOLDS_KEY] = {**thresholds, **own}
             if node := plan.recipe.model.get("tracker"):
                 cfg["model"]["tracker"] = node
                 model.tracker = build(node, "model.tracker", "trackers")

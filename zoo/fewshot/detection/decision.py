@@ -18,6 +18,7 @@ from registry.errors import ConfigError, format_error
 from registry.io import checkpoint
 from registry.runtime import shell
 from registry.runtime.progress import log_to, write_line
+from registry.thresholds import THRESHOLDS_KEY
 from zoo.fewshot.config_options import MIN_FRAMES_FOR_UPRIGHT, UPRIGHT_ROTATION_DEG, is_upright
 from zoo.fewshot.detection.crops import InstanceCrops
 from zoo.fewshot.detection.detector_training import RUN_DIR, Targets, build_detector, train_detector
@@ -55,7 +56,7 @@ class TrainedDetector(NamedTuple):
         config, weights: of a component of the role ``detectors``.
         crops: the set that the keypoint networks must learn from; None if the given one serves.
         single: whether every labelled frame shows one animal.
-        thresholds: the ``predict_thresholds`` that decide whether an animal is present.
+        thresholds: the ``predict_thresholds`` of the recipe, and those of presence.
     """
 
     config: dict[str, Any]
@@ -142,7 +143,9 @@ def learn_detector(
             about = {"detector": config, "new_crops": needs_crops, "labels": digest}
             about["on_trunks"] = not single
             detector = build_detector(config, weights)
-            about["thresholds"] = choose_thresholds(detector, store, frames, empty, single)
+            presence = choose_thresholds(detector, store, frames, empty, single)
+            # Stored here, so that a finished fit keeps its points if the recipe changes.
+            about["thresholds"] = {**presence, **(recipe.model.get(THRESHOLDS_KEY) or {})}
             folder.mkdir(parents=True, exist_ok=True)
             checkpoint.save({"config": json.dumps(about), "model": weights}, file)
             discard_checkpoint(folder / RUN_DIR)
