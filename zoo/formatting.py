@@ -15,6 +15,17 @@ def format_number(value: Any) -> str:
     return f"{value:.4g}" if isinstance(value, float) else str(value)
 
 
+def format_apart(first: float, second: float) -> tuple[str, str]:
+    """Return two numbers with three decimals, or with as many more as tell them apart.
+
+    Example:
+        >>> format_apart(0.5, 0.8), format_apart(0.79996, 0.8)
+        (('0.500', '0.800'), ('0.79996', '0.80000'))
+    """
+    texts = [(f"{first:.{decimals}f}", f"{second:.{decimals}f}") for decimals in range(3, 10)]
+    return next((pair for pair in texts if pair[0] != pair[1]), texts[0])
+
+
 def to_json(value: Any) -> Any:
     """Return a value as plain JSON types; numbers that are not finite become null."""
     if dataclasses.is_dataclass(value) and not isinstance(value, type):

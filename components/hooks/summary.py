@@ -250,18 +250,17 @@ def find_last_panel(job: Any) -> dict[str, str]:
 def suggest_commands(job: Any) -> list[str]:
     """Return likely next commands, ready to be pasted."""
     pipeline, work_dir = job.module.pipeline, shell.quote(str(job.work_dir))
-    lines = ["next:"]
+    lines, program = ["next:"], shell.program_for(job.cfg)
+    statistics = job.work_dir / "usual.json"
     if pipeline.infers:
-        lines.append(
-            f"  {out_of_distribution.predict_command(job.work_dir, job.work_dir / 'usual.json')}"
-        )
+        lines.append(f"  {out_of_distribution.predict_command(job.work_dir, statistics, program)}")
     # beside a pose prior, the decoder only serves to train the detector, and its pictures are poor
     if hasattr(pipeline, "animator") and getattr(pipeline, "prior", None) is None:
-        usual = out_of_distribution.load_ood_detector(job.work_dir / "usual.json")
+        usual = out_of_distribution.load_ood_detector(statistics)
         follows = getattr(pipeline, "working_size", None) and usual is not None and usual.room
         video = "YOUR_VIDEO --crop" if follows else "YOUR_VIDEO"
-        lines.append(f"  keypoint-zoo animate {work_dir} IMAGE {video} --out animation.mp4")
-    lines.append(f"  keypoint-zoo publish {work_dir} --license YOUR_LICENSE --dry-run")
+        lines.append(f"  {program} animate {work_dir} IMAGE {video} --out animation.mp4")
+    lines.append(f"  {program} publish {work_dir} --license YOUR_LICENSE --dry-run")
     return lines
 
 

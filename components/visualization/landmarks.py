@@ -70,20 +70,19 @@ def draw_landmarks(
         index for index in visible_indices if index < len(names) and not names[index].isdecimal()
     ]
     label_positions = (points // 16 + radius // 12).tolist()
-    _write_names(
-        image, [(names[index], label_positions[index]) for index in named], max(side / 1600, 0.35)
-    )
+    write_names(image, [(names[index], label_positions[index]) for index in named])
     for index in visible_indices:  # last, so that no name hides a point
         colour = palette[index].tolist()
         cv2.circle(image, tuple(points[index].tolist()), radius, colour, -1, cv2.LINE_AA, 4)
     return image
 
 
-def _write_names(image: np.ndarray, names: Sequence[tuple[str, list[int]]], scale: float) -> None:
+def write_names(image: np.ndarray, names: Sequence[tuple[str, list[int]]]) -> None:
     """Write each name at its position (x, y), or up to two lines lower to avoid another one.
 
     A name that does not fit is omitted, since overlapping names cannot be read.
     """
+    scale = max(max(image.shape[:2]) / 1600, 0.35)
     line_height, occupied = round(30 * scale), list[tuple[int, int, int]]()
     for name, (x, y) in sorted(names, key=lambda item: item[1][1]):
         width = text_width(name, scale)

@@ -2,7 +2,8 @@
 
 ``train.init`` maps a part of the model to an init config: ``config``, or ``config:part`` if the
 part has another name there (``pipeline`` is the whole model). Init configs are trained first, and a
-resolved config stores them under ``origins``. These options apply to both runs:
+resolved config stores them under ``origins``. The name of a finished run or the path of a
+checkpoint can stand for the config. These options apply to a run and to its init config:
 
 - a top-level variable (``image_size``) that both files assign;
 - ``model.PART.x``, if PART is initialised from the init config. It changes the same part there, so
@@ -25,6 +26,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
+from pathlib import Path
 from typing import Any
 
 from registry.config.runner_keys import RUNNER_KEYS
@@ -32,22 +34,46 @@ from registry.errors import ConfigError
 
 OPTION_PREFIX = "origins."
 DATA_ROOT_KEYS = ("data.train.root", "data.train.frame_dataset.root")
+CHECKPOINT_SUFFIX = ".pth"
+
+
+def split_reference(reference: str) -> tuple[str, str]:
+    """Return the config, run or checkpoint that a value of ``train.init`` names, and the part.
+
+    Example:
+        >>> split_reference("imm_bbc:encoder"), split_reference("C:/runs/best.pth")
+        (('imm_bbc', 'encoder'), ('C:/runs/best.pth', ''))
+    """
+    if match := re.fullmatch(rf"(.*{re.escape(CHECKPOINT_SUFFIX)})(?::([\w.]*))?", reference):
+        return match[1], match[2] or ""
+    name, _, part = reference.partition(":")
+    return name, part
+
+
+def init_sources(cfg: Mapping[str, Any]) -> list[str]:
+    """Return the configs, runs and checkpoints that a config starts from, without duplicates."""
+    return list(dict.fromkeys(split_reference(each)[0] for each in _get_init_mapping(cfg).values()))
+
+
+def checkpoint_path(source: str, init_root: Path) -> Path:
+    """Return the checkpoint of one of :func:`init_sources`; ``init_root`` holds the runs."""
+    in_run = init_root / source / "last.pth"
+    is_file = source.endswith(CHECKPOINT_SUFFIX) and not in_run.is_file()
+    return Path(source).expanduser() if is_file else in_run
 
 
 def init_config_names(cfg: Mapping[str, Any]) -> list[str]:
-    """Return the names of the configs that a config starts from, without duplicates.
+    """Return the names of the configs and runs that a config starts from, without duplicates.
 
     Raises:
         ConfigError: a name is not a plain file name, which the folder of its run needs.
     """
-    names = list(
-        dict.fromkeys(target.partition(":")[0] for target in _get_init_mapping(cfg).values())
-    )
+    names = [name for name in init_sources(cfg) if not name.endswith(CHECKPOINT_SUFFIX)]
     for name in names:
         if not re.fullmatch(r"\w[\w.-]*", name):
             raise ConfigError(
-                f"train.init: {name!r} is not the name of a config. To start from a run, put its "
-                "folder beside the work directory, and give only that folder's name."
+                f"train.init: {name!r} is not the name of a config. To start from a run, give "
+                "its checkpoint, as in work_dirs/first/last.pth."
             )
     return names
 
@@ -119,7 +145,7 @@ def _map_key(key: str, cfg: Mapping[str, Any], name: str, init_cfg: Mapping[str,
     """Return the keys of an init config that correspond to a key of the run; may be empty."""
     init_keys = []
     for part, value in _get_init_mapping(cfg).items():
-        config_name, _, source_part = value.partition(":")
+        config_name, source_part = split_reference(value)
         prefix, init_prefix = (
             "model" if part_name == "pipeline" else f"model.{part_name}"
             for part_name in (part, source_part or part)

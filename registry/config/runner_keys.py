@@ -28,7 +28,7 @@ UNSUPPORTED_KEYS = {
     "work_dir": "Give --work-dir, or the argument work_dir in Python",
     "resume": "Give --resume, or resume='auto' in Python",
     "launcher": "Give --launcher",
-    "load_from": "Set train.init=dict(pipeline='NAME') for a run's folder beside the new one",
+    "load_from": "Set train.init=dict(pipeline='FILE.pth')",
     "compile": "Set train.compile",
     "sync_bn": "Set train.sync_batch_norm",
     "activation_checkpointing": "Set train.checkpointing",

@@ -96,7 +96,7 @@ class Train:
         ema: decay of the weights' moving average, which is then evaluated; None to disable it.
         init: part of the pipeline -> config whose trained weights it starts from
             (``{"bottleneck": "keypointgan_h36m_regressor"}``), trained first if necessary;
-            ``"config:part"`` if the part has another name there.
+            or the path of a ``.pth`` file. Add ``":part"`` if the part has another name there.
         amp: autocast to bfloat16.
         compile: compile the pipeline with torch.compile.
         sync_batch_norm: batch norm over the batches of all processes, as in FOMM; needs several

@@ -202,14 +202,16 @@ def load_ood_detector(source: Mapping[str, Any] | Path | None) -> OodDetector | 
     return OodDetector(**source) if source else None
 
 
-def predict_command(ref: str | Path, source: Mapping[str, Any] | Path | None) -> str:
+def predict_command(
+    ref: str | Path, source: Mapping[str, Any] | Path | None, program: str = shell.PROGRAM
+) -> str:
     """Return the command that runs a model on a video.
 
     ``source`` is as for :func:`load_ood_detector`.
     """
     detector = load_ood_detector(source)
     crop = " --crop" if detector is not None and detector.room else ""
-    return f"keypoint-zoo predict {shell.quote(str(ref))} YOUR_VIDEO{crop} --out results/"
+    return f"{program} predict {shell.quote(str(ref))} YOUR_VIDEO{crop} --out results/"
 
 
 def warn_out_of_distribution(remarks: Sequence[str], where: str = "", hint: str = "") -> None:

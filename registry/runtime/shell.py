@@ -6,7 +6,15 @@ import re
 import shlex
 import subprocess
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+PROGRAM = "keypoint-zoo"
+
+
+def program_for(cfg: Mapping[str, Any]) -> str:
+    """Return how commands on a config's run begin; only ``python -m`` finds the user's modules."""
+    return "python -m zoo" if cfg.get("plugins") else PROGRAM
 
 
 def quote(argument: str) -> str:

@@ -197,7 +197,13 @@ def _check_reads(name: str, loss: Any, outputs: Outputs, batch: Batch) -> None:
             output_fields[owner] = getattr(outputs, owner)
     batch_fields = output_fields.pop("batch")
     with check_step(name, "what it reads (all of 'reads')"):
-        loss(Outputs(**output_fields), Batch(**batch_fields))
+        try:
+            loss(Outputs(**output_fields), Batch(**batch_fields))
+        except MissingFieldError as error:  # whose advice is for a config, not for the class
+            raise AssertionError(
+                f"{str(error).partition(';')[0]}, because 'reads' does not name it. List every "
+                "field that the loss needs, as in reads = ('landmarks', 'batch.target')."
+            ) from error
     for field in loss.reads:
         owner, _, subfield = field.partition(".")
         fewer_outputs, fewer_batch = dict(output_fields), dict(batch_fields)

@@ -17,6 +17,7 @@ from torch import distributed as dist
 from torch.optim.swa_utils import AveragedModel
 
 from registry.build import build, build_model
+from registry.config import init_from
 from registry.config.input_size import get_image_size
 from registry.config.sections import Data, Train, parse_section
 from registry.data.feature_cache import FeatureCache, use_feature_cache
@@ -163,9 +164,9 @@ class Job:
     def _load_init_weights(self, pipeline: nn.Module) -> None:
         """Load the parts that start from the trained weights of another config."""
         for part, reference in self.settings.init.items():
-            name, _, source = reference.partition(":")
+            name, source = init_from.split_reference(reference)
             module = get_submodule(pipeline, part)
-            path = self.init_root / name / "last.pth"
+            path = init_from.checkpoint_path(name, self.init_root)
             checkpoint.load_submodule(
                 module, checkpoint.load(path), source or part, f"train.init.{part}: {path}"
             )

@@ -79,9 +79,15 @@ def _pending_runs(
 ) -> Iterator[tuple[str, Mapping[str, Any]]]:
     """Yield a config and all init configs still to be trained, each with its option prefix."""
     yield prefix, cfg
-    for name in init_from.init_config_names(cfg):
+    for name in init_from.init_sources(cfg):
         if name not in cfg.get("origins", {}):  # it has no config, so it cannot be trained here
-            checkpoint.load(init_root / name / "last.pth")
+            if not (path := init_from.checkpoint_path(name, init_root)).is_file():
+                raise ConfigError(
+                    f"train.init: there is no checkpoint '{path}'. Give the name of a config, or "
+                    "the path of a .pth file. For a model of the zoo, see 'Start from another "
+                    "config' in docs/reference/configs.md."
+                )
+            checkpoint.load(path)
     for name, folder, init_cfg in untrained_init_configs(cfg, work_dir, init_root):
         yield from _pending_runs(init_cfg, folder, folder.parent, f"{prefix}origins.{name}.")
 

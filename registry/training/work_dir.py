@@ -111,7 +111,11 @@ def remove_results(work_dir: Path, iteration: int | None = None) -> None:
 
 
 def resume_command(
-    config: str | Path, work_dir: str | Path, *flags: str, options: Sequence[str] = ()
+    config: str | Path,
+    work_dir: str | Path,
+    *flags: str,
+    options: Sequence[str] = (),
+    program: str = shell.PROGRAM,
 ) -> str:
     """Return the command that resumes a run, quoted for the shell.
 
@@ -120,20 +124,14 @@ def resume_command(
         work_dir: of the run.
         flags: other flags of the command that started it, such as ``--amp``.
         options: its ``--cfg-options``.
+        program: how the command begins.
 
     Example:
         >>> resume_command("mice.py", "runs/1", options=["image_size=32"])
         'keypoint-zoo train mice.py --work-dir runs/1 --resume --cfg-options image_size=32'
     """
-    command = [
-        "keypoint-zoo",
-        "train",
-        str(config),
-        "--work-dir",
-        str(work_dir),
-        *flags,
-        "--resume",
-    ]
+    command = [*program.split(), "train", str(config), "--work-dir", str(work_dir), *flags]
+    command.append("--resume")
     return shell.join([*command, "--cfg-options", *options] if options else command)
 
 

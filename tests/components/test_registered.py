@@ -14,7 +14,7 @@ from torch import nn
 
 import registry
 from registry import ROLES, ConfigError
-from registry.contract import Encoding
+from registry.contract import Encoding, need
 from registry.testing.checks import find_style_problems
 from tests.support.cases import for_each
 from tests.support.paths import ROOT
@@ -386,6 +386,17 @@ class Brightness(nn.Module):
 def test_a_loss_is_told_how_to_read_its_fields(reads, text, registered, monkeypatch):
     monkeypatch.setattr(Brightness, "reads", reads)
     assert text in fault_of(registered(Brightness, role="losses"))
+
+
+def test_a_loss_is_told_to_name_what_it_reads(registered):
+    class Undeclared(Brightness):
+        """A loss that needs more than it says."""
+
+        def forward(self, outputs, batch):
+            return need(outputs, "render").mean() + need(batch, "target").mean()
+
+    fault = fault_of(registered(Undeclared, role="losses"))
+    assert "Outputs.render is missing, because 'reads' does not name it." in fault
 
 
 class Opaque(nn.Module):

@@ -13,6 +13,7 @@ from registry.runtime.progress import track_progress, write_line
 from zoo.annotate.whole_frames import iter_estimates, uses_detector
 from zoo.fewshot.batch_predict import predict_keypoints
 from zoo.fewshot.label_table import Array, FrameId
+from zoo.formatting import format_apart
 from zoo.inference.chain.estimates import Estimates
 from zoo.models.model import Model
 
@@ -100,9 +101,10 @@ def _find_low_scores(
     for file, found in zip(files, _predict_groups(data, samples, model, "checking recordings")):
         scores = np.array([_mean_score(each) for each in found])
         if len(scores) and scores.mean() < model.min_mean_score:
+            mean, least = format_apart(scores.mean(), model.min_mean_score)
             write_line(
                 f"{file} needs labels: its mean score in {len(scores)} frames is "
-                f"{scores.mean():.3f}, and the model expects at least {model.min_mean_score:.3f}."
+                f"{mean}, and the model expects at least {least}."
             )
             clips += recordings[file]
     return sorted(clips), sum(map(len, samples))

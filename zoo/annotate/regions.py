@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
 from components.data.formats.regions import Regions, parse_regions, read_regions, write_regions
 from components.data.media.files import is_image
 from components.data.store.reader import is_prepared
+from registry.data.loader import evenly_spaced
 from registry.io.folders import claim_file, sha256
 from zoo.annotate.serving import SerialSession, encode_jpeg
 from zoo.recordings.recording import ImageRecording, VideoRecording, check_exists
@@ -43,7 +45,10 @@ class RegionSession(SerialSession):
         if not (images := [frame.image for frame in source.sample(NUM_FRAMES)]):
             raise OSError(f"no frame of '{recording}' can be read. Give another recording.")
         self._size = images[0].shape[1], images[0].shape[0]
-        self._images = [encode_jpeg(image) for image in images if image.shape == images[0].shape]
+        numbers = evenly_spaced(source.expected_length() or len(images), len(images))
+        shown = [pair for pair in zip(numbers, images) if pair[1].shape == images[0].shape]
+        self._images = [encode_jpeg(image) for _, image in shown]
+        self._captions = [_describe_frame(number, source.stated_fps()) for number, _ in shown]
         self.regions: Regions | None = None
         super().__init__()
         self._load()
@@ -57,6 +62,7 @@ class RegionSession(SerialSession):
                     "file": str(self.file),
                     "size": self._size,
                     "frames": len(self._images),
+                    "captions": self._captions,
                     "regions": self.regions.to_dict()["regions"] if self.regions else [],
                     "revision": revision,
                 }
@@ -88,3 +94,9 @@ class RegionSession(SerialSession):
                 write_regions(self.file, regions)
             self.regions = regions
             return self._get_revision()
+
+
+def _describe_frame(number: int, fps: float | None) -> str:
+    """Return where a sampled frame lies; seeking lands only near the frame that was asked for."""
+    time = f", at {timedelta(seconds=round(number / fps))}" if fps else ""
+    return f"near frame {number}{time}"

@@ -76,7 +76,7 @@ class Parser(argparse.ArgumentParser):
         label = action.metavar or action.dest
         noun = "command" if label == argparse.SUPPRESS else str(label).lower()
         if noun == "command" and value == "test":  # as mmpose calls it
-            hint = " To score a checkpoint, use `evaluate CONFIG --checkpoint FILE`."
+            hint = " To score a checkpoint, use `evaluate CONFIG CHECKPOINT`."
         self.error(f"there is no {noun} '{value}'.{hint}")
 
 

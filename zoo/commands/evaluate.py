@@ -5,8 +5,8 @@ those of another config. --protocol scores it as other configs do: by one metric
 (imm_bbc:accuracy), by all metrics of a config (imm_bbc), or in every way that
 the shipped configs score such data (all).
 
-`evaluate CONFIG --checkpoint MODEL` takes the data and metrics from CONFIG,
-which must describe that model.
+`evaluate CONFIG MODEL` takes the data and metrics from CONFIG, which must
+describe that model.
 
 `evaluate MODEL --table keypointgan:1` puts the scores below that table of a
 paper. Without MODEL, it shows the table and the configs of its rows.
@@ -49,9 +49,10 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "ref",
         nargs="?",
         metavar="REF",
-        help=f"{REF_HELP}; or a config, with --checkpoint; or predicted keypoints, with --labels",
+        help=f"{REF_HELP}; or a config, before its model; or predicted keypoints, with --labels",
     )
-    parser.add_argument("--checkpoint", metavar="REF", help="the model, if REF is a config")
+    parser.add_argument("model", nargs="?", metavar="MODEL", help="the model, if REF is a config")
+    parser.add_argument("--checkpoint", metavar="REF", help="another way to give MODEL")
     parser.add_argument(
         "--data", metavar="FILE", help="use the data of this config (a file or a name) instead"
     )
@@ -114,8 +115,12 @@ def run(
     device: str | None = None,
     labels: str | None = None,
     sigmas: Sequence[float] | None = None,
+    model: str | None = None,
 ) -> CommandResult:
     """Run the command."""
+    if model and checkpoint:
+        raise UsageError(f"there are two models, '{model}' and '{checkpoint}'. Give one.")
+    checkpoint = checkpoint or model
     if labels is not None:
         others = checkpoint, data, without_labels, protocol, landmark_cache, predictions, table
         if ref is None or any(others) or cfg_options:

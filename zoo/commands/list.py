@@ -57,6 +57,10 @@ def run(pattern: Sequence[str], exclude: Sequence[str] | None, **filters: Any) -
     entries = list_entries(pattern or "*", exclude=exclude or (), **filters)
     if not entries:
         notice("no entry matches")
+        if any("config" in each or "_" in each for each in pattern):  # no entry has these
+            from registry.config.locations import SHIPPED_CONFIG_DIR  # lazy: imports mmengine
+
+            notice(f"This lists models. The configs that train takes are in {SHIPPED_CONFIG_DIR}")
         return CommandResult([], ())
     namespace = hub_namespace(filters.get("namespace"))
     if namespace and any(entry.weights == "none" for entry in entries):

@@ -76,6 +76,7 @@ def run(
     options = parse_options([*cfg_options, *(["train.amp=true"] if amp else [])])
     cfg = load_config(config, options, data=data)
     notice("importing torch ...", passing=True)
+    from registry.runtime.shell import program_for
     from registry.training.runner import Interrupted, train_and_evaluate
     from registry.training.work_dir import default_work_dir, resume_command
     from zoo.models.installed import install_hint
@@ -94,7 +95,9 @@ def run(
         flags = [*(["--data", data] if data else []), *(["--amp"] if amp else [])]
         flags += ["--device", device] if device else []
         flags += [] if rehearse is None else ["--rehearse", *filter(None, [rehearse])]
-        command = resume_command(config, folder, *flags, options=cfg_options)
+        command = resume_command(
+            config, folder, *flags, options=cfg_options, program=program_for(cfg)
+        )
         message = f"Stopped; {stop.checkpoint} is complete. Resume with:"
         return CommandResult(
             {"checkpoint": stop.checkpoint}, ["", message, command], 128 + stop.signal

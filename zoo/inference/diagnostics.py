@@ -10,6 +10,7 @@ from registry.contract import Landmarks, Outputs
 from registry.data.out_of_distribution import warn_out_of_distribution
 from registry.runtime import shell
 from registry.runtime.progress import write_line
+from zoo.formatting import format_apart
 from zoo.inference.chain.loop import Chain, Step
 from zoo.inference.chain.pose import ForwardPass
 from zoo.recordings.frame import Array
@@ -65,9 +66,10 @@ class Diagnostics:
         scores, expected = scores[np.isfinite(scores)], self._min_mean_score
         needs_labels = bool(len(scores) and expected and scores.mean() < expected)
         if needs_labels:
+            mean, least = format_apart(scores.mean(), expected)
             write_line(
-                f"{self.name} needs labels: its mean score is {scores.mean():.3f}, and this model "
-                f"expects at least {expected:.3f}. Add it to the model's dataset with "
+                f"{self.name} needs labels: its mean score is {mean}, and this model "
+                f"expects at least {least}. Add it to the model's dataset with "
                 f"`keypoint-zoo prepare video {shell.quote(str(self._path))} --out DATA`, label "
                 "the frames that `keypoint-zoo annotate DATA --model MODEL` proposes, then run "
                 "`keypoint-zoo fit DATA --init MODEL`."

@@ -16,7 +16,7 @@ from components.data.media.grayscale import expand_gray
 from components.data.media.video import DEFAULT_FPS, MAX_PLAYBACK_FPS, VideoReader
 from components.data.media.video_writer import write_video
 from components.visualization.images import write_png
-from components.visualization.landmarks import draw_landmarks
+from components.visualization.landmarks import draw_landmarks, write_names
 from registry.io.atomic import shorten
 from registry.runtime.progress import track_progress
 from zoo.recordings.recording import Recording
@@ -85,7 +85,7 @@ def marker_reference_size(tracks: Tracks) -> int:
 def draw_tracks(
     image: Image, tracks: Tracks, t: int, size: int, trail: int = TRAIL_FRAMES
 ) -> Image:
-    """Return frame ``t`` with landmarks, limbs, trails and the outlines of the regions.
+    """Return frame ``t`` with landmarks, limbs, trails, and the regions with their names.
 
     A single individual's landmarks are labelled with their names, and several individuals with
     their own names or numbers.
@@ -101,6 +101,10 @@ def draw_tracks(
     if tracks.regions is not None:
         outlines = [np.rint(region.corners).astype(np.int32) for region in tracks.regions.regions]
         cv2.polylines(image, outlines, True, OUTLINE_COLOUR, 1, cv2.LINE_AA)
+        inset = max(image.shape) // 80 + 10  # a line of text, whose position is its baseline
+        corners = [min(outline.clip(0).tolist(), key=sum) for outline in outlines]  # top left
+        named = zip(tracks.regions.regions, corners)
+        write_names(image, [(region.name, [x + 4, y + inset]) for region, (x, y) in named])
     for index in range(num_individuals):
         name = tracks.individuals[index] if tracks.individuals else str(index + 1)
         labels = (

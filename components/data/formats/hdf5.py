@@ -61,7 +61,7 @@ def open_hdf5(path: str | os.PathLike[str], purpose: str) -> Iterator[Any]:
         ValueError: it is not an HDF5 file, or h5py is not installed.
     """
     if not Path(path).is_file():
-        raise FileNotFoundError(f"no annotation file '{path}'. Check the path.")
+        raise FileNotFoundError(f"no file '{path}'. Check the path.")
     [h5py] = import_extra(purpose, "h5py")
     try:
         file = h5py.File(path, "r")

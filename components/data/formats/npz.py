@@ -28,7 +28,7 @@ def read_npz(path: str | os.PathLike[str]) -> Labels:
         ValueError: it is damaged, or holds something else.
     """
     if not Path(path).is_file():
-        raise FileNotFoundError(f"no annotation file '{path}'. Check the path.")
+        raise FileNotFoundError(f"no file '{path}'. Check the path.")
     try:
         with Path(path).open("rb") as file, np.load(file) as stored:
             arrays = {key: stored.get(key) for key in OPTIONAL_ARRAYS}

@@ -43,11 +43,11 @@ def read_text(path: str | os.PathLike[str]) -> str:
     """
     path = Path(path)
     if not path.is_file():
-        raise FileNotFoundError(f"no annotation file '{path}'. Check the path.")
+        raise FileNotFoundError(f"no file '{path}'. Check the path.")
     check_file_size(path)
     text = decode_text(path.read_bytes(), path)
     if not text or text.isspace():
-        raise ValueError(f"annotation file '{path}' is empty. Copy or download it again.")
+        raise ValueError(f"'{path}' is empty. Copy or download it again.")
     return text
 
 

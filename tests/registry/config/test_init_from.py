@@ -169,6 +169,21 @@ def test_training_from_python_trains_the_origins_with_the_same_skeleton(chain, t
     )
 
 
+def test_a_run_starts_from_a_checkpoint_at_any_path(tmp_path):
+    file = write_config(tmp_path, "regressor.py", REGRESSOR)
+    first = train(load_config(file), tmp_path / "else: where/first").evaluated()
+    torch.save({"model": first.state_dict(prefix="pipeline.")}, saved := tmp_path / "start.pth")
+    last = tmp_path / "else: where/first/last.pth"
+    inits = {"pipeline": str(last)}, {"bottleneck.encoder": f"{saved}:bottleneck.encoder"}
+    for number, init in enumerate(inits):
+        cfg = load_config(file, {"train.init": init, "train.lr": 0.0, "train.seed": 1})
+        second = train(cfg, tmp_path / f"runs/{number}").evaluated()
+        assert all(map(torch.equal, first.parameters(), second.parameters()))
+    for missing in ("nowhere.pth", "factorized-puppets"):
+        with pytest.raises(ConfigError, match=r"no checkpoint .*For a model of the zoo"):
+            train(load_config(file, {"train.init": {"pipeline": missing}}), tmp_path / "runs/new")
+
+
 @pytest.mark.parametrize("key", ["data.train.root", "data.train.frame_dataset.root"])
 def test_the_folder_of_the_recordings_is_that_of_the_origin_too(key):
     cfg = load_config("forecast_kth", {key: "my/kth"})

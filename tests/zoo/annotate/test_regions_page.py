@@ -85,6 +85,14 @@ def test_a_session_refuses_what_would_lose_regions(tmp_path):
         RegionSession(video, video)
 
 
+def test_the_slider_says_where_its_frames_lie(tmp_path):
+    write_video(video := tmp_path / "clip.mp4", [np.zeros((40, 60, 3), np.uint8)] * 141, 2)
+    captions = RegionSession(video, tmp_path / "rig.yaml").handle_request("/state", None)[
+        "captions"
+    ]
+    assert captions[::7] == ["near frame 0, at 0:00:00", "near frame 140, at 0:01:10"]
+
+
 @pytest.mark.slow
 def test_regions_are_drawn_changed_and_removed(tmp_path):
     write_video(video := tmp_path / "clip.mp4", [np.zeros((200, 300, 3), np.uint8)] * 3, 25)
@@ -96,6 +104,8 @@ def test_regions_are_drawn_changed_and_removed(tmp_path):
 
     with closing(session), opened(create_server(PAGE, session.handle_request)) as page:
         pointer = Pointer(page, 300)
+        page.locator("#time").fill("2")
+        page.locator("#caption", has_text="near frame 2, at 0:00:00").wait_for()
         pointer.drag((90, 80), (10, 20))
         page.click("#circle")
         pointer.drag((150, 50), (180, 90))

@@ -7,6 +7,7 @@ import os
 import re
 import subprocess
 import sys
+from pathlib import Path
 
 import cv2
 import numpy as np
@@ -139,6 +140,8 @@ def test_results_are_listed(ask, demo, monkeypatch):
 def test_nothing_found_is_said(ask):
     assert ask("list", "nothing*") == (0, "", "no entry matches\n")
     assert ask("list", "nothing*", "--json")[1] == "[]\n"
+    folder = ask("list", "configs")[2].rpartition(" are in ")[2].strip()
+    assert Path(folder, "imm_puppets.py").is_file()
 
 
 def test_a_table_is_cut_on_a_terminal_only(ask, monkeypatch):

@@ -12,6 +12,7 @@ import pytest
 import torch
 
 import zoo
+from components.data.formats.regions import parse_regions
 from components.data.media.frame_iterators import iter_video_frames
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
@@ -71,6 +72,17 @@ def test_points_of_small_animals_do_not_cover_them():
     places = given.xy[7, 0].astype(int)
     assert (drawn[places[:, 1], places[:, 0]] == 255).all()
     assert 20 < (drawn > 0).sum() < 100
+
+
+def test_an_empty_region_bears_its_name():
+    region = {"name": "007", "rectangle": {"left": 100, "top": 100, "right": 300, "bottom": 300}}
+    regions = parse_regions({"width": 400, "height": 400, "regions": [region]})
+    given = replace(make_tracks(), regions=regions, individuals=["007"])
+    given = replace(given, xy=np.full_like(given.xy, np.nan))
+    drawn = draw_tracks(np.zeros((400, 400, 3), np.uint8), given, 0, 0)
+    y, x = np.nonzero(drawn[..., 2] > 128)  # the outline has no blue
+    assert 100 < x.min() < x.max() < 140
+    assert 100 < y.min() < y.max() < 125
 
 
 def test_a_file_that_is_no_video_is_said_first_and_raised_last(model, clip, tmp_path, capsys):

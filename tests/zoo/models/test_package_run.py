@@ -286,8 +286,9 @@ def test_rounded_weights_are_scored_anew(finished, tmp_path, monkeypatch):
     assert again.config["training"]["hardware"] == "an abacus"
 
 
-def test_evaluate_refuses_a_model_of_another_config(package, monkeypatch, capsys):
-    arguments = (CONFIG, "--checkpoint", f"dir:{package}")
+@pytest.mark.parametrize("flag", [(), ("--checkpoint",)])
+def test_evaluate_refuses_a_model_of_another_config(flag, package, monkeypatch, capsys):
+    arguments = (CONFIG, *flag, f"dir:{package}")
     assert inside("evaluate", *arguments, monkeypatch=monkeypatch) == 2
     assert capsys.readouterr().err == (
         f"error: dir:{package} is not the model of {CONFIG}: model.encoder.encoder.width is 8 in "

@@ -7,6 +7,8 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
+from torch import nn
+
 from registry.build import build, get_slot, get_slots, is_component, is_setting, resolve
 from registry.config.input_size import get_image_size
 from registry.contract import Landmarks
@@ -170,6 +172,14 @@ def find_plugins(model: Any) -> list[dict[str, str]]:
                 "requires": f"{distribution}>={version}",
             }
     return list(origins.values())
+
+
+def find_local_modules(model: nn.Module, cfg: Mapping[str, Any]) -> list[str]:
+    """Return those modules that a config imports by ``plugins`` and that define a model's parts."""
+    used = {f"{type(part).__module__}." for part in model.modules()}
+    return [
+        name for name in cfg.get("plugins", ()) if any(each.startswith(f"{name}.") for each in used)
+    ]
 
 
 def find_types(node: Any) -> list[str]:

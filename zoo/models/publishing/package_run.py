@@ -19,6 +19,7 @@ from PIL import Image
 from torch import nn
 
 from registry.build import resolve
+from registry.config.init_from import init_sources
 from registry.config.loader import load_config
 from registry.data import out_of_distribution
 from registry.docstrings import get_docstring
@@ -32,6 +33,7 @@ from zoo.catalog import index
 from zoo.catalog.index_file import ZOO_DIR
 from zoo.models.publishing import save as save_module
 from zoo.models.publishing.backbones import find_references
+from zoo.models.publishing.metadata import find_local_modules
 from zoo.package import schema
 from zoo.package import writer as package_writer
 
@@ -139,7 +141,7 @@ def package_run(
             f"({error!r}). Write them again: keypoint-zoo evaluate "
             f"{shell.quote(str(work_dir))} --json FILE."
         ) from error
-    init = cfg["train"].get("init", {}).values()
+    bases = {Path(source).name for source in init_sources(cfg)}  # without the author's folders
     training = {
         "dataset": train_data["id"],
         "split": train_data["split"],
@@ -150,7 +152,8 @@ def package_run(
         "seconds": _training_seconds(work_dir / "scalars.jsonl"),
         "config": config.name if config is not None else None,
         "overrides": overrides,
-        "base": ", ".join(sorted({origin.partition(":")[0] for origin in init})) or None,
+        "base": ", ".join(sorted(bases)) or None,
+        "modules": find_local_modules(model, cfg) or None,
         "commit": commit or _library_commit(),
     }
     return save_module.save(

@@ -65,6 +65,12 @@ def render_usage(config: Mapping[str, Any], reference: str) -> str:
         "separately."
         for plugin in config["plugins"]
     )
+    if isinstance(modules := config["training"].get("modules"), list):
+        plugins += "".join(
+            f"\n\nThis needs the author's module {inline_code(module)}, which is not in this "
+            "package. Import it before you load the model."
+            for module in modules
+        )
     downloads = "".join(
         f"\n\nThe backbone of {inline_code(ref.part)} is not in this package. Loading downloads "
         f"it once: {inline_code(ref.filename)} of {inline_code(ref.repo_id)} "
