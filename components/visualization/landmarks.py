@@ -51,18 +51,15 @@ def draw_landmarks(
     """
     image, side = image if inplace else image.copy(), max(image.shape[:2])
     size = min(size or side, side)
-    palette = make_palette(len(pixels))
-    visible = np.isfinite(pixels).all(axis=-1)
-    # 4 fractional bits: points stay sub-pixel
-    points = np.round(np.where(visible[:, None], pixels, 0) * 16).astype(int)
+    palette = make_palette(len(pixels)).tolist()
+    points, visible = _to_fixed_point(pixels)
     if past is not None:
-        for trail, colour in zip(past.swapaxes(0, 1), palette):
-            line = np.round(trail[np.isfinite(trail).all(axis=-1)] * 16).astype(np.int32)
-            cv2.polylines(image, [line], False, colour.tolist(), 1, cv2.LINE_AA, 4)
+        for trail, is_known, colour in zip(*_to_fixed_point(past.swapaxes(0, 1)), palette):
+            cv2.polylines(image, [trail[is_known]], False, colour, 1, cv2.LINE_AA, 4)
+    centres = points.tolist()
     for first, second in edges:
         if first != second and visible[first] and visible[second]:
-            start, end = tuple(points[first].tolist()), tuple(points[second].tolist())
-            colour = palette[first].tolist()
+            start, end, colour = centres[first], centres[second], palette[first]
             cv2.line(image, start, end, colour, max(1, size // 160), cv2.LINE_AA, 4)
     radius = max(24, size // 80 * 16)
     visible_indices = np.flatnonzero(visible).tolist()
@@ -72,9 +69,14 @@ def draw_landmarks(
     label_positions = (points // 16 + radius // 12).tolist()
     write_names(image, [(names[index], label_positions[index]) for index in named])
     for index in visible_indices:  # last, so that no name hides a point
-        colour = palette[index].tolist()
-        cv2.circle(image, tuple(points[index].tolist()), radius, colour, -1, cv2.LINE_AA, 4)
+        cv2.circle(image, centres[index], radius, palette[index], -1, cv2.LINE_AA, 4)
     return image
+
+
+def _to_fixed_point(pixels: np.ndarray) -> tuple[np.ndarray, np.ndarray]:
+    """Return positions (..., 2) as int32 with 4 fractional bits, and which of them are finite."""
+    is_finite = np.isfinite(pixels).all(axis=-1)
+    return np.rint(np.where(is_finite[..., None], pixels, 0) * 16).astype(np.int32), is_finite
 
 
 def write_names(image: np.ndarray, names: Sequence[tuple[str, list[int]]]) -> None:

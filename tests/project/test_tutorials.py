@@ -89,9 +89,11 @@ def test_discover_and_animate(run):
 @posix_only
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")  # of the Hub's client, in its threads
 @pytest.mark.filterwarnings("ignore:.*unlike those that the model was trained on:UserWarning")
-def test_build_a_method(run, hub):  # noqa: F811
+def test_build_a_method(run, hub, capsys):  # noqa: F811
     variables = run("build-a-method")
     assert variables["pixels"].shape == (6, 10, 2)
+    assert "author's module `my_parts`" in Path("my_package/README.md").read_text("utf-8")
+    assert "python -m zoo publish" in capsys.readouterr().out
     shared = variables["zoo"].load("hf:alice/dilated-puppets")
     batch = shared.preprocess(variables["images"])
     pixels = batch.to_original(shared.predict(batch).landmarks.xy)

@@ -28,6 +28,7 @@ Image = NDArray[np.uint8]  # (H, W, 3) RGB
 CROP_SIZE_IN_POSES = 3  # markers are sized for an image this many times as wide as a pose
 MAX_NAME_BYTES = 255  # of a file, on common file systems
 OUTLINE_COLOUR = (255, 200, 0)  # of the regions
+QUANTIZER = 26  # encodes a third faster than the default, into half the bytes, at over 40 dB
 TRAIL_FRAMES = 12  # length of the line that shows where a landmark came from
 
 
@@ -40,7 +41,8 @@ def write_overlays(
         part = _predicted_range(tracks)
         frames = _iter_overlays(recording.reader, tracks, part)
         fps = playback_fps(recording.reader, tracks.fps) / (part.step if part else 1)
-        write_video(path, frames, fps, pixel_aspect_ratio=recording.reader.pixel_aspect_ratio)
+        aspect = recording.reader.pixel_aspect_ratio
+        write_video(path, frames, fps, pixel_aspect_ratio=aspect, quantizer=QUANTIZER)
         return (path,)
     size, paths, stems = marker_reference_size(tracks), [], _unique_stems(recording.images)
     indices = np.arange(len(recording.images))[tracks.predicted].tolist() if stems else []

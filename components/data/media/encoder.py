@@ -32,6 +32,7 @@ def encode_h264(
     sound: str | os.PathLike[str] | None,
     pixel_aspect_ratio: float,
     times: Iterable[float] | None = None,
+    quantizer: int | None = None,
 ) -> None:
     """Write frames (H, W, 3) into the container that the suffix names; see `write_video`.
 
@@ -42,7 +43,7 @@ def encode_h264(
     with contextlib.ExitStack() as stack:
         try:
             output = stack.enter_context(av.open(f"file:{path.absolute()}", "w"))
-            stream = _add_video_stream(output, fps, pixel_aspect_ratio)
+            stream = _add_video_stream(output, fps, pixel_aspect_ratio, quantizer)
             tracks = [_encode_video(stream, frames, times)]
         except ValueError as error:
             raise OSError(f"cannot write H.264 into a '{path.suffix}' file. Use .mp4.") from error
@@ -58,9 +59,12 @@ def encode_h264(
             output.mux(packet)
 
 
-def _add_video_stream(output: OutputContainer, fps: float, pixel_aspect_ratio: float) -> Any:
+def _add_video_stream(
+    output: OutputContainer, fps: float, pixel_aspect_ratio: float, quantizer: int | None
+) -> Any:
     rate = Fraction(fps).limit_denominator(100_000)
-    stream: Any = output.add_stream("libx264", rate, {"preset": "ultrafast"})
+    options = {"preset": "ultrafast"} | ({} if quantizer is None else {"qp": str(quantizer)})
+    stream: Any = output.add_stream("libx264", rate, options)
     codec = stream.codec_context
     codec.pix_fmt, codec.thread_type = "yuv420p", "AUTO"
     codec.sample_aspect_ratio = Fraction(pixel_aspect_ratio).limit_denominator(1000)

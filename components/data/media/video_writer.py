@@ -28,6 +28,7 @@ def write_video(
     *,
     pixel_aspect_ratio: float = 1.0,
     times: Times | None = None,
+    quantizer: int | None = None,
 ) -> None:
     """Write RGB frames as H.264, which browsers, phones and presentation software can play.
 
@@ -41,6 +42,8 @@ def write_video(
             its first frame is heard with the first of `frames`.
         pixel_aspect_ratio: width / height at which players show a pixel.
         times: the seconds at which the frames are shown, one each, if their rate varies.
+        quantizer: x264's ``qp`` for all frames, from 0 (lossless) to 51. With None, the encoder
+            chooses one for each frame, which takes longer.
 
     Raises:
         ValueError: there are no frames, or they differ in size.
@@ -54,7 +57,7 @@ def write_video(
     frames = _check_frames(path, frames)
     with atomic_write(path) as temporary:
         try:
-            encode_h264(temporary, frames, fps, sound, pixel_aspect_ratio, times)
+            encode_h264(temporary, frames, fps, sound, pixel_aspect_ratio, times, quantizer)
         except FFmpegError as error:
             raise OSError(f"cannot write '{path}': {error.strerror}") from error
 

@@ -173,3 +173,14 @@ def test_pyav_is_not_loaded_before_a_video_is_opened():
     subprocess.run(
         [sys.executable, "-c", code], env={**os.environ, "PYTHONPATH": str(ROOT)}, check=True
     )
+
+
+def test_a_fixed_quantizer_trades_quality_for_size(tmp_path):
+    noise = np.random.default_rng(0).integers(0, 256, (4, 48, 64, 1), np.uint8).repeat(3, axis=3)
+    errors, sizes = [], []
+    for quantizer in (0, 26, 45):
+        write_video(file := tmp_path / f"{quantizer}.mp4", noise, 25, quantizer=quantizer)
+        errors.append(np.abs(np.array(list(VideoReader(file)), int) - noise).mean())
+        sizes.append(file.stat().st_size)
+    assert errors[0] < 2 < errors[1] < errors[2]
+    assert sizes[0] > sizes[1] > sizes[2]
