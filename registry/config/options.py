@@ -102,6 +102,10 @@ def apply_option(cfg: dict[str, Any], dotted_key: str, value: Any) -> None:
     section = dotted_key.partition(".")[0]
     if section in UNSUPPORTED_KEYS and section not in cfg:
         raise unsupported_key_error(section)
+    if (part := dotted_key.removeprefix("train.init.")) != dotted_key:  # a part's name has dots too
+        init = cfg.get("train", {}).get("init")
+        earlier = init if isinstance(init, Mapping) else {}
+        return apply_option(cfg, "train.init", {**earlier, part: value})
     if ".".join(parents[:-1]) in NAMED_PARTS and last == "type":
         named = cfg.get("losses") if section == "losses" else cfg.get(section, {}).get("metrics")
         if parents[-1] not in (named or {}):  # losses.NAME.type=... begins a new one

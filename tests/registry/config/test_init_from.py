@@ -169,6 +169,12 @@ def test_training_from_python_trains_the_origins_with_the_same_skeleton(chain, t
     )
 
 
+def test_an_option_adds_a_part_to_start_from(tmp_path):
+    options = {"train.init.bottleneck.encoder": "a.pth", "train.init.rasterizer": "b.pth"}
+    cfg = load_config(write_config(tmp_path, "regressor.py", REGRESSOR), options)
+    assert cfg["train"]["init"] == {"bottleneck.encoder": "a.pth", "rasterizer": "b.pth"}
+
+
 def test_a_run_starts_from_a_checkpoint_at_any_path(tmp_path):
     file = write_config(tmp_path, "regressor.py", REGRESSOR)
     first = train(load_config(file), tmp_path / "else: where/first").evaluated()
