@@ -14,6 +14,7 @@ from typing import Any
 
 from registry.build import build, without_pretrained
 from registry.config.files import SHIPPED_CONFIG_DIR, locate_config, read_config, unused_variables
+from registry.config.init_from import split_reference
 from registry.config.loader import load_config
 from registry.config.sections import SECTION_NAMES, is_recipe
 from registry.errors import ConfigError, did_you_mean
@@ -169,7 +170,7 @@ def _variables(cfg: Mapping[str, Any]) -> Config:
 
 def _init_of(cfg: Mapping[str, Any], part: str) -> tuple[str, str]:
     """Return the name of the config that trains a part, and the part's name there."""
-    name, _, source = cfg["train"]["init"][part].partition(":")
+    name, source = split_reference(cfg["train"]["init"][part])
     return name, source or part
 
 

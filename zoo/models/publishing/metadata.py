@@ -10,6 +10,7 @@ from typing import Any
 from torch import nn
 
 from registry.build import build, get_slot, get_slots, is_component, is_setting, resolve
+from registry.config.init_from import split_reference
 from registry.config.input_size import get_image_size
 from registry.contract import Landmarks
 from registry.errors import ConfigError
@@ -113,7 +114,7 @@ def nested_backbones(
 def _find_backbones(cfg: Mapping[str, Any]) -> dict[tuple[str, ...], dict[str, str]]:
     backbones = dict(_find_declared_backbones(cfg["model"], ()))
     for part, value in cfg.get("train", {}).get("init", {}).items():
-        name, _, source = value.partition(":")
+        name, source = split_reference(value)
         if (origin := cfg.get("origins", {}).get(name)) is None:
             continue
         target_path, source_path = (
