@@ -10,8 +10,6 @@ from copy import deepcopy
 from types import UnionType
 from typing import Any, Literal, Union, get_args, get_origin
 
-from mmengine.logging import MMLogger
-
 from registry._compat.configs import component_name, translate_component
 from registry._compat.import_paths import keep_old_names
 from registry._compat.signatures import accepts_old_names
@@ -127,27 +125,19 @@ def build_model(cfg: Mapping[str, Any], *, to_fill: bool = False) -> Any:
             return func(*args, **(kwargs or {}))
 
     with MemoryLimit():
-        pipeline = build(
-            without_pretrained(cfg["model"]) if to_fill else cfg["model"], "model", "pipelines"
-        )
-    if not to_fill:
-        _init_weights(pipeline)
-    return pipeline
+        if to_fill:
+            return build(without_pretrained(cfg["model"]), "model", "pipelines")
+        return build_initialized(cfg["model"], "model", "pipelines")
 
 
-def _init_weights(module: Any) -> None:
-    """Apply the ``init_cfg`` of mmengine's ``BaseModule``s in a module, as its ``Runner`` does."""
-    if hasattr(module, "init_cfg") and hasattr(module, "init_weights"):
-        logger = MMLogger.get_current_instance()
-        level = logger.level
-        logger.setLevel("WARNING")  # or it lists every parameter on stdout, also under --json
-        try:
-            module.init_weights()  # it also calls those of its children
-        finally:
-            logger.setLevel(level)
-    else:
-        for child in getattr(module, "children", tuple)():
-            _init_weights(child)
+def build_initialized(cfg: Any, path: str, slot: Any) -> Any:
+    """Like :func:`build`, and then apply ``init_cfg``; see :mod:`registry.initialization`."""
+    from registry.initialization import LoadedTensors, init_weights  # imports torch
+
+    with LoadedTensors() as loaded:
+        built = build(cfg, path, slot)
+    init_weights(built, path, loaded)
+    return built
 
 
 def _total_memory_bytes() -> int:

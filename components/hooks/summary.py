@@ -16,14 +16,14 @@ from components.visualization.images import write_png
 from components.visualization.panels import draw_training_images
 from components.visualization.predictions import draw_dataset_frames, draw_test_errors
 from registry._compat.import_paths import keep_old_names
-from registry.config.runner_keys import as_list
+from registry.config.runner_keys import as_list, runner_settings
 from registry.data import out_of_distribution
 from registry.evaluation.results_table import format_results, summarize_results
 from registry.roles import HOOKS
 from registry.runtime import shell
 from registry.runtime.device import select_device
 from registry.runtime.progress import progress_bar, write_line
-from registry.training.lr_schedule import lr_factor
+from registry.training.lr_schedule import describe_early_end, describe_scheduler_end, lr_factor
 from registry.training.optimizer import get_optimizer_config
 
 RESIZE_DESCRIPTIONS = {"stretch": "stretched", "pad": "padded", "crop": "cropped"}
@@ -119,8 +119,7 @@ def summarize_setup(job: Any, start: int) -> Iterator[str]:
         yield f"  learning rate {settings.lr:g}, {', '.join(classes)}"
     if settings.lr_factors and settings.lr_factors[-1][0] > settings.iterations:
         yield describe_lr_schedule(settings)
-    if job.lr_change_note:
-        yield job.lr_change_note
+    yield from describe_schedule_notes(job)
     if job.left_out:  # scores that the config asks for: it is not too late to supply their data
         yield from describe_skipped_scores(job)
 
@@ -152,8 +151,7 @@ def describe_setup(job: Any, start: int) -> Iterator[str]:
             yield f"data.{name}: {description}"
     yield f"iterations {start} to {settings.iterations}, {settings.batch_size} items each"
     yield ", ".join([describe_lr_schedule(settings), *describe_mmengine_optimizer(job.cfg)])
-    if job.lr_change_note:
-        yield job.lr_change_note
+    yield from describe_schedule_notes(job)
     files = [f"log in {work_dir}/log.txt", f"curve in {work_dir}/curve.png"]
     if settings.panels_every and pipeline.infers:
         files.append(f"every {settings.panels_every} iterations a panel in {work_dir}/panels")
@@ -208,11 +206,22 @@ def describe_lr_schedule(settings: Any) -> str:
     return text
 
 
+def describe_schedule_notes(job: Any) -> list[str]:
+    """Return the lines on a schedule that does not fit its run, or that resuming has changed."""
+    iterations = job.settings.iterations
+    notes = (
+        describe_early_end(job.settings.lr_factors, iterations),
+        describe_scheduler_end(job.runner_settings.get("param_scheduler", ()), iterations),
+        job.lr_change_note,
+    )
+    return [note for note in notes if note]
+
+
 def describe_mmengine_optimizer(cfg: Any) -> Iterator[str]:
     """Yield the optimizer and the schedulers that mmengine's keys name, if any."""
     if optimizer := get_optimizer_config(cfg):
         yield f"optimizer {optimizer['type']}"
-    if schedulers := as_list(cfg.get("param_scheduler")):
+    if schedulers := as_list(runner_settings(cfg).get("param_scheduler")):
         yield f"schedule {' and '.join(node['type'] for node in schedulers)}"
 
 

@@ -66,7 +66,7 @@ class Validation(Hook):  # type: ignore[misc]
         runner.call_hook("before_val")
         runner.call_hook("before_val_epoch")
         scores = [self._evaluate(iteration) if runner.rank == 0 else {}]
-        if runner.distributed and self.job.cfg.get("custom_hooks"):
+        if runner.distributed and self.job.runner_settings.get("custom_hooks"):
             dist.broadcast_object_list(scores, device=torch.device("cpu"))
         runner.call_hook("after_val_epoch", metrics=scores[0])
         runner.call_hook("after_val")

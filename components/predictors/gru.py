@@ -5,6 +5,7 @@ from __future__ import annotations
 import torch
 from torch import Tensor, nn
 
+from components.layers import recurrent
 from components.ops.grid import at_least_float32
 from components.ops.landmark_states import STATE_DIMS, StateType
 from registry.roles import PREDICTORS
@@ -43,7 +44,7 @@ class Gru(nn.Module):
         super().__init__()
         self.state, self.delay = state, delay
         state_dim = STATE_DIMS[state]
-        self.gru = nn.GRU(state_dim * num_landmarks, width, batch_first=True)
+        self.gru = recurrent.GRU(state_dim * num_landmarks, width, batch_first=True)
         self.linear = nn.Linear(width, state_dim * num_landmarks)
 
     def forward(self, states: Tensor, steps: int) -> Tensor:

@@ -7,6 +7,7 @@ from collections.abc import Callable
 import torch
 from torch import Tensor, nn
 
+from components.layers import recurrent
 from components.ops.backend.transfer import upload
 from components.ops.grid import at_least_float32
 from components.ops.landmark_states import STATE_DIMS, StateType
@@ -52,9 +53,11 @@ class LearnedPrior(nn.Module):
         super().__init__()
         self.state, self.latent = state, latent
         state_dim = STATE_DIMS[state] * num_landmarks
-        self.lstm = nn.LSTM(2 * state_dim + latent, width, depth, batch_first=True)
+        self.lstm = recurrent.LSTM(2 * state_dim + latent, width, depth, batch_first=True)
         self.linear = nn.Linear(width, state_dim)
-        self.prior, self.posterior = (nn.LSTM(state_dim, width, batch_first=True) for _ in range(2))
+        self.prior, self.posterior = (
+            recurrent.LSTM(state_dim, width, batch_first=True) for _ in range(2)
+        )
         self.guess, self.tell = (nn.Linear(width, 2 * latent) for _ in range(2))
         self.divergence: Tensor | None = None
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import torch
 from torch import Tensor, nn
 
+from components.layers import recurrent
 from components.ops.grid import at_least_float32
 from components.ops.landmark_states import STATE_DIMS, StateType
 from registry.roles import PREDICTORS
@@ -32,7 +33,7 @@ class Lstm(nn.Module):
     ) -> None:
         super().__init__()
         self.state, state_dim = state, STATE_DIMS[state] * num_landmarks
-        self.lstm = nn.LSTM(2 * state_dim, width, depth, batch_first=True)
+        self.lstm = recurrent.LSTM(2 * state_dim, width, depth, batch_first=True)
         self.linear = nn.Linear(width, state_dim)
 
     def forward(self, states: Tensor, steps: int) -> Tensor:

@@ -8,6 +8,7 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
+from components.layers import recurrent
 from components.layers.blocks import upsample2
 from components.layers.conv import Conv2d
 from components.layers.instance_norm import InstanceNorm
@@ -81,7 +82,7 @@ class Savp(nn.Module):
         self.masks = Conv2d(w + 3 * num_layers, num_layers, 3, padding=1)
         if latent:
             p = posterior_width
-            self.vectors = nn.LSTM(latent, latent, batch_first=True)
+            self.vectors = recurrent.LSTM(latent, latent, batch_first=True)
             self.posterior = nn.Sequential(
                 *(Conv2d(6, p, 4, stride=2, padding=1), nn.LeakyReLU(0.2)),
                 *(Conv2d(p, 2 * p, 4, stride=2, padding=1), InstanceNorm(2 * p)),

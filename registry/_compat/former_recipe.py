@@ -18,10 +18,13 @@ from mmengine.dist import all_gather_object
 from registry._compat.configs import former_losses, translate_config, with_stored_losses
 from registry.config.files import SHIPPED_CONFIG_DIR
 from registry.config.loader import load_config
+from registry.config.runner_keys import runner_settings
 from registry.io import checkpoint
 from registry.io.downloads import MissingWeightsError, hub_file
 
 ADDED_LOSS = "frame_difference"
+# These took effect in 0.5.0, whose checkpoints are the first with an item "hooks".
+FORMERLY_IGNORED = ("param_scheduler", "custom_hooks")
 RESNET_REPO = "timm/resnet18.a1_in1k"
 OFFLINE_MESSAGE = (
     "losses: ResNet-18 is not cached and cannot be downloaded, so the loss uses random filters; "
@@ -56,6 +59,7 @@ def config_to_resume(
     cfg: Mapping[str, Any], file: Path, say: Callable[[str], None]
 ) -> Mapping[str, Any]:
     """Return the config with which a checkpoint continues, and say so if that is not ``cfg``."""
+    cfg = _without_formerly_ignored(cfg, file, say)
     if former_losses(cfg):
         restore, message = (
             with_stored_losses,
@@ -73,6 +77,20 @@ def config_to_resume(
     if former is not cfg:
         say(message)
     return former
+
+
+def _without_formerly_ignored(
+    cfg: Mapping[str, Any], file: Path, say: Callable[[str], None]
+) -> Mapping[str, Any]:
+    """Remove mmengine's keys from the config of a run that had them when they had no effect."""
+    keys = [key for key in FORMERLY_IGNORED if key in runner_settings(cfg)]
+    if not keys or "hooks" in (state := checkpoint.load(file)):
+        return cfg
+    stored = json.loads(state.get("config", "{}"))
+    ignored = [key for key in keys if stored.get(key) == cfg[key]]
+    for key in ignored:
+        say(f"{key}: this run began when that key had no effect, and goes on without it")
+    return {key: value for key, value in cfg.items() if key not in ignored}
 
 
 def as_stored(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> Mapping[str, Any]:

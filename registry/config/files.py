@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import json
+import warnings
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from difflib import get_close_matches
 from functools import lru_cache
 from pathlib import Path
 from typing import Any
@@ -62,7 +62,9 @@ def read_config(source: Path | Mapping[str, Any], variables: dict[str, Any]) -> 
     if BASE_KEY in cfg:  # reading a run must never execute a file
         raise ConfigError(f"{label}: only a .py or .yaml config can have a {BASE_KEY}.")
     try:
-        check_json_types(cfg)
+        # a program may add notes to a loaded config, such as the infinity of a best score
+        notes = {key for key in cfg if "model" in cfg and _is_note(key, cfg[key])}
+        check_json_types({key: value for key, value in cfg.items() if key not in notes})
     except ConfigError as error:
         raise ConfigError(f"{label}: {error}") from error
     for key in SECTION_NAMES:
@@ -74,10 +76,20 @@ def read_config(source: Path | Mapping[str, Any], variables: dict[str, Any]) -> 
     return compat.translate_config(normalized)
 
 
+def _is_note(key: Any, value: Any) -> bool:
+    """Return whether an item is no section, and Python's ``json`` can save it, however loosely."""
+    try:
+        check_json_types({key: json.loads(json.dumps(value), parse_constant=str)})
+    except (TypeError, ValueError, RecursionError):
+        return False
+    return key not in MERGED_KEYS
+
+
 def read_bases(file: Path) -> dict[str, Any]:
     """Return what a Python or YAML config inherits, as its bases have it; empty without a base."""
-    bases = _parse(file).bases
-    return {key: value for base in bases for key, value in read_config(base.path, {}).items()}
+    with _reading(str(file)):
+        bases = [base.evaluate({}) for base in _parse(file).bases]
+    return read_config({key: value for base in bases for key, value in base.items()}, {})
 
 
 def inherited_files(file: Path) -> list[Path]:
@@ -104,6 +116,11 @@ def _with_inherited(texts: tuple[tuple[Path, str], ...]) -> list[str]:
     return [json.dumps(read_config(file, {})) if BASE_KEY in text else text for file, text in texts]
 
 
+def used_variables(path: Path) -> set[str]:
+    """Return the names that a file and its bases read."""
+    return _parse(path).used_names()
+
+
 def unused_variables(path: Path) -> set[str]:
     """Return the names that a file and its bases assign but do not use."""
     file = _parse(path)
@@ -121,11 +138,10 @@ def move_custom_imports(cfg: dict[str, Any], saved_dirs: Sequence[Path] = ()) ->
     Raises:
         ConfigError: ``custom_imports`` is malformed.
     """
-    imports = cfg.pop("custom_imports", None)
-    if not imports:
+    if cfg.get("custom_imports") and not isinstance(cfg["custom_imports"], Mapping):
+        return  # a variable like any other, of which warn_of_ignored_keys tells
+    if not (imports := cfg.pop("custom_imports", None)):
         return
-    if not isinstance(imports, Mapping):
-        raise ConfigError(f"custom_imports must be dict(imports=[...]), not {imports!r}.")
     check_keys(imports, ("imports", "allow_failed_imports"), "custom_imports")
     modules = imports.get("imports") or []
     modules = modules if isinstance(modules, list) else [modules]
@@ -166,24 +182,28 @@ def _evaluate(path: Path, variables: Mapping[str, Any]) -> dict[str, Any]:
     if path.parent == SHIPPED_CONFIG_DIR:
         return cfg
     used = file.used_names()
-    inherited = {name for base in file.bases for name in base.assigned_names()}
-    for key in cfg.keys() - used - {*MERGED_KEYS}:
-        if key in assigned:
-            _check_unused_variable(key, cfg[key], inherited, path)
+    _check_unused_variables(file, cfg, used)
     helpers = {key for key in used - {*MERGED_KEYS} if isinstance(cfg.get(key), Mapping)}
     return {key: value for key, value in cfg.items() if key not in helpers}
 
 
-def _check_unused_variable(key: str, value: Any, inherited: set[str], path: Path) -> None:
-    """Raise ConfigError for a variable that looks like a setting, but would be ignored."""
-    if key in UNSUPPORTED_KEYS:
-        raise ConfigError(f"{path}: {unsupported_key_error(key)}")
-    if key in inherited or VARIABLES.get(key) in inherited or isinstance(value, Mapping):
-        return  # a dict is reported as an unknown section
-    # a complete config may note any other value, and a recipe's are read by fit
-    if inherited or get_close_matches(key, MERGED_KEYS, cutoff=0.9):
-        hint = did_you_mean(key, sorted({*MERGED_KEYS, *inherited}))
-        raise ConfigError(f"{path}: nothing reads the variable '{key}'.{hint}")
+def _check_unused_variables(file: ConfigFile, cfg: Mapping[str, Any], used: set[str]) -> None:
+    """Refuse a child's new variable that nothing reads; warn of one in a base that is a child.
+
+    A complete config may note any value, and a recipe's variables are read by ``fit``.
+    """
+    for child in file.walk():
+        inherited = {name for base in child.bases for name in base.assigned_names()}
+        known = {*MERGED_KEYS, *UNSUPPORTED_KEYS, *inherited}
+        for key in child.assignments if inherited else ():
+            is_known = key in known or key in used or VARIABLES.get(key) in inherited
+            # a dict is reported as an unknown section
+            if not is_known and not isinstance(cfg.get(key, {}), Mapping):
+                hint = did_you_mean(key, sorted({*MERGED_KEYS, *inherited}))
+                message = f"{child.path}: nothing reads the variable '{key}'.{hint}"
+                if child is file:
+                    raise ConfigError(message)
+                warnings.warn(message, stacklevel=1)
 
 
 def _read_replacement(

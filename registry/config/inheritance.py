@@ -12,6 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass
 from functools import lru_cache
+from itertools import permutations
 from pathlib import Path
 from typing import Any
 
@@ -20,7 +21,7 @@ from mmengine.config import Config
 from registry import plugins
 from registry._compat import configs as compat
 from registry.config.locations import SHIPPED_CONFIG_DIR, locate_base
-from registry.config.runner_keys import RUNNER_KEYS, drop_replaced_settings, find_conflict
+from registry.config.runner_keys import RUNNER_KEYS, find_conflict, keep_later_settings
 from registry.config.sections import SECTION_NAMES
 from registry.config.syntax import (
     Assignment,
@@ -92,24 +93,39 @@ class ConfigFile:
 
     def evaluate(self, variables: Mapping[str, Any]) -> dict[str, Any]:
         """Return the merged config, in which ``variables`` replace what the files assign."""
-        bases = [base.evaluate(variables) for base in self.bases]
+        bases = self._evaluate_bases(variables)
         cfg: dict[str, Any] = self._execute(variables, bases)
-        changed = {
-            key: cfg[key]
-            for base in bases
-            for key, value in base.items()
-            if key in cfg and key not in MERGED_KEYS and cfg[key] != value
-        }
-        if changed:
-            variables = {**variables, **changed}
-            bases = [base.evaluate(variables) for base in self.bases]
+        inherited = {key: value for base in bases for key, value in base.items()}
+        own = [k for k in inherited if k in cfg and k not in MERGED_KEYS]
+        own = [k for k in own if k in self.assignments or cfg[k] != inherited[k]]
+        if any(cfg[key] != inherited[key] for key in own):
+            # also those with the inherited value, which a base may derive from a changed one
+            variables = {**variables, **{key: cfg[key] for key in own}}
+            bases = self._evaluate_bases(variables)
             cfg = self._execute(variables, bases)
         if bases:
             inherited = {key: value for base in bases for key, value in base.items()}
-            drop_replaced_settings(cfg, inherited, self._named_train_keys())
+            keep_later_settings(cfg, inherited, self._named_train_keys())
         elif find_conflict(cfg) and (original := self._find_copied_config()):
-            drop_replaced_settings(cfg, original.evaluate(variables))
+            keep_later_settings(cfg, original.evaluate(variables))
         return cfg
+
+    def _evaluate_bases(self, variables: Mapping[str, Any]) -> list[dict[str, Any]]:
+        """Return the bases, whose order means nothing: mmengine's keys replace those of ``train``.
+
+        Raises:
+            ConfigError: two bases have the same top-level key, which mmengine does not allow.
+        """
+        bases = [base.evaluate(variables) for base in self.bases]
+        for (a, first), (b, second) in permutations(zip(self.bases, bases), 2):
+            for key in sorted(first.keys() & second.keys()):
+                raise ConfigError(
+                    f"{self.path}: the bases {a.path.name} and {b.path.name} both set '{key}'. "
+                    f"Set it in {self.path.name} instead, or let one inherit from the other."
+                )
+            if "train" in first:
+                keep_later_settings(first | second, first)
+        return bases
 
     def _execute(self, variables: Mapping[str, Any], bases: Sequence[Mapping[str, Any]]) -> Any:
         values = dict(variables)

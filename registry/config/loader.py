@@ -30,6 +30,7 @@ from registry.config.files import (
     read_bases,
     read_config,
     unused_variables,
+    used_variables,
 )
 from registry.config.inheritance import MERGED_KEYS, without_merge_marks
 from registry.config.locations import SHIPPED_CONFIG_DIR, is_readable, locate_config
@@ -38,16 +39,16 @@ from registry.config.options import (
     apply_option,
     expand_key,
     options_between,
+    order_options,
     rescale_lr_schedule,
 )
 from registry.config.runner_keys import (
     RUNNER_KEYS,
-    UNSUPPORTED_KEYS,
     check_runner_keys,
-    drop_replaced_settings,
-    unsupported_key_error,
+    keep_later_settings,
+    runner_settings,
 )
-from registry.config.sections import validate
+from registry.config.sections import validate, warn_of_ignored_keys
 from registry.errors import ConfigError, did_you_mean
 
 IMPORT_KEYS = ("plugins", "custom_imports")
@@ -86,10 +87,10 @@ def load_config(
             ``type``.
     """
     data_file = None if data is None else locate_config(data)
-    options = without_merge_marks(options or {})
+    changes: Mapping[str, Any] = {}
     if isinstance(ref, Config):
         ref, changes = _split_config_object(ref)
-        options = changes | options
+    options = without_merge_marks(order_options([*changes.items(), *(options or {}).items()]))
     source: Any = ref
     if not isinstance(ref, Mapping):
         source = locate_config(ref)
@@ -110,8 +111,6 @@ def _split_config_object(config: Config) -> tuple[Path | dict[str, Any], dict[st
         written = without_merge_marks(original.to_dict())
         if written.keys() <= values.keys():  # no option can remove a top-level key
             return file, options_between(written, values)
-    for key in values.keys() & UNSUPPORTED_KEYS.keys():
-        raise unsupported_key_error(key)
     if "origins" not in values and isinstance(values.get("train"), Mapping):
         names = init_from.init_config_names(values)
         files = {name: _find_init_config(name, [file.parent]) for name in names}
@@ -149,14 +148,14 @@ def _resolve_config(
     before = with_registered_names(cfg)
     cfg, options = _apply_options(deepcopy(before), options)
     check_changed_types(inherited, cfg, describe_source(source))
-    named = [key.split(".")[1] for key in options if key.startswith("train.")]
-    drop_replaced_settings(cfg, before, named)
     _drop_removed_parts(cfg)
     _require_overridden_datasets(cfg, options)
-    # a run of 0.4.0 may have saved keys that it ignored, and must still open
-    if files or any(key.startswith(RUNNER_KEYS) for key in options):
-        check_runner_keys(cfg)
-    validate(cfg, describe_source(source))
+    named = [key for key in RUNNER_KEYS if any(option.startswith(key) for option in options)]
+    if files or named:  # a saved run opens whatever these keys hold; training checks them
+        check_runner_keys(cfg, strict=RUNNER_KEYS if len(files) > 1 else named)
+    validate(cfg, describe_source(source), allow_notes=not files)
+    if files and files[0].parent != SHIPPED_CONFIG_DIR:
+        warn_of_ignored_keys(cfg, used_variables(files[0]))
     overrides_schedule = any(key.startswith("train.lr_factors") for key in options)
     if "train.iterations" in options and not overrides_schedule:
         rescale_lr_schedule(cfg["train"], before.get("train"))
@@ -226,15 +225,23 @@ def _apply_options(
     cfg: dict[str, Any], options: Mapping[str, Any]
 ) -> tuple[dict[str, Any], dict[str, Any]]:
     """Apply the dotted options in order; return the config and all options under full keys."""
-    expanded = {expand_key(cfg, key): value for key, value in options.items()}
+    expanded = order_options((expand_key(cfg, key), value) for key, value in options.items())
     applied = {}
     for key, value in expanded.items():
         section = key.partition(".")[0]
         if ("." in key or key in RUNNER_KEYS) and section not in ("origins", *IMPORT_KEYS):
             key = compat.translate_key(cfg, key)  # an earlier option may have changed a type
+            earlier = deepcopy(cfg)
             apply_option(cfg, key, value)
+            named = key.split(".")[1:2] if section == "train" else []
+            keep_later_settings(cfg, earlier, named)
             cfg = with_registered_names(compat.translate_config(cfg))
         applied[key] = value
+    # a later optimizer that says nothing of these does not replace them
+    optimizer = runner_settings(cfg).get("optim_wrapper", {}).get("optimizer")
+    for key in ("betas", "weight_decay", "muon") if isinstance(optimizer, dict) else ():
+        if applied.get(f"train.{key}") and key not in cfg["train"] and key not in optimizer:
+            (cfg["train"] if key == "muon" else optimizer)[key] = applied[f"train.{key}"]
     return cfg, applied
 
 

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-import ast
-import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from copy import deepcopy
 from difflib import get_close_matches
 from typing import Any
 
+from mmengine.config import Config
+
 from registry._compat import configs as compat
 from registry.build import find_role, is_component, resolve
+from registry.config.option_values import parse_value
 from registry.config.runner_keys import RUNNER_KEYS, UNSUPPORTED_KEYS, unsupported_key_error
 from registry.config.sections import SECTION_NAMES, SECTIONS
 from registry.errors import ConfigError, did_you_mean
@@ -19,14 +20,15 @@ from registry.typecheck import get_arguments
 
 # An option may add these top-level keys, and anything in them; they are checked as a whole.
 OPEN_KEYS = (*RUNNER_KEYS, "custom_imports", "plugins")
+DELETE_KEY = "_delete_"
 NAMED_PARTS = ("losses", "evaluate.metrics")  # dicts of components under names of the user's choice
 
 
 def parse_options(pairs: Sequence[str], of: str = "--cfg-options") -> dict[str, Any]:
-    """Parse ``key=value`` pairs; values are Python literals, lists (``a,b``, ``a,``) or strings.
+    """Parse ``key=value`` pairs; values are Python literals, lists (``a,b``, ``[a]``) or strings.
 
     Args:
-        pairs: command-line arguments.
+        pairs: command-line arguments. A repeated key has the place and the value of its last pair.
         of: the flag that they follow, for error messages.
 
     Example:
@@ -34,44 +36,52 @@ def parse_options(pairs: Sequence[str], of: str = "--cfg-options") -> dict[str, 
         {'train.lr': 0.001, 'model.encoder.type': 'encoders/stem', 'train.amp': True}
 
     Raises:
-        ConfigError: a pair has no ``=``.
+        ConfigError: a pair has no ``=``, or the brackets of a list do not match.
     """
-    options = {}
+    options: dict[str, Any] = {}
     for pair in pairs:
         key, equals, text = pair.partition("=")
         if not equals:
             raise ConfigError(f"{of}: '{pair}' must have the form key=value.")
-        options[key] = _parse_value(text)
+        options.pop(key, None)
+        try:
+            options[key] = parse_value(text)
+        except (ValueError, RecursionError) as error:
+            raise ConfigError(
+                f"{of}: '{pair}' is no list, as {error}. Close them, or write a text in quotes: "
+                f"{format_option(key, text)}"
+            ) from None
     return options
 
 
 def format_option(key: str, text: str) -> str:
     """Return the shell word that sets a key to a text, even one like a number or a list."""
-    return shell.quote(f"{key}={text if _parse_value(text) == text else repr(text)}")
+    is_plain = "," not in text and parse_value(text) == text
+    return shell.quote(f"{key}={text if is_plain else repr(text)}")
 
 
-class _DictCalls(ast.NodeTransformer):
-    """Turns ``dict(a=1)``, as configs write it, into a literal."""
+def order_options(options: Iterable[tuple[str, Any]]) -> dict[str, Any]:
+    """Return the options that count, in the order in which they apply.
 
-    def visit_Call(self, node: ast.Call) -> ast.AST:
-        if ast.unparse(node.func) != "dict" or node.args or not all(k.arg for k in node.keywords):
-            return node
-        keys = [ast.Constant(keyword.arg) for keyword in node.keywords]
-        return ast.Dict([*keys], [self.visit(keyword.value) for keyword in node.keywords])
+    A later option replaces the earlier ones for the same key and for what lies in it. With
+    ``KEY._delete_=True``, the options within KEY are a dict that replaces it, as in mmengine.
 
-
-def _parse_value(text: str) -> Any:
-    keywords = {"true": True, "false": False, "none": None}
-    if text.lower() in keywords:
-        return keywords[text.lower()]
-    try:
-        value = ast.literal_eval(_DictCalls().visit(ast.parse(text.lstrip(" \t"), mode="eval")))
-    except (ValueError, SyntaxError, TypeError):
-        if re.fullmatch(r"\[[^][]*,[^][]*\]", text):  # mmengine's list without quotes
-            return [_parse_value(part.strip()) for part in text[1:-1].removesuffix(",").split(",")]
-        parts = text.removesuffix(",").split(",")
-        return [_parse_value(part) for part in parts] if "," in text else text
-    return list(value) if isinstance(value, tuple) else value
+    Example:
+        >>> order_options([("train.lr", 1), ("a.b", 2), ("train", {}), ("a._delete_", True)])
+        {'train': {}, 'a': {'b': 2}}
+    """
+    ordered: dict[str, Any] = {}
+    for key, value in options:
+        ordered = {k: v for k, v in ordered.items() if not f"{k}.".startswith(f"{key}.")}
+        ordered[key] = value
+    for mark in sorted((k for k in ordered if k.endswith(f".{DELETE_KEY}")), key=len, reverse=True):
+        if ordered.pop(mark):
+            key = mark.removesuffix(f".{DELETE_KEY}")
+            inner = [k for k in ordered if k.startswith(f"{key}.")]
+            node = Config(ordered.pop(key) if isinstance(ordered.get(key), dict) else {})
+            node.merge_from_dict({k.removeprefix(f"{key}."): ordered.pop(k) for k in inner})
+            ordered[key] = node.to_dict()
+    return ordered
 
 
 def expand_key(cfg: Mapping[str, Any], key: str) -> str:
@@ -134,7 +144,7 @@ def apply_option(cfg: dict[str, Any], dotted_key: str, value: Any) -> None:
                 f"--cfg-options: there is no entry '{dotted_key}'; "
                 f"'{parent_path}' has {len(node)} entries."
             )
-        node[int(last)] = value
+        node[int(last)] = deepcopy(value)
         return
     if is_open:
         node[last] = deepcopy(value)
@@ -155,7 +165,7 @@ def apply_option(cfg: dict[str, Any], dotted_key: str, value: Any) -> None:
                 f"not to {value}. Replace the whole component: "
                 f"\"{parent_path}={{'type': '{value}', ...}}\"."
             )
-    node[last] = value
+    node[last] = deepcopy(value)
 
 
 def _known_keys(node: Mapping[str, Any], path: str) -> set[str] | None:

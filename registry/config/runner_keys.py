@@ -1,18 +1,20 @@
 """The top-level keys of mmengine's Runner: which of them work here, and how they meet ``train``.
 
-Some say what a key of ``train`` says too. Such a key replaces a value of ``train`` that the config
-has only inherited; to name both is an error.
+Some say what a key of ``train`` says too. Of the two, the one that a child or an option sets later
+holds; to name both in one file is an error. Release 0.4.0 ignored every variable that was no dict,
+so one that cannot work here is left out with a warning, unless its file has a ``_base_``.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
-from difflib import get_close_matches
+from collections.abc import Collection, Iterator, Mapping
+from copy import deepcopy
 from typing import Any
 
 from registry.errors import ConfigError, did_you_mean
 
-RUNNER_KEYS = ("optim_wrapper", "param_scheduler", "custom_hooks", "default_hooks", "visualizer")
+DICT_KEYS = ("optim_wrapper", "default_hooks", "visualizer")
+RUNNER_KEYS = (*DICT_KEYS, "param_scheduler", "custom_hooks", "find_unused_parameters")
 # key -> what to do instead
 UNSUPPORTED_KEYS = {
     "train_cfg": "Set train.iterations and train.evaluate_every",
@@ -33,8 +35,8 @@ UNSUPPORTED_KEYS = {
     "sync_bn": "Set train.sync_batch_norm",
     "activation_checkpointing": "Set train.checkpointing",
     "default_scope": "Remove it; our registries have no scopes",
-    **dict.fromkeys(("model_wrapper_cfg", "find_unused_parameters", "env_cfg"), "Remove it"),
-    **dict.fromkeys(("log_processor", "log_level", "experiment_name"), "Remove it"),
+    "model_wrapper_cfg": "Of its settings, find_unused_parameters works at the top level",
+    **dict.fromkeys(("env_cfg", "log_processor", "log_level", "experiment_name"), "Remove it"),
     **dict.fromkeys(("data_preprocessor", "efficient_conv_bn_eval", "runner_type"), "Remove it"),
 }
 OPTIM_WRAPPER_KEYS = ("type", "optimizer", "paramwise_cfg", "clip_grad", "dtype")
@@ -60,16 +62,63 @@ def as_list(node: Any) -> list[Any]:
     return list(node) if isinstance(node, (list, tuple)) else [node] if node else []
 
 
-def train_overrides(cfg: Mapping[str, Any]) -> dict[str, tuple[str, Any]]:
-    """Return the keys of ``train`` that mmengine's keys decide: key -> their key, its value.
+def runner_settings(cfg: Mapping[str, Any]) -> dict[str, Any]:
+    """Return those of mmengine's keys that take effect, without the entries that do not."""
+    return _split_settings(cfg)[0]
+
+
+def ignored_settings(cfg: Mapping[str, Any]) -> dict[str, str]:
+    """Return those of mmengine's keys that are wholly or partly ignored: key -> why."""
+    return _split_settings(cfg)[1]
+
+
+def _split_settings(cfg: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, str]]:
+    settings, ignored = _well_formed_settings(cfg)
+    for key, other, message in _iter_conflicts(settings, _as_dict(cfg.get("train"))):
+        if not isinstance(cfg[other], Mapping):
+            ignored[other] = message
+            _remove_counterpart(settings, key)
+    return settings, ignored
+
+
+def _well_formed_settings(cfg: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, str]]:
+    settings: dict[str, Any] = {}
+    ignored = {}
+    for key in filter(cfg.get, RUNNER_KEYS):
+        value = cfg[key]
+        if key in DICT_KEYS and not isinstance(value, Mapping):
+            ignored[key] = f"{key} must be a dict, not {value!r}."
+        elif key == "find_unused_parameters" and value not in (0, 1):
+            ignored[key] = f"{key} must be True or False, not {value!r}."
+        elif key in ("param_scheduler", "custom_hooks"):
+            usable = []
+            for index, node in enumerate(as_list(value)):
+                try:
+                    _check_entry(key, node, f"{key}[{index}]")
+                    usable.append(node)
+                except ConfigError as error:
+                    ignored[key] = f"{ignored.get(key, '')} {error}".lstrip()
+            if usable and (key == "custom_hooks" or key not in ignored):  # a schedule is one whole
+                settings[key] = usable
+        else:
+            settings[key] = value
+    return settings, ignored
+
+
+def train_overrides(settings: Mapping[str, Any]) -> dict[str, tuple[str, Any]]:
+    """Return the keys of ``train`` that mmengine's keys decide: key -> their path, its value.
 
     The value is None for a setting that mmengine's own classes take over.
+
+    Args:
+        settings: see :func:`runner_settings`.
     """
     overrides: dict[str, tuple[str, Any]] = {}
-    wrapper = _as_dict(cfg.get("optim_wrapper"))
+    wrapper = settings.get("optim_wrapper", {})
     if optimizer := _as_dict(wrapper.get("optimizer")):
-        keys = ("betas", "weight_decay", "muon")
-        overrides |= dict.fromkeys(keys, ("optim_wrapper.optimizer", None))
+        overrides["muon"] = "optim_wrapper.optimizer", None
+        for key in ("betas", "weight_decay"):
+            overrides[key] = "optim_wrapper.optimizer" + f".{key}" * (key in optimizer), None
         if "lr" in optimizer:
             overrides["lr"] = "optim_wrapper.optimizer.lr", optimizer["lr"]
     if wrapper.get("clip_grad"):
@@ -77,76 +126,118 @@ def train_overrides(cfg: Mapping[str, Any]) -> dict[str, tuple[str, Any]]:
         overrides |= dict.fromkeys(keys, ("optim_wrapper.clip_grad", None))
     if wrapper.get("type") == "AmpOptimWrapper":
         overrides["amp"] = "optim_wrapper.type", True
-    if cfg.get("param_scheduler"):
+    if settings.get("param_scheduler"):
         overrides["lr_factors"] = "param_scheduler", None
-    for name, hook in _as_dict(cfg.get("default_hooks")).items():
-        key = DEFAULT_HOOKS.get(name, ("", None))[1]
+    for name, hook in settings.get("default_hooks", {}).items():
+        key = DEFAULT_HOOKS.get(name, ("", None))[1] or ""
         if key and (hook is None or "interval" in _as_dict(hook)):
             interval = 0 if hook is None or hook["interval"] == -1 else hook["interval"]
             overrides[key] = f"default_hooks.{name}", interval
-    for hook in map(_as_dict, as_list(cfg.get("custom_hooks"))):
-        if hook.get("type") == "EMAHook":
-            momentum = hook.get("momentum", EMA_MOMENTUM)
-            is_number = isinstance(momentum, (int, float))
-            overrides["ema"] = "the EMAHook of custom_hooks", 1 - momentum if is_number else None
+    for hook in settings.get("custom_hooks", ()):
+        if hook["type"] == "EMAHook":
+            overrides["ema"] = "custom_hooks.EMAHook", 1 - hook.get("momentum", EMA_MOMENTUM)
     return overrides
 
 
 def effective_train_section(cfg: Mapping[str, Any]) -> dict[str, Any]:
     """Return the section ``train`` with the values that mmengine's keys give it."""
-    values = {key: value for key, (_, value) in train_overrides(cfg).items() if value is not None}
+    overrides = train_overrides(runner_settings(cfg))
+    values = {key: value for key, (_, value) in overrides.items() if value is not None}
     return {**(cfg.get("train") or {}), **values}
 
 
-def drop_replaced_settings(
-    cfg: dict[str, Any], inherited: Mapping[str, Any], named: Collection[str] = ()
+def keep_later_settings(
+    cfg: dict[str, Any], earlier: Mapping[str, Any], named: Collection[str] = ()
 ) -> None:
-    """Remove the inherited keys of ``train`` that a newly given key of mmengine replaces.
+    """Of a key of ``train`` and one of mmengine for the same thing, remove the earlier one.
 
     Args:
-        cfg: the config with its changes; changed in place.
-        inherited: the config before these changes.
+        cfg: a config with the changes of a child or of an option; changed in place.
+        earlier: the config before these changes.
         named: keys of ``train`` that the changes name, even if with the same value.
     """
-    train, inherited_train = _as_dict(cfg.get("train")), _as_dict(inherited.get("train"))
-    for key in train_overrides(cfg).keys() - train_overrides(inherited).keys() - set(named):
-        if key in train and key in inherited_train and train[key] == inherited_train[key]:
+    train, earlier_train = _as_dict(cfg.get("train")), _as_dict(earlier.get("train"))
+    before, after = (_well_formed_settings(each)[0] for each in (earlier, cfg))
+    overridden = train_overrides(before)
+    for key, (path, _) in train_overrides(after).items():
+        is_named = key in named or key not in earlier_train or train.get(key) != earlier_train[key]
+        is_changed = key not in overridden or _get_path(before, path) != _get_path(after, path)
+        if key in train and is_changed and not is_named:
             del cfg["train"][key]
+        elif key in train and is_named and not is_changed:
+            _remove_counterpart(cfg, key)
+
+
+def _get_path(node: Any, path: str) -> Any:
+    for key in path.split("."):
+        if isinstance(node, list):  # of hooks
+            return [hook for hook in node if hook["type"] == key]
+        node = _as_dict(node).get(key)
+    return deepcopy(node)
+
+
+def _remove_counterpart(cfg: dict[str, Any], key: str) -> None:
+    """Let a key of ``train`` hold: remove what mmengine's keys say about it, or move it there."""
+    wrapper = cfg.get("optim_wrapper", {})
+    if key in ("lr", "betas", "weight_decay"):
+        wrapper["optimizer"][key] = cfg["train"].pop(key)
+    elif key == "clip":
+        del wrapper["clip_grad"]
+    elif key == "amp":
+        cfg["optim_wrapper"] = {k: v for k, v in wrapper.items() if k not in ("type", "dtype")}
+    elif key == "lr_factors":
+        del cfg["param_scheduler"]
+    elif key == "ema":
+        hooks = as_list(cfg["custom_hooks"])
+        cfg["custom_hooks"] = [hook for hook in hooks if _as_dict(hook).get("type") != "EMAHook"]
+    for name, (_, train_key) in DEFAULT_HOOKS.items():
+        if key == train_key:
+            del cfg["default_hooks"][name]
 
 
 def find_conflict(cfg: Mapping[str, Any]) -> str:
     """Return a message if a key of ``train`` and one of mmengine set the same thing, else ''."""
-    train = _as_dict(cfg.get("train"))
-    for key, (other, _) in train_overrides(cfg).items():
+    conflicts = _iter_conflicts(_well_formed_settings(cfg)[0], _as_dict(cfg.get("train")))
+    return next((message for _, _, message in conflicts), "")
+
+
+def _iter_conflicts(
+    settings: Mapping[str, Any], train: Mapping[str, Any]
+) -> Iterator[tuple[str, str, str]]:
+    """Yield the key of ``train``, mmengine's key and a message for each conflict."""
+    for key, (path, _) in train_overrides(settings).items():
         if train.get(key):
-            return f"train.{key} and {other} set the same thing. Keep only one of them."
-    return ""
+            message = f"train.{key} and {path} set the same thing. Keep only one of them."
+            yield key, path.partition(".")[0], message
 
 
-def check_runner_keys(cfg: Mapping[str, Any]) -> None:
+def check_runner_keys(cfg: Mapping[str, Any], strict: Collection[str] = ()) -> None:
     """Check the form of mmengine's keys; their classes are checked when they are built.
+
+    Args:
+        cfg: a config.
+        strict: keys that must take effect; so must every dict.
 
     Raises:
         ConfigError: a setting is malformed, would be ignored, or conflicts with ``train``.
     """
-    for key in cfg.keys() - {*RUNNER_KEYS}:
-        if isinstance(cfg[key], list) and get_close_matches(key, RUNNER_KEYS, cutoff=0.95):
-            raise ConfigError(f"nothing reads '{key}'.{did_you_mean(key, RUNNER_KEYS)}")
-    for key in ("optim_wrapper", "default_hooks", "visualizer"):
-        if not isinstance(cfg.get(key) or {}, Mapping):
-            raise ConfigError(f"{key} must be a dict, not {cfg[key]!r}.")
-    for key in ("param_scheduler", "custom_hooks"):
-        for index, node in enumerate(as_list(cfg.get(key))):
-            check_has_type(node, f"{key}[{index}]")
-            if node["type"] == "EMAHook":
-                _check_ema_hook(node, f"{key}[{index}]")
-            elif key == "param_scheduler":
-                _check_scheduler(node, f"{key}[{index}]")
-    _check_optim_wrapper(cfg.get("optim_wrapper") or {})
-    for name, hook in (cfg.get("default_hooks") or {}).items():
-        _check_default_hook(name, hook, bool(cfg.get("param_scheduler")))
-    if conflict := find_conflict(cfg):
-        raise ConfigError(conflict)
+    settings, ignored = _split_settings(cfg)
+    for key, reason in ignored.items():
+        if key in strict or isinstance(cfg[key], Mapping):
+            raise ConfigError(reason)
+    _check_optim_wrapper(settings.get("optim_wrapper", {}))
+    for name, hook in settings.get("default_hooks", {}).items():
+        _check_default_hook(name, hook, "param_scheduler" in settings)
+    for _, _, message in _iter_conflicts(settings, _as_dict(cfg.get("train"))):
+        raise ConfigError(message)
+
+
+def _check_entry(key: str, node: Any, path: str) -> None:
+    check_has_type(node, path)
+    if node["type"] == "EMAHook":
+        _check_ema_hook(node, path)
+    elif key == "param_scheduler":
+        _check_scheduler(node, path)
 
 
 def check_has_type(node: Any, path: str) -> None:

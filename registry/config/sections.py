@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+import warnings
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
+from difflib import get_close_matches
 from typing import Annotated, Any, Literal
 
 from registry._compat.signatures import accepts_old_names
@@ -11,6 +13,7 @@ from registry.config.runner_keys import (
     RUNNER_KEYS,
     UNSUPPORTED_KEYS,
     effective_train_section,
+    ignored_settings,
     unsupported_key_error,
 )
 from registry.errors import ConfigError, did_you_mean
@@ -189,17 +192,21 @@ SECTIONS: dict[str, Any] = {"data": Data, "train": Train, "evaluate": Evaluate}
 SECTION_NAMES = tuple(Sections.__dataclass_fields__)
 
 
-def validate(cfg: Mapping[str, Any], path: str) -> None:
+def validate(cfg: Mapping[str, Any], path: str, *, allow_notes: bool = False) -> None:
     """Check the sections of a config: their keys, and the types and ranges of their values.
 
     Constructors' arguments are checked when they are built.
+
+    Args:
+        cfg, path: a config, and how error messages refer to it.
+        allow_notes: further dicts are no error; a program may add them to a loaded config.
 
     Raises:
         ConfigError: a key is unknown, a required one is missing, or a value is wrong.
     """
     if "model" not in cfg or "train" not in cfg:
         raise ConfigError(f"{path}: a config needs the sections 'model' and 'train'.")
-    for key, value in cfg.items():
+    for key, value in () if allow_notes else cfg.items():
         if isinstance(value, Mapping) and key not in (*SECTION_NAMES, *RUNNER_KEYS):
             if key in UNSUPPORTED_KEYS:
                 raise ConfigError(f"{path}: {unsupported_key_error(key)}")
@@ -208,7 +215,7 @@ def validate(cfg: Mapping[str, Any], path: str) -> None:
     sections = {key: cfg[key] for key in SECTION_NAMES if key in cfg}
     if is_recipe(cfg):
         sections["train"] = {"iterations": 1, "batch_size": 1, "lr": 0.0, **cfg["train"]}
-        for key in filter(cfg.get, RUNNER_KEYS):
+        for key in [key for key in RUNNER_KEYS if cfg.get(key) and isinstance(cfg[key], Mapping)]:
             raise ConfigError(
                 f"{path}: a recipe trains nothing itself, so '{key}' has no effect. Move it to "
                 "the config of a part, which train.init names."
@@ -216,6 +223,29 @@ def validate(cfg: Mapping[str, Any], path: str) -> None:
     else:
         sections["train"] = effective_train_section(cfg)
     check_arguments(Sections, sections, "")
+
+
+def warn_of_ignored_keys(cfg: Mapping[str, Any], used: Collection[str] = ()) -> None:
+    """Warn of each top-level key that looks like a setting, but has no effect.
+
+    Args:
+        cfg: a config.
+        used: variables that its file reads, and that are therefore no mistake.
+    """
+    known = (*SECTION_NAMES, *RUNNER_KEYS, "custom_imports")
+    notes = {key: f"{why} It is ignored." for key, why in ignored_settings(cfg).items()}
+    for key in filter(cfg.get, cfg):
+        if key in UNSUPPORTED_KEYS:
+            notes[key] = str(unsupported_key_error(key))
+        elif key == "custom_imports":  # a well-formed one has become a part of plugins
+            notes[key] = f"{key} must be dict(imports=[...]), not {cfg[key]!r}. It is ignored."
+        elif key in RUNNER_KEYS and is_recipe(cfg):
+            notes[key] = f"a recipe trains nothing itself, so '{key}' has no effect."
+        elif key not in known and get_close_matches(key, known, cutoff=0.9):
+            notes[key] = f"nothing reads '{key}'.{did_you_mean(key, known)}"
+    for key, note in notes.items():
+        if key not in used:
+            warnings.warn(note, stacklevel=1)
 
 
 def is_recipe(cfg: Mapping[str, Any]) -> bool:

@@ -162,7 +162,8 @@ class RankSampler(Sampler[int]):
         return iter(range(self.start * step + self.rank, self.iterations * step, self.world_size))
 
     def __len__(self) -> int:
-        return (self.iterations - self.start) * self.batch_size
+        """Return the length of the whole run, in which hooks look for its last iteration."""
+        return self.iterations * self.batch_size
 
 
 def collate(items: Sequence[Mapping[str, Any]]) -> dict[str, Any]:

@@ -22,7 +22,7 @@ import torch
 from numpy.typing import NDArray
 from torch import nn
 
-from registry.build import build, build_model
+from registry.build import build_initialized, build_model
 from registry.config.sections import parse_section
 from registry.contract import Batch, map_tensors
 from registry.data.feature_cache import FeatureCache, active_feature_cache, use_feature_cache
@@ -48,7 +48,8 @@ def build_metrics(cfg: Mapping[str, Any]) -> Metrics:
     Raises:
         ConfigError: the config has no metrics, or one cannot be built.
     """
-    metrics = build(dict(parse_section(cfg, "evaluate").metrics), "evaluate.metrics", "metrics")
+    nodes = dict(parse_section(cfg, "evaluate").metrics)
+    metrics = build_initialized(nodes, "evaluate.metrics", "metrics")
     if not metrics:
         raise ConfigError("evaluate.metrics is empty. Add at least one protocol.")
     return metrics  # type: ignore[no-any-return]
@@ -228,16 +229,16 @@ def evaluate(
     if not metrics:
         raise ConfigError(f"nothing to evaluate: {'; '.join(left_out)}.")
     device = next(pipeline.parameters()).device
-    torch.manual_seed(parse_section(cfg, "train").seed + 1)
-    untrained = build_model(cfg).to(device)
+    untrained, untrained_note = build_untrained(cfg, device)
     pipeline_baselines = pipeline.baselines(untrained)
-    predictors = {
-        "trained": make_predictor(pipeline, metrics),
-        "untrained": make_predictor(untrained, metrics),
-    }
+    networks = {"trained": pipeline, "untrained": untrained}
+    if untrained_note:
+        del networks["untrained"]
+        pipeline_baselines.pop("untrained", None)
+    predictors = {key: make_predictor(network, metrics) for key, network in networks.items()}
     if landmarks is not None:
         _check_cacheable(metrics)
-        for key, network in (("trained", pipeline), ("untrained", untrained)):
+        for key, network in networks.items():
             predictors[key] = PredictionCache(predictors[key], network, cfg["model"], landmarks)
     baseline_types = dict.fromkeys(m.competitors for m in metrics.values() if m.competitors)
     keypoint_baselines = {cls: cls() for cls in baseline_types}
@@ -275,6 +276,8 @@ def evaluate(
         if metric.competitors:
             baselines, notes = _score_baselines(metric, predictions[metric.competitors], datasets)
         row["baselines"] = baselines | {key: result["value"] for key, result in results.items()}
+        if untrained_note:
+            row["baselines"]["untrained"], notes["untrained"] = None, untrained_note
         if notes:
             row["baseline_notes"] = notes
         if pipeline_baselines:
@@ -290,6 +293,21 @@ def evaluate(
         row["of"] = _describe_protocol(name, metric, cfg, leakage)
         rows.append(row | {"crop": parse_section(cfg, "evaluate").crop, "selection": selection})
     return rows
+
+
+def build_untrained(cfg: Mapping[str, Any], device: torch.device) -> tuple[Any, str]:
+    """Return the pipeline as it is before training, and an empty note.
+
+    A finished run must not need the pretrained weights that it began with. If they are gone, the
+    note says so, and the pipeline, which then lacks them, must not be scored.
+    """
+    torch.manual_seed(parse_section(cfg, "train").seed + 1)
+    try:
+        return build_model(cfg).to(device), ""
+    except ConfigError as error:  # the second attempt repeats any error that is not about weights
+        reason = str(error).partition(". ")[0].rstrip(".")
+        note = f"its initial weights are not available ({reason})"
+        return build_model(cfg, to_fill=True).to(device), note
 
 
 def count_scored_images(cfg: Mapping[str, Any], datasets: LazyDatasets) -> int:

@@ -253,8 +253,18 @@ def load_submodule(module: nn.Module, state: Mapping[str, Any], part: str, label
     weights = {
         k.removeprefix(prefix): v for k, v in model_weights(state).items() if k.startswith(prefix)
     }
+    weights = upgrade_state_dict(module, weights)
     check_state_dict(weights, module.state_dict(), label)
     module.load_state_dict(weights)
+
+
+def upgrade_state_dict(module: nn.Module, state: Mapping[str, Tensor]) -> dict[str, Tensor]:
+    """Return stored tensors under the names that the parts of a module now save them with."""
+    upgraded = dict(state)
+    for name, part in module.named_modules():
+        if hasattr(type(part), "upgrade_state_dict"):
+            part.upgrade_state_dict(upgraded, f"{name}." if name else "")  # type: ignore[operator]
+    return upgraded
 
 
 def check_state_dict(

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import io
+import json
+import warnings
 from collections.abc import Mapping
 from typing import Any
 
@@ -12,12 +14,19 @@ from mmengine.hooks import EarlyStoppingHook, Hook
 from mmengine.registry import HOOKS as MMENGINE_HOOKS
 from mmengine.runner.priority import get_priority
 
-from registry.build import build
-from registry.config.runner_keys import as_list
-from registry.config.sections import parse_section
-from registry.errors import ConfigError, did_you_mean
+from registry.build import build, resolve
+from registry.config.runner_keys import as_list, runner_settings
+from registry.errors import ConfigError
 from registry.roles import HOOKS
-from registry.training.mmengine_classes import build_class, registered_classes
+from registry.training import early_stopping
+from registry.training.mmengine_classes import (
+    NoEffectError,
+    build_class,
+    registered_classes,
+    unknown_name_error,
+    warn_of_no_effect,
+)
+from registry.typecheck import get_arguments
 
 # mmengine's class -> why it and its subclasses cannot run in our loop
 UNSUPPORTED_HOOKS = {
@@ -38,25 +47,31 @@ NEVER_CALLED = (
 )
 
 
+def hook_nodes(cfg: Mapping[str, Any]) -> list[tuple[str, Mapping[str, Any]]]:
+    """Return path and config of the hooks of ``train.hooks``, and then of ``custom_hooks``."""
+    own = (cfg.get("train") or {}).get("hooks", ())
+    usable = runner_settings(cfg).get("custom_hooks", ())
+    return [(f"train.hooks[{index}]", node) for index, node in enumerate(own)] + [
+        (f"custom_hooks[{index}]", node)
+        for index, node in enumerate(as_list(cfg.get("custom_hooks")))
+        if node in usable and node["type"] != "EMAHook"  # that one stands for train.ema
+    ]
+
+
 def build_hooks(cfg: Mapping[str, Any]) -> list[Any]:
-    """Return the hooks of ``train.hooks``, and then those of ``custom_hooks``.
+    """Return the hooks of a config; one of ``custom_hooks`` that cannot work here only warns.
 
     Raises:
-        ConfigError: a hook is unknown, or cannot work in our loop.
+        ConfigError: the name or an argument of a hook is wrong.
     """
-    own = parse_section(cfg, "train").hooks
-    hooks = [_build_hook(node, f"train.hooks[{i}]", cfg) for i, node in enumerate(own)]
-    for index, node in enumerate(as_list(cfg.get("custom_hooks"))):
-        if node["type"] == "EMAHook":  # it stands for train.ema
-            continue
-        path = f"custom_hooks[{index}]"
-        hooks.append(hook := _build_hook(node, path, cfg))
-        for method in NEVER_CALLED:
-            if getattr(type(hook), method) is not getattr(Hook, method):
-                raise ConfigError(
-                    f"{path}: {node['type']}.{method} would never be called, as the metrics are "
-                    "not computed in a loop of mmengine. Use after_val_epoch or after_train."
-                )
+    hooks = []
+    for path, node in hook_nodes(cfg):
+        try:
+            hooks.append(_build_hook(node, path, cfg))
+        except NoEffectError as error:
+            if path.startswith("train."):
+                raise
+            warn_of_no_effect(error)
     return hooks
 
 
@@ -64,13 +79,16 @@ def _build_hook(node: Mapping[str, Any], path: str, cfg: Mapping[str, Any]) -> A
     name, stock = node["type"], registered_classes(MMENGINE_HOOKS)
     is_ours = not isinstance(name, str) or "/" in name or HOOKS.find(name) is not None
     if not is_ours and name not in stock:
-        hint = did_you_mean(name, [*stock, *HOOKS.class_names()])
-        raise ConfigError(f"{path}: there is no hook '{name}'.{hint}")
-    cls = HOOKS.module_dict.get(name) if is_ours else stock[name]
-    for base, reason in UNSUPPORTED_HOOKS.items():
-        if isinstance(cls, type) and issubclass(cls, getattr(mmengine_hooks, base)):
-            raise ConfigError(f"{path}: {name} is not supported, as {reason}.")
-    arguments = {key: value for key, value in node.items() if key != "priority"}
+        raise unknown_name_error(f"{path}: there is no hook", name, [*stock, *HOOKS.class_names()])
+    cls = resolve(name, path, "hooks") if is_ours else stock[name]
+    if not is_ours or path.startswith("custom_hooks"):
+        _check_supported(cls, name, path)
+    arguments = dict(node)
+    takes_priority = "priority" in (get_arguments(cls) or ())
+    if not takes_priority:
+        arguments.pop("priority", None)
+    if cls is EarlyStoppingHook and not node.get("rule"):  # mmengine guesses it from the name
+        arguments["rule"] = early_stopping.metric_rule(node.get("monitor"), cfg, path)
     hook = (
         build(arguments, path, "hooks") if is_ours else build_class(MMENGINE_HOOKS, arguments, path)
     )
@@ -78,62 +96,70 @@ def _build_hook(node: Mapping[str, Any], path: str, cfg: Mapping[str, Any]) -> A
         raise ConfigError(f"{path}: {name} must be a subclass of mmengine.hooks.Hook.")
     if "priority" in node:
         try:
-            hook.priority = get_priority(node["priority"])
+            priority = get_priority(node["priority"])
+            if not (takes_priority and "priority" in vars(hook)):
+                hook.priority = priority
         except (KeyError, TypeError, ValueError):
-            raise ConfigError(
-                f"{path}: priority must be a number from 0 to 100, or a name such as 'HIGH' or "
-                f"'LOW', not {node['priority']!r}."
-            ) from None
+            if not takes_priority:  # else the word may mean something else to that class
+                raise ConfigError(
+                    f"{path}: priority must be a number from 0 to 100, or a name such as 'HIGH' or "
+                    f"'LOW', not {node['priority']!r}."
+                ) from None
     if isinstance(hook, EarlyStoppingHook):
-        _check_early_stopping(hook, path, cfg)
+        early_stopping.check_rule(hook, cfg, path)
+        hook.strict = True  # a metric without data is then an error, not a warning
+        hook.node = node
     return hook
 
 
-def _check_early_stopping(hook: Any, path: str, cfg: Mapping[str, Any]) -> None:
-    if parse_section(cfg, "data").val is None or not parse_section(cfg, "train").evaluate_every:
-        raise ConfigError(f"{path}: early stopping needs data.val and train.evaluate_every.")
-    metrics = parse_section(cfg, "evaluate").metrics
-    if hook.monitor not in metrics:
-        hint = did_you_mean(str(hook.monitor), metrics)
-        raise ConfigError(f"{path}: evaluate.metrics has no '{hook.monitor}' to monitor.{hint}")
-    hook.strict = True  # a metric without data is then an error, not a warning
+def _check_supported(cls: Any, name: str, path: str) -> None:
+    """Raise NoEffectError for a hook that needs another loop, or does the work of ours."""
+    if not (isinstance(cls, type) and issubclass(cls, Hook)):
+        return
+    for base, reason in UNSUPPORTED_HOOKS.items():
+        if issubclass(cls, getattr(mmengine_hooks, base)):
+            raise NoEffectError(f"{path}: {name} is not supported, as {reason}.")
+    for method in NEVER_CALLED if path.startswith("custom_hooks") else ():
+        if getattr(cls, method) is not getattr(Hook, method):
+            raise NoEffectError(
+                f"{path}: {name}.{method} would never be called, as the metrics are not computed "
+                "in a loop of mmengine. Use after_val_epoch or after_train."
+            )
 
 
 def save_hook_state(runner: Any, model: Mapping[str, Any], iteration: int) -> dict[str, Any]:
-    """Call ``before_save_checkpoint``, and return what the hooks add to a checkpoint.
-
-    Raises:
-        ConfigError: it is not plain data, so that the checkpoint could not be read.
-    """
+    """Call ``before_save_checkpoint``, and return the plain data that the hooks add."""
     state: dict[str, Any] = {"meta": {"epoch": 0, "iter": iteration}, "state_dict": dict(model)}
     runner.call_hook("before_save_checkpoint", checkpoint=state)
     state.pop("state_dict", None)
-    # mmengine's hook does not save its patience
-    state["early_stopping"] = [
-        [hook.wait_count, float(hook.best_score), runner.train_loop.stop_training]
-        for hook in _early_stopping_hooks(runner)
-    ]
+    for node in (state.get("meta"), state):
+        for key in [k for k in node if not _is_plain(node[k])] if isinstance(node, dict) else ():
+            del node[key]
+            warnings.warn(
+                f"'{key}', which a hook has added, is left out of the checkpoint, as that could "
+                "not be read safely. Add only tensors, numbers, strings, lists and dicts.",
+                stacklevel=1,
+            )
+    return {**state, "early_stopping": early_stopping.save_state(runner)}
+
+
+def _is_plain(value: Any) -> bool:
     try:
-        torch.save(state, file := io.BytesIO())
+        torch.save(value, file := io.BytesIO())
         file.seek(0)
         torch.load(file, weights_only=True)
-    except Exception as error:
-        raise ConfigError(
-            "a hook has added more than plain data to the checkpoint, which then could not be "
-            f"read ({type(error).__name__}). Add only tensors, numbers, strings, lists and dicts."
-        ) from error
-    return state
+    except Exception:
+        return False
+    return True
 
 
 def load_hook_state(runner: Any, checkpoint: Mapping[str, Any]) -> None:
     """Call ``after_load_checkpoint`` with what :func:`save_hook_state` has returned."""
-    state = {"meta": {"epoch": 0, "iter": checkpoint["iteration"]}, **checkpoint.get("hooks", {})}
-    for hook, saved in zip(_early_stopping_hooks(runner), state.pop("early_stopping", ())):
-        hook.wait_count, hook.best_score, runner.train_loop.stop_training = saved
+    if "hooks" not in checkpoint:  # before 0.5.0, no hook was asked for its state
+        return
+    state = {"meta": {"epoch": 0, "iter": checkpoint["iteration"]}, **checkpoint["hooks"]}
+    saved_nodes = [node for _, node in hook_nodes(json.loads(checkpoint["config"]))]
+    early_stopping.load_state(runner, state.pop("early_stopping", ()), saved_nodes)
     runner.call_hook(
         "after_load_checkpoint", checkpoint={**state, "state_dict": checkpoint["model"]}
     )
-
-
-def _early_stopping_hooks(runner: Any) -> list[Any]:
-    return [hook for hook in runner.hooks if isinstance(hook, EarlyStoppingHook)]

@@ -16,6 +16,7 @@ from torch import Tensor
 
 from registry.build import build, build_model, is_component, without_pretrained
 from registry.config.input_size import get_image_size
+from registry.config.runner_keys import runner_settings
 from registry.config.sections import Data, Train, parse_section
 from registry.contract import MissingFieldError
 from registry.data.loader import LazyDatasets, collate, iter_batches, to_batch, training_items
@@ -28,6 +29,7 @@ from registry.evaluation.evaluator import (
     update_metric,
 )
 from registry.runtime.device import select_device
+from registry.runtime.memory_format import to_channels_last
 from registry.training.optimizer import build_optimizer, build_schedulers, get_optimizer_config
 from registry.training.step import TrainModule, build_optim_wrapper
 
@@ -95,6 +97,11 @@ def dry_run(
                 hint += f" {GPU_MEMORY_ADVICE}" if "CUDA" in message else ""
             elif run_error := as_run_error(error):  # the machine's fault, not the config's
                 raise run_error from error
+            elif "view size is not compatible" in message:
+                hint = (
+                    "Images and feature maps are in the memory format channels_last here. Write "
+                    "x.reshape(...) or x.flatten(1) in place of x.view(...)."
+                )
             elif size and arrays is not None and (sizes := _suggest_sizes(cfg, arrays, size)):
                 choices = " or ".join(map(str, sizes))
                 hint = f"image_size={size} does not fit this model. Use {choices}."
@@ -118,9 +125,9 @@ def get_submodule(pipeline: Any, name: str) -> Any:
 
 def _try_optimizer(pipeline: Any, cfg: Mapping[str, Any], settings: Train) -> None:
     """Build optimizer and schedulers; one of mmengine's optimizers also takes a step."""
-    optimizer = build_optimizer(pipeline, settings, cfg.get("optim_wrapper"))
-    wrapper = build_optim_wrapper(optimizer, settings, cfg.get("optim_wrapper"))
-    build_schedulers(cfg.get("param_scheduler"), wrapper, settings.iterations)
+    optimizer = build_optimizer(pipeline, settings, runner_settings(cfg).get("optim_wrapper"))
+    wrapper = build_optim_wrapper(optimizer, settings, runner_settings(cfg).get("optim_wrapper"))
+    build_schedulers(runner_settings(cfg).get("param_scheduler"), wrapper, settings.iterations)
     if node := get_optimizer_config(cfg):
         for parameter in pipeline.parameters():
             parameter.grad = torch.zeros_like(parameter) if parameter.requires_grad else None
@@ -164,9 +171,7 @@ def _build_module(cfg: Mapping[str, Any]) -> TrainModule:
     )
     rematerialize = parse_section(cfg, "train").checkpointing
     module = TrainModule(pipeline, losses, transforms, rematerialize=rematerialize)
-    device = select_device()
-    module.to(device).to(memory_format=torch.channels_last)
-    return module
+    return to_channels_last(module.to(select_device()))
 
 
 def _find_failing_component(

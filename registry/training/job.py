@@ -16,9 +16,10 @@ from torch import Tensor, nn
 from torch import distributed as dist
 from torch.optim.swa_utils import AveragedModel
 
-from registry.build import build, build_model
+from registry.build import build, build_initialized, build_model
 from registry.config import init_from
 from registry.config.input_size import get_image_size
+from registry.config.runner_keys import runner_settings
 from registry.config.sections import Data, Train, parse_section
 from registry.data.feature_cache import FeatureCache, use_feature_cache
 from registry.data.loader import LazyDatasets, collate, to_batch, training_items
@@ -33,6 +34,7 @@ from registry.evaluation.evaluator import (
 from registry.field_checks import check_losses, check_metrics, training_fields
 from registry.io import checkpoint, provenance
 from registry.runtime import progress
+from registry.runtime.memory_format import to_channels_last
 from registry.training.custom_hooks import load_hook_state, save_hook_state
 from registry.training.dashboards import Dashboards
 from registry.training.dry_run import dry_run, get_submodule
@@ -55,6 +57,7 @@ class Job:
         ema: the averaged pipeline, or None.
         sharded: whether the module's parameters are divided between the processes.
         settings, data: the sections ``train`` and ``data`` of the config.
+        runner_settings: those of mmengine's keys in the config that take effect.
         datasets: the datasets of the config, built once.
         feature_cache: for the outputs of frozen backbones.
         left_out: one line for each score that is skipped for lack of data, with the reason.
@@ -89,7 +92,8 @@ class Job:
         self.init_root = init_root or work_dir.parent  # holds the runs named in train.init
         self.settings: Train = parse_section(cfg, "train")
         self.data: Data = parse_section(cfg, "data")
-        self.dashboards = Dashboards(cfg.get("visualizer"), work_dir)
+        self.runner_settings = runner_settings(cfg)
+        self.dashboards = Dashboards(self.runner_settings.get("visualizer"), work_dir)
         self.state: dict[str, Any] | None = None  # of the checkpoint, until it is restored
         self.lr_change_note = ""
         if resume is not None:
@@ -114,10 +118,11 @@ class Job:
         _show_status("building the model ...")
         torch.manual_seed(self.settings.seed)
         pipeline = build_model(cfg, to_fill=resume is not None)
-        losses = build(cfg.get("losses", {}), "losses", "losses")
+        build_losses = build_initialized if resume is None else build  # a checkpoint has theirs
+        losses = build_losses(cfg.get("losses", {}), "losses", "losses")
         if not losses:
             raise ConfigError("losses: the section is empty. Add at least one loss.")
-        transforms = build(list(self.data.transforms), "data.transforms", "transforms")
+        transforms = build_initialized(list(self.data.transforms), "data.transforms", "transforms")
         fields = training_fields(self.datasets("train"), transforms, self.datasets("prior"))
         check_losses(pipeline, losses, fields)
         check_metrics(pipeline, metrics)
@@ -127,7 +132,7 @@ class Job:
         self.module = TrainModule(
             pipeline, losses, transforms, rematerialize=self.settings.checkpointing
         )
-        self.module.to(memory_format=torch.channels_last)
+        to_channels_last(self.module)
         self.ema: AveragedModel | None = None
         if self.state is not None:
             self._check_state(self.state, str(resume))
@@ -221,7 +226,7 @@ class Job:
 
     def set_lr(self, optimizer: torch.optim.Optimizer, iteration: int) -> None:
         """Set each group's learning rate, which depends only on the iteration."""
-        if self.cfg.get("param_scheduler"):  # mmengine's hook sets it
+        if "param_scheduler" in self.runner_settings:  # mmengine's hook sets it
             return
         factor = lr_factor(self.settings.lr_factors, iteration)
         for group in optimizer.param_groups:
@@ -302,21 +307,27 @@ class Job:
 
         return shard_like(saved, reference)
 
-    def _check_state(self, state: Mapping[str, Any], file: str) -> None:
+    def _check_state(self, state: dict[str, Any], file: str) -> None:
         """Check the tensors of a checkpoint against model and optimizer, before anything changes.
 
         Raises:
             ConfigError: a tensor is missing, unexpected, or of another shape or type.
         """
         model_state, pipeline = self.module.state_dict(), self.module.pipeline
+        saved_names = set(state["model"])
+        state["model"] = checkpoint.upgrade_state_dict(self.module, state["model"])
         checkpoint.check_state_dict(state["model"], model_state, file)
         if self.settings.ema is not None:
-            checkpoint.check_state_dict(
-                state.get("ema") or {}, pipeline.state_dict(), f"{file}, 'ema'"
-            )
-        buffers = {name: model_state[name] for name, _ in self._local_buffers()}
-        saved_buffers = state["ranks"][get_rank() % len(state["ranks"])]["buffers"]
-        checkpoint.check_state_dict(saved_buffers, buffers, f"{file}, 'ranks'")
+            state["ema"] = checkpoint.upgrade_state_dict(pipeline, state.get("ema") or {})
+            checkpoint.check_state_dict(state["ema"], pipeline.state_dict(), f"{file}, 'ema'")
+        # a buffer that the upgrade has renamed or added comes from the first process
+        rank_state = state["ranks"][get_rank() % len(state["ranks"])]
+        outdated = saved_names - model_state.keys()
+        rank_state["buffers"] = {
+            k: v for k, v in rank_state["buffers"].items() if k not in outdated
+        }
+        buffers = {name: value for name, value in self._local_buffers() if name in saved_names}
+        checkpoint.check_state_dict(rank_state["buffers"], buffers, f"{file}, 'ranks'")
         check_optimizer_state(state["optimizer"], pipeline, self.settings, file, self.cfg)
 
     def _keep_global_batch_size(self, state: Mapping[str, Any], file: Path) -> None:

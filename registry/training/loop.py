@@ -49,12 +49,19 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
         self.epoch = 0
         self.max_iters = job.settings.iterations
         self.max_epochs = 1
+        self.val_begin, self.val_interval = 1, job.settings.evaluate_every or self.max_iters
         self.stop_training = False  # a hook sets this to end the run early, as in mmengine
         self.stop_signal = 0  # the number of the signal that asked to stop
         self.saved_iter = 0  # the iteration of the last checkpoint
         self.heartbeat = get_heartbeat()
         if self.heartbeat is not None:
             runner.model.register_forward_hook(lambda *_: self._set_stage("backward pass"))
+
+    def __getattr__(self, name: str) -> Any:
+        """Return a counter under the private name that hooks read from mmengine's loops."""
+        if name in ("_iter", "_epoch", "_max_iters", "_max_epochs"):
+            return getattr(self, name[1:])
+        raise AttributeError(f"the training loop has no attribute '{name}'")
 
     def run(self) -> None:
         """Train.
@@ -70,7 +77,10 @@ class TrainLoop(BaseLoop):  # type: ignore[misc]
         if job.resume is not None:
             self.iter = self.saved_iter = job.restore(runner)
         runner.param_schedulers = build_schedulers(
-            job.cfg.get("param_scheduler"), runner.optim_wrapper, self.max_iters, self.iter
+            job.runner_settings.get("param_scheduler"),
+            runner.optim_wrapper,
+            self.max_iters,
+            self.iter,
         )
         self.dataloader.sampler.start = self.iter
         if self.heartbeat is not None:

@@ -15,10 +15,10 @@ from mmengine.optim import DefaultOptimWrapperConstructor
 from mmengine.registry import OPTIMIZERS, PARAM_SCHEDULERS
 from torch import nn
 
-from registry.config.runner_keys import as_list, check_keys
+from registry.config.runner_keys import as_list, check_keys, runner_settings
 from registry.config.sections import Train
 from registry.errors import ConfigError, did_you_mean, format_error
-from registry.training.mmengine_classes import build_class
+from registry.training.mmengine_classes import NoEffectError, build_class, warn_of_no_effect
 from registry.training.muon import Muon
 
 PARAMWISE_KEYS = (
@@ -37,7 +37,7 @@ SCHEDULED_KEYS = ("lr", "betas", "momentum", "weight_decay", "clip", "max_lr", "
 
 def get_optimizer_config(cfg: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return a config's ``optim_wrapper.optimizer``; empty if ``train`` chooses the optimizer."""
-    return (cfg.get("optim_wrapper") or {}).get("optimizer") or {}
+    return runner_settings(cfg).get("optim_wrapper", {}).get("optimizer") or {}
 
 
 def build_optimizer(
@@ -162,7 +162,7 @@ def build_schedulers(nodes: Any, optim_wrapper: Any, iterations: int, start: int
         start: the number of iterations that are done.
 
     Raises:
-        ConfigError: a scheduler is unknown, or refuses a value.
+        ConfigError: a scheduler is misspelt, or refuses a value.
     """
     schedulers = []
     for index, node in enumerate(as_list(nodes)):
@@ -170,9 +170,12 @@ def build_schedulers(nodes: Any, optim_wrapper: Any, iterations: int, start: int
         node = {key: value for key, value in node.items() if key != "convert_to_iter_based"}
         if isinstance(node.get("begin"), int) and node["begin"] >= iterations:
             node.setdefault("end", node["begin"] + 1)  # a trial run may stop before it begins
-        schedulers.append(
-            build_class(PARAM_SCHEDULERS, {"end": iterations, **node}, path, optim_wrapper)
-        )
+        try:
+            schedulers.append(
+                build_class(PARAM_SCHEDULERS, {"end": iterations, **node}, path, optim_wrapper)
+            )
+        except NoEffectError as error:
+            warn_of_no_effect(error)
     with warnings.catch_warnings():
         warnings.filterwarnings("ignore", "Detected call of `scheduler.step")
         for _ in range(start if schedulers else 0):

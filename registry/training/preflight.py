@@ -13,6 +13,7 @@ from typing import Any
 from registry._compat.former_recipe import replaces_random_vgg
 from registry.build import build, is_component, resolve
 from registry.config import init_from
+from registry.config.runner_keys import runner_settings
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
@@ -51,10 +52,7 @@ def check_inputs(
     """
     init_root = init_root or work_dir.parent
     runs = {"": cfg} if resuming else dict(_pending_runs(cfg, work_dir, init_root))
-    # a checkpoint holds the model's weights, but the final scores include an untrained baseline
-    datasets = LazyDatasets(parse_section(cfg, "data"))
-    scored = bool(cfg.get("evaluate")) and not datasets.absence("test")
-    sections = SECTIONS if scored or not resuming else SECTIONS[1:]
+    sections = SECTIONS[1:] if resuming else SECTIONS  # a checkpoint holds the model's weights
     rng_state = checkpoint.get_rng_state()
     try:
         if not resuming:
@@ -156,6 +154,6 @@ def _check_data(runs: Mapping[str, Mapping[str, Any]]) -> None:
                 build(node, f"{prefix}data.{split}", "datasets")
         try:
             build_hooks(cfg)
-            Dashboards(cfg.get("visualizer"), Path())
+            Dashboards(runner_settings(cfg).get("visualizer"), Path())
         except ConfigError as error:
             raise ConfigError(f"{prefix}{error}") from error

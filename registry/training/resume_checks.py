@@ -11,12 +11,13 @@ from typing import Any
 import torch
 
 from registry._compat.configs import matches_groups, translate_config
-from registry._compat.former_recipe import as_stored
+from registry._compat.former_recipe import FORMERLY_IGNORED, as_stored
 from registry.config import init_from
-from registry.config.runner_keys import as_list, effective_train_section
+from registry.config.runner_keys import as_list, effective_train_section, runner_settings
 from registry.config.sections import Train, parse_section
 from registry.errors import ConfigError
 from registry.io import checkpoint
+from registry.training.custom_hooks import hook_nodes
 from registry.training.lr_schedule import lr_factor
 from registry.training.optimizer import build_optimizer, get_optimizer_config
 
@@ -52,14 +53,14 @@ def config_difference(
     def relevant_values(cfg: Mapping[str, Any]) -> dict[str, Any]:
         values: dict[str, Any] = {name: cfg.get(name) for name in ("model", "losses")}
         data, settings = dict(cfg.get("data") or {}), effective_train_section(cfg)
-        wrapper = cfg.get("optim_wrapper") or {}
+        wrapper = runner_settings(cfg).get("optim_wrapper", {})
         # the optimizer's state and its groups depend on these
         optimizer = {k: v for k, v in get_optimizer_config(cfg).items() if k != "lr"}
         values["optim_wrapper.optimizer"] = optimizer
         values["optim_wrapper.paramwise_cfg"] = wrapper.get("paramwise_cfg") or {}
         if whole_run:
             values["optim_wrapper.clip_grad"] = wrapper.get("clip_grad")
-            values["param_scheduler"] = as_list(cfg.get("param_scheduler"))
+            values["param_scheduler"] = as_list(runner_settings(cfg).get("param_scheduler"))
         for key in ("train", "prior", "prior_size", "annotated", "transforms"):
             values[f"data.{key}"] = data.get(key)
         for field in fields(Train):
@@ -110,7 +111,10 @@ def untrained_init_configs(
 
 
 def _is_finished(state: Mapping[str, Any], cfg: Mapping[str, Any]) -> bool:
-    return bool(state.get("stopped_early") or state.get("iteration") == cfg["train"]["iterations"])
+    if state.get("stopped_early"):  # with other hooks, it may go on
+        old, new = (hook_nodes(each) for each in (json.loads(state["config"]), cfg))
+        return json.dumps(old) == json.dumps(new)
+    return bool(state.get("iteration") == cfg["train"]["iterations"])
 
 
 def check_resumable(
@@ -140,6 +144,8 @@ def check_resumable(
         )
     try:
         saved_cfg = translate_config(json.loads(state["config"]))
+        for key in () if "hooks" in state else FORMERLY_IGNORED:
+            saved_cfg.pop(key, None)
         changed = config_difference(saved_cfg, cfg, whole_run=False)
         old_schedule = dict(saved_cfg.get("train") or {}).get("lr_factors", ())
         new_schedule = dict(cfg.get("train") or {}).get("lr_factors", ())
@@ -161,7 +167,9 @@ def check_resumable(
             f"the learning rate was {old_lr} up to iteration {iteration}, and is {new_lr} from "
             f"there on, before its schedule. {work_dir}/config.json now has the new one"
         )
-    schedulers = [as_list(config.get("param_scheduler")) for config in (saved_cfg, cfg)]
+    schedulers = [
+        as_list(runner_settings(config).get("param_scheduler")) for config in (saved_cfg, cfg)
+    ]
     lengthened = dict(saved_cfg.get("train") or {}).get("iterations") != max_iters
     if json.dumps(schedulers[0]) != json.dumps(schedulers[1]) or (
         lengthened and any("end" not in node for node in schedulers[1])
@@ -186,7 +194,9 @@ def check_optimizer_state(
     Raises:
         ConfigError: the groups differ, or a tensor is missing or of another shape or type.
     """
-    groups = build_optimizer(pipeline, settings, cfg.get("optim_wrapper")).param_groups
+    groups = build_optimizer(
+        pipeline, settings, runner_settings(cfg).get("optim_wrapper")
+    ).param_groups
     saved_sizes = [(group.get("name"), len(group["params"])) for group in state["param_groups"]]
     if not matches_groups(saved_sizes, [(group["name"], len(group["params"])) for group in groups]):
         raise ConfigError(f"{file}: its optimizer has other parameter groups than the model.")

@@ -32,8 +32,8 @@ from registry._compat.former_recipe import OFFLINE_MESSAGE, config_to_resume, co
 from registry.build import build
 from registry.config import init_from
 from registry.config.loader import load_config
-from registry.config.runner_keys import RUNNER_KEYS, check_runner_keys
-from registry.config.sections import SECTION_NAMES, parse_section
+from registry.config.runner_keys import check_runner_keys
+from registry.config.sections import SECTION_NAMES, parse_section, warn_of_ignored_keys
 from registry.data import out_of_distribution
 from registry.data.feature_cache import use_feature_cache
 from registry.data.loader import train_loader
@@ -45,6 +45,7 @@ from registry.runtime.distributed import init_distributed
 from registry.runtime.process_state import allow_open_files
 from registry.training.activation_checkpoint import enable_checkpointing
 from registry.training.custom_hooks import build_hooks
+from registry.training.dashboard_backends import Status
 from registry.training.dry_run import dry_run
 from registry.training.job import Job, log_rank_zero
 from registry.training.loop import Interrupted, TrainLoop
@@ -68,17 +69,19 @@ _RUN_COUNTER = itertools.count()  # numbers the runs of this process: mmengine n
 OPEN_FILES = 4096  # each tensor that a loader process has sent is an open file while it lives
 
 
-def wrap_distributed(model: torch.nn.Module, *, sync_batch_norm: bool) -> Any:
+def wrap_distributed(
+    model: torch.nn.Module, *, sync_batch_norm: bool, find_unused_parameters: bool = False
+) -> Any:
     """Wrap a model for distributed training on the device that it is on."""
     if sync_batch_norm:
         # unlike mmengine's and torch's, this conversion keeps the activation of BatchNormAct2d
         from timm.layers.norm_act import convert_sync_batchnorm
 
         model = convert_sync_batchnorm(model)  # type: ignore[no-untyped-call]
-    device = next(model.parameters()).device
-    # not LOCAL_RANK: Slurm may show each process only its own GPU
-    device_ids = [device.index] if device.type == "cuda" else None
-    return MMDistributedDataParallel(module=model, device_ids=device_ids, broadcast_buffers=False)
+    # With device_ids, DDP would move the whole batch, seeds too, and wait for each copy.
+    return MMDistributedDataParallel(
+        module=model, broadcast_buffers=False, find_unused_parameters=find_unused_parameters
+    )
 
 
 class _QuietRunner(Runner):  # type: ignore[misc]
@@ -103,7 +106,11 @@ class _QuietRunner(Runner):  # type: ignore[misc]
         # replaces mmengine's, which moves the model to a device of its own choice (MPS on a Mac)
         if not self.distributed or not model_wrapper_cfg:  # a sharded model needs no wrapper
             return model
-        return wrap_distributed(model, sync_batch_norm=bool(self.cfg.get("sync_bn")))
+        return wrap_distributed(
+            model,
+            sync_batch_norm=bool(self.cfg.get("sync_bn")),
+            find_unused_parameters=bool(self.cfg.get("find_unused_parameters")),
+        )
 
     def _init_model_weights(self) -> None:
         # mmengine broadcasts the first process's weights, which would overwrite the other shards
@@ -213,6 +220,7 @@ def _resolve(cfg: Any) -> Mapping[str, Any]:
     """Load a config; a resolved one is checked again, as a program may have added to it."""
     resolved = load_config(cfg)
     check_runner_keys(resolved)
+    warn_of_ignored_keys(resolved)
     return resolved
 
 
@@ -303,7 +311,9 @@ def _train(
     if settings.compile:
         job.module.pipeline.compile()
     job.progress = progress
-    optimizer = build_optimizer(job.module.pipeline, settings, cfg.get("optim_wrapper"))
+    optimizer = build_optimizer(
+        job.module.pipeline, settings, job.runner_settings.get("optim_wrapper")
+    )
     hooks = [
         build({"type": "hooks/summary"}, "train"),  # first: its lines come before the bar
         job.progress,
@@ -325,7 +335,9 @@ def _train(
         fill_feature_cache(job, rank, world_size)
     if settings.fsdp and world_size > 1:
         job.shard()
-        optimizer = build_optimizer(job.module.pipeline, settings, cfg.get("optim_wrapper"))
+        optimizer = build_optimizer(
+            job.module.pipeline, settings, job.runner_settings.get("optim_wrapper")
+        )
     loader = train_loader(
         job.datasets,
         iterations=settings.iterations,
@@ -342,8 +354,8 @@ def _train(
         if job.state is None or job.state["iteration"] < settings.iterations:
             remove_results(work_dir, job.state["iteration"] if job.state else 0)
         save_config(cfg, work_dir)
-    cleanup.callback(job.dashboards.close)
-    job.dashboards.start(runner.cfg)
+    cleanup.push(lambda _, error, __: job.dashboards.close(_exit_status(error)))
+    job.dashboards.start(runner.cfg, resuming=has_checkpoint)
     # images that are augmented anew every time would only fill the disk
     with use_feature_cache(job.feature_cache if job.data.views else None):
         runner.train()
@@ -356,13 +368,19 @@ def _train(
     return job
 
 
+def _exit_status(error: BaseException | None) -> Status:
+    if error is None:
+        return "FINISHED"
+    return "KILLED" if isinstance(error, (Interrupted, KeyboardInterrupt)) else "FAILED"
+
+
 def make_runner(
     job: Job, optimizer: torch.optim.Optimizer, loader: Any, hooks: list[Any], world_size: int
 ) -> _QuietRunner:
     """Return mmengine's Runner around a job; hooks find the job as ``runner.job``."""
     settings = job.settings
     wrapper = {"type": "MMDistributedDataParallel"}
-    cfg = {key: job.cfg[key] for key in (*SECTION_NAMES, *RUNNER_KEYS) if key in job.cfg}
+    cfg = {key: job.cfg[key] for key in SECTION_NAMES if key in job.cfg} | job.runner_settings
     cfg |= {"work_dir": str(job.work_dir), "model_wrapper_cfg": None if job.sharded else wrapper}
     if settings.sync_batch_norm and select_device().type == "cuda":
         cfg["sync_bn"] = "torch"  # wrap_model converts the layers if there are several processes
@@ -372,7 +390,7 @@ def make_runner(
         return TrainLoop(runner, dataloader, job)
 
     removed_hooks = ["sampler_seed", "logger", "checkpoint"]
-    has_custom_hooks = bool(job.cfg.get("custom_hooks"))
+    has_custom_hooks = bool(job.runner_settings.get("custom_hooks"))
     if not has_custom_hooks:  # these fill the message hub, and make a GPU wait in every step
         removed_hooks += ["runtime_info", "timer"]
     # mmengine makes a folder for its log
@@ -387,7 +405,9 @@ def make_runner(
             work_dir=folder,
             train_dataloader=loader,
             train_cfg={"type": loop},
-            optim_wrapper=build_optim_wrapper(optimizer, settings, job.cfg.get("optim_wrapper")),
+            optim_wrapper=build_optim_wrapper(
+                optimizer, settings, job.runner_settings.get("optim_wrapper")
+            ),
             default_hooks=dict.fromkeys(removed_hooks),
             custom_hooks=hooks,
             launcher="pytorch" if world_size > 1 else "none",
@@ -401,7 +421,7 @@ def make_runner(
     runner._work_dir = runner._log_dir = str(job.work_dir)
     runner.optim_wrapper.message_hub = runner.message_hub
     runner.logger.handlers[:] = [_LogHandler(job.progress)]
-    if has_custom_hooks or settings.hooks or job.cfg.get("visualizer"):
+    if has_custom_hooks or settings.hooks or job.runner_settings.get("visualizer"):
         runner.visualizer = job.dashboards.build_visualizer(runner.experiment_name)
     runner.job = job
     return runner

@@ -8,7 +8,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-import torch
 from mmengine.dist import get_dist_info
 from torch import distributed as dist
 
@@ -22,6 +21,7 @@ from registry.io.folders import claim_folder
 from registry.io.provenance import digest_files
 from registry.runtime import shell
 from registry.runtime.device import select_device
+from registry.runtime.memory_format import to_channels_last
 
 
 def default_work_dir(config: str | Path) -> Path:
@@ -149,5 +149,4 @@ def load_pipeline(cfg: Mapping[str, Any], file: str | Path) -> Any:
     """
     pipeline = build_model(cfg, to_fill=True)
     checkpoint.load_submodule(pipeline, checkpoint.load(file), "pipeline", str(file))
-    pipeline = pipeline.eval().to(memory_format=torch.channels_last)
-    return pipeline.to(select_device())
+    return to_channels_last(pipeline.eval()).to(select_device())

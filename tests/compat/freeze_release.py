@@ -34,6 +34,11 @@ FLOW = ["data.train.frame_dataset.clips=2", "data.train.frame_dataset.frames_per
 FOMM = [*NARROW, *NARROW_MOTION, *NARROW_DECODER, "losses.perceptual.width=2"]
 FOMM_RUN = ["fomm_puppets_flow", *FOMM, *FLOW, "data.train.gaps=1,2", "data.train.flow=flow"]
 LORENZ = ["lorenz_puppets", "width=4", "image_size=64", "num_landmarks=4"]
+MMENGINE_KEYS = [
+    "optim_wrapper.optimizer=dict(type='AdamW',lr=1e-3)",
+    "param_scheduler=[dict(type='ExponentialLR',gamma=0.9,by_epoch=False)]",
+    "custom_hooks=[dict(type='EMAHook',momentum=0.5)]",
+]
 # version -> run -> config and options. The run "fomm" is also published.
 RUNS = {
     "0.1.0": {
@@ -50,12 +55,14 @@ RUNS = {
     },
     "0.3.0": {"fomm": FOMM_RUN},
     "0.4.0": {"fomm": FOMM_RUN},
+    "0.5.0": {"fomm": FOMM_RUN, "mmengine": [*LORENZ, *MMENGINE_KEYS]},
 }
 SMALL_FIT = ["image_size=32", "width=4", "train.amp=false", "train.iterations=100"]
 # version -> the options of its fit
 FITS = {
     "0.3.0": [*SMALL_FIT, "model.encoder.levels=2"],
     "0.4.0": [*SMALL_FIT, "levels=2", "model.instance_detector.encoder.width=4"],
+    "0.5.0": [*SMALL_FIT, "levels=2", "model.instance_detector.encoder.width=4"],
 }
 
 

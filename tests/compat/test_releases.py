@@ -1,5 +1,6 @@
 """What each release stored still opens, and what it offered still exists; see freeze_release.py."""
 
+import dataclasses
 import gzip
 import inspect
 import json
@@ -100,6 +101,14 @@ def test_a_model_of_fit_and_its_results_give_the_same_points(project):
         assert_same_points(tracked_points(ref), project["points"])
     assert_same_points(zoo.Tracks.load("results/frames_landmarks.csv").xy, project["points"])
     assert zoo.verify("dir:package", deep=True).ok
+
+
+@pytest.mark.slow
+def test_a_folder_of_fit_is_saved_with_other_thresholds(project):
+    overrides = {"predict_thresholds.min_instance_score": 0.125}
+    zoo.save(zoo.load("fitted", overrides=overrides), "mine", name="mine", license="mit")
+    own, saved = (zoo.load(ref).predict_thresholds for ref in ("fitted", "dir:mine"))
+    assert saved == dataclasses.replace(own, min_instance_score=0.125) != own
 
 
 @pytest.mark.slow

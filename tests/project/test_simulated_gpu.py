@@ -10,6 +10,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from functools import partial
+from unittest.mock import Mock
 
 import numpy as np
 import pytest
@@ -26,7 +27,7 @@ from registry.data import out_of_distribution
 from registry.data.feature_cache import FeatureCache, use_feature_cache
 from registry.io import checkpoint
 from registry.training.job import Job
-from registry.training.runner import train, train_and_evaluate
+from registry.training.runner import train, train_and_evaluate, wrap_distributed
 from tests.project.test_configs import QUICK, data, small  # noqa: F401  data is a fixture
 from tests.support.paths import ROOT
 from tests.support.runs import read_losses, write_config
@@ -127,6 +128,31 @@ def test_a_training_step_never_waits_for_the_gpu(gpus, data, tmp_path, name, amp
     assert record.result == {}
     assert list(record.operations) == [index]
     assert (torch.bfloat16 in record.dtypes) == amp
+
+
+def waits_under_ddp(patch, folder, cfg, work_dir, device):
+    """As ``waits_in_second_step``, in torch's DDP, but without its exchange of gradients."""
+    from torch.testing._internal.distributed.fake_pg import FakeStore
+
+    def wrap(runner, _, model):
+        torch.distributed.init_process_group("fake", store=FakeStore(), rank=0, world_size=1)
+        wrapped = wrap_distributed(model, sync_batch_norm=False)
+        wrapped.reducer = Mock()  # it needs the events of a real driver
+        return wrapped
+
+    patch.setenv("PYTORCH_DDP_USE_SIDE_STREAM", "0")  # nor are there streams
+    patch.setattr("registry.training.runner._QuietRunner.wrap_model", wrap)
+    try:
+        return waits_in_second_step(patch, folder, cfg, work_dir, device)
+    finally:
+        torch.distributed.destroy_process_group()
+
+
+def test_a_step_under_ddp_never_waits_for_the_gpu(gpus, tmp_path):
+    cfg = load_config(write_config(tmp_path), {"train.log_every": 0, "train.checkpoint_every": 0})
+    record = gpus.run(waits_under_ddp, tmp_path, cfg, tmp_path / "run", "cuda:1", gpus=2)
+    assert record.result == {}
+    assert list(record.operations) == [1]
 
 
 def train_config(patch, folder, cfg, work_dir):

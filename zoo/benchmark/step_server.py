@@ -11,10 +11,12 @@ import torch
 from torch.utils.flop_counter import FlopCounterMode
 
 from registry.build import build, build_model
+from registry.config.runner_keys import runner_settings
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets, train_loader
 from registry.runtime.allocator import keep_freed_memory
 from registry.runtime.device import fast_bfloat16, select_device, synchronize
+from registry.runtime.memory_format import to_channels_last
 from registry.training.activation_checkpoint import enable_checkpointing
 from registry.training.optimizer import build_optimizer, get_optimizer_config
 from registry.training.step import (
@@ -43,11 +45,15 @@ class StepServer:
             build_model(cfg), losses, transforms, rematerialize=self.settings.checkpointing
         )
         self.device = select_device().type
-        self.module.to(self.device, memory_format=torch.channels_last).train()
+        to_channels_last(self.module.to(self.device)).train()
         if settings.checkpointing:
             enable_checkpointing(self.module.pipeline)
-        optimizer = build_optimizer(self.module.pipeline, settings, cfg.get("optim_wrapper"))
-        self.optim_wrapper = build_optim_wrapper(optimizer, settings, cfg.get("optim_wrapper"))
+        optimizer = build_optimizer(
+            self.module.pipeline, settings, runner_settings(cfg).get("optim_wrapper")
+        )
+        self.optim_wrapper = build_optim_wrapper(
+            optimizer, settings, runner_settings(cfg).get("optim_wrapper")
+        )
         self.finite_check = defer_finite_check(self.module, self.optim_wrapper)
         self.finite_check.deferred = not get_optimizer_config(cfg)  # as in the training loop
         batch = {"batch_size": settings.batch_size, "seed": settings.seed}

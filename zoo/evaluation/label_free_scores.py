@@ -8,10 +8,10 @@ from typing import Any
 import numpy as np
 import torch
 
-from registry.build import build, build_model
+from registry.build import build
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets, evenly_spaced
-from registry.evaluation.evaluator import make_predictor, score_predictors
+from registry.evaluation.evaluator import build_untrained, make_predictor, score_predictors
 
 METRICS = {
     name: {"type": f"metrics/{name}"}
@@ -60,9 +60,8 @@ def score_without_labels(
     eval_cfg = {**cfg, "evaluate": {**cfg.get("evaluate", {}), "max_items": None}}
     device = next(pipeline.parameters()).device
     with torch.random.fork_rng(devices=[]):
-        torch.manual_seed(parse_section(cfg, "train").seed + 1)
-        untrained = build_model(cfg).to(device)
-    models = {"trained": pipeline, "untrained": untrained}
+        untrained, note = build_untrained(cfg, device)
+    models = {"trained": pipeline} | ({} if note else {"untrained": untrained})
     baseline_metrics: dict[str, Any] = {}
     results = score_predictors(
         {name: make_predictor(model, metrics) for name, model in models.items()},
@@ -79,8 +78,9 @@ def score_without_labels(
             row = {"protocol": name, **metric.compute()}
             row["baselines"] = {
                 metric.baseline: baseline_metrics[name].compute()["value"],
-                "untrained": results["untrained"][name].compute()["value"],
+                "untrained": None if note else results["untrained"][name].compute()["value"],
             }
+            row |= {"baseline_notes": {"untrained": note}} if note else {}
         except ValueError:  # no clips, or no pairs
             continue
         data = {"type": dataset_cfg["type"], "split": f"data.{split}"}

@@ -26,6 +26,7 @@ from registry.io import checkpoint
 from registry.io.atomic import atomic_write
 from registry.io.locks import exclusive_lock
 from registry.runtime.device import select_device
+from registry.runtime.memory_format import to_channels_last
 from registry.thresholds import THRESHOLDS_KEY
 from zoo.fewshot.batch_norm import correct_batch_norm
 from zoo.fewshot.config_options import mirrored_pairs
@@ -91,7 +92,7 @@ class Assembler:
         for part in (model.bottleneck, model.prior):
             if part is not None and part.learn is not None:
                 part.learn(torch.from_numpy(poses).float())
-        ensemble: Ensemble = model.eval().to(select_device(), memory_format=torch.channels_last)
+        ensemble: Ensemble = to_channels_last(model.eval().to(select_device()))
         return ensemble
 
     def save_first_model(self) -> None:

@@ -16,6 +16,7 @@ from registry.build import build, build_model
 from registry.config.sections import parse_section
 from registry.errors import ConfigError
 from registry.runtime.device import select_device, synchronize
+from registry.runtime.memory_format import to_channels_last
 from registry.training.optimizer import build_optimizer
 from registry.training.step import (
     TrainModule,
@@ -174,7 +175,7 @@ def _time_steps(
     losses = build(cfg["losses"], "losses", "losses")
     transforms = build(list(cfg["data"].get("transforms", ())), "data.transforms", "transforms")
     module = TrainModule(pipeline, losses, transforms)
-    module.to(select_device(), memory_format=torch.channels_last).train()
+    to_channels_last(module.to(select_device())).train()
     wrapper = build_optim_wrapper(build_optimizer(pipeline, settings), settings)
     image = torch.randint(256, (size, size, 3), dtype=torch.uint8)
     item = {

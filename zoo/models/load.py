@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
@@ -11,10 +12,12 @@ from typing import Any, overload
 import torch
 from torch import Tensor, nn
 
+from registry._compat.configs import translate_key, translate_tree
 from registry.config.loader import load_config
 from registry.data.out_of_distribution import load_ood_detector
 from registry.io import checkpoint
 from registry.runtime.device import select_device
+from registry.runtime.memory_format import to_channels_last
 from registry.thresholds import THRESHOLDS_KEY, spell_out_thresholds
 from zoo.catalog.entry import Entry
 from zoo.catalog.model_refs import Access, parse_reference
@@ -226,9 +229,22 @@ def _load_run(path: str, overrides: Mapping[str, Any] | None, strict: bool) -> M
     )
     model.keypoints["edges"] = [list(edge) for edge in model.limbs()]  # they may be learned
     model.ood_detector = load_ood_detector(run.checkpoint.parent / "usual.json")
-    model.run_config = None if overrides else dict(run.config)
+    model.run_config = _with_overrides(run.config, overrides or {})
     _prepare_for_inference(model)
     return model
+
+
+def _with_overrides(cfg: Mapping[str, Any], overrides: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a config with valid overrides in its model; it still names its pretrained weights."""
+    model = copy.deepcopy(cfg["model"])
+    for dotted, value in overrides.items():
+        *parents, last = translate_key(model, dotted).split(".")
+        node = model
+        for key in parents:
+            node[key] = node.get(key) or {}  # the config may leave it to a default
+            node = node[key]
+        node[last] = translate_tree(value)
+    return {**cfg, "model": model}
 
 
 def _build_from_config(
@@ -280,7 +296,7 @@ def _build_preprocess(section: Mapping[str, Any]) -> Preprocess | None:
 
 
 def _prepare_for_inference(model: Model) -> None:
-    model.eval().to(memory_format=torch.channels_last)
+    to_channels_last(model.eval())
 
 
 def _count_elements(package: Package, pretrained: Mapping[str, Tensor]) -> int:

@@ -45,7 +45,7 @@ class Model(nn.Module):
         preprocess: resizes images for it; None if its config states no image size.
         package: the package that it was loaded from, without the weights' bytes; None for a run or
             a config.
-        run_config: the resolved config of the run that it was loaded from unchanged; else None.
+        run_config: the resolved config of the run that it was loaded from, with its overrides.
         cache_dir: the Hub cache that has the backbones of its package; None for the default one.
         ood_detector: statistics of the training images, with which ``predict`` recognises
             out-of-distribution input; None if they are unknown. Set it to None to skip that check.

@@ -8,6 +8,7 @@ from typing import Any
 
 from torch import Tensor, nn
 
+from registry.io.checkpoint import upgrade_state_dict
 from zoo.catalog.model_refs import Access
 from zoo.errors import IntegrityError, WeightsMismatchError
 from zoo.models.locate import locate_backbones
@@ -37,7 +38,7 @@ def load_weights(
         WeightsMismatchError: they differ; nothing was loaded. Floats in place of integers, or the
             reverse, are refused even without ``strict``.
     """
-    expected = pipeline.state_dict()
+    expected, state = pipeline.state_dict(), upgrade_state_dict(pipeline, state)
     mismatches = _find_mismatches(expected, state)
     if any(mismatches.values()):
         summary = ", ".join(_summarize(label, keys) for label, keys in mismatches.items() if keys)

@@ -17,6 +17,7 @@ from components.hooks.stopwatch import TimingFinished
 from registry._compat.former_recipe import config_to_start
 from registry.config.files import config_name
 from registry.config.loader import load_config
+from registry.config.option_values import split_at_commas
 from registry.config.options import parse_options
 from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
@@ -86,29 +87,14 @@ def parse_grid(pairs: Sequence[str]) -> dict[str, list[Any]]:
     grid: dict[str, list[Any]] = {}
     for pair in pairs:
         key, equals, text = pair.partition("=")
-        choices = _split_at_commas(text)
+        try:
+            choices = split_at_commas(text)
+        except ValueError as error:
+            raise ConfigError(f"--grid: '{pair}' is no list of values, as {error}.") from None
         if not equals or not all(choices):
             raise ConfigError(f"--grid: '{pair}' must have the form key=value,value.")
         grid[key] = [parse_options([f"{key}={choice}"])[key] for choice in choices]
     return grid
-
-
-def _split_at_commas(text: str) -> list[str]:
-    """Split at the commas outside of brackets and quotes."""
-    parts = [""]
-    depth = 0
-    quote = ""
-    for char in text:
-        if quote:
-            quote = "" if char == quote else quote
-        elif char in "'\"":
-            quote = char
-        elif char == "," and not depth:
-            parts.append("")
-            continue
-        depth += 0 if quote else (char in "([{") - (char in ")]}")
-        parts[-1] += char
-    return [part.strip() for part in parts]
 
 
 def plan_runs(

@@ -22,6 +22,7 @@ from components.data.media.resize import (
     to_normalized,
 )
 from components.data.media.video import VideoReader
+from components.data.sources.clip_patterns import warn_of_unmatched
 from components.data.sources.find_clips import Clip, clips_from_table, find_clips
 from components.data.sources.label_matching import match_frames, strip_suffixes
 from registry.config.options import format_option
@@ -78,6 +79,10 @@ class FileFrames:
                 f"datasets/frames: include={include}, exclude={exclude} match none of "
                 f"the clips {', '.join(clip.name for clip in clips[:5])} of '{root}'."
             )
+        names = [clip.name for clip in clips]
+        warn_of_unmatched(
+            include, exclude, lambda text: any(fnmatchcase(n, text) for n in names), root, names
+        )
         self._index_clips(selected, shortest, limit=cache_mb * 2**20 // (3 * image_size**2))
         if not self._clips:
             raise ValueError(

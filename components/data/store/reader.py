@@ -28,6 +28,7 @@ from components.data.media.resize import (
 )
 from components.data.media.video import VideoReader
 from components.data.motion.background import Background
+from components.data.sources.clip_patterns import warn_of_unmatched
 from components.data.sources.instance_crops import INSTANCE_CLIPS
 from components.data.sources.label_corrections import correct_labels
 from components.data.sources.label_matching import (
@@ -148,12 +149,19 @@ class FrameStore:
                 f"no clip of '{root}' has split={split!r}, include={tuple(include)} and "
                 f"exclude={tuple(exclude)}. Its splits are {', '.join(splits)}."
             )
+        if include or exclude:
+            names = [name for (name,) in self._query("SELECT name FROM clips LIMIT 5")]
+            warn_of_unmatched(include, exclude, self._has_match, root, names)
         self.lengths: Array = self._clips["frames"].astype(np.int64)
         self._labels: tuple[Labels, dict[int, list[int]]] | None = None
         self._image_files: dict[Path, dict[str, list[Path]]] = {}  # by folder and stem
         self.label_notes: list[str] | None = None
         if annotations:
             self._annotate(annotations)
+
+    def _has_match(self, pattern: str) -> bool:
+        query = "SELECT 1 FROM clips WHERE name GLOB ? LIMIT 1"
+        return bool(list(self._query(query, [pattern.replace("[!", "[^")])))
 
     def _annotate(self, file: str) -> None:
         """Read keypoints from a file, and map frame numbers to its rows."""

@@ -170,7 +170,7 @@ def _read_state_dict(path: Path) -> dict[str, Tensor]:
     import timm
 
     try:
-        state: dict[str, Tensor] = timm.models.load_state_dict(str(path))
+        state: dict[str, Tensor] = timm.models.load_state_dict(str(path), weights_only=True)
     except (MemoryError, OSError):
         raise
     except Exception as error:  # of safetensors, pickle or torch, whose advice is to load unsafely

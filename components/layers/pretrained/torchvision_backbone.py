@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -15,6 +16,9 @@ from components.layers.pretrained.feature_stages import (
 )
 from registry.errors import ConfigError, did_you_mean
 from registry.io.downloads import torchvision_state_dict
+
+# DenseNet's published files have norm.1 for the layer norm1.
+DOTTED_LAYER = re.compile(r"(denselayer\d+\.[a-z]+)\.(?=\d\.)")
 
 
 class TorchvisionBackbone(FeatureStages):
@@ -41,6 +45,7 @@ class TorchvisionBackbone(FeatureStages):
         )
         trunk = _get_trunk(model, architecture)
         if not isinstance(weights, str):
+            weights = {DOTTED_LAYER.sub(r"\1", key): value for key, value in weights.items()}
             try:
                 missing = model.load_state_dict(weights, strict=False).missing_keys
             except RuntimeError as error:  # a shape differs
@@ -52,18 +57,19 @@ class TorchvisionBackbone(FeatureStages):
         self.channels_last = isinstance(model, models.SwinTransformer)
         preprocess = published.transforms()
         normalization = {key: getattr(preprocess, key) for key in IMAGENET_NORMALIZATION}
+        self._stage_ends: list[int] = []
         super().__init__(trunk, normalization, layers, PROBE_SIZE)
 
     def stages(self, image: Tensor) -> list[Tensor]:
-        stages: list[Tensor] = []
-        x = image
-        for module in self.network:
+        maps, x = {}, image
+        for index, module in enumerate(self.network):
             x = module(x)
-            maps = x.permute(0, 3, 1, 2) if self.channels_last else x
-            if stages and stages[-1].shape[-2:] == maps.shape[-2:]:
-                stages.pop()
-            stages.append(maps)
-        return stages
+            if index in self._stage_ends or not self._stage_ends:
+                maps[index] = x.permute(0, 3, 1, 2) if self.channels_last else x
+        if not self._stage_ends:  # found by the probe; a tiny image stops shrinking too early
+            sizes = [*(each.shape[-2:] for each in maps.values()), None]
+            self._stage_ends = [i for i in range(len(maps)) if sizes[i] != sizes[i + 1]]
+        return [maps[index] for index in self._stage_ends]
 
 
 def find_weights(name: str) -> Any:

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import json
+import warnings
 from collections.abc import Mapping, Sequence
+from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
+import torch
 from torch import Tensor
 
 from components.layers.pretrained.feature_stages import (
@@ -19,10 +22,17 @@ from registry.io.downloads import MissingWeightsError, hub_file
 
 # plain vision transformers, for which the library has no backbone class
 PLAIN_TRANSFORMERS = ("vit", "deit", "vit_msn", "ijepa")
+PREPROCESSOR_FILE = "preprocessor_config.json"
+# Published models of other types have ImageNet's values, whatever their processor's defaults are.
+HALF_NORMALIZED = ("vit", "beit")
+HALF_NORMALIZATION = {"mean": (0.5, 0.5, 0.5), "std": (0.5, 0.5, 0.5)}
 
 
 class TransformersBackbone(FeatureStages):
     """A model of ``AutoBackbone``, or a plain vision transformer; a stage of these is a block.
+
+    Its state dict has the names of ``save_pretrained``. Those of the network itself change between
+    versions of the library.
 
     Args:
         name: ``OWNER/REPO[@REVISION]`` on the Hub, or a folder of ``save_pretrained``. Its
@@ -35,6 +45,8 @@ class TransformersBackbone(FeatureStages):
             own, or the weights do not fit.
     """
 
+    normalization: Tensor | None
+
     def __init__(
         self, name: str, weights: Mapping[str, Tensor] | None, layers: Sequence[int] | None
     ) -> None:
@@ -45,8 +57,48 @@ class TransformersBackbone(FeatureStages):
         patch_size = getattr(config, "patch_size", None)
         if isinstance(patch_size, int) and (self.is_plain or "dino" in config.model_type):
             size = 2 * patch_size  # these resample their position grid
-        size = size if isinstance(size, int) else PROBE_SIZE
-        super().__init__(network, _read_normalization(name), layers, size)
+        size = max(size) if isinstance(size, (list, tuple)) else size or PROBE_SIZE
+        normalization = _read_normalization(name)
+        is_half = normalization is None and config.model_type in HALF_NORMALIZED
+        assumed = HALF_NORMALIZATION if is_half else IMAGENET_NORMALIZATION
+        if normalization is None and weights is not None:
+            warnings.warn(
+                f"'{name}' has no {PREPROCESSOR_FILE}, so images are normalised with {assumed}. "
+                "If that is wrong, save the model's image processor in that folder.",
+                stacklevel=2,
+            )
+        super().__init__(network, normalization or assumed, layers, size)
+        # saved with the weights, because those of release 0.5.0 were trained with ImageNet's
+        self.register_buffer("normalization", _as_tensor(assumed) if is_half else None)
+        network._weight_conversions = None  # the names must not depend on the file that was loaded
+        self.register_state_dict_post_hook(_to_saved_names)
+        self.register_load_state_dict_pre_hook(_to_network_names)
+
+    def upgrade_state_dict(self, state: dict[str, Tensor], prefix: str) -> None:
+        """Give the tensors that release 0.5.0 has stored their current names, in place."""
+        if not (stored := _take(state, f"{prefix}network.")):
+            return
+        if self.normalization is not None:
+            state.setdefault(f"{prefix}normalization", _as_tensor(IMAGENET_NORMALIZATION))
+        own = self.network.state_dict()
+        if stored.keys() == own.keys():
+            stored = _revert_conversion(self.network, stored)
+        elif len(stored) == len(saved := _revert_conversion(self.network, own)) and (
+            stored.keys() != saved.keys()
+        ):
+            warnings.warn(
+                f"the tensors of '{prefix}network' have the names of another version of "
+                f"transformers than {version('transformers')}. Install the version that they were "
+                "saved with; a model that is saved again from there opens in any.",
+                stacklevel=2,
+            )
+        state |= {f"{prefix}network.{key}": value for key, value in stored.items()}
+
+    def forward(self, image: Tensor) -> list[Tensor]:
+        if self.normalization is not None:
+            mean, std = self.normalization
+            image = (image / 2 + 0.5 - mean) / std
+        return super().forward(image)
 
     def stages(self, image: Tensor) -> list[Tensor]:
         if not self.is_plain:
@@ -80,12 +132,44 @@ def _read_json(name: str, filename: str) -> dict[str, Any]:
         raise ConfigError(f"{file} is damaged: {format_error(error)}") from error
 
 
-def _read_normalization(name: str) -> Mapping[str, Any]:
-    filename = "preprocessor_config.json"
-    if Path(name).is_dir() and not Path(name, filename).exists():  # the model was saved alone
-        return IMAGENET_NORMALIZATION
-    values = _read_json(name, filename)
+def _read_normalization(name: str) -> Mapping[str, Any] | None:
+    if Path(name).is_dir() and not Path(name, PREPROCESSOR_FILE).exists():
+        return None  # the model was saved alone
+    values = _read_json(name, PREPROCESSOR_FILE)
     return {key: values.get(f"image_{key}", usual) for key, usual in IMAGENET_NORMALIZATION.items()}
+
+
+def _as_tensor(normalization: Mapping[str, Any]) -> Tensor:
+    return torch.tensor([normalization["mean"], normalization["std"]])[..., None, None]
+
+
+def _take(state: dict[str, Tensor], prefix: str) -> dict[str, Tensor]:
+    """Remove the tensors whose names have a prefix, and return them without it."""
+    return {k.removeprefix(prefix): state.pop(k) for k in list(state) if k.startswith(prefix)}
+
+
+def _revert_conversion(network: Any, state: Mapping[str, Tensor]) -> dict[str, Tensor]:
+    """Return a network's tensors as ``save_pretrained`` writes them, which every version reads."""
+    from transformers.core_model_loading import revert_weight_conversion
+
+    return dict(revert_weight_conversion(network, dict(state)))
+
+
+def _to_saved_names(backbone: Any, state: dict[str, Tensor], prefix: str, *_: Any) -> None:
+    saved = _revert_conversion(backbone.network, _take(state, f"{prefix}network."))
+    state |= {f"{prefix}network.{key}": value for key, value in saved.items()}
+
+
+def _to_network_names(backbone: Any, state: dict[str, Tensor], prefix: str, *_: Any) -> None:
+    backbone.upgrade_state_dict(state, prefix)
+    network, stored = backbone.network, _take(state, f"{prefix}network.")
+    own = network.state_dict()
+    own_names = {id(tensor): key for key, tensor in own.items()}
+    names = {key: own_names.get(id(t)) for key, t in _revert_conversion(network, own).items()}
+    if None in names.values() and names.keys() <= stored.keys():  # tensors are split or joined
+        with torch.random.fork_rng(devices=[]):
+            stored = _create_network(prefix, network.config, stored, backbone.is_plain).state_dict()
+    state |= {f"{prefix}network.{names.get(key) or key}": value for key, value in stored.items()}
 
 
 def _read_config(name: str) -> Any:
@@ -130,4 +214,7 @@ def _create_network(name: str, config: Any, weights: Any, is_plain: bool) -> Any
     # a classifier has no normalisation after each stage, which starts as the identity
     if missing := sorted(key for key in info["missing_keys"] if "hidden_states_norms" not in key):
         raise ConfigError(f"not the weights of '{name}': no '{missing[0]}'.")
-    return network.float()
+    network = network.float()
+    # from_pretrained assigns its tensors, but only copied ones are safe from an outer init_cfg
+    network.load_state_dict(network.state_dict())
+    return network

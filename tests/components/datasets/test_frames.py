@@ -10,6 +10,7 @@ from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
 from components.datasets.frames import Frames
 from registry.roles import DATASETS
+from zoo.cli import main
 
 
 def picture(clip, frame, height=8, width=8):
@@ -83,6 +84,18 @@ def test_include_and_exclude(clips):
     assert len(Frames(root=str(clips), image_size=8, **both)) == 3
     with pytest.raises(ValueError, match="match none of the clips person10/walk, person20/walk"):
         Frames(root=str(clips), image_size=8, include=("nobody",))
+
+
+@pytest.mark.parametrize("is_prepared", [False, True])
+@pytest.mark.parametrize("argument", ["include", "exclude"])
+def test_each_pattern_that_matches_nothing_warns(clips, argument, is_prepared, tmp_path_factory):
+    root = str(tmp_path_factory.mktemp("prepared") / "set" if is_prepared else clips)
+    if is_prepared:
+        words = ["video", str(clips), "--out", root, "--size", "8", "--workers", "0"]
+        assert main(["prepare", *words, "--set", "autocrop=false"]) == 0
+    with pytest.warns(UserWarning, match=f"'Person1' of {argument} matches no clip") as warned:
+        Frames(root=root, image_size=8, **{argument: ("*2*", "Person1")})
+    assert len(warned) == 1
 
 
 def test_same_pairs_use_every_image(clips):

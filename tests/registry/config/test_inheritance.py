@@ -9,6 +9,8 @@ from mmengine import Config
 
 from registry import ConfigError, load_config
 from registry.config.files import find_configs_with
+from registry.config.options import parse_options
+from registry.config.sections import parse_section
 from tests.support.paths import ROOT
 
 IMM = ROOT / "configs/imm_puppets.py"
@@ -95,8 +97,8 @@ def test_a_saved_config_needs_neither_its_base_nor_its_file(tmp_path, monkeypatc
         ("image_sise = 32", "nothing reads the variable 'image_sise'. Did you mean 'image_size'"),
         ("train = dict(iteration=3)", "Did you mean 'iterations'"),
         ("custom_hook = [dict(type='EmptyCacheHook')]", "Did you mean 'custom_hooks'"),
+        ("_base_ = ['imm_puppets', 'lorenz_puppets']", "imm_puppets.py and lorenz_puppets.py both"),
         ("train_cfg = dict(max_iters=3)", "Set train.iterations"),
-        ("load_from = 'a.pth'", "Set train.init"),
         ("model = dict(encoder=dict(type='encoders/pretrained'))", "_delete_=True"),
         ("param_scheduler = [dict(type='StepLR', step_size=2)]", "by_epoch"),
         ("optim_wrapper = dict(accumulative_counts=2)", "train.micro_batches=2"),
@@ -111,6 +113,73 @@ def test_no_setting_is_accepted_and_ignored(text, message, tmp_path):
     with pytest.raises(ConfigError) as caught:
         load_config(write(tmp_path, text))
     assert message in str(caught.value)
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [("load_from = 'a.pth'", "Set train.init"), ("_base_ = 'middle.py'", "variable 'image_sise'")],
+)
+def test_a_variable_without_effect_warns(text, message, tmp_path):
+    write(tmp_path, "_base_ = 'imm_puppets'\nimage_sise = 32", "middle.py")
+    text = text if text.startswith("_base_") else f"_base_ = 'imm_puppets'\n{text}"
+    with pytest.warns(UserWarning, match=message):
+        assert load_config(write(tmp_path, text))["model"] == load_config(IMM)["model"]
+
+
+def test_a_child_keeps_a_derived_variable_at_the_value_that_it_writes(tmp_path):
+    text = "a = 1\nb = 2 * a\nmodel = dict(type='pipelines/reconstruction')\n"
+    write(tmp_path, f"{text}train = dict(iterations=a, batch_size=b, lr=1.0)", "base.py")
+    for text, batch_size in (("a = 3", 6), ("a = 3\nb = 2", 2)):
+        train = load_config(write(tmp_path, f"_base_ = 'base.py'\n{text}"))["train"]
+        assert (train["iterations"], train["batch_size"]) == (3, batch_size)
+
+
+SCHEDULE = """
+optim_wrapper = dict(
+    type="AmpOptimWrapper", dtype="bfloat16", clip_grad=dict(max_norm=2.0),
+    optimizer=dict(type="AdamW", lr=0.5, weight_decay=0.1))
+param_scheduler = [dict(type="CosineAnnealingLR", by_epoch=False)]
+custom_hooks = [dict(type="EMAHook", momentum=0.25)]
+default_hooks = dict(logger=dict(interval=7))
+"""
+
+
+@pytest.mark.parametrize("bases", [["imm_puppets", "schedule.py"], ["schedule.py", "imm_puppets"]])
+def test_a_second_base_gives_its_optimizer_and_schedule(bases, tmp_path):
+    write(tmp_path, SCHEDULE, "schedule.py")
+    train = parse_section(load_config(write(tmp_path, f"_base_ = {bases}")), "train")
+    assert (train.lr, train.lr_factors, train.ema, train.log_every) == (0.5, (), 0.75, 7)
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "replaced"),
+    [
+        ("lr", 0.125, "'lr': 0.5"),
+        ("weight_decay", 0.0, "'weight_decay': 0.1"),
+        ("amp", False, "AmpOptimWrapper"),
+        ("clip", None, "max_norm"),
+        ("lr_factors", [], "Cosine"),
+        ("lr_factors", [[0, 1.0], [9, 0.5]], "Cosine"),
+        ("ema", None, "EMAHook"),
+        ("log_every", 0, "interval"),
+    ],
+)
+def test_a_later_key_of_train_replaces_an_earlier_one_of_mmengine(key, value, replaced, tmp_path):
+    base = write(tmp_path, f"_base_ = 'imm_puppets'\n{SCHEDULE}", "base.py")
+    assert replaced in str(load_config(base))
+    child = write(tmp_path, f"_base_ = 'base.py'\ntrain = dict({key}={value})")
+    for cfg in (load_config(child), load_config(base, {f"train.{key}": value})):
+        assert getattr(parse_section(cfg, "train"), key) == value
+        assert replaced not in str(cfg)
+
+
+def test_of_two_options_for_the_same_thing_the_later_one_holds():
+    short, long = "train.lr=1.0", "optim_wrapper.optimizer=dict(type='SGD',lr=2.0)"
+    for words, lr in (([short, long], 2), ([long, short], 1), ([short, long, short], 1)):
+        cfg = load_config(IMM, parse_options(["train.weight_decay=0.5", *words]))
+        assert cfg["optim_wrapper"]["optimizer"] == {"type": "SGD", "lr": lr, "weight_decay": 0.5}
+    whole = "train=dict(iterations=1,batch_size=1,lr=3.0)"
+    assert load_config(IMM, parse_options([short, whole]))["train"]["lr"] == 3
 
 
 def test_saved_and_yaml_configs_run_no_code(tmp_path):

@@ -354,6 +354,14 @@ def test_a_local_plugin_is_imported(config, tmp_path, monkeypatch):
         ("a.name='1'", "a.name", "1"),
         ("a={'type': 'encoders/stem', 'width': 4}", "a", {"type": "encoders/stem", "width": 4}),
         ("a.empty=", "a.empty", ""),
+        ("a.exclude=(b*, c*)", "a.exclude", ["b*", "c*"]),
+        ("a.exclude=[c*]", "a.exclude", ["c*"]),
+        ("a.exclude=[ab]*,c[12]", "a.exclude", ["[ab]*", "c[12]"]),
+        ("a.exclude=[ab]*[12]", "a.exclude", "[ab]*[12]"),
+        ("a.names=['x,y',it's,007]", "a.names", ["x,y", "it's", "007"]),
+        ("a.root=my clips (2)", "a.root", "my clips (2)"),
+        ("a.root=1#2", "a.root", "1#2"),
+        ("a=[dict(b=(1, 2), c='],')]", "a", [{"b": (1, 2), "c": "],"}]),
     ],
 )
 def test_parse_options(word, key, value):

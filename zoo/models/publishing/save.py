@@ -18,6 +18,7 @@ from registry._compat.signatures import accepts_old_names
 from registry.build import is_component
 from registry.data.out_of_distribution import OodDetector
 from registry.protocols import Pipeline
+from registry.runtime.memory_format import to_channels_last
 from zoo.catalog.model_refs import Access
 from zoo.errors import IntegrityError, PublishRefusedError, WeightsMismatchError
 from zoo.models.architecture import build_architecture, get_architecture
@@ -101,7 +102,7 @@ def save(
         str(v.dtype).removeprefix("torch.") for v in stored.values() if v.is_floating_point()
     }
     rebuilt.load_state_dict(state)
-    rebuilt = rebuilt.eval().to(memory_format=torch.channels_last)
+    rebuilt = to_channels_last(rebuilt.eval())
     golden, landmarks, flops = compute_golden(rebuilt, preprocess)
     original = copy.deepcopy(model).cpu().float().eval()
     original.load_state_dict(state, strict=False)  # rounded, as they are stored
@@ -109,9 +110,9 @@ def save(
         f"'{name}': rebuilt from its config, the model computes something else (give the cfg "
         "that it was built with)"
     )
-    original = original.to(memory_format=torch.channels_last)
+    original = to_channels_last(original)
     _check_outputs(original, golden, TOLERANCE, problem)
-    parameter_counts = {key: state[key].numel() for key, _ in rebuilt.named_parameters()}
+    parameter_counts = {key: parameter.numel() for key, parameter in rebuilt.named_parameters()}
     args = architecture["args"].items()
     parts = {role: node for role, node in args if is_component(node)}
 
@@ -122,7 +123,7 @@ def save(
     weights_info = {
         "role": "inference",
         "tensors": len(stored),
-        "parameters": sum(n for key, n in parameter_counts.items() if key in stored),
+        "parameters": sum(n for key, n in parameter_counts.items() if key not in referenced),
         "dtype": "+".join(sorted(float_dtypes)),
         "flops": flops,
     }
