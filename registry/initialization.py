@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import pickle
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -94,7 +93,8 @@ def init_weights(part: Any, path: str, loaded: LoadedTensors) -> None:
 def _init_module(module: Any, path: str, loaded: LoadedTensors) -> LoadedTensors:
     """Initialise a module, and restore what was loaded before; return what this has loaded."""
     kept = [(tensor, tensor.detach().clone()) for tensor in loaded.find(module)]
-    with _initializing(path), LoadedTensors() as reloaded:
+    reloaded = LoadedTensors()
+    with _initializing(path), reloaded:
         if hasattr(module, "init_weights"):
             module.init_weights()
         else:
@@ -160,14 +160,15 @@ def _initializing(path: str) -> Iterator[None]:
     try:
         with torch.serialization.safe_globals(allowed):
             yield
-    except pickle.UnpicklingError as error:
-        name = re.search(r"\bGLOBAL (\S+)", str(error))
-        raise ConfigError(
-            f"{path}.init_cfg: the checkpoint is damaged, or holds more than tensors"
-            f"{f' ({name[1]})' if name else ''}. Where you trust it, load it yourself, and save "
-            "only its state_dict."
-        ) from error
     except Exception as error:
-        raise ConfigError(f"{path}.init_cfg: {format_error(error)}") from error
+        reason = format_error(error)
+        if reason.startswith("UnpicklingError"):  # torch would advise to load it unsafely
+            name = re.search(r"\bGLOBAL (\S+)", reason)
+            found = f" ({name[1]})" if name else ""
+            reason = (
+                f"the checkpoint is damaged, or holds more than tensors{found}. Where you trust "
+                "it, load it yourself, and save only its state_dict."
+            )
+        raise ConfigError(f"{path}.init_cfg: {reason}") from error
     finally:
         logger.setLevel(level)

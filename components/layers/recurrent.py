@@ -17,7 +17,7 @@ class LSTM(nn.LSTM):
 
     def forward(self, input: Tensor, hx: Any = None) -> Any:  # type: ignore[override]
         with torch.autocast(input.device.type, enabled=False):
-            return super().forward(input.to(self.weight_ih_l0.dtype), hx)
+            return super().forward(input.to(next(self.parameters()).dtype), hx)
 
 
 class GRU(nn.GRU):
@@ -25,4 +25,4 @@ class GRU(nn.GRU):
 
     def forward(self, input: Tensor, hx: Any = None) -> Any:  # type: ignore[override]
         with torch.autocast(input.device.type, enabled=False):
-            return super().forward(input.to(self.weight_ih_l0.dtype), hx)
+            return super().forward(input.to(next(self.parameters()).dtype), hx)

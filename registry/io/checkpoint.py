@@ -263,7 +263,7 @@ def upgrade_state_dict(module: nn.Module, state: Mapping[str, Tensor]) -> dict[s
     upgraded = dict(state)
     for name, part in module.named_modules():
         if hasattr(type(part), "upgrade_state_dict"):
-            part.upgrade_state_dict(upgraded, f"{name}." if name else "")  # type: ignore[operator]
+            part.upgrade_state_dict(upgraded, f"{name}." if name else "")
     return upgraded
 
 

@@ -132,8 +132,8 @@ def save_hook_state(runner: Any, model: Mapping[str, Any], iteration: int) -> di
     state: dict[str, Any] = {"meta": {"epoch": 0, "iter": iteration}, "state_dict": dict(model)}
     runner.call_hook("before_save_checkpoint", checkpoint=state)
     state.pop("state_dict", None)
-    for node in (state.get("meta"), state):
-        for key in [k for k in node if not _is_plain(node[k])] if isinstance(node, dict) else ():
+    for node in [each for each in (state.get("meta"), state) if isinstance(each, dict)]:
+        for key in [key for key in node if not _is_plain(node[key])]:
             del node[key]
             warnings.warn(
                 f"'{key}', which a hook has added, is left out of the checkpoint, as that could "

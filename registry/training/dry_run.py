@@ -171,7 +171,8 @@ def _build_module(cfg: Mapping[str, Any]) -> TrainModule:
     )
     rematerialize = parse_section(cfg, "train").checkpointing
     module = TrainModule(pipeline, losses, transforms, rematerialize=rematerialize)
-    return to_channels_last(module.to(select_device()))
+    module.to(select_device())
+    return to_channels_last(module)
 
 
 def _find_failing_component(

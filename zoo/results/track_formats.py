@@ -10,6 +10,7 @@ import csv
 import math
 import shutil
 import tempfile
+import warnings
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from importlib import util
@@ -94,11 +95,14 @@ def _write_deeplabcut_h5(path: Path, tracks: Tracks, scorer: str = SCORER) -> No
     levels, values = to_columns(_with_scores(tracks), scorer)
     columns = pandas.MultiIndex.from_product(levels.values(), names=list(levels))
     table = pandas.DataFrame(values.astype(np.float64), columns=columns, copy=False)
-    try:
-        table.to_hdf(path, key="df_with_missing", format="table", mode="w")
-    except HDF5ExtError:
-        # That layout keeps the titles in an attribute of at most 64 KiB, too little for a crowd.
-        table.to_hdf(path, key="df_with_missing", format="fixed", mode="w")
+    with warnings.catch_warnings():
+        # pandas pickles the titles, and DeepLabCut reads no other layout
+        warnings.filterwarnings("ignore", "serializing objects with pickle")
+        try:
+            table.to_hdf(path, key="df_with_missing", format="table", mode="w")
+        except HDF5ExtError:
+            # That layout keeps the titles in an attribute of 64 KiB, too little for a crowd.
+            table.to_hdf(path, key="df_with_missing", format="fixed", mode="w")
     with open_file(path, "a") as file:
         file.root.df_with_missing._v_attrs.pandas_version = HDF5_VERSION
 

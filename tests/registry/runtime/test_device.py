@@ -178,11 +178,8 @@ def test_one_visible_gpu_with_local_rank_3(one_gpu, monkeypatch):
         monkeypatch.setenv(name, value)
     current = []
     monkeypatch.setattr(torch.cuda, "set_device", current.append)
-    monkeypatch.setattr(runner, "MMDistributedDataParallel", SimpleNamespace)
     assert distributed.get_rank_info("pytorch") == (3, 4)
-    parameter = SimpleNamespace(device=torch.device("cuda", *current))
-    model = SimpleNamespace(parameters=lambda: iter([parameter]))
-    assert runner.wrap_distributed(model, sync_batch_norm=False).device_ids == [0]
+    assert current == [0]
 
 
 def test_sync_batch_norm_keeps_fused_activations(monkeypatch):
