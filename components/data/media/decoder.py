@@ -80,7 +80,7 @@ class VideoDecoder:
     _thread_type = "AUTO"
 
     def __init__(self, path: Path, *, quarter_turns_only: bool = False) -> None:
-        self._orient = Orientation.of_quarter_turns if quarter_turns_only else Orientation.of
+        self._read_matrix = Orientation.of_quarter_turns if quarter_turns_only else Orientation.of
         self.path, self._pid = path, os.getpid()
         self._reformatter, self._lock = VideoReformatter(), threading.Lock()
         self._open()
@@ -245,6 +245,10 @@ class VideoDecoder:
         is_short = self.has_times and len(times_ms) < self.stated_length
         return is_short and self._fails_after(max(times_ms))
 
+    def _orient(self, frame: av.VideoFrame) -> Orientation:
+        """Return a frame's orientation. One that H.264 or HEVC states lasts until the next."""
+        return self._read_matrix(frame) or self._last_orientation
+
     def _fails_after(self, time_ms: float) -> bool:
         """Return whether a frame after the last keyframe before a time cannot be decoded.
 
@@ -268,6 +272,7 @@ class VideoDecoder:
         self._stream.codec_context.options = {"max_pixels": str(2 * MAX_FRAME_PIXELS)}
         self._origin = self._stream.start_time or 0
         self._is_at_start, self.has_failed = True, False
+        self._last_orientation = Orientation()
 
     def _close(self) -> None:
         container, self._container = self._container, None
@@ -308,7 +313,7 @@ class VideoDecoder:
                 self.has_failed |= has_begun or self._stream.frames > 0
                 continue
             for frame in frames:
-                has_begun = True
+                has_begun, self._last_orientation = True, self._orient(frame)
                 ticks = frame.dts if frame.pts is None else frame.pts
                 time = 0 if ticks is None else (ticks - self._origin) * self._stream.time_base
                 yield float(1000 * time), frame

@@ -35,16 +35,16 @@ class Orientation(NamedTuple):
     is_mirrored: bool = False
 
     @classmethod
-    def of(cls, frame: av.VideoFrame) -> Orientation:
-        """Read the matrix of a frame; PyAV's `rotation` mistakes a mirror for a half turn."""
+    def of(cls, frame: av.VideoFrame) -> Orientation | None:
+        """Read a frame's matrix, if any; PyAV's `rotation` mistakes a mirror for a half turn."""
         try:
             # In PyAV 17, `frame.side_data` makes a reference cycle, which keeps the pixels alive.
             side_data: Any = SideDataContainer(frame)  # type: ignore[call-arg]
             matrix = side_data.get("DISPLAYMATRIX")
         except ValueError:  # PyAV 17 refuses all side data if it has no name for some of it
-            return cls.of_quarter_turns(frame)
+            return cls.of_quarter_turns(frame) if frame.rotation else None
         if matrix is None:
-            return cls()
+            return None
         a, b, _, c, d = struct.unpack_from("=5i", matrix)
         if not (determinant := a * d - b * c):
             return cls()

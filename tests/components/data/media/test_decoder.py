@@ -184,3 +184,18 @@ def test_a_fixed_quantizer_trades_quality_for_size(tmp_path):
         sizes.append(file.stat().st_size)
     assert errors[0] < 2 < errors[1] < errors[2]
     assert sizes[0] > sizes[1] > sizes[2]
+
+
+@pytest.mark.parametrize(
+    ("message", "shown"), [("rotate=90", np.rot90), ("flip=horizontal", np.fliplr)]
+)
+def test_an_orientation_in_the_stream_lasts_beyond_its_frame(tmp_path, message, shown):
+    plain, path = pattern(tmp_path / "a.mp4", seconds=5), tmp_path / "b.mp4"
+    insert = f"h264_metadata=display_orientation=insert:{message}"
+    ffmpeg("-i", plain, "-c", "copy", "-bsf:v", insert, path)
+    expected = list(map(shown, VideoReader(plain)))
+    np.testing.assert_array_equal(list(VideoReader(path)), expected)
+    late = VideoReader(path).iter_part(range(113, 115))  # by a seek
+    np.testing.assert_array_equal(list(late), expected[113:115])
+    np.testing.assert_array_equal(VideoReader(path).read(57), expected[57])
+    assert {frame.shape for frame in VideoReader(path).sample(4)} == {expected[0].shape}
