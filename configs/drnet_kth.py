@@ -2,7 +2,8 @@
 
 Paper: Denton and Birodkar, Unsupervised Learning of Disentangled Representations from Video,
 NeurIPS 2017, which shows curves; drnet_kth_forecast.py predicts frames.
-Data: keypoint-zoo prepare kth --raw FOLDER makes data/kth, as described in factorized_kth.py.
+Data: keypoint-zoo prepare kth --raw FOLDER --set test_persons=21-25 makes data/kth with the
+paper's test persons. A set that was made for factorized_kth.py tests on 17 to 25 instead.
 Recalled: 128 content dimensions, weights of 1 and 0.0001, Adam at 0.002. 180 000 iterations are our
 choice. Hardware: one GPU.
 Text differs: (recalled, no copy at hand) a VGG and a ResNet as encoders (here strided convolutions,

@@ -2,7 +2,7 @@
 
 Paper: Denton and Birodkar, Unsupervised Learning of Disentangled Representations from Video,
 NeurIPS 2017, which shows curves. 10 frames are shown, and those after them predicted.
-Data: as in factorized_kth.py. drnet_kth.py is trained first if missing. 20 000 iterations are our
+Data: as in drnet_kth.py, which is trained first if missing. 20 000 iterations are our
 choice. Hardware: one GPU, minutes after the image model.
 Text differs: as listed in drnet_kth.py; the LSTM also sees the content.
 """

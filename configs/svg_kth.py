@@ -2,7 +2,8 @@
 
 Paper: Denton and Fergus, Stochastic Video Generation with a Learned Prior, ICML 2018, which shows
 curves of SSIM and PSNR, the best of 100 futures: --cfg-options model.samples=99 scores as many.
-Data: keypoint-zoo prepare kth --raw FOLDER makes data/kth, as described in factorized_kth.py.
+Data: keypoint-zoo prepare kth --raw FOLDER --set test_persons=21-25 makes data/kth with the
+paper's test persons. A set that was made for factorized_kth.py tests on 17 to 25 instead.
 It learns from 20 frames; the test shows 10 and scores the 30 after them.
 Recalled: 128-dimensional vectors, 24 latent dimensions, LSTMs of 256 channels, a beta of 1e-6, Adam
 at 0.002. 180 000 iterations of 16 clips are our choice. Hardware: one GPU.

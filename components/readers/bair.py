@@ -59,7 +59,9 @@ class BAIR:
             for split in ("train", "test")
         }
         self.folders = {
-            split: sorted((self.root / split).glob("*/*/"), key=natural_sort_key)
+            split: sorted(
+                filter(Path.is_dir, (self.root / split).glob("[!.]*/[!.]*")), key=natural_sort_key
+            )
             for split in ("train", "test")
         }
         self.videos = None

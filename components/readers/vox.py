@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
-from components.data.media.files import natural_sort_key
+from components.data.media.files import is_video, natural_sort_key
 from components.data.sources.train_test_videos import LAYOUT, SplitVideos, iter_clip_frames
 from registry.raw import About, RawClip
 from registry.roles import READERS
@@ -57,7 +57,8 @@ class Vox:
             yield from self.videos
             return
         for person in sorted(self.frames.iterdir()):
-            for track in sorted(person.glob("1.6/*/*"), key=natural_sort_key):
+            tracks = (p for p in person.glob("1.6/[!.]*/[!.]*") if p.is_dir() or is_video(p))
+            for track in sorted(tracks, key=natural_sort_key):
                 yield RawClip(
                     name=f"{person.name}/{track.parent.name}/{track.name}",
                     images=partial(iter_clip_frames, track),

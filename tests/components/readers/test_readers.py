@@ -1,5 +1,6 @@
 """Readers of data sets as they are distributed: exact values from the official layout."""
 
+import re
 import shutil
 
 import cv2
@@ -20,6 +21,7 @@ from components.readers.kth import KTH
 from components.readers.mpi_3dhp import MPI3DHP
 from components.readers.penn_action import PennAction
 from components.readers.sleap import SLEAP
+from components.readers.vox import Vox
 from registry.roles import READERS
 from tests.support.paths import ROOT
 from tests.support.readers import bair, cat_head, h36m, ibug_300w
@@ -53,6 +55,13 @@ def test_kth_has_a_clip_per_range(release):
     assert np.allclose(np.array(pixels(clip))[:, 0], 4 * np.arange(15, 40), atol=3)
     other = KTH(raw=str(release("kth")), test_persons="21-25")
     assert {clip.split for clip in other.clips()} == {"train"}
+
+
+@pytest.mark.parametrize("config", ["svg_kth", "drnet_kth"])
+def test_the_command_in_a_config_prepares_the_test_persons_of_its_paper(release, config):
+    text = (ROOT / f"configs/{config}.py").read_text("utf-8")
+    [persons] = re.findall(r"prepare kth --raw FOLDER --set test_persons=(\S+)", text)
+    assert list(KTH(raw=str(release("kth")), test_persons=persons).test) == [21, 22, 23, 24, 25]
 
 
 def test_h36m_halves_strides_boxes_and_names(release):
@@ -177,6 +186,20 @@ def test_bair_records_pictures_and_videos(release, tmp_path):
     [clip] = BAIR(raw=str(tmp_path)).clips()
     assert clip.name == "train/traj_0_to_255/2"
     np.testing.assert_array_equal(list(clip.images())[29], frames[29])
+
+
+def test_files_beside_the_folders_of_frames_are_no_clips(tmp_path):
+    def write(*names):
+        for file in (tmp_path / name for name in names):
+            file.parent.mkdir(parents=True, exist_ok=True)
+            cv2.imwrite(str(file), bair.picture(0, 0))
+
+    write(*(f"bair/{split}/video/{t}.png" for split in ("train", "test") for t in range(3)))
+    write("bair/train/video/.thumbnails/0.png")
+    clips = BAIR(raw=str(tmp_path / "bair")).clips()
+    assert [(clip.split, len(pixels(clip))) for clip in clips] == [("train", 3), ("test", 3)]
+    write(*(f"vox/unzippedIntervalFaces/data/Ann/1.6/abc/{name}.jpg" for name in ("1/01", "cover")))
+    assert list(clips_of(Vox(raw=str(tmp_path / "vox")))) == ["Ann/abc/1"]
 
 
 def test_damaged_records_are_said(release, tmp_path):
