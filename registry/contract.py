@@ -21,6 +21,7 @@ import torch
 from torch import Tensor
 
 from registry._compat.import_paths import keep_old_names
+from registry._compat.pickles import opens_old_pickles
 from registry._compat.signatures import accepts_old_names
 
 T = TypeVar("T")
@@ -360,6 +361,7 @@ class Layers:
 
 
 @_document_fields
+@opens_old_pickles
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Motion:
     """The dense motion that warps the source image into the driving image."""

@@ -41,6 +41,7 @@ MOVED_MODULES = {
     "components.datasets.video_folder": "components._compat.video_folder",
     "components.drawing": "components.visualization.landmarks",
     "components.io": "components.data",
+    "components.data.formats.annotations": "components._compat.annotations",
     "components.io.annotations": "components.data.formats.labels",
     "components.io.clips": "components.data.sources.find_clips",
     "components.io.draw": "components.visualization.landmarks",

@@ -47,4 +47,7 @@ def lookup(module: str, name: str) -> Any:
 
 def keep_old_names(module: str) -> None:
     """Let a module that still exists answer to the names that it had in earlier releases."""
-    vars(sys.modules[module])["__getattr__"] = lambda name: lookup(module, name)
+    namespace = vars(sys.modules[module])
+    namespace["__getattr__"] = lambda name: lookup(module, name)
+    if any(old.startswith(f"{module}.") for old in MOVED_MODULES):
+        namespace.setdefault("__path__", [])  # it was a package, and only those have submodules

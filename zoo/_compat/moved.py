@@ -29,6 +29,9 @@ MOVED_MODULES = {
     "zoo.folder": "zoo.package.writer",
     "zoo.hub": "zoo.hub.lookup",
     "zoo.index": "zoo.catalog.index",
+    "zoo.inference.animate": "zoo.rendering.animate",
+    "zoo.inference.frame_names": "components.data.formats.frame_names",
+    "zoo.inference.live.predictor": "zoo.inference.live",
     "zoo.inference.track_formats": "zoo.results.track_formats",
     "zoo.inference.tracks": "zoo.results.tracks",
     "zoo.label_free": "zoo.evaluation.label_free_scores",
@@ -188,6 +191,7 @@ RENAMED = {
     },
     "zoo.errors": {"printable": "escape_control_characters"},
     "zoo.exporting": {"Exported": "ExportResult", "features": "zoo.models.features:features"},
+    "zoo.fewshot.schedule": {"Checkpoint": "StageScores"},
     "zoo.fingerprint": {
         "fingerprint": "compute_golden",
         "compare": "compare_golden",
@@ -227,6 +231,10 @@ RENAMED = {
     "zoo.inference.track_formats": {
         "CALIBRATED": "components.data.formats.nwb:CALIBRATED",
         "MAX_JITTER_S": "zoo.results.nwb_writer:MAX_JITTER_S",
+    },
+    "zoo.inference.tracks": {
+        "DoubtfulMoment": "registry.instances:PossibleIdSwitch",
+        "FrameNames": "components.data.formats.frame_names:FrameNames",
     },
     "zoo.label_free": {"label_free": "score_without_labels"},
     "zoo.leaderboard": {

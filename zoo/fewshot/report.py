@@ -12,6 +12,7 @@ from numpy.typing import NDArray
 
 from components.data.store.reader import FrameStore
 from components.data.store.suspect_labels import SuspectLabel, find_suspects, write_suspects
+from registry._compat.pickles import opens_old_pickles
 from registry.evaluation.evaluator import write_metrics
 from registry.runtime.progress import write_line
 from zoo._compat.fit_outputs import ReleasedFitFields
@@ -33,6 +34,7 @@ METHOD_DESCRIPTIONS = {
 }
 
 
+@opens_old_pickles
 @dataclass(frozen=True, eq=False)
 class FitResult(ReleasedFitFields):
     """A model for J named keypoints, and its expected error.

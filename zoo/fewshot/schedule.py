@@ -10,6 +10,7 @@ from typing import Any
 
 from registry.errors import ConfigError
 from registry.io.atomic import atomic_write
+from zoo._compat.import_paths import keep_old_names
 from registry.runtime.device import select_device
 from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, Recipe
 
@@ -281,3 +282,6 @@ class StageMaker:
         return int(
             count - count % self.num_labelled if count > max(base, self.num_labelled) else count
         )
+
+
+keep_old_names(__name__)

@@ -17,6 +17,7 @@ from numpy.typing import NDArray
 
 from components.data.store.reader import is_prepared
 from components.visualization.images import write_png
+from registry._compat.pickles import opens_old_pickles
 from registry.io.folders import LeftOut, claim_file
 from registry.runtime.device import fast_bfloat16, select_device
 from registry.runtime.distributed import init_independent_ranks
@@ -40,6 +41,7 @@ from zoo.results.tracks import Tracks
 Source = ImageLike | NDArray[Any] | torch.Tensor | Iterable[ImageLike | NDArray[Any] | torch.Tensor]
 
 
+@opens_old_pickles
 @dataclass(frozen=True, slots=True)
 class PredictionResult:
     """What :func:`predict_to_files` wrote for one recording; its fields are the keys of --json."""

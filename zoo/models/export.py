@@ -19,6 +19,7 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
+from registry._compat.pickles import opens_old_pickles
 from registry.errors import did_you_mean
 from registry.io.atomic import atomic_write
 from registry.runtime.progress import write_line
@@ -49,6 +50,7 @@ class ExportError(ZooError, ValueError):
     exit_code = INCOMPATIBLE
 
 
+@opens_old_pickles
 @dataclass(frozen=True, slots=True)
 class ExportResult:
     """An exported file."""

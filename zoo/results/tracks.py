@@ -17,6 +17,7 @@ from components._compat.annotations import Annotations
 from components.data.formats.detect_format import read_labels
 from components.data.formats.labels import Labels, filled_to_dense, mean_rate, to_dense
 from components.data.formats.regions import Regions
+from registry._compat.pickles import opens_old_pickles
 from registry.errors import ConfigError
 from registry.instances import PossibleIdSwitch
 from zoo.results import track_formats
@@ -28,6 +29,7 @@ Array = NDArray[Any]
 MAX_MEDIAN_VALUES = 2**20  # values that the median filter sorts at a time, which bounds its memory
 
 
+@opens_old_pickles
 @dataclass(frozen=True, eq=False, repr=False)
 class Tracks:
     """K landmarks of N individuals in the T frames of one recording.
@@ -37,7 +39,8 @@ class Tracks:
     Attributes:
         names: the K landmark names.
         edges: pairs of landmark indices that form limbs.
-        frames: the T frame names: an image's file name, or ``video/000012``.
+        frames: the T frame names: an image's file name, or ``video/000012``. They are a list, or
+            for a video a sequence that makes them on demand and equals that list.
         xy: (T, N, K, 2) float32, in pixels of the recording, with pixel centres at integers and y
             pointing down. NaN where an individual is absent or a point was below ``min_score``.
         scores: (T, N, K) in [0, 1], or None if the model has no scores. See also `confidence`.
@@ -141,7 +144,8 @@ class Tracks:
 
         Any other file of one recording that ``fit --labels`` takes can be read too, also after it
         was sorted or edited. Frame ``t`` of a video is at ``xy[t]``, and NaN if the file lacks it.
-        Stand-ins for missing points, such as DeepLabCut's -1, are NaN.
+        Stand-ins for missing points, such as DeepLabCut's -1, are NaN. ``frames`` is a list if the
+        file names each frame, as those of ``csv``, ``tidy`` and ``coco`` do.
 
         Args:
             path: a .npz, .csv, .json, .h5, .slp or .nwb file; its content tells the format.
@@ -155,6 +159,8 @@ class Tracks:
             labels = put_on_time_axis(labels, path)
         for note in labels.notes:
             warnings.warn(note, stacklevel=2)
+        if labels.format in ("", "label_studio"):  # a table or COCO, which lists each name
+            labels = replace(labels, frames=list(labels.frames))
         return from_labels(labels)
 
     def to_dataframe(self) -> Any:

@@ -19,6 +19,11 @@ class FrameNames(Sequence[str]):
     prefix: str
     length: int
 
+    def __eq__(self, other: object) -> bool:
+        if isinstance(other, FrameNames):
+            return (self.prefix, self.length) == (other.prefix, other.length)
+        return self[:] == other if isinstance(other, list) else NotImplemented
+
     def __len__(self) -> int:
         return self.length
 

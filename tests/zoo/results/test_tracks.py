@@ -6,6 +6,7 @@ import numpy as np
 import pytest
 
 import zoo
+from components.data.formats.frame_names import FrameNames
 from registry.errors import ConfigError
 from registry.instances import PossibleIdSwitch
 from tests.support.tiny.tracks import make_tracks
@@ -136,3 +137,14 @@ def test_a_data_frame_has_a_row_for_each_point():
     assert row[["time", "x", "y"]].to_numpy().tolist() == [[0.35, 23.25, 13.0]]
     bare = replace(make_tracks(), scores=None, fps=None, times=None).to_dataframe()
     assert bare[["time", "score"]].isna().all(axis=None)
+
+
+def test_the_frames_of_a_file_that_lists_them_are_a_list(tmp_path):
+    tracks, names = make_tracks(), [f"clip/{t:06d}" for t in range(12)]
+    on_demand = FrameNames("clip", 12)
+    for ending in (".csv", "_tidy.csv", ".json", ".npz"):
+        replace(tracks, frames=on_demand).save(tmp_path / f"result{ending}")
+        frames = zoo.Tracks.load(tmp_path / f"result{ending}").frames
+        assert type(frames) is list
+        assert frames == names == on_demand != names[1:]
+    assert hash(on_demand) == hash(FrameNames("clip", 12))
