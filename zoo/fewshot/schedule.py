@@ -10,8 +10,8 @@ from typing import Any
 
 from registry.errors import ConfigError
 from registry.io.atomic import atomic_write
-from zoo._compat.import_paths import keep_old_names
 from registry.runtime.device import select_device
+from zoo._compat.import_paths import keep_old_names
 from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, Recipe
 
 PLAN_FILE = "plan.json"  # in the folder of the `fit`
