@@ -7,9 +7,9 @@ from functools import partial
 from pathlib import Path
 
 from components.data.media.frame_iterators import iter_images, iter_video_frames
+from components.data.media.skipped_files import describe_skipped
 from components.data.sources.find_clips import (
     RecordedClip,
-    describe_skipped,
     find_clips,
     make_names_unique,
 )

@@ -22,6 +22,7 @@ from components.data.formats.regions import (
 )
 from components.data.media.frame_iterators import iter_images, iter_video_frames
 from components.data.media.resize import DEFAULT_CROP_SCALE
+from components.data.media.skipped_files import describe_skipped
 from components.data.media.video import DEFAULT_FPS
 from components.data.motion.autocrop import AutocropResult, Crop, autocrop
 from components.data.motion.foreground import isolate_subject
@@ -30,7 +31,6 @@ from components.data.motion.region_crops import autocrop_region, isolate_in_regi
 from components.data.sources.find_clips import (
     Clip,
     RecordedClip,
-    describe_skipped,
     find_clips,
     make_names_unique,
 )

@@ -323,8 +323,9 @@ class Predictor:
         self, tracks: Tracks, recording: Recording, is_video: bool
     ) -> tuple[Tracks, float | None]:
         """Smooth the tracks and fill their gaps; also return how far smoothing moved the points."""
-        distance = None
-        if self.smooth > 1 and recording.is_images and self.fps is None:
+        distance, doubtful = None, tracks.doubtful
+        tracks = replace(tracks, doubtful=(*doubtful, *recording.cuts()))
+        if self.smooth > 1 and recording.may_be_photographs and self.fps is None:
             write_line(f"{recording.path}: images are smoothed only as a recording, with --fps.")
         elif self.smooth > 1:
             tracks, distance = tracks.smoothed(self.smooth)
@@ -334,7 +335,7 @@ class Predictor:
             )
         elif self.fill_gaps:
             tracks = tracks.fill_gaps(self.fill_gaps)
-        return tracks, distance
+        return replace(tracks, doubtful=doubtful), distance
 
     def check_min_score(self, scores: Array) -> None:
         """Raise ConfigError if ``min_score`` is set, but the scores of some keypoints are NaN."""

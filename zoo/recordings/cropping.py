@@ -11,6 +11,7 @@ from typing import Any
 
 from components.data.formats.regions import Regions
 from components.data.media.resize import DEFAULT_CROP_SCALE
+from components.data.media.skipped_files import report_skipped
 from components.data.sources.find_clips import Clip, find_clips
 from components.data.store.reader import STORE_FILE, FrameStore
 from registry.io.atomic import atomic_write
@@ -46,6 +47,8 @@ def crop_recording(
     if regions is not None:
         options["regions"] = regions.to_dict()
     reader = build({"type": "readers/video", **options}, "readers/video", "readers")
+    read = [file for clip in reader.recordings for file in clip.paths]
+    read += map(Path, reader.left_out.errors)
     # --out may lie inside the input folder
     reader.recordings = [c for c in reader.recordings if not _is_overlay(c, path, folder.parent)]
     _discard_outdated_crops(folder, path, reader.recordings, regions)
@@ -58,6 +61,8 @@ def crop_recording(
         for note in reader.notes:
             if note not in reader.left_out.describe():
                 write_line(note)
+    else:  # the reader names what it skips only while it is read
+        report_skipped(path, read)
     errors = dict(reader.left_out.errors)
     cropped = set(map(store.file, range(len(store.lengths))))
     for file in (str(_recording_path(clip).absolute()) for clip in reader.recordings):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from components.data.media.files import is_image, is_video, natural_sort_key
+from components.data.media.skipped_files import report_skipped
 from components.data.store.reader import AUTOCROP_READERS, FrameStore, is_prepared
 from zoo.models.preprocess import Preprocess
 from zoo.recordings.prepared import PreparedRecording
@@ -12,11 +13,16 @@ from zoo.recordings.recording import ImageRecording, Recording, VideoRecording
 
 
 def expand_folder_of_videos(path: Path) -> list[Path]:
-    """Return the videos in a folder that has no images and is no prepared set; else ``[path]``."""
+    """Return the videos in a folder that has no images and is no prepared set; else ``[path]``.
+
+    Whatever else a folder of videos holds is named on stderr.
+    """
     if not path.is_dir() or is_prepared(path):
         return [path]
     files = sorted(path.iterdir(), key=natural_sort_key)
     videos = [] if any(map(is_image, files)) else list(filter(is_video, files))
+    if videos:
+        report_skipped(path, videos)
     return videos or [path]
 
 

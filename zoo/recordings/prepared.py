@@ -15,6 +15,7 @@ from components.data.media.resize import fit_affine
 from components.data.sources.instance_crops import INSTANCE_CLIPS
 from components.data.store.reader import STORE_FILE, FrameStore
 from registry.assignment import match
+from registry.instances import PossibleIdSwitch
 from registry.runtime.progress import track_progress
 from zoo.recordings.frame import Array, Frame
 from zoo.recordings.part import check_not_empty, limit
@@ -41,6 +42,7 @@ class PreparedRecording(Recording):
         self._file_names: list[str] = []  # empty if frames are numbered, as those of a video
         self._rows: dict[int, Array] = {}  # by clip, the positions of its frames on the time axis
         self._length = 0  # of the time axis, once it is made
+        self._cuts: list[PossibleIdSwitch] = []
         if stored := store.about.get("options", {}).get("regions"):
             self.regions = parse_regions(stored)
 
@@ -72,6 +74,11 @@ class PreparedRecording(Recording):
         return np.flatnonzero([row in self.part for row in self._rows[clip].tolist()])
 
     @property
+    def may_be_photographs(self) -> bool:
+        """Whether the set was prepared from images, and not from a recording."""
+        return self.store.about["reader"] == "images" and not self.is_from_video()
+
+    @property
     def data_file(self) -> Path:
         """The database of the set."""
         return self.store.root / STORE_FILE
@@ -100,18 +107,31 @@ class PreparedRecording(Recording):
     def merge_clips(self, points: Sequence[Array]) -> Array:
         """Assign the clips to individuals; NaN where an individual is absent."""
         by_clip, shape = dict(zip(self.clips, points)), (self._index(), *points[0].shape[2:])
+        self._cuts = []
         if self.regions is None:
             return self._merge(by_clip, shape)
-        columns = []
+        columns: list[Array] = []
         for region in self.regions.regions:
             own = {c: xy for c, xy in by_clip.items() if self._region_name(c) == region.name}
-            columns.append(self._merge(own, shape, region.animals))
+            first = sum(column.shape[1] for column in columns)
+            columns.append(self._merge(own, shape, region.animals, first))
         return np.concatenate(columns, axis=1)
 
+    def cuts(self) -> list[PossibleIdSwitch]:
+        """Return the start of each merged clip, except in a region that holds one animal."""
+        return self._cuts
+
     def _merge(
-        self, by_clip: dict[int, Array], shape: tuple[int, ...], count: int | None = None
+        self,
+        by_clip: dict[int, Array],
+        shape: tuple[int, ...],
+        count: int | None = None,
+        first: int = 0,
     ) -> Array:
-        """Return (T, N, K, 3), given the shape (T, K, 3), and N unless the clips are to tell it."""
+        """Return (T, N, K, 3) for the individuals from ``first`` on, given the shape (T, K, 3).
+
+        N is ``count``; without it, the clips tell it.
+        """
         spans = {
             clip: (int(self._rows[clip][0]), int(self._rows[clip][-1]) + 1) for clip in by_clip
         }
@@ -121,6 +141,9 @@ class PreparedRecording(Recording):
         merged = np.full((shape[0], count or max(individuals) + 1, *shape[1:]), np.nan, np.float32)
         for clip, individual in zip(clips, individuals):
             merged[self._rows[clip][self._chosen(clip)], individual] = by_clip[clip][:, 0]
+            if count != 1:
+                cut = PossibleIdSwitch(spans[clip][0], (first + individual,), "another clip")
+                self._cuts.append(cut)
         return merged
 
     def _region_name(self, clip: int) -> str | None:

@@ -18,13 +18,14 @@ from numpy.typing import NDArray
 from components.data.formats.frame_names import FrameNames
 from components.data.formats.regions import Regions
 from components.data.media.downscale import MIN_PIXELS, iter_downscaled
-from components.data.media.files import VIDEO_SUFFIXES, is_image, is_video, natural_sort_key
+from components.data.media.files import VIDEO_SUFFIXES, is_image, natural_sort_key
 from components.data.media.images import read_frame, read_image
 from components.data.media.resize import fit_affine
+from components.data.media.skipped_files import report_skipped
 from components.data.media.video import VideoReader
-from components.data.sources.find_clips import describe_skipped
 from registry.data.loader import evenly_spaced
 from registry.data.out_of_distribution import NUM_CHECKED_IMAGES
+from registry.instances import PossibleIdSwitch
 from registry.runtime.progress import track_progress, write_line
 from zoo.models.preprocess import Preprocess
 from zoo.recordings.frame import Array, Frame
@@ -61,6 +62,11 @@ class Recording(ABC):
     def is_single_image(self) -> bool:
         """Whether it is one image, unlike a folder, a video or a multi-page TIFF."""
         return is_single_image(self.path)
+
+    @property
+    def may_be_photographs(self) -> bool:
+        """Whether its frames may be unrelated, unless the user gives their rate."""
+        return self.is_images
 
     @property
     def data_file(self) -> Path:
@@ -140,6 +146,10 @@ class Recording(ABC):
         merged = np.full((rows[-1] + 1, *points[0].shape[1:]), np.nan, np.float32)
         merged[rows] = points[0]
         return merged
+
+    def cuts(self) -> list[PossibleIdSwitch]:
+        """Return where `merge_clips` has continued an individual with a clip of any animal."""
+        return []
 
     def timing(self, num_frames: int, fps: float | None) -> tuple[float | None, Array | None]:
         """Return the frame rate and the times (T,) in seconds, once the clips are merged.
@@ -256,8 +266,7 @@ class ImageRecording(Recording):
     def __init__(self, path: Path) -> None:
         self.path = path
         self.images = list_images(path) if path.is_dir() else [path]
-        if path.is_dir():
-            _report_skipped_files(path, self.images)
+        report_skipped(path, self.images)
         if not self.images:
             raise FileNotFoundError(f"the folder '{path}' has no images. Give images or a video.")
         self._sizes = np.zeros((len(self.images), 2), int)
@@ -347,18 +356,6 @@ def recording_name(path: Path) -> str:
         if path.is_file() or (path.suffix.lower() in VIDEO_SUFFIXES and not path.is_dir())
         else path.name
     )
-
-
-def _report_skipped_files(folder: Path, images: Sequence[Path]) -> None:
-    """Name the files of a folder that are not among its images, except hidden ones."""
-    others = []
-    for file in sorted(set(folder.iterdir()).difference(images)):
-        if is_video(file):
-            write_line(f"{file} is skipped: it is no image. Add it as an input.")
-        elif file.is_file() and not file.name.startswith("."):
-            others.append(file)
-    for note in describe_skipped(others):
-        write_line(note)
 
 
 def list_images(folder: Path) -> list[Path]:

@@ -17,6 +17,7 @@ from components.data.media.files import is_image
 from components.data.media.frame_iterators import iter_readable_frames
 from components.data.media.images import read_image
 from components.data.media.resize import fit_image
+from components.data.media.skipped_files import report_all_but_images
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_gif, write_video
 from components.steps.relative_motion import pose_distance, relative_motion
@@ -105,6 +106,7 @@ def animate(
     picture = read_image(source)
     reader, errors = None, set[str]()
     if driving.is_dir():
+        report_all_but_images(driving)
         fps, total = PLAYBACK_FPS, sum(map(is_image, driving.iterdir()))
     elif is_single_image(driving):
         fps, total = PLAYBACK_FPS, 1

@@ -16,6 +16,7 @@ import torch
 from numpy.typing import NDArray
 
 from components.data.media.resize import to_normalized, to_pixels
+from components.data.media.skipped_files import report_all_but_images
 from components.data.media.video import iter_frames
 from components.visualization.images import to_uint8, write_png
 from registry._compat.signatures import accepts_old_names
@@ -67,6 +68,8 @@ class Editor:
         if box is not None:
             require_any_size(self.model, ref, "--box")
         self._preprocess, self._any_size = with_box(preprocess, box), renders_any_size(self.model)
+        for path in inputs:
+            report_all_but_images(Path(path))
         fitted = (
             (*self._preprocess.fitted(frame), (path, position))
             for path in inputs

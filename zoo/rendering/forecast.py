@@ -11,6 +11,7 @@ from typing import Any
 import torch
 from torch.nn.functional import interpolate
 
+from components.data.media.skipped_files import report_all_but_images
 from components.data.media.video import VideoReader, iter_frames
 from components.data.media.video_writer import write_gif, write_video
 from components.visualization.images import BORDER_COLOURS, BORDER_WIDTH, add_border, to_uint8
@@ -67,6 +68,7 @@ def forecast(
         raise ConfigError(f"{ref} does not forecast. Give a model such as forecast-puppets.")
     if box is not None:
         require_any_size(model, ref, "--box")
+    report_all_but_images(Path(clip))
     context = deque(iter_frames(clip), maxlen=model.frames)
     if len(context) < model.frames:
         raise ValueError(f"'{clip}' has {len(context)} frames, but {ref} must see {model.frames}.")

@@ -21,12 +21,14 @@ from registry._compat.pickles import opens_old_pickles
 from registry.errors import ConfigError
 from registry.instances import PossibleIdSwitch
 from zoo.results import track_formats
+from zoo.results.continuity import may_be_unrelated, number_stretches
 from zoo.results.time_axis import put_on_time_axis
 from zoo.results.track_arrays import to_labels
 
 Array = NDArray[Any]
 
 MAX_MEDIAN_VALUES = 2**20  # values that the median filter sorts at a time, which bounds its memory
+NOT_TRACKED = "these individuals are not tracked"
 
 
 @opens_old_pickles
@@ -247,21 +249,32 @@ class Tracks:
     def smoothed(self, length: int) -> tuple[Tracks, float]:
         """Apply a running median over ``length`` predicted frames; gaps remain gaps.
 
-        This removes jumps that last less than half of the window.
+        This removes jumps that last less than half of the window. Like :meth:`fill_gaps`, a window
+        never spans what may be two animals. Individuals that are not tracked stay as they are,
+        with a warning.
 
         Returns:
             The smoothed tracks, and the mean distance in pixels by which a point moved.
         """
+        if may_be_unrelated(self):
+            warnings.warn(f"{NOT_TRACKED}, so they are not smoothed.", stacklevel=2)
+            return replace(self, xy=self.xy.astype(np.float32)), 0.0
         before = length // 2
         padding = [(before, length - 1 - before), (0, 0), (0, 0), (0, 0)]
         padded = np.pad(self.xy[self.predicted], padding, constant_values=np.nan)
         windows = np.lib.stride_tricks.sliding_window_view(padded, length, axis=0)
+        stretches = number_stretches(self, max_outlier=(length - 1) // 2)
+        around = np.lib.stride_tricks.sliding_window_view(
+            np.pad(stretches, padding[:2]), length, axis=0
+        )
         xy = np.empty(windows.shape[:-1], np.float32)
         step = max(MAX_MEDIAN_VALUES // windows[0].size, 1)
         with warnings.catch_warnings():
             warnings.simplefilter("ignore", RuntimeWarning)  # a window that is all NaN
             for start in range(0, len(xy), step):
-                xy[start : start + step] = np.nanmedian(windows[start : start + step], axis=-1)
+                rows = slice(start, start + step)
+                is_same = (around[rows] == stretches[rows, :, None])[:, :, None, None]
+                xy[rows] = np.nanmedian(np.where(is_same, windows[rows], np.nan), axis=-1)
         if self.predicted_frames is not None:
             medians, xy = xy, self.xy.astype(np.float32)
             xy[self.predicted_frames] = medians
@@ -276,13 +289,22 @@ class Tracks:
         The point moves on a straight line, at a constant speed, between the places before and after
         the gap. It has the score 0 there, and `filled` marks it. The ends of a track stay empty.
 
+        So does a gap between what may be two animals: one at a `doubtful` moment, between frames
+        of different sizes, or after which the animal is further away than its length plus twice
+        the way that its speed explains. A single individual of images that are not tracked is not
+        filled either, with a warning.
+
         Raises:
             ValueError: ``max_gap`` is negative, or several individuals are not tracked.
         """
         if max_gap < 0:
             raise ValueError(f"a gap cannot have {max_gap} frames. Give 0 or more.")
         if not self.tracked and self.xy.shape[1] > 1:
-            raise ValueError("these individuals are not tracked, so they have no gaps to fill.")
+            raise ValueError(f"{NOT_TRACKED}, so they have no gaps to fill.")
+        if may_be_unrelated(self):
+            warnings.warn(f"{NOT_TRACKED}, so their gaps are not filled.", stacklevel=2)
+            max_gap = 0
+        stretches = number_stretches(self)
         xy, frames = self.xy.copy(), np.arange(len(self.xy))[self.predicted]
         filled = np.zeros(xy.shape[:3], bool) if self.filled is None else self.filled.copy()
         has_times = self.times is not None and (np.diff(self.times) > 0).all()
@@ -293,7 +315,8 @@ class Tracks:
             if len(known) < 2:
                 continue
             missing = np.setdiff1d(np.arange(known[0], known[-1]), known)
-            rows = missing[np.diff(known)[known.searchsorted(missing) - 1] <= max_gap + 1]
+            can_fill = (np.diff(known) <= max_gap + 1) & (np.diff(stretches[known, n]) == 0)
+            rows = missing[can_fill[known.searchsorted(missing) - 1]]
             for axis in range(2):
                 xy[frames[rows], n, k, axis] = np.interp(
                     times[rows], times[known], path[known, axis]

@@ -21,6 +21,7 @@ from components.data.media.resize import (
     fit_size,
     to_normalized,
 )
+from components.data.media.skipped_files import report_skipped
 from components.data.media.video import VideoReader
 from components.data.sources.find_clips import Clip, clips_from_table, find_clips
 from components.data.sources.label_matching import match_frames, strip_suffixes
@@ -68,6 +69,9 @@ class FileFrames:
             if annotations and clip_columns
             else find_clips(root, strip)
         )
+        if not (annotations and clip_columns):  # or the table has chosen the files
+            tables = [root / Path(annotations).name] if annotations else []
+            report_skipped(root, [*tables, *(path for clip in clips for path in clip.paths)])
         selected = [
             clip
             for clip in clips

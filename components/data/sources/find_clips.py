@@ -24,6 +24,7 @@ from components.data.media.files import (
     natural_sort_key,
 )
 from components.data.media.images import image_size, read_frame, read_image
+from components.data.media.skipped_files import describe_skipped
 from components.data.media.video import VideoReader
 from components.data.sources.label_matching import RecordingFrames
 from registry.errors import ConfigError
@@ -32,7 +33,6 @@ from registry.raw import RawClip
 
 Array = NDArray[Any]
 
-MAX_LISTED_FILES = 20  # per suffix
 # audio, photographs, cameras' previews and incomplete copies, which use the containers of videos
 NOT_RECORDING_SUFFIXES = (
     *(".m4a", ".mka", ".wma", ".heic", ".heif", ".avif", ".cr3"),
@@ -198,20 +198,6 @@ def _is_recording(path: Path, examine_content: bool) -> bool:
     with contextlib.suppress(OSError):
         return has_video_signature(path)
     return False
-
-
-def describe_skipped(paths: Sequence[Path]) -> list[str]:
-    """Return notes that name the files which `find_clips` skipped, one note per suffix."""
-    by_suffix = defaultdict(list)
-    for path in sorted(paths, key=natural_sort_key):
-        by_suffix[path.suffix.lower()].append(f"'{path}'")
-    notes = []
-    for suffix, names in by_suffix.items():
-        listing = ", ".join(names[:MAX_LISTED_FILES])
-        if len(names) > MAX_LISTED_FILES:
-            listing += f" and {len(names) - MAX_LISTED_FILES} more {suffix or 'such'} files"
-        notes.append(f"Skipped, as not recognized as an image or a video: {listing}.")
-    return notes
 
 
 def make_names_unique(clips: Sequence[Clip]) -> None:

@@ -246,6 +246,14 @@ def test_a_recording_of_several_clips_is_one_table_with_gaps(model, clip, tmp_pa
     assert len(VideoReader(result.drawn[0])) == LENGTH
 
 
+def test_no_gap_is_filled_between_two_clips(model, clip, tmp_path, monkeypatch):
+    monkeypatch.setattr("zoo.results.continuity._find_jumps", lambda *_: [])
+    prepare(Pieces(clip), tmp_path / "set", origin={"reader": "test", "options": {}})
+    tracks = zoo.predict(model, tmp_path / "set", fill_gaps=20)
+    assert not tracks.filled.any()
+    assert tracks.doubtful == ()
+
+
 def test_smoothing_takes_away_jumps_and_says_by_how_much():
     given = make_tracks()
     given.xy[9, 0, 0] += 50  # for one frame

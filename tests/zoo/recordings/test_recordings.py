@@ -16,6 +16,7 @@ from PIL import Image
 import zoo
 from components.data.media.display_matrix import Orientation
 from components.data.store.reader import FrameStore
+from components.datasets.frames import Frames
 from tests.support.zoo_packages import loadable_package
 from zoo.cli import main
 from zoo.inference.chain.pose import PoseEstimator
@@ -229,6 +230,29 @@ def test_every_skipped_file_of_a_folder_is_named(model, tmp_path, capsys):
     (folder / "2.dng").write_bytes(b"raw")
     assert len(predict(model, folder).xy) == 2
     assert "2.dng" in capsys.readouterr().err
+
+
+def test_what_a_folder_of_videos_holds_besides_is_named(model, tmp_path, capsys):
+    (tmp_path / "day1").mkdir()
+    video = encode(tmp_path / "a.mp4", 20)
+    for name in ("day1/b.mp4", "c.dav"):
+        (tmp_path / name).write_bytes(video.read_bytes())
+    assert len(list(predict_recordings(model, tmp_path))) == 1
+    said = capsys.readouterr().err
+    assert f"subfolders: '{tmp_path / 'day1'}'" in said
+    assert "c.dav" in said
+    (tmp_path / "notes.txt").write_text("a week")
+    Frames(root=str(tmp_path), image_size=16)
+    assert "notes.txt" in capsys.readouterr().err
+
+
+def test_a_skipped_file_is_named_again_when_the_crops_are_reused(tmp_path, capsys):
+    (tmp_path / "week").mkdir()
+    encode(tmp_path / "week/a.mp4", 20)
+    (tmp_path / "week/b.seq").write_text("unknown")
+    for _ in range(2):
+        crop_recording(tmp_path / "week", tmp_path / "set", 16, None)
+        assert capsys.readouterr().err.count("b.seq") == 1
 
 
 def test_overlays_keep_the_pixel_shape_and_slow_down_high_rates(package, tmp_path):

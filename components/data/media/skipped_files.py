@@ -1,0 +1,83 @@
+"""Name what is not read of a folder that the user has given."""
+
+from __future__ import annotations
+
+import os
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from pathlib import Path
+
+from components.data.media.files import is_image, is_video, natural_sort_key
+from registry.runtime.progress import write_line
+
+MAX_LISTED_FILES = 20  # in one note
+MEDIA = "an image or a video"
+
+
+def report_skipped(folder: Path, read: Iterable[Path], expected: str = MEDIA) -> None:
+    """Write on stderr which files and subfolders of a folder are not read, except hidden ones.
+
+    Args:
+        folder: as it was given. Nothing is written if it is a file.
+        read: the files in it or below it that are read, with paths that begin like the folder's.
+        expected: what a file should be, for the note on those that are not.
+    """
+    if not folder.is_dir():
+        return
+    used = set(read)
+    used_folders = {above for parent in {p.parent for p in used} for above in parent.parents}
+    subfolders, videos, others = [], [], []
+    for path in _iter_unused(folder, used, used_folders | {path.parent for path in used}):
+        if path.is_dir():
+            subfolders += [path] * _has_files(path)
+        else:
+            (videos if expected == MEDIA and is_video(path) else others).append(path)
+    for kind, paths in (("subfolders", subfolders), ("videos among images", videos)):
+        if paths:
+            write_line(f"Skipped these {kind}: {_list(paths, 'of them')}. Give each by itself.")
+    for note in describe_skipped(others, expected):
+        write_line(note)
+
+
+def report_all_but_images(path: Path) -> None:
+    """Call `report_skipped` for a path that, if it is a folder, stands for the images in it."""
+    if path.is_dir():
+        report_skipped(path, filter(is_image, path.iterdir()))
+
+
+def describe_skipped(paths: Sequence[Path], expected: str = MEDIA) -> list[str]:
+    """Return notes that name files of another kind than the expected one, one note per suffix."""
+    by_suffix = defaultdict(list)
+    for path in sorted(paths, key=natural_sort_key):
+        by_suffix[path.suffix.lower()].append(path)
+    return [
+        f"Skipped, as not recognized as {expected}: {_list(files, (suffix or 'such') + ' files')}."
+        for suffix, files in by_suffix.items()
+    ]
+
+
+def _iter_unused(folder: Path, used: set[Path], used_folders: set[Path]) -> Iterator[Path]:
+    for path in folder.iterdir():
+        if path in used or path.name.startswith("."):
+            continue
+        if path in used_folders:
+            yield from _iter_unused(path, used, used_folders)
+        else:
+            yield path
+
+
+def _has_files(folder: Path) -> bool:
+    """Return whether a folder holds anything but folders and hidden files, or cannot be read."""
+    errors: list[OSError] = []
+    for parent, subfolders, files in os.walk(folder, onerror=errors.append):
+        subfolders[:] = [name for name in subfolders if not name.startswith(".")]
+        has_links = any(Path(parent, name).is_symlink() for name in subfolders)
+        if has_links or any(not name.startswith(".") for name in files):
+            return True
+    return bool(errors)
+
+
+def _list(paths: Sequence[Path], kind: str) -> str:
+    first = sorted(paths, key=natural_sort_key)[:MAX_LISTED_FILES]
+    listing = ", ".join(f"'{path}'" for path in first)
+    return listing + f" and {len(paths) - len(first)} more {kind}" * (len(paths) > len(first))
