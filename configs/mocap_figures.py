@@ -3,6 +3,7 @@
 No paper. The poses are drawn as dressed figures, and a head on DINOv2's features learns their
 joints. It sees no photograph. mocap_frames.py then adapts it to your own images.
 Expects data/mocap: 3D poses as BVH files or arrays. With poses=None, they come from joint limits.
+poses.png in the folder of the run shows how they were read.
 For another species, set skeleton and num_landmarks.
 It downloads DINOv2-small (88 MB) once, and takes about 25 minutes on one core.
 """
@@ -11,6 +12,8 @@ image_size = 256
 num_landmarks = 14
 skeleton = "person"  # or "horse", with 16 keypoints, or a YAML file
 poses = "data/mocap"
+up_axis = None  # of these files, such as "z"; by default, the joints of a BVH file tell it
+joint_names = None  # for names that are not known, such as ["left_knee:Knie_L"]
 azimuth = 0.0  # from where the subject is most often seen, in degrees; 90 is its side
 num_figures = 4000  # the features of each take 0.6 MB of memory and of the disk
 
@@ -37,6 +40,8 @@ data = dict(
         clips=num_figures,
         skeleton=skeleton,
         poses=poses,
+        up_axis=up_axis,
+        joint_names=joint_names,
         azimuth=azimuth,
         label_hidden=True,
     ),

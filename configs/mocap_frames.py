@@ -11,6 +11,8 @@ image_size = 256
 num_landmarks = 14
 skeleton = "person"  # or "horse", with 16 keypoints, or a YAML file
 poses = "data/mocap"
+up_axis = None  # of these files, such as "z"; by default, the joints of a BVH file tell it
+joint_names = None  # for names that are not known, such as ["left_knee:Knie_L"]
 azimuth = 0.0  # from where the subject is most often seen, in degrees; 90 is its side
 num_figures = 4000  # the features of each take 0.6 MB of memory and of the disk
 
@@ -51,6 +53,8 @@ data = dict(
             clips=num_figures,
             skeleton=skeleton,
             poses=poses,
+            up_axis=up_axis,
+            joint_names=joint_names,
             azimuth=azimuth,
             label_hidden=True,
         ),

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 
-from components.data.figure_rendering.motion_capture import list_pose_files, read_poses
+from components.data.figure_rendering.motion_capture import list_pose_files, read_pose_files
+from components.data.figure_rendering.pose_sheet import draw_pose_sheet
 from components.data.figure_rendering.scenes import FigureFrame, Scene, Setting
 from components.data.figure_rendering.skeleton import SHIPPED, read_skeleton
+from components.data.figure_rendering.up_axis import AXES
 from components.data.generated.arguments import check_choices, check_minima, check_range
 from components.data.generated.noise import Array
 from components.data.motion.background import lru_get
@@ -51,6 +53,11 @@ class Figures:
         keypoints: the skeleton's joints that are labelled, in this order; None for its own choice.
         poses: a BVH, .npz or .npy file of 3D poses, or a folder of them; None to draw poses from
             the skeleton's joint limits.
+        up_axis: the axis that points up in these files: "y", "z", "x", or one with a minus. With
+            None, arrays have y up, and the joints of each BVH file tell its axis.
+        joint_names: for joints of the skeleton, their names in these files, or their columns in an
+            array, as ``{"left_knee": "Knie_L"}`` or ``["left_knee:Knie_L"]``. A left name also
+            gives the right one.
         backgrounds: images whose enlarged parts are put behind the figures; None for drawn ones.
         view: "crop" is centred on the first figure; in "frame", figures are anywhere.
         figure_size: range of the extent of the first figure's keypoints, in sides of the image;
@@ -72,6 +79,8 @@ class Figures:
         skeleton: str = "person",
         keypoints: Sequence[str] | None = None,
         poses: str | None = None,
+        up_axis: str | None = None,
+        joint_names: Mapping[str, str | int] | Sequence[str] | str | None = None,
         backgrounds: ImageDataset | None = None,
         view: str = "crop",
         figure_size: tuple[float, float] | None = None,
@@ -81,6 +90,8 @@ class Figures:
         seed: int = 0,
     ) -> None:
         check_choices(NAME, split=(split, SPLITS), view=(view, tuple(FIGURE_SIZES)))
+        up_axis = up_axis and up_axis.lower().removeprefix("+")
+        check_choices(NAME, up_axis=(up_axis, (*AXES, None)))
         check_minima(
             NAME,
             image_size=(image_size, 16),
@@ -93,7 +104,9 @@ class Figures:
         check_range(NAME, "figures", figures, 1, MAX_FIGURES)
         species = read_skeleton(skeleton)
         files = [] if poses is None else list_pose_files(poses)
-        recorded = np.concatenate([read_poses(file, species) for file in files]) if files else None
+        by_file = read_pose_files(files, species, up_axis, joint_names) if files else []
+        recorded = np.concatenate(by_file) if files else None
+        self._pose_files, self._pose_counts = files, [len(each) for each in by_file]
         if keypoints is not None:
             for name in keypoints or [""]:
                 check_choices(NAME, keypoints=(name, species.names))
@@ -143,6 +156,13 @@ class Figures:
         """Return frame `index` with the keypoints, in pixels, and the masks of all its figures."""
         clip, t = self._locate(index)
         return self._scene(clip).render(t)
+
+    def draw_recorded_poses(self) -> Array | None:
+        """Return twelve of `poses` as stick figures (h, w, 3) uint8; None if there are none."""
+        if (recorded := self._setting.recorded) is None:
+            return None
+        by_file = np.split(recorded, np.cumsum(self._pose_counts[:-1], dtype=int))
+        return draw_pose_sheet(self._setting.skeleton, self._pose_files, by_file)
 
     def keypoints(self, index: int) -> Array | None:
         """Return the first figure's pose (K, 2) without drawing it; None if it leaves the image."""

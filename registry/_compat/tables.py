@@ -165,9 +165,15 @@ def _perceptual(node: dict[str, Any]) -> dict[str, Any]:
     return node
 
 
+def _figures(node: dict[str, Any]) -> dict[str, Any]:
+    """Drop the arguments that runs of 0.5.0 lack if they are empty, so that these runs resume."""
+    return {k: v for k, v in node.items() if v or k not in ("up_axis", "joint_names")}
+
+
 # Changes that are not plain renames: registered name -> the arguments that call for the
 # adapter, and the adapter. It takes a copy of the config node and returns the current node.
 ADAPTERS: dict[str, tuple[set[str], Callable[[dict[str, Any]], dict[str, Any]]]] = {
+    "datasets/figures": ({"up_axis", "joint_names"}, _figures),
     "datasets/poses": ({"format", "actions", "views", "stride"}, _poses),
     "losses/balanced_features": ({"name"}, _perceptual),
     "losses/perceptual": ({"name"}, _perceptual),

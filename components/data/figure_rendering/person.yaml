@@ -6,25 +6,38 @@ keypoints: [right_ankle, right_knee, right_hip, left_hip, left_knee, left_ankle,
 joints:
   pelvis: {at: [0, 1.0, 0], limits: [[-25, 60], [0, 0], [-20, 20]], aliases: [Hips]}
   spine: {parent: pelvis, at: [0, 1.13, -0.005], limits: [[-20, 40], [-40, 40], [-20, 20]]}
-  neck: {parent: spine, at: [0, 1.51, 0], aliases: [Neck1]}
+  neck: {parent: spine, at: [0, 1.51, 0], aliases: [Neck1, Neck, Neck_01, UpperNeck]}
   skull: {parent: neck, at: [0, 1.57, 0.01], limits: [[-30, 30], [-60, 60], [-15, 15]]}
-  head_top: {parent: skull, at: [0, 1.75, 0.02], aliases: [EndSiteHead]}
+  head_top: {parent: skull, at: [0, 1.75, 0.02],
+             aliases: [EndSiteHead, HeadTop, HeadTop_End, Head_End, HeadNub, Head]}
   left_collar: {parent: neck, at: [0.02, 1.47, -0.01], limits: [[0, 0], [-15, 15], [-5, 15]]}
-  left_shoulder: {parent: left_collar, at: [0.175, 1.425, -0.01], aliases: [LeftArm],
+  left_shoulder: {parent: left_collar, at: [0.175, 1.425, -0.01],
+                  aliases: [LeftArm, LeftUpperArm, LeftUpArm, LeftShldr, LeftHumerus],
                   limits: [[-150, 55], [-60, 50], [0, 130]]}
-  left_elbow: {parent: left_shoulder, at: [0.205, 1.14, -0.02], aliases: [LeftForeArm],
+  left_elbow: {parent: left_shoulder, at: [0.205, 1.14, -0.02],
+               aliases: [LeftForeArm, LeftElbow, LeftLowerArm, LeftLowArm, LeftRadius],
                limits: [[-140, 0], [0, 0], [0, 0]]}
-  left_wrist: {parent: left_elbow, at: [0.22, 0.885, 0], aliases: [LeftHand],
+  left_wrist: {parent: left_elbow, at: [0.22, 0.885, 0], aliases: [LeftWrist, LeftHand],
                limits: [[-20, 20], [-80, 80], [-40, 40]]}
   left_fingers: {parent: left_wrist, at: [0.22, 0.75, 0.005]}
-  left_hip: {parent: pelvis, at: [0.095, 0.94, 0], aliases: [LeftUpLeg],
+  left_hip: {parent: pelvis, at: [0.095, 0.94, 0],
+             aliases: [LeftUpLeg, LeftUpperLeg, LeftThigh, LeftFemur],
              limits: [[-100, 35], [-15, 35], [-8, 45]]}
-  left_knee: {parent: left_hip, at: [0.1, 0.51, 0.01], aliases: [LeftLeg],
+  left_knee: {parent: left_hip, at: [0.1, 0.51, 0.01],
+              aliases: [LeftLeg, LeftKnee, LeftLowerLeg, LeftLowLeg, LeftShin, LeftCalf, LeftTibia],
               limits: [[0, 125], [0, 0], [0, 0]]}
-  left_ankle: {parent: left_knee, at: [0.1, 0.095, -0.01], aliases: [LeftFoot],
+  left_ankle: {parent: left_knee, at: [0.1, 0.095, -0.01], aliases: [LeftAnkle, LeftFoot],
                limits: [[-15, 50], [-10, 30], [-10, 10]]}
   left_heel: {parent: left_ankle, at: [0.1, 0.045, -0.03]}
   left_toes: {parent: left_heel, at: [0.11, 0.025, 0.16]}
+
+# Mixamo, Bandai Namco and CMU's files for MotionBuilder and 3ds Max need only the aliases.
+conventions:
+  rigify: {pelvis: spine, spine: spine.001, neck: [spine.004, neck], left_hip: thigh.L,
+           head_top: [EndSitespine.006, EndSitehead, spine.006, head, EndSitespine.005]}
+  smpl: {pelvis: Pelvis, spine: Spine1, left_ankle: LeftAnkle, left_collar: []}
+  cmu_daz: {pelvis: hip, spine: abdomen, left_shoulder: lShldr}
+  cmu_asf: {pelvis: [root, hip], spine: upperback, left_shoulder: lhumerus}
 
 limbs:
   chest: {joints: [neck, spine], span: [0.17, 1], widths: [0.3, 0.33, 0.32, 0.29, 0.275],

@@ -39,7 +39,7 @@ def retarget(skeleton: Skeleton, positions: Array) -> Array:
         inherited = world[parent] if parent >= 0 else Rotation.identity(count)
         if len(below) > 1:  # a girdle, which is rigid
             ends = below + above[:1] + [joint] * bool(is_known[joint])
-            rotation = _best_rotation(rest[ends], positions[:, ends])
+            rotation = best_rotation(rest[ends], positions[:, ends])
         elif below and (is_known[joint] or above):
             start = joint if is_known[joint] else above[0]
             bone = inherited.apply(rest[below[0]] - rest[start])
@@ -109,7 +109,7 @@ def _nearest_known_below(skeleton: Skeleton, joint: int, is_known: Array) -> lis
     ]
 
 
-def _best_rotation(rest: Array, positions: Array) -> Rotation:
+def best_rotation(rest: Array, positions: Array) -> Rotation:
     """Return the N rotations that best turn points (K, 3) into others (N, K, 3), after Kabsch."""
     u, _, vt = np.linalg.svd(np.swapaxes(positions, 1, 2) @ (rest - rest.mean(axis=0)))
     u[..., 2] *= np.sign(np.linalg.det(u @ vt))[:, None]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -18,6 +19,14 @@ from registry.errors import ConfigError
 
 SHIPPED = {name: Path(__file__).with_name(f"{name}.yaml") for name in ("person", "horse")}
 LEFT, RIGHT = "left_", "right_"
+_LEFT_MARKS = (  # how a name tells the left side, the surest way first
+    "Left|left|LEFT",
+    "(?<![A-Za-z])[Ll](?![A-Za-z])",  # arm.L
+    "(?<=[a-z])L(?![a-z])",  # ArmL
+    "(?<![A-Za-z])[Ll](?=[A-Z])",  # lShin
+    "(?<![^:])[Ll]",  # lfemur
+)
+_RIGHT_MARKS = {"Left": "Right", "left": "right", "LEFT": "RIGHT", "L": "R", "l": "r"}
 PLAIN_SKIN = {"skin": {"covers": [{"all": [0, 1]}]}}
 
 
@@ -52,13 +61,15 @@ class Skeleton:
     """A species at rest, with x to its left, y up and z forward. A parent precedes its children."""
 
     names: tuple[str, ...]
-    aliases: tuple[tuple[str, ...], ...]  # other names of each joint in files of poses
+    aliases: tuple[tuple[str, ...], ...]  # the names of each joint in files of poses, best first
     parents: tuple[int, ...]  # -1 for the root, which comes first
     rest: Array  # (J, 3)
     limits: Array  # (J, 3, 2): ranges of the rotation vector's components, in radians
     keypoints: tuple[int, ...]
     limbs: tuple[Limb, ...]
     layers: tuple[Layer, ...]
+    # For each family of files, by the index of a joint, the names that replace its aliases
+    conventions: tuple[dict[int, tuple[str, ...]], ...] = ()
 
     @property
     def size(self) -> float:
@@ -116,8 +127,16 @@ def read_skeleton(file: str = "person") -> Skeleton:
         raise ConfigError(f"{path}: {problem}. {hint}") from error
 
 
+def mirror_name(name: str) -> str | None:
+    """Return what a file calls the right joint, given the left one; None if it marks no side."""
+    for pattern in _LEFT_MARKS:
+        if re.search(pattern, name):
+            return re.sub(pattern, lambda mark: _RIGHT_MARKS[mark[0]], name)
+    return None
+
+
 def _parse(content: Any) -> Skeleton:
-    top = _entry(content, ("joints", "limbs"), ("keypoints", "layers"))
+    top = _entry(content, ("joints", "limbs"), ("keypoints", "layers", "conventions"))
     names, aliases, parents, rest, limits = list[str](), [], list[int](), [], []
     for name, value, is_mirrored in _with_right_side(top, "joints"):
         with _located(f"joints.{name}"):
@@ -130,7 +149,7 @@ def _parse(content: Any) -> Skeleton:
                 raise ValueError("each of the limits must be [lowest, highest]")
             limits.append(np.vstack((ranges[:1], -ranges[1:, ::-1])) if is_mirrored else ranges)
             others = _names(joint.get("aliases", ()), "aliases")
-            aliases.append(tuple(n.replace("Left", "Right") if is_mirrored else n for n in others))
+            aliases.append((*(_mirror_all(others) if is_mirrored else others), name))
             names.append(name)
     limbs = []
     for name, value, is_mirrored in _with_right_side(top, "limbs"):
@@ -144,6 +163,10 @@ def _parse(content: Any) -> Skeleton:
         keypoints = tuple(_index(names, n) for n in _names(top.get("keypoints", names), "it"))
         if not 1 < len(set(keypoints)) == len(keypoints):
             raise ValueError("name at least two joints, each once")
+    conventions = []
+    for name, value, _ in _with_right_side(top, "conventions") if "conventions" in top else ():
+        with _located(f"conventions.{name}"):
+            conventions.append(_parse_convention(value, names))
     return Skeleton(
         tuple(names),
         tuple(aliases),
@@ -153,7 +176,21 @@ def _parse(content: Any) -> Skeleton:
         keypoints,
         tuple(limbs),
         tuple(layers),
+        tuple(conventions),
     )
+
+
+def _parse_convention(value: Any, names: list[str]) -> dict[int, tuple[str, ...]]:
+    convention = {}
+    for joint, given, is_mirrored in _with_right_side({"it": value}, "it"):
+        others = _names([given] if isinstance(given, str) else given, joint)
+        convention[_index(names, joint)] = tuple(_mirror_all(others) if is_mirrored else others)
+    return convention
+
+
+def _mirror_all(names: list[str]) -> list[str]:
+    """Leave out a name without a side, with which the right joint would follow the left one."""
+    return list(filter(None, map(mirror_name, names)))
 
 
 def _parse_limb(

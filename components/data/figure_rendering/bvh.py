@@ -1,0 +1,159 @@
+"""Read the positions of the joints from a BVH file.
+
+pybvh 0.9 is no option: it refuses position channels below the root, and names with spaces.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+import warnings
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import NamedTuple
+
+import numpy as np
+from scipy.spatial.transform import Rotation
+
+from components.data.formats.text import read_text
+from components.data.generated.noise import Array
+
+END_SITE = "EndSite"  # an End Site is called so, followed by the name of its parent
+_CHANNEL = re.compile("[xyz](position|rotation|scale)")
+_MOTION_KEY = re.compile(r"(frames|frame\s*time)\s*:?\s*(\S+)", re.IGNORECASE)
+
+
+class Capture(NamedTuple):
+    """M joints in N poses, in the unit and the axes of their file."""
+
+    names: list[str]
+    positions: Array  # (N, M, 3); NaN if missing
+    rest: Array | None = None  # (M, 3): the pose without any rotation, if the file has one
+
+
+@dataclass
+class _Joint:
+    name: str
+    parent: int  # -1 for a root
+    offset: Array = field(default_factory=lambda: np.full(3, np.nan))
+    columns: list[tuple[str, int]] = field(default_factory=list)  # of each channel, in a frame
+
+
+def read_bvh(file: Path, poses_per_second: float) -> Capture:
+    """Return about so many poses of each second, from the first frame on.
+
+    A joint may have any channels in any order; those of its scale are ignored. If the file has
+    fewer frames than it states, they are read with a warning.
+
+    Raises:
+        OSError: the file cannot be opened.
+        ValueError: it is no BVH; the message names the line.
+    """
+    numbered = enumerate(read_text(file).splitlines(), 1)
+    lines = ((number, line) for number, raw in numbered if (line := raw.strip()) and line[0] != "#")
+    joints = _read_hierarchy(lines)
+    stated, frame_time = _read_timing(lines)
+    if not (rows := list(lines)):
+        raise ValueError("it has no frame")
+    step = max(round(1 / (poses_per_second * frame_time)), 1) if frame_time else 1
+    width = sum(len(joint.columns) for joint in joints)
+    for number, line in rows:
+        if (count := len(line.partition("#")[0].split())) != width:
+            raise ValueError(f"line {number} has {count} numbers for the {width} channels")
+    values = np.array([_numbers(line.split()[:width], number) for number, line in rows[::step]])
+    if len(rows) < stated:
+        warnings.warn(
+            f"{file} states {stated} frames, but has {len(rows)}. If it was cut short, copy it "
+            "again.",
+            stacklevel=2,
+        )
+    rest = np.array([joint.offset for joint in joints])
+    for index, joint in enumerate(joints):
+        rest[index] += rest[joint.parent] if joint.parent >= 0 else 0
+    return Capture([joint.name for joint in joints], _place(joints, values), rest)
+
+
+def _read_hierarchy(lines: Iterator[tuple[int, str]]) -> list[_Joint]:
+    """Read up to and including the line MOTION."""
+    joints, inside, width = list[_Joint](), list[int](), 0
+    for number, line in lines:
+        for words in filter(None, map(str.split, re.split("([{}])", line))):
+            key, *values = words[0].upper(), *words[1:]
+            if key == "MOTION" and joints and not inside:
+                return joints
+            if key == "ROOT" and values and not inside:
+                joints.append(_Joint(" ".join(values), -1))
+            elif key == "JOINT" and values and inside:
+                joints.append(_Joint(" ".join(values), inside[-1]))
+            elif key in ("END", "ENDSITE") and inside:
+                joints.append(_Joint(END_SITE + joints[inside[-1]].name, inside[-1]))
+            elif key == "{" and joints and len(joints) - 1 not in inside:
+                inside.append(len(joints) - 1)
+            elif key == "}" and inside:
+                if not np.isfinite((joint := joints[inside.pop()]).offset).all():
+                    raise ValueError(f"{joint.name}, which ends in line {number}, has no OFFSET")
+            elif key == "OFFSET" and inside and len(values) == 3:
+                joints[inside[-1]].offset = _numbers(values, number)
+            elif key == "CHANNELS" and inside and _are_channels(values):
+                channels = [name.lower() for name in values[1:]]
+                joints[inside[-1]].columns += zip(channels, range(width, width + len(channels)))
+                width += len(channels)
+            elif joints:  # what precedes the root is a title
+                raise ValueError(f"line {number} does not fit the hierarchy: {line[:60]!r}")
+    raise ValueError("it ends before MOTION" if joints else "it has no ROOT")
+
+
+def _are_channels(values: list[str]) -> bool:
+    is_counted = values[:1] == [str(len(values) - 1)]
+    return is_counted and all(_CHANNEL.fullmatch(name.lower()) for name in values[1:])
+
+
+def _read_timing(lines: Iterator[tuple[int, str]]) -> tuple[int, float]:
+    """Return the stated number of frames, and the seconds between two."""
+    values = {}
+    for _, (number, line) in zip(range(2), lines):
+        if match := _MOTION_KEY.match(line):
+            values[match[1].lower() == "frames"] = float(_numbers([match[2]], number)[0])
+    if len(values) < 2 or not all(0 <= value < math.inf for value in values.values()):
+        raise ValueError("MOTION is not followed by 'Frames: NUMBER' and 'Frame Time: SECONDS'")
+    return int(values[True]), values[False]
+
+
+def _numbers(words: list[str], line_number: int) -> Array:
+    try:
+        # Exporters write the decimal comma of their locale.
+        return np.array([float(word.replace(",", ".")) for word in words])
+    except ValueError as error:
+        raise ValueError(f"line {line_number}: {error}") from error
+
+
+def _place(joints: list[_Joint], values: Array) -> Array:
+    """Return the positions (N, M, 3), given the values of the channels (N, C)."""
+    is_valid = np.isfinite(values).all(axis=1)
+    values = np.where(is_valid[:, None], values, 0)
+    positions = np.zeros((len(values), len(joints), 3))
+    rotations: dict[int, Array] = {-1: np.broadcast_to(np.eye(3), (len(values), 3, 3))}
+    for index, joint in enumerate(joints):
+        above = rotations[index] = rotations[joint.parent]
+        local = np.einsum("nij,nj->ni", above, _translate(joint, values))
+        positions[:, index] = local + (positions[:, joint.parent] if joint.parent >= 0 else 0)
+        for channel, column in joint.columns:
+            if channel.endswith("rotation"):
+                turn = Rotation.from_euler(channel[0], values[:, [column]], degrees=True)
+                rotations[index] = rotations[index] @ turn.as_matrix()
+    positions[~is_valid] = np.nan
+    return positions
+
+
+def _translate(joint: _Joint, values: Array) -> Array:
+    """Return the place (N, 3) of a joint in the frame of its parent."""
+    replaced = np.tile(joint.offset, (len(values), 1))
+    added = replaced.copy()
+    for channel, column in joint.columns:
+        if channel.endswith("position"):
+            replaced[:, "xyz".index(channel[0])] = values[:, column]
+            added[:, "xyz".index(channel[0])] += values[:, column]
+    # Most exporters write the whole offset into these channels, but some only its change.
+    is_change = np.abs(added - joint.offset).sum() < np.abs(replaced - joint.offset).sum()
+    return added if is_change and joint.parent >= 0 else replaced
