@@ -157,12 +157,19 @@ class Figures:
         clip, t = self._locate(index)
         return self._scene(clip).render(t)
 
-    def draw_recorded_poses(self) -> Array | None:
-        """Return twelve of `poses` as stick figures (h, w, 3) uint8; None if there are none."""
+    def write_preview(self, folder: Path) -> str:
+        """Draw twelve of `poses` into ``poses.png``, and return a line that says so, or nothing.
+
+        A run calls this with its folder, before it computes anything.
+        """
         if (recorded := self._setting.recorded) is None:
-            return None
+            return ""
+        from components.visualization.images import write_png  # lazy: this imports torch
+
         by_file = np.split(recorded, np.cumsum(self._pose_counts[:-1], dtype=int))
-        return draw_pose_sheet(self._setting.skeleton, self._pose_files, by_file)
+        image = draw_pose_sheet(self._setting.skeleton, self._pose_files, by_file)
+        write_png(folder / "poses.png", image)
+        return f"look at {folder / 'poses.png'}: twelve of your poses, as they were read"
 
     def keypoints(self, index: int) -> Array | None:
         """Return the first figure's pose (K, 2) without drawing it; None if it leaves the image."""

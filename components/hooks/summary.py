@@ -48,10 +48,6 @@ class Summary(Hook):  # type: ignore[misc]
                 write_line(line)
             if (image := draw_training_images(runner.job)) is not None:
                 write_png(runner.job.work_dir / "training.png", image)
-            draw_poses = getattr(runner.job.datasets("train"), "draw_recorded_poses", None)
-            if draw_poses is not None and (image := draw_poses()) is not None:
-                write_png(file := runner.job.work_dir / "poses.png", image)
-                write_line(f"look at {file}: twelve of your poses, as they were read")
 
     def conclude(self, job: Any) -> str:
         """Write the GIF, log all results, and return the summary: scores, pictures, next commands.

@@ -20,6 +20,10 @@ from registry.training.job import Job
 def prepare_training_data(job: Job, rank: int, world_size: int) -> None:
     """Let the pipeline derive its training data from ``data.train``, cached in the run's folder."""
     pipeline: Any = job.module.pipeline
+    # first, since a user should see misread data before waiting for its features
+    write_preview = getattr(job.datasets("train"), "write_preview", None)
+    if rank == 0 and write_preview is not None and (line := write_preview(job.work_dir)):
+        job.progress.say(line)
     if job.state is not None:  # the loop restores everything later; the weights are needed now
         checkpoint.load_submodule(pipeline, job.state, "pipeline", str(job.resume))
     # the model config is part of the key: the weights do not determine the landmarks alone

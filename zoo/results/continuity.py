@@ -42,9 +42,9 @@ def number_stretches(tracks: Tracks, max_outlier: int = 0) -> Array:
     frames, xy = np.arange(len(tracks.xy))[tracks.predicted], tracks.xy[tracks.predicted]
     is_seen = np.isfinite(xy[..., 0]).any(axis=2)
     sightings = [np.flatnonzero(column) for column in is_seen.T]
-    is_first = np.zeros(is_seen.shape, bool)
+    is_first = np.zeros(xy.shape[:2], bool)
     if tracks.sizes is not None:
-        is_first[1:] = np.diff(tracks.sizes[frames], axis=0).any(axis=1)[:, None]
+        is_first[1:] = np.diff(tracks.sizes[frames], axis=0).any(axis=1, keepdims=True)
     for n, rows in enumerate(sightings):
         if len(rows) > 1:
             points = xy[rows, n]

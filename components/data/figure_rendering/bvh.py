@@ -130,7 +130,7 @@ def _numbers(words: list[str], line_number: int) -> Array:
 
 def _place(joints: list[_Joint], values: Array) -> Array:
     """Return the positions (N, M, 3), given the values of the channels (N, C)."""
-    is_valid = np.isfinite(values).all(axis=1)
+    is_valid = np.asarray(np.isfinite(values).all(axis=1))
     values = np.where(is_valid[:, None], values, 0)
     positions = np.zeros((len(values), len(joints), 3))
     rotations: dict[int, Array] = {-1: np.broadcast_to(np.eye(3), (len(values), 3, 3))}

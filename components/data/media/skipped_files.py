@@ -25,14 +25,15 @@ def report_skipped(folder: Path, read: Iterable[Path], expected: str = MEDIA) ->
     if not folder.is_dir():
         return
     used = set(read)
-    used_folders = {above for parent in {p.parent for p in used} for above in parent.parents}
-    subfolders, videos, others = [], [], []
-    for path in _iter_unused(folder, used, used_folders | {path.parent for path in used}):
+    parents = {path.parent for path in used}
+    used_folders = parents | {above for parent in parents for above in parent.parents}
+    subfolders, videos, others = list[Path](), list[Path](), list[Path]()
+    for path in _iter_unused(folder, used, used_folders):
         if path.is_dir():
             subfolders += [path] * _has_files(path)
         else:
             (videos if expected == MEDIA and is_video(path) else others).append(path)
-    for kind, paths in (("subfolders", subfolders), ("videos among images", videos)):
+    for kind, paths in (("subfolders", subfolders), ("videos", videos)):
         if paths:
             write_line(f"Skipped these {kind}: {_list(paths, 'of them')}. Give each by itself.")
     for note in describe_skipped(others, expected):

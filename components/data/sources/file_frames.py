@@ -70,7 +70,7 @@ class FileFrames:
             else find_clips(root, strip)
         )
         if not (annotations and clip_columns):  # or the table has chosen the files
-            tables = [root / Path(annotations).name] if annotations else []
+            tables = [Path(annotations), root / Path(annotations).name] if annotations else []
             report_skipped(root, [*tables, *(path for clip in clips for path in clip.paths)])
         selected = [
             clip

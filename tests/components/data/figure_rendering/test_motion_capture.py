@@ -2,6 +2,7 @@
 
 import itertools
 import re
+from unittest.mock import Mock
 
 import numpy as np
 import pytest
@@ -13,9 +14,11 @@ from components.data.figure_rendering.motion_capture import read_pose_files
 from components.data.figure_rendering.pose_sheet import COLOURS, SIDE
 from components.data.figure_rendering.posing import forward_kinematics
 from components.data.figure_rendering.skeleton import SHIPPED, read_skeleton
+from components.data.media.images import read_image
 from components.datasets.figures import Figures
 from registry import load_config
 from registry.errors import ConfigError
+from registry.training.precompute import prepare_training_data
 from registry.training.resume_checks import config_difference
 from tests.support.cases import for_each
 from tests.support.motion_capture import CONVENTIONS, Z_UP, make_motion, write_bvh
@@ -159,7 +162,8 @@ def test_a_horse_does_not_stand_on_its_tail(tmp_path):
         offset = "OFFSET {} {} {}".format(*horse.rest[joint] - horse.rest[max(parent, 0)])
         children = (write(child) for child, above in enumerate(horse.parents) if above == joint)
         start, channels = ("JOINT", "0") if joint else ("ROOT", "1 Yrotation")
-        return f"{start} {horse.names[joint]} {{\n{offset}\nCHANNELS {channels}\n{''.join(children)}}}\n"
+        lines = f"{start} {horse.names[joint]} {{", offset, f"CHANNELS {channels}", *children, "}\n"
+        return "\n".join(lines)
 
     (tmp_path / "a.bvh").write_text(f"{write(0)}MOTION\nFrames: 1\nFrame Time: 1\n40\n")
     [joints] = read_joints(tmp_path / "a.bvh", horse)
@@ -268,7 +272,14 @@ def test_the_picture_shows_each_file_and_a_skipped_one_is_named(tmp_path, capsys
     write_bvh(tmp_path / "a.bvh", world=Z_UP)
     write_bvh(tmp_path / "b.bvh", world=Z_UP, tilts=90)
     (tmp_path / "c.fbx").touch()
-    image = Figures(poses=str(tmp_path), up_axis="+Z").draw_recorded_poses()
+    # A run draws it before its pipeline prepares the data, which takes minutes.
+    datasets = {"train": Figures(poses=str(tmp_path), up_axis="+Z")}
+    job = Mock(work_dir=tmp_path, state=None, cfg={"model": {}})
+    job.datasets.side_effect, job.data.train = datasets.get, {}
+    job.module.pipeline.prepare.side_effect = lambda *_: read_image(tmp_path / "poses.png")
+    prepare_training_data(job, rank=0, world_size=1)
+    assert "poses.png" in job.progress.say.call_args.args[0]
+    image = read_image(tmp_path / "poses.png")
     assert "c.fbx" in capsys.readouterr().err
     front, lying = image[48 : 48 + SIDE, :SIDE], image[-SIDE:, -SIDE:]
     left, right = (np.argwhere((front == COLOURS[s]).all(axis=-1)) for s in ("left_", "right_"))
@@ -276,7 +287,7 @@ def test_the_picture_shows_each_file_and_a_skipped_one_is_named(tmp_path, capsys
     height, width = np.ptp(np.argwhere((lying != lying[0, 0]).any(axis=-1)), axis=0)
     assert np.ptp(left[:, 0]) > SIDE / 2
     assert width > 1.3 * height
-    assert Figures().draw_recorded_poses() is None
+    assert not Figures().write_preview(tmp_path / "none")
 
 
 def test_the_configs_pass_on_axis_and_names_and_a_run_without_them_resumes():
