@@ -11,6 +11,7 @@ from typing import Any
 from registry.errors import ConfigError
 from registry.io.atomic import atomic_write
 from registry.runtime.device import select_device
+from zoo._compat.import_paths import keep_old_names
 from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, Recipe
 
 PLAN_FILE = "plan.json"  # in the folder of the `fit`
@@ -281,3 +282,6 @@ class StageMaker:
         return int(
             count - count % self.num_labelled if count > max(base, self.num_labelled) else count
         )
+
+
+keep_old_names(__name__)
