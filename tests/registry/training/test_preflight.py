@@ -90,13 +90,10 @@ def test_each_network_names_the_option_for_its_file(section, node, key, unreacha
     assert "'mine.pth'" in refusal(load_config(cfg, {option: "mine.pth"}), tmp_path)
 
 
-def test_a_resumed_run_needs_its_backbone_only_for_the_untrained_baseline(unreachable, tmp_path):
+def test_only_a_new_run_needs_the_weights_of_its_backbone(unreachable, tmp_path):
     cfg = load_config("factorized_puppets_timm", {"model.encoder.encoder.weights": "timm"})
-    for resuming in (False, True):
-        assert refusal(cfg, tmp_path, resuming).endswith(
-            "--cfg-options model.encoder.encoder.weights=FILE"
-        )
-    check_inputs({**cfg, "evaluate": {}}, tmp_path / "run", resuming=True)
+    assert refusal(cfg, tmp_path).endswith("--cfg-options model.encoder.encoder.weights=FILE")
+    check_inputs(cfg, tmp_path / "run", resuming=True)
 
 
 def test_the_weights_of_an_origin_have_an_option_of_their_own(unreachable, tmp_path):
