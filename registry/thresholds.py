@@ -29,7 +29,7 @@ RANGES: dict[str, tuple[float, float]] = {
 
 
 def _added(default: Any) -> Any:
-    """Return a field that is left out of the text by which unfinished predictions are known."""
+    """Return a field that the ``repr`` lacks, by which 0.5.0 knew its unfinished predictions."""
     return field(default=default, repr=False)
 
 
@@ -194,6 +194,11 @@ class PredictThresholds:
             if name not in names:
                 raise ValueError(f"predict_thresholds has no '{name}'.{did_you_mean(name, names)}")
         return cls(**values or {})
+
+    def changed(self) -> dict[str, Any]:
+        """Return the values that differ from the defaults, by name."""
+        values = ((item, getattr(self, item.name)) for item in fields(self))
+        return {item.name: value for item, value in values if value != item.default}
 
 
 def spell_out_thresholds(values: Any) -> Any:

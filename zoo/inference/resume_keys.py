@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import hashlib
 import json
+from dataclasses import fields
 from functools import cached_property
 from pathlib import Path
 
 from registry.io.provenance import digest_files
-from registry.thresholds import DEFAULT_THRESHOLDS
+from registry.thresholds import THRESHOLDS_KEY, PredictThresholds
 from zoo.inference.chain.appearance import VALUES_PER_KEYPOINT
 from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.loop import Chain
@@ -31,16 +32,24 @@ class ResumeKeys:
 
     def make_file(self, path: Path, chain: Chain, recording: Recording, clip: int) -> ResumeFile:
         """Return the file for the estimates of a chain in one clip."""
-        file, rest = recording.data_file.absolute(), self._describe(chain, recording, clip)
+        file, thresholds = recording.data_file.absolute(), self._model.predict_thresholds
         if file not in self._input_digests:
             self._input_digests[file] = digest_files([file])
-        key, status = f"{self._weights_digest} {self._input_digests[file]}{rest}", file.stat()
-        former_key = f"{self._weights_digest} {file} {status.st_size} {status.st_mtime_ns}{rest}"
+        digest, status, changed = self._input_digests[file], file.stat(), thresholds.changed()
+
+        def make_key(source: str, settings: object) -> str:
+            text = self._describe(chain, recording, clip, f" {settings}" if changed else "")
+            return f"{self._weights_digest} {source}{text}"
+
+        key = make_key(digest, json.dumps(changed, default=float))
+        sources = digest, f"{file} {status.st_size} {status.st_mtime_ns}"
+        is_known = _suits_former_keys(self._model, thresholds)
+        former_keys = tuple(make_key(source, thresholds) for source in sources if is_known)
         shape, is_top_down = chain.pose.shape, chain.detection.is_top_down
         appearance_length = chain.describes * VALUES_PER_KEYPOINT * shape[0]
-        return ResumeFile(path, key, shape, is_top_down, former_key, appearance_length)
+        return ResumeFile(path, key, shape, is_top_down, former_keys, appearance_length)
 
-    def _describe(self, chain: Chain, recording: Recording, clip: int) -> str:
+    def _describe(self, chain: Chain, recording: Recording, clip: int, thresholds: str) -> str:
         text = f" {chain.pose.num_peaks} peaks" if chain.pose.num_peaks > 1 else ""
         if recording.is_prepared:
             text += f" {clip}"
@@ -49,8 +58,7 @@ class ResumeKeys:
         reader = None if recording.is_prepared else recording.reader
         if reader and reader.is_mirrored_or_oblique:
             text += " as displayed"  # the keys without this are of frames in another orientation
-        if self._model.predict_thresholds != DEFAULT_THRESHOLDS:
-            text += f" {self._model.predict_thresholds}"
+        text += thresholds
         if recording.regions is not None:
             text += f" {json.dumps(recording.regions.to_dict())}"
         if recording.part is not None:
@@ -63,3 +71,19 @@ class ResumeKeys:
         for name, value in sorted(self._model.state_dict().items()):
             digest.update(name.encode() + value.detach().cpu().contiguous().numpy().tobytes())
         return digest.hexdigest()
+
+
+def _suits_former_keys(model: Model, thresholds: PredictThresholds) -> bool:
+    """Return whether a key of 0.5.0, which lacks some thresholds, can stand for these.
+
+    It can if those are the defaults, or the ones that a run or a bundled entry has always had.
+    """
+    if all(item.repr for item in fields(thresholds) if item.name in thresholds.changed()):
+        return True
+    if model.run_config is not None:
+        arguments = model.run_config["model"]
+    elif model.package is not None and model.entry.weights == "bundled":
+        arguments = model.package.config["architecture"]["args"]
+    else:
+        return False
+    return thresholds == PredictThresholds.from_mapping(arguments.get(THRESHOLDS_KEY))

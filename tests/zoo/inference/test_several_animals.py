@@ -203,7 +203,7 @@ def test_rows_that_were_stored_without_appearance_are_resumed(tmp_path):
         return [Estimates(one, one, one, np.full((1, 1, 1, 3), 9), np.full((1, 2), 0.5))]
 
     for _ in range(2):
-        found = ResumeFile(file, "key", (1, 1, 3), True, None, 2).collect(iter_estimates)
+        found = ResumeFile(file, "key", (1, 1, 3), True, (), 2).collect(iter_estimates)
     assert (starts, found.xy[:, 0, 0].tolist()) == ([1, 2], [5, 9, 9])
     np.testing.assert_array_equal(found.appearance[:, 0], [np.nan, 0.5, 0.5])
 

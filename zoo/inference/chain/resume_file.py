@@ -34,7 +34,7 @@ class ResumeFile:
         key: what the rows depend on; a file with another key is started anew.
         shape: (K, P, 3), that of one instance's peaks.
         is_top_down: whether a detector finds the instances.
-        former_key: the key that earlier releases gave the same rows.
+        former_keys: those that earlier releases gave the same rows.
         appearance_length: D, the values that describe an instance's appearance; 0 for none.
     """
 
@@ -42,7 +42,7 @@ class ResumeFile:
     key: str
     shape: tuple[int, int, int]
     is_top_down: bool
-    former_key: str | None = None
+    former_keys: tuple[str, ...] = ()
     appearance_length: int = 0
 
     def collect(self, iter_estimates: Callable[[int], Iterable[Estimates]]) -> Estimates:
@@ -54,7 +54,7 @@ class ResumeFile:
         Raises:
             OSError: the file cannot be written.
         """
-        file, header = self.path, self._header
+        file, header = self.path, self._header(self.key)
         with translate_disk_errors(file):
             if self.appearance_length:
                 self._add_appearance()
@@ -78,10 +78,10 @@ class ResumeFile:
     def _row_length(self) -> int:
         return PEAKS * self.is_top_down + math.prod(self.shape) + self.appearance_length
 
-    @property
-    def _header(self) -> bytes:
+    def _header(self, key: str) -> bytes:
         length = self.appearance_length
-        return _digest(f"{self.key} {length} of appearance" if length else self.key)
+        text = f"{key} {length} of appearance" if length else key
+        return hashlib.sha256(text.encode("utf-8", "replace")).digest()
 
     def _add_appearance(self) -> None:
         """Convert a file whose rows lack the appearance; it stays unknown in them."""
@@ -91,13 +91,13 @@ class ResumeFile:
             rows = np.frombuffer(data, "<f4").reshape(-1, without._row_length)
             rows = np.pad(rows, ((0, 0), (0, self.appearance_length)), constant_values=np.nan)
             with atomic_write(self.path) as temporary:
-                temporary.write_bytes(self._header + rows.tobytes())
+                temporary.write_bytes(self._header(self.key) + rows.tobytes())
 
     def _read_whole_frames(self) -> tuple[int, bytearray]:
         """Return the number of stored frames and their rows, without a partly written frame."""
         stored = self.path.read_bytes() if self.path.is_file() else b""
-        header, former_key = self._header, None if self.appearance_length else self.former_key
-        if not stored.startswith((header, _digest(former_key)) if former_key else header):
+        header = self._header(self.key)
+        if not stored.startswith((header, *map(self._header, self.former_keys))):
             return 0, bytearray()
         length = self._row_length
         num_frames = num_rows = (len(stored) - len(header)) // (4 * length)
@@ -135,7 +135,3 @@ class ResumeFile:
         peaks = rows[:, PEAKS:end].reshape(-1, *self.shape)
         appearance = rows[:, end:] if self.appearance_length else None
         return Estimates(counts, rows[:, SCORE], rows[:, SIDE], peaks, appearance)
-
-
-def _digest(key: str) -> bytes:
-    return hashlib.sha256(key.encode("utf-8", "replace")).digest()
