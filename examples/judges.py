@@ -22,6 +22,7 @@ from torch.nn import functional as F
 
 from registry import BOTTLENECKS, ENCODERS
 from registry.contract import Encoding, Landmarks
+from registry.runtime.onnx_runtime import import_onnxruntime
 
 
 @BOTTLENECKS.register_module("bottlenecks/judges/faces")
@@ -89,10 +90,8 @@ class Onnx(nn.Module):
         deviation: Sequence[float] = (0.5, 0.5, 0.5),
         bgr: bool = False,
     ) -> None:
-        from onnxruntime import InferenceSession
-
         super().__init__()
-        self.session: Any = InferenceSession(file)
+        self.session: Any = import_onnxruntime().InferenceSession(file)
         (self.input,) = self.session.get_inputs()
         self.mean, self.deviation = (torch.tensor(x).view(3, 1, 1) for x in (mean, deviation))
         self.bgr = bgr

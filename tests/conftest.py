@@ -13,6 +13,7 @@ from importlib import import_module
 from pathlib import Path
 
 os.environ.setdefault("OMP_NUM_THREADS", "1")
+os.environ.setdefault("ORT_DISABLE_TELEMETRY", "1")  # some tests import onnxruntime themselves
 # The library movement uses numba, whose OpenMP would raise torch's threads and stop forked tests.
 os.environ |= {"NUMBA_NUM_THREADS": "1", "NUMBA_THREADING_LAYER": "workqueue"}
 sys.path.insert(0, str(Path(__file__).parents[1]))

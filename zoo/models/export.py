@@ -21,6 +21,7 @@ from torch import Tensor, nn
 
 from registry.errors import did_you_mean
 from registry.io.atomic import atomic_write
+from registry.runtime.onnx_runtime import import_onnxruntime
 from registry.runtime.progress import write_line
 from zoo._compat.torchscript import read_torchscript, write_torchscript
 from zoo.errors import INCOMPATIBLE, IntegrityError, ZooError
@@ -339,6 +340,7 @@ def _write_torchscript(
 
 
 def _write_onnx(net: Detector | Renderer, example: Batch, file: Path, description: str) -> None:
+    import_onnxruntime()  # before the exporter's libraries can
     program, dynamic_shapes = _export_program(net, example)
     with warnings.catch_warnings():
         # torch 2.13's exporter triggers its own deprecation warning
@@ -357,8 +359,7 @@ def _write_onnx(net: Detector | Renderer, example: Batch, file: Path, descriptio
 
 
 def _read_onnx(file: Path) -> Any:
-    import onnxruntime
-
+    onnxruntime = import_onnxruntime()
     session = onnxruntime.InferenceSession(os.fspath(file), providers=["CPUExecutionProvider"])
     names = [node.name for node in session.get_inputs()]
 

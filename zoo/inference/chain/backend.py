@@ -20,6 +20,7 @@ from torch import Tensor, nn
 from torch.nn.utils import fuse_conv_bn_eval
 
 from components.layers.networks.light_unet import LightUNet
+from registry.runtime.onnx_runtime import import_onnxruntime
 from registry.runtime.progress import write_line
 from zoo.inference.chain.onnx_graph import to_onnx
 
@@ -131,8 +132,7 @@ class OnnxUNet:
         return torch.from_numpy(logits), torch.from_numpy(features)
 
     def _start_session(self, num_threads: int) -> Any:
-        import onnxruntime
-
+        onnxruntime = import_onnxruntime()
         options = onnxruntime.SessionOptions()
         options.intra_op_num_threads = num_threads
         # waiting threads would take the cores from torch and from the video's decoder
