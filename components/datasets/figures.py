@@ -57,6 +57,7 @@ class Figures:
             None for (0.6, 0.88) in crops and (0.2, 0.8) in frames.
         figures: the least and the most figures in a scene.
         azimuth: from where a figure is most often seen, in degrees; 0 is its front, 90 its side.
+        lying: the share of the figures that lie on the floor, from 0 to 1.
         label_hidden: a sample marks all keypoints within the image as visible, so that a model
             learns to infer the hidden ones.
         seed: seed of all random choices.
@@ -77,6 +78,7 @@ class Figures:
         figure_size: tuple[float, float] | None = None,
         figures: tuple[int, int] = (1, 2),
         azimuth: float = 0.0,
+        lying: float = 0.0,
         label_hidden: bool = False,
         seed: int = 0,
     ) -> None:
@@ -90,6 +92,7 @@ class Figures:
         )
         figure_size = figure_size or FIGURE_SIZES[view]
         check_range(NAME, "figure_size", figure_size, 0.02, 2)
+        check_range(NAME, "lying", (lying, lying), 0, 1)
         check_range(NAME, "figures", figures, 1, MAX_FIGURES)
         species = read_skeleton(skeleton)
         files = [] if poses is None else list_pose_files(poses)
@@ -108,6 +111,7 @@ class Figures:
             figure_size,
             figures,
             azimuth,
+            lying,
         )
         self.split, self.image_size, self.seed = split, image_size, seed
         self.clips, self.frames_per_clip = clips, frames_per_clip

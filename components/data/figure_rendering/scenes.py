@@ -50,6 +50,7 @@ class Setting:
     figure_size: tuple[float, float]
     figures: tuple[int, int]
     azimuth: float
+    lying: float = 0.0
 
 
 class _Actor(NamedTuple):
@@ -137,6 +138,8 @@ class Scene:
         yaw = yaw if rng.random() < USUAL_VIEW_SHARE else rng.uniform(-180, 180)
         roll = rng.normal(0, 100 if rng.random() < TUMBLING_SHARE else 9)
         turn = Rotation.from_euler("yxz", (yaw, rng.normal(6, 11), roll), degrees=True)
+        if setting.lying and rng.random() < setting.lying:
+            turn = _lie_down(rng)
         view, size = np.diag((1, -1, 1)) @ turn.as_matrix(), np.array(setting.size)
         shown = [forward_kinematics(skeleton, skeleton.rest, pose)[0] @ view.T for pose in poses]
         extent = max(np.ptp(joints[list(skeleton.keypoints), :2], axis=0).max() for joints in shown)
@@ -182,6 +185,13 @@ class Scene:
             joints += place - (named.min(axis=0) + named.max(axis=0)) / 2
             placed.append((joints, actor.view @ rotations))
         return placed
+
+
+def _lie_down(rng: Rng) -> Rotation:
+    """Return the view of a figure on its back, front or side, mostly lying across the image."""
+    on_floor = Rotation.from_euler("yz", (rng.uniform(-180, 180), 90), degrees=True)
+    heading, pitch = rng.normal(rng.choice((0, 180)), 35), rng.uniform(0, 35)
+    return Rotation.from_euler("yxz", (heading, pitch, rng.normal(0, 5)), degrees=True) * on_floor
 
 
 def _random_camera(rng: Rng) -> Camera:

@@ -183,6 +183,15 @@ def test_a_thing_in_front_hides_a_keypoint(monkeypatch):
     assert frame.visible.sum() <= 1  # the top of the head may lie just beside the figure
 
 
+def test_lying_figures_are_wider_than_tall():
+    def share_of_wide(lying):
+        figures = Figures(lying=lying, figures=(1, 1), figure_size=(0.5, 0.5))
+        extents = np.ptp([figures.keypoints(index) for index in range(30)], axis=1)
+        return np.mean(extents[:, 0] > extents[:, 1])
+
+    assert share_of_wide(0.0) < 0.3 < 0.7 < share_of_wide(1.0)
+
+
 def test_a_clip_moves_smoothly():
     clip = Figures(image_size=64, clips=1, frames_per_clip=45, view="frame", figures=(1, 1))
     xy = np.array([clip._scene(0).points(t)[0] for t in range(45)])
