@@ -52,11 +52,11 @@ def write_first_frame(video: str, path: str) -> list[int]:
     return [frame.shape[1], frame.shape[0]]
 
 
-def decode(video: str) -> int:
-    """Decode a video to RGB and do nothing else; return the number of frames."""
+def decode(*videos: str) -> int:
+    """Decode videos to RGB and do nothing else; return the number of frames."""
     from components.data.media.video import VideoReader
 
-    return len(VideoReader(video, warn=False))
+    return sum(len(VideoReader(video, warn=False)) for video in videos)
 
 
 def count_steps(config: str) -> dict[str, int]:

@@ -13,6 +13,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from components.data.media.files import VIDEO_SUFFIXES
 from zoo.benchmark.processes import Checkout, Finished
 
 Figures = dict[str, float]
@@ -44,13 +45,14 @@ def measure_commands(
     Args:
         rounds: how often each runs.
         threads: for torch; None for its choice.
-        video: a file; None for a generated clip.
+        video: a file, or a folder of videos that each command takes together; None for a
+            generated clip. The size, the single image and the latency are those of the first.
         model: a few-label model, as for ``zoo.load``; None for ``FEW_LABEL_MODEL``. Two references
             with a comma between them are those for this code and for the baseline.
         baseline: the folder of another checkout or release.
         progress: is told what runs next.
         num_individuals: is passed to ``predict`` for that model.
-        peers: other programs, each as ``NAME=COMMAND``, in which ``{video}`` stands for the file.
+        peers: other programs, each as ``NAME=COMMAND``, in which ``{video}`` stands for that path.
         only_model: time only that model, the peers and decoding.
 
     Returns:
@@ -75,8 +77,8 @@ def measure_commands(
                 "such as one from `git worktree add FOLDER COMMIT`."
             )
         checkouts["baseline"] = Checkout(Path(baseline).resolve(), threads)
-    if video is not None and not Path(video).is_file():
-        raise FileNotFoundError(f"the video '{video}' is not a file.")
+    if video is not None and not (Path(video).is_file() or _list_videos(Path(video))):
+        raise FileNotFoundError(f"the video '{video}' is not a file, nor a folder of videos.")
     current, model = checkouts["current"], model or FEW_LABEL_MODEL
     given = [model] if Path(model).exists() or baseline is None else model.split(",", 1)
     refs = [str(Path(each).resolve()) if Path(each).exists() else each for each in given]
@@ -86,11 +88,12 @@ def measure_commands(
         clip, image = Path(video or Path(folder, "clip.mp4")).absolute(), Path(folder, "frame.png")
         if video is None:
             _probe(current, "write_clip", clip, str(NUM_CLIP_FRAMES))
-        width, height = _probe(current, "write_first_frame", clip, image)
-        frames = _probe(current, "decode", clip)
+        files = _list_videos(clip) or [clip]
+        width, height = _probe(current, "write_first_frame", files[0], image)
+        frames = _probe(current, "decode", *files)
 
         commands: dict[str, dict[str, Measurement]] = {
-            "decoding alone": {"current": partial(_time, current, frames, PROBES, "decode", clip)}
+            "decoding alone": {"current": partial(_time, current, frames, PROBES, "decode", *files)}
         }
         training = {}
         for name, checkout in checkouts.items():
@@ -127,7 +130,7 @@ def measure_commands(
             filled = (each.replace("{video}", str(clip)) for each in arguments)
             commands[title] = {"current": partial(_time, peer, frames, *filled)}
 
-        live = {"current": partial(_probe, current, "latency", refs[0], clip)}
+        live = {"current": partial(_probe, current, "latency", refs[0], files[0])}
         groups: dict[str, Mapping[str, Mapping[str, Measurement]]] = {
             "commands": commands,
             "training": {} if only_model else {f"train {FIRST_CONFIG}": training},
@@ -173,6 +176,10 @@ def run_in_turns(
             current["speedup"] = baseline["seconds"] / current["seconds"]
             current["processor_speedup"] = baseline["processor"] / current["processor"]
     return results
+
+
+def _list_videos(folder: Path) -> list[Path]:
+    return sorted(file for file in folder.glob("*") if file.suffix.lower() in VIDEO_SUFFIXES)
 
 
 def _parse_peer(text: str) -> tuple[str, list[str]]:

@@ -97,7 +97,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--cfg-options", **CFG_OPTIONS)
     parser.add_argument(
-        "--video", metavar="FILE", help="for commands; default: a generated clip of 640 x 480"
+        "--video",
+        metavar="FILE",
+        help="for commands: a video or a folder of them; default: a generated clip of 640 x 480",
     )
     parser.add_argument(
         "--model",

@@ -98,6 +98,25 @@ def test_a_peer_and_a_baseline_with_its_own_model_take_turns_with_the_model(monk
     assert "other 15 15 2.0 s" in " ".join(capsys.readouterr().out.split())
 
 
+def test_a_folder_of_videos_is_timed_as_one_input(tmp_path, monkeypatch):
+    calls = []
+
+    def record(checkout, *words, stdin=""):
+        calls.append(words := list(map(str, words)))
+        replies = {"write_first_frame": [64, 48], "decode": 30}
+        return Finished(
+            json.dumps(replies.get(words[1], {"ref": "new", "detector": True})), 2, 2, 1
+        )
+
+    monkeypatch.setattr(Checkout, "run", record)
+    for name in ("a.mp4", "b.avi", "notes.txt"):
+        (tmp_path / name).touch()
+    options = ["--only-model", "--rounds", "1", "--model", "new", "--video", str(tmp_path)]
+    assert main(["benchmark", "commands", *options]) == 0
+    assert calls[1][1:] == ["decode", str(tmp_path / "a.mp4"), str(tmp_path / "b.avi")]
+    assert calls[-1][2:5] == ["predict", "new", str(tmp_path)]
+
+
 def test_an_unknown_model_is_replaced_only_on_request(tmp_path):
     with pytest.raises(ZooError):
         probes.few_label_model("no-such-entry")
