@@ -12,7 +12,7 @@ from registry.errors import did_you_mean
 THRESHOLDS_KEY = "predict_thresholds"  # the argument of a pipeline that takes them
 
 # These limits keep the values of a downloaded package from dividing by zero or filling the memory.
-MAX_ZOOMS, MAX_FRAMES = 32, 16384
+MAX_ZOOMS, MAX_FRAMES, MAX_FLOW_INTERVAL = 32, 16384, 64
 RANGES: dict[str, tuple[float, float]] = {
     "high_instance_score": (0.001, 1),
     "chunk_frames": (1, 1024),
@@ -20,6 +20,8 @@ RANGES: dict[str, tuple[float, float]] = {
     "follow_chunk_factor": (1, 16),
     "num_spare_detections": (0, 1000),
     "max_faint_frames": (0, MAX_FRAMES),
+    "flow_interval": (1, MAX_FLOW_INTERVAL),
+    "flow_side": (16, 512),
     "peak_radius": (0, 0.5),
     "min_step_px": (0.001, 1000),
     "free_steps": (0.001, 1000),
@@ -70,6 +72,13 @@ class PredictThresholds:
         keyframe_max_shift: it is interpolated only if it moves less between two keyframes.
         keyframe_score_ratio: the detector runs after all if the keypoints of an interpolated crop
             score at most this share of those in the keyframes.
+        flow_interval: in a video, the networks see at least every so many frames, and optical flow
+            carries the points through the others. At 1, they see all. ``predict`` can override it.
+        flow_side: the side in pixels to which an animal's crop is resized for the flow.
+        max_flow_error: a point is missed if the flow carries it further than this from where the
+            networks find it in the next keyframe, or in the one before.
+        max_flow_misses: if a larger share of the points is missed, each weighted by its score, the
+            networks also see the frame in the middle.
         detection_interval: frames between two detections, while several animals are stable.
         check_interval: frames after which a pose is also estimated without the previous one.
         max_shift: the largest move of an animal from one frame to the next.
@@ -83,6 +92,8 @@ class PredictThresholds:
         near_zooms: those that are tried if the score is already sufficient without a zoom.
         smaller_zooms: tried in turn, for as long as the smallest zoom so far is the best.
         larger_zooms: the same for the largest.
+        zoom_frame_interval: the zooms are tried on six frames of a video, but on at most one in so
+            many. That spares a slow network most of the search in a short clip.
         same_crop_distance: crops of two zooms count as one if their centres and their sides differ
             by less. That spares passes of a slow network.
         max_worse_zooms: ``zooms`` are tried from the largest on. Once one is good enough, the
@@ -130,6 +141,11 @@ class PredictThresholds:
     keyframe_max_shift: float = 0.3
     keyframe_score_ratio: float = 0.9
 
+    flow_interval: int = _added(1)
+    flow_side: int = _added(128)
+    max_flow_error: float = _added(0.06)
+    max_flow_misses: float = _added(0.3)
+
     detection_interval: int = 4
     check_interval: int = 8
     max_shift: float = 0.3
@@ -144,6 +160,7 @@ class PredictThresholds:
     near_zooms: tuple[float, ...] = (0.7, 1.4)
     smaller_zooms: tuple[float, ...] = (0.25,)
     larger_zooms: tuple[float, ...] = (5.6, 8.0, 11.0)
+    zoom_frame_interval: int = _added(1)
     same_crop_distance: float = _added(0.0)
     max_worse_zooms: int = _added(MAX_ZOOMS)
     own_zoom_score_ratio: float = _added(1.0)

@@ -74,6 +74,13 @@ def arguments(parser: argparse.ArgumentParser) -> None:
         "or ::5 for every fifth",
     )
     parser.add_argument(
+        "--flow-interval",
+        type=int,
+        metavar="N",
+        help="run a slow model on every Nth frame of a video, and between them only where optical "
+        "flow cannot carry the points; 1 is every frame; default: the model's own",
+    )
+    parser.add_argument(
         "--format",
         action="extend",
         nargs="+",

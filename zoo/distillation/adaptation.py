@@ -29,6 +29,7 @@ from registry.thresholds import THRESHOLDS_KEY
 from zoo.distillation.self_labels import SelfLabeller
 from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES
+from zoo.inference.people import noun_of
 from zoo.models.model import Model
 from zoo.recordings.frame import Array, Frame
 from zoo.recordings.inputs import open_recordings
@@ -230,12 +231,13 @@ def _write_labelled_images(
         reduced = resize_by_halving(frame.image, width, height)
         write_png(folder / f"frames/{len(frames):04d}.png", reduced)
         frames.append((labels.boxes, scale))
+    count = f"{len(points)} {noun_of(model).many} in {len(frames)} frames"
     if len(points) < MIN_ANIMALS:
         raise TooFewAnimalsError(
-            f"the model is sure of only {len(points)} animals in {len(frames)} frames, too few to "
-            "adapt it. Give a longer recording, or label some frames and use fit --init."
+            f"the model is sure of only {count}, too few to adapt it. Give a longer recording, or "
+            "label some frames and use fit --init."
         )
-    write_line(f"the model is sure of {len(points)} animals in {len(frames)} frames")
+    write_line(f"the model is sure of {count}")
     names, xy = model.keypoints["names"], np.stack(list(points.values()))
     write_image_dataset(
         {"image_size": size}, folder / "crops", folder / "crops.csv", names, points, xy

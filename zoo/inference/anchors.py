@@ -64,7 +64,7 @@ def read_identities(path: str | Path, keypoints: Sequence[str]) -> Labels:
         raise ValueError(
             f"'{path}' must name the individuals, each at most once in a frame. In a table, give "
             "them in a column 'individual'. The numbers of annotate and of unrelated images only "
-            "count the animals of each frame."
+            "count those of each frame."
         )
     for note in labels.notes:
         write_line(note)
@@ -136,13 +136,13 @@ def check_fits_regions(labels: Labels, regions: Regions, path: str | Path) -> No
         if len(names) > region.animals:
             raise ValueError(
                 f"'{path}' names {', '.join(names)} in the region '{region.name}', whose number of "
-                f"animals is {region.animals}. Correct one of the two files."
+                f"individuals is {region.animals}. Correct one of the two files."
             )
         for name in names:
             if homes.setdefault(name, region.name) != region.name:
                 raise ValueError(
                     f"'{path}' has '{name}' in the regions '{homes[name]}' and '{region.name}'. "
-                    "Give each animal a name of its own."
+                    "Give each individual a name of its own."
                 )
 
 

@@ -11,12 +11,39 @@ from registry.data.out_of_distribution import warn_out_of_distribution
 from registry.runtime import shell
 from registry.runtime.progress import write_line
 from zoo.formatting import format_apart
+from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.loop import Chain, Step
 from zoo.inference.chain.pose import ForwardPass
+from zoo.inference.people import noun_of
 from zoo.recordings.frame import Array
 from zoo.recordings.recording import Recording
 
 MAX_SURPLUS_SHARE = 0.05  # of the frames, which may show more animals than expected without a note
+ABSENT_SCORE = 0.1  # a keypoint with a lower score is nowhere in the crop, rather than unclear
+MIN_SHOWN_SHARE = 1 / 3  # of the keypoints; a model that sees fewer has not recognised its subject
+
+
+def score_shown_keypoints(found: Estimates, sizes: Array | None) -> Array:
+    """Return the mean score (M,) of those keypoints of each instance that are in the picture.
+
+    A keypoint is outside if the model sees no trace of it, and the frame cuts its instance off.
+
+    Args:
+        found: the instances of T frames.
+        sizes: (T, 2), width and height of each frame; None to count all keypoints.
+    """
+    scores = found.keypoint_scores
+    means: Array = scores.mean(axis=1)
+    is_shown = scores >= ABSENT_SCORE
+    shares = is_shown.mean(axis=1)
+    if sizes is None or not len(rows := np.flatnonzero((shares >= MIN_SHOWN_SHARE) & (shares < 1))):
+        return means
+    xy = np.where(is_shown[rows, :, None], found.xy[rows], np.nan)
+    centers = (np.nanmin(xy, axis=1) + np.nanmax(xy, axis=1)) / 2
+    reach = found.sides[rows, None] / 2
+    rows = rows[((centers < reach) | (centers + reach > sizes[found.frames[rows]])).any(axis=1)]
+    means[rows] = scores[rows].mean(axis=1, where=is_shown[rows])
+    return means
 
 
 class Diagnostics:
@@ -46,20 +73,21 @@ class Diagnostics:
             )
         rows = [i for i in range(len(step.detections)) if first_frame + i in self._to_check]
         if rows and step.first_pass is not None:
-            # With a detector, the rows of a batch are not frames; one crop stands for the step.
-            self.ood_remarks += self._check(step.first_pass, [0] if detection.is_top_down else rows)
+            # If the rows of a batch are not the frames, one crop stands for the step.
+            are_frames = not detection.is_top_down and self._chain.flow_interval == 1
+            self.ood_remarks += self._check(step.first_pass, rows if are_frames else [0])
 
     def report(self, scores: Array, hint: str) -> bool:
         """Write what was noticed to stderr, and return whether the recording needs labels.
 
         Args:
-            scores: (M,), the mean score of each instance's keypoints.
+            scores: (M,), from :func:`score_shown_keypoints`.
             hint: advice for a recording that is out of distribution; "" if there is none.
         """
         if self._num_surplus > MAX_SURPLUS_SHARE * self._num_frames:
             where = "in the file of regions" if self._chain.region else "with --individuals"
             write_line(
-                f"{self.name}: there seem to be more animals than "
+                f"{self.name}: there seem to be more {noun_of(self._chain.pose.model).many} than "
                 f"{self._chain.detection.num_individuals} in {self._num_surplus} of "
                 f"{self._num_frames} frames. To keep the others, give their number {where}."
             )

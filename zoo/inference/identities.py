@@ -55,7 +55,7 @@ class GivenIdentities:
         if (not is_counted and given.num_named < 2) or (count or math.inf) < given.num_named:
             raise ConfigError(
                 f"'{file}' names the individuals {', '.join(labels.individuals)}. Give the "
-                "number of all animals with --individuals."
+                "number of all individuals with --individuals."
             )
         return given
 

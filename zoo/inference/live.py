@@ -86,6 +86,7 @@ class LivePredictor:
         predictor = make_predictor(
             model, device, min_score=min_score, num_individuals=num_individuals
         )
+        self._noun = predictor.noun
         self._chain = predictor.make_chain(None, is_video=True, sample=lambda _: examples)
         self._tracking = predictor.make_tracking(self._chain, is_video=True)
         self._min_score, self.zoom = min_score, self._chain.zoom
@@ -148,8 +149,8 @@ class LivePredictor:
         )
         if self._num_crowded == NUM_CROWDED_FRAMES:
             write_line(
-                f"the frames seem to show more animals than {limit}. To keep the others, give "
-                "their number as num_individuals."
+                f"the frames seem to show more {self._noun.many} than {limit}. To keep the others, "
+                "give their number as num_individuals."
             )
 
     def _to_frame(self, frame: NDArray[np.uint8]) -> Frame:
@@ -166,7 +167,8 @@ class LivePredictor:
         score = score_frames(detection, pose, [example], self.zoom)
         if score >= (expected := detection.min_mean_score):
             return
-        advice = "Give an example that shows an animal well, or label frames of this camera."
+        subject = self._noun.one
+        advice = f"Give an example that shows the {subject} well, or label frames of this camera."
         if example.image.ndim == 3:
             swapped = [example._replace(image=np.ascontiguousarray(example.image[..., ::-1]))]
             zoom = choose_zoom(detection, pose, swapped)

@@ -79,6 +79,7 @@ def predict(
     regions: str | Path | None = None,
     frames: slice | range | None = None,
     fill_gaps: int = 0,
+    flow_interval: int | None = None,
 ) -> Tracks:
     """Find the landmarks of images or of a video, in their pixels. No result is written to disk.
 
@@ -114,6 +115,9 @@ def predict(
             up to, but without, 900. Frame ``t`` is still at ``xy[t]``; the others are NaN.
         fill_gaps: interpolate a point that is missing for at most so many predicted frames, as
             :meth:`zoo.Tracks.fill_gaps` does. A folder is filled only with ``fps``.
+        flow_interval: in a video, the model sees at least every so many frames, from 1 to 64.
+            Optical flow carries the points through the others; where it cannot, the model sees
+            them too. That saves time if the model has a backbone. By default, the model's own.
 
     Returns:
         :class:`zoo.Tracks` of T frames, N individuals (1 unless several were
@@ -133,7 +137,7 @@ def predict(
     given = _check_source(source)
     options: dict[str, Any] = {"fps": fps, "min_score": min_score, "smooth": smooth}
     options |= {"identities": identities, "regions": regions}
-    options |= {"frames": frames, "fill_gaps": fill_gaps}
+    options |= {"frames": frames, "fill_gaps": fill_gaps, "flow_interval": flow_interval}
     predictor = make_predictor(
         model, device, batch_size=batch_size, num_individuals=num_individuals, **options
     )
@@ -163,6 +167,7 @@ def predict_recordings(
     regions: str | Path | None = None,
     frames: slice | range | None = None,
     fill_gaps: int = 0,
+    flow_interval: int | None = None,
 ) -> Iterator[Tracks]:
     """Yield the tracks of each of several recordings; the model is loaded only once.
 
@@ -177,7 +182,7 @@ def predict_recordings(
         sources = [each for group in groups for each in group]
     options: dict[str, Any] = {"fps": fps, "min_score": min_score, "smooth": smooth}
     options |= {"identities": identities, "regions": regions}
-    options |= {"frames": frames, "fill_gaps": fill_gaps}
+    options |= {"frames": frames, "fill_gaps": fill_gaps, "flow_interval": flow_interval}
     predictor = make_predictor(
         model, device, batch_size=batch_size, num_individuals=num_individuals, **options
     )
@@ -210,6 +215,7 @@ def predict_to_files(
     regions: str | Path | None = None,
     frames: slice | range | None = None,
     fill_gaps: int = 0,
+    flow_interval: int | None = None,
     on_error: Callable[[str, Exception], None] | None = None,
 ) -> Iterator[PredictionResult]:
     """Write landmarks and overlays of several inputs; yield each recording when it is finished.
@@ -225,8 +231,8 @@ def predict_to_files(
         out: folder for the results, ``NAME_landmarks.*``. An input, or the result of another one,
             is never overwritten, and corrections of an earlier result are kept. The other formats
             of an earlier result are written again.
-        batch_size, smooth, min_score, fps, num_individuals, identities, regions, frames, fill_gaps:
-            as for :func:`predict`.
+        batch_size, smooth, min_score, fps, num_individuals, identities, regions, frames, fill_gaps,
+            flow_interval: as for :func:`predict`.
         formats: keys of `zoo.results.track_formats.FORMATS` to write beside the CSV.
         crop: as for :func:`predict`, but the crops are kept in ``out`` and reused.
         video: also write overlays of videos and prepared sets.
@@ -250,7 +256,7 @@ def predict_to_files(
     rank, world_size = init_independent_ranks(launcher)
     options: dict[str, Any] = {"fps": fps, "min_score": min_score, "smooth": smooth}
     options |= {"identities": identities, "regions": regions}
-    options |= {"frames": frames, "fill_gaps": fill_gaps}
+    options |= {"frames": frames, "fill_gaps": fill_gaps, "flow_interval": flow_interval}
     predictor = make_predictor(
         ref, None, batch_size=batch_size, num_individuals=num_individuals, **options
     )
@@ -364,8 +370,9 @@ def _restrict(predictor: Predictor, recording: Recording) -> None:
     if regions is not None and predictor.top_down is None and not recording.is_prepared:
         for region in (region for region in regions.regions if region.animals > 1):
             raise ValueError(
-                f"the region '{region.name}' has {region.animals} animals, but this model has no "
-                "detector to tell them apart. Add --crop, or use a model from `keypoint-zoo fit`."
+                f"the region '{region.name}' has {region.animals} {predictor.noun.many}, but this "
+                "model has no detector to tell them apart. Add --crop, or use a model from "
+                "`keypoint-zoo fit`."
             )
     recording.restrict(regions, predictor.part)
 

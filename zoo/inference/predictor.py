@@ -18,6 +18,7 @@ from registry.errors import ConfigError
 from registry.instances import PossibleIdSwitch
 from registry.protocols import Tracker, with_defaults
 from registry.runtime.progress import write_line
+from registry.thresholds import MAX_FLOW_INTERVAL
 from zoo.inference.chain.backend import MIN_PASSES, accelerate
 from zoo.inference.chain.detection import TopDown, WholeFrames
 from zoo.inference.chain.estimates import Estimates
@@ -27,8 +28,9 @@ from zoo.inference.chain.presence import find_present
 from zoo.inference.chain.temporal_decoding import NUM_PEAKS, decode
 from zoo.inference.chain.tracking import Tracking, is_continuous
 from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES, choose_zoom
-from zoo.inference.diagnostics import Diagnostics
+from zoo.inference.diagnostics import Diagnostics, score_shown_keypoints
 from zoo.inference.identities import Followed, GivenIdentities
+from zoo.inference.people import find_turn, noun_of
 from zoo.inference.resume_keys import ResumeKeys
 from zoo.models.model import Model
 from zoo.recordings.frame import Array, Frame
@@ -72,12 +74,13 @@ class Predictor:
     Args:
         model: a loaded model; it runs on the device that it is on.
         name: that of the model, for messages.
-        batch_size, fps, min_score, smooth, num_individuals, identities, regions, frames, fill_gaps:
-            as for :func:`zoo.predict`.
+        batch_size, fps, min_score, smooth, num_individuals, identities, regions, frames, fill_gaps,
+            flow_interval: as for :func:`zoo.predict`.
         amp: whether to autocast to bfloat16.
 
     Attributes:
         top_down: the stage that detects and crops; None if the model has no detector.
+        noun: what messages call the model's subjects.
         regions, part: for ``Recording.restrict``, which the caller applies before :meth:`run`.
 
     Raises:
@@ -102,11 +105,20 @@ class Predictor:
         regions: str | Path | Regions | None = None,
         frames: slice | range | None = None,
         fill_gaps: int = 0,
+        flow_interval: int | None = None,
     ) -> None:
+        if flow_interval is not None and flow_interval not in range(1, MAX_FLOW_INTERVAL + 1):
+            raise ValueError(
+                f"--flow-interval must be a number of frames from 1 to {MAX_FLOW_INTERVAL}, not "
+                f"{flow_interval!r}. With 1, the model sees every frame."
+            )
         if fill_gaps < 0:
             raise ValueError(f"--fill-gaps must be a number of frames, not {fill_gaps}.")
+        self.noun = noun = noun_of(model)
         if regions is not None and num_individuals is not None:
-            raise ConfigError("each region has its own number of animals. Leave out --individuals.")
+            raise ConfigError(
+                f"each region has its own number of {noun.many}. Leave out --individuals."
+            )
         self.regions = read_regions(regions) if isinstance(regions, (str, Path)) else regions
         self.part, self.fill_gaps = to_part(frames), fill_gaps
         if fps is not None and not 0 < fps < math.inf:
@@ -120,6 +132,7 @@ class Predictor:
         self.model, self.preprocess = model, preprocess
         self.batch_size, self.amp = max(batch_size, 1), amp
         self.fps, self.min_score, self.smooth = fps, min_score, smooth
+        self.flow_interval = flow_interval and int(flow_interval)
         self.top_down: TopDown | None = None
         self._identities = GivenIdentities()
         if identities is not None:
@@ -140,7 +153,7 @@ class Predictor:
             self.top_down = TopDown.of_model(model, num_individuals)
         elif num_individuals is not None:
             raise ConfigError(
-                f"{name} has no detector, so it cannot count animals. Leave out --individuals."
+                f"{name} has no detector, so it cannot count {noun.many}. Leave out --individuals."
             )
         self._resume_keys = ResumeKeys(model, self.top_down)
 
@@ -182,11 +195,20 @@ class Predictor:
         decodes = look_ahead and model.decode_over_time
         options = video_options(model) if is_video else {}
         pose = PoseEstimator(model, self.batch_size, NUM_PEAKS if decodes else 1, self.amp, options)
+        thresholds, num_samples = model.predict_thresholds, NUM_ZOOM_FRAMES
+        interval = (
+            (self.flow_interval or thresholds.flow_interval) if is_video and look_ahead else 1
+        )
         if self.top_down is None or not detect:
-            return Chain(WholeFrames(self.preprocess, self.batch_size), pose)
+            return Chain(
+                WholeFrames(self.preprocess, self.batch_size), pose, flow_interval=interval
+            )
+        if is_video and num_frames and thresholds.zoom_frame_interval > 1:
+            num_samples = min(num_samples, math.ceil(num_frames / thresholds.zoom_frame_interval))
         detection = TopDown.of_model(model, self.top_down.given_count)
-        zoom = choose_zoom(detection, pose, sample(NUM_ZOOM_FRAMES) if sample else [])
-        return _with_shortcuts(Chain(detection, pose, zoom=zoom), is_video and look_ahead)
+        zoom = choose_zoom(detection, pose, sample(num_samples) if sample else [])
+        chain = Chain(detection, pose, zoom=zoom, flow_interval=interval)
+        return _with_shortcuts(chain, is_video and look_ahead)
 
     def make_tracking(self, chain: Chain, is_video: bool) -> Tracking:
         """Return the stage that follows a chain; only a video of several animals has a tracker."""
@@ -213,6 +235,10 @@ class Predictor:
             ConfigError: ``min_score`` is set, but the model has no scores.
         """
         is_video = self.fps is not None or recording.is_from_video()
+        if (self.flow_interval or 1) > 1 and not is_video and not recording.is_single_image:
+            write_line(
+                f"{recording.path}: the flow follows images only as a recording, with --fps."
+            )
         searches = self._make_searches(recording, is_video)
         points, switches, followed = [], list[tuple[int, PossibleIdSwitch]](), list[Followed]()
         for clip in recording.clips:
@@ -227,6 +253,7 @@ class Predictor:
             length = len(everywhere.counts) // len(searches)
             predicted = recording.predicted_frames(length)
             given = self._identities.select(recording, length, proofread)
+            sizes = _sizes(recording, length) if searches[0].chain.detection.is_top_down else None
             columns, followed = list[Array](), []
             if (fps := self.fps or recording.stated_fps()) and recording.part is not None:
                 fps /= recording.part.step
@@ -245,7 +272,7 @@ class Predictor:
                 switches += enumerate(_renumber(each, predicted, first) for each in moments)
                 individuals, count = identities.individuals, search.tracking.num_individuals
                 columns.append(decode(estimates, individuals, count, is_video, thresholds))
-                search.scores.append(estimates.keypoint_scores.mean(axis=1)[individuals >= 0])
+                search.scores.append(score_shown_keypoints(estimates, sizes)[individuals >= 0])
                 followed.append(own._replace(names={first + i: n for i, n in own.names.items()}))
             points.append(columns[0] if len(columns) == 1 else np.concatenate(columns, axis=1))
         tracks = self._make_tracks(recording, name, recording.merge_clips(points))
@@ -289,7 +316,8 @@ class Predictor:
         )
         if (zoom := whole.zoom) != 1 and not (self.top_down and self.top_down.detector.any_size):
             write_line(
-                f"{recording.path}: the animals seem {zoom:g} times as large as in training."
+                f"{recording.path}: the {self.noun.many} seem {zoom:g} times as large as in "
+                "training."
             )
         chains = [_in_region(whole, r, is_video) for r in regions.regions] if regions else [whole]
         has_scenery = is_video and self.model.predict_thresholds.scenery_tolerance
@@ -310,13 +338,19 @@ class Predictor:
         """Say if no animal was found, and give up tracking in images that seem unrelated."""
         name, tracking = search.name, search.tracking
         if not len(estimates.scores):
-            write_line(f"{name}: no animal was found. If it shows one, it needs labels.")
+            write_line(f"{name}: no {self.noun.one} was found. If it shows one, it needs labels.")
+        is_whole = is_video and not recording.is_prepared and search.chain.region is None
+        if is_whole and (turn := find_turn(search.chain, estimates, recording.sample)):
+            write_line(
+                f"{name} seems to lie on its side: its people are upright only after a quarter "
+                f"turn {turn}. Unless they are lying down, turn the video, and predict it again."
+            )
         if not is_video and not (tracking.tracker and self._is_sequence(recording, estimates)):
             search.tracking = replace(tracking, tracker=None)
             if len(estimates.counts) > 1 and estimates.counts.max() > 1:
                 write_line(
-                    f"{name}: the animals are not tracked, since the images seem unrelated. If "
-                    "they are the frames of one recording, add --fps."
+                    f"{name}: the {self.noun.many} are not tracked, since the images seem "
+                    "unrelated. If they are the frames of one recording, add --fps."
                 )
 
     def _filter(
@@ -350,9 +384,11 @@ class Predictor:
         """
         chains = [search.chain for search in searches]
         first = start // len(chains)
+        # A resumed run begins where a task does, so that it has the same keyframes.
         if chains[0].detection.is_top_down and recording.size is not None:
-            # A resumed run begins where a task does, so that it has the same keyframes.
             first -= first % frames_per_task(chains, recording.size)
+        elif chains[0].flow_interval > 1:
+            first -= first % frames_per_task(chains, (self.preprocess.image_size,) * 2)
         for steps in stream_together(chains, recording.iter_frames(clip, first)):
             found = [each for frame in zip(*(step.estimates for step in steps)) for each in frame]
             if new := found[max(start - first * len(chains), 0) :]:
@@ -418,6 +454,14 @@ def _in_region(chain: Chain, region: Region, is_video: bool) -> Chain:
         return replace(chain, region=region)
     detection = replace(chain.detection, given_count=region.animals)
     return _with_shortcuts(replace(chain, detection=detection, region=region), is_video)
+
+
+def _sizes(recording: Recording, length: int) -> Array | None:
+    """Return width and height (length, 2) of the frames that were predicted; None if unknown."""
+    if (predicted := recording.predicted_frames(length)) is None:
+        return recording.frame_sizes(length)
+    sizes = recording.frame_sizes(int(predicted[-1]) + 1)
+    return None if sizes is None else sizes[predicted]
 
 
 def _keeps_identities(search: _Search) -> bool:

@@ -59,6 +59,8 @@ class ResumeKeys:
         if reader and reader.is_mirrored_or_oblique:
             text += " as displayed"  # the keys without this are of frames in another orientation
         text += thresholds
+        if chain.flow_interval > 1:
+            text += f" flow {chain.flow_interval}"
         if recording.regions is not None:
             text += f" {json.dumps(recording.regions.to_dict())}"
         if recording.part is not None:

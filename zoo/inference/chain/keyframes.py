@@ -1,14 +1,53 @@
-"""Detect a single animal on keyframes, and interpolate its crops between them."""
+"""Spare a network the frames between keyframes, as the detector of a single animal is spared."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import math
+from collections.abc import Callable, Sequence
+from itertools import pairwise
+from typing import TypeVar
 
 import numpy as np
 
 from registry.instances import Detections
 from registry.thresholds import PredictThresholds
 from zoo.recordings.frame import Array
+
+Found = TypeVar("Found")
+
+
+def bisect_frames(
+    compute: Callable[[list[int]], Sequence[Found]],
+    fill: Callable[[int, int, Found, Found], Sequence[Found] | None],
+    num_frames: int,
+    interval: int,
+) -> tuple[list[Found], Array]:
+    """Compute evenly spaced keyframes, and fill each span between them, or else halve it.
+
+    Args:
+        compute: given the indices of some frames, returns their results.
+        fill: given the indices of two keyframes and their results, returns those of the frames
+            between them, or None.
+        num_frames: T, at least 1. The first and the last frame are keyframes.
+        interval: the most frames from one keyframe to the next.
+
+    Returns:
+        The result of each frame, and (T,) whether it is a keyframe.
+    """
+    count = math.ceil((num_frames - 1) / interval) + 1
+    new = np.linspace(0, num_frames - 1, count).round().astype(int).tolist()
+    spans, found, is_keyframe = list(pairwise(new)), dict[int, Found](), np.zeros(num_frames, bool)
+    while new:
+        found |= dict(zip(new, compute(new), strict=True))
+        is_keyframe[new], new, halves = True, [], list[tuple[int, int]]()
+        for first, last in (span for span in spans if span[1] - span[0] > 1):
+            if (between := fill(first, last, found[first], found[last])) is None:
+                new.append(middle := (first + last) // 2)
+                halves += (first, middle), (middle, last)
+            else:
+                found |= dict(enumerate(between, first + 1))
+        spans = halves
+    return [found[t] for t in range(num_frames)], is_keyframe
 
 
 def detect_in_keyframes(
@@ -24,22 +63,14 @@ def detect_in_keyframes(
     Returns:
         The detections of each frame, and (T,) whether it is a keyframe.
     """
-    keyframes = {t: detect(t) for t in {0, num_frames - 1}}
-    between: dict[int, Detections] = {}
-    spans = [(0, num_frames - 1)]
-    while spans:
-        first, last = spans.pop()
-        if last - first < 2:
-            continue
-        if _is_stable(keyframes[first], keyframes[last], thresholds):
-            path = _interpolate(keyframes[first], keyframes[last], last - first)
-            between |= {first + i: path[i - 1 : i] for i in range(1, last - first)}
-        else:
-            middle = (first + last) // 2
-            keyframes[middle] = detect(middle)
-            spans += (first, middle), (middle, last)
-    found, frames = keyframes | between, range(num_frames)
-    return [found[t] for t in frames], np.array([t in keyframes for t in frames])
+
+    def fill(first: int, last: int, one: Detections, other: Detections) -> list[Detections] | None:
+        if not _is_stable(one, other, thresholds):
+            return None
+        path = _interpolate(one, other, last - first)
+        return [path[i : i + 1] for i in range(len(path))]
+
+    return bisect_frames(lambda frames: list(map(detect, frames)), fill, num_frames, num_frames)
 
 
 def find_missed_frames(scores: Array, is_keyframe: Array, score_ratio: float) -> Array:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import islice
@@ -16,8 +17,9 @@ from zoo.inference.chain.appearance import describe
 from zoo.inference.chain.backend import thread_map
 from zoo.inference.chain.detection import Detection, TopDown
 from zoo.inference.chain.estimates import Estimates
+from zoo.inference.chain.flow import carry_poses
 from zoo.inference.chain.following import Follower
-from zoo.inference.chain.keyframes import detect_in_keyframes, find_missed_frames
+from zoo.inference.chain.keyframes import bisect_frames, detect_in_keyframes, find_missed_frames
 from zoo.inference.chain.pose import ForwardPass, PoseEstimator
 from zoo.inference.chain.presence import is_clear
 from zoo.inference.chain.scenery import Scenery
@@ -26,6 +28,10 @@ from zoo.recordings.frame import Frame
 
 # In sides of a usual crop: a view around a faint detection, and a frame that is taken as a whole.
 WIDER_VIEW, MAX_WHOLE_VIEW = 1.3, 2.0
+# Both ends of a chunk are keyframes, so the flow only saves work in long chunks.
+INTERVALS_PER_CHUNK, FLOW_MEMORY_FACTOR = 8, 4
+
+_Seen = tuple[Estimates, Detections]  # of one frame
 
 
 class Step(NamedTuple):
@@ -56,6 +62,8 @@ class Chain:
         follows: whether the frames are consecutive ones of several animals; see ``Follower``.
         describes: whether the estimates get the appearance of their instances.
         region: all that it sees of a frame. Its estimates are still in pixels of the whole frame.
+        flow_interval: above 1, the frames are consecutive, and optical flow carries the points
+            between keyframes that are at most so far apart. It replaces the other two shortcuts.
     """
 
     detection: Detection
@@ -66,6 +74,17 @@ class Chain:
     follows: bool = False
     describes: bool = False
     region: Region | None = None
+    flow_interval: int = 1
+
+    def frames_per_task(self, size: Sequence[int]) -> int:
+        """Return how many frames with these two sides in pixels make one step."""
+        if self.flow_interval == 1:
+            return self.detection.frames_per_task(size)
+        count = INTERVALS_PER_CHUNK * self.flow_interval + 1
+        if not self.detection.is_top_down:  # its frames come at the model's size
+            return count
+        megapixels = FLOW_MEMORY_FACTOR * self.pose.model.predict_thresholds.max_chunk_megapixels
+        return min(count, max(round(megapixels * 1e6) // math.prod(size), 1))
 
     def stream(self, frames: Iterable[Frame]) -> Iterator[Step]:
         """Yield the steps of any number of frames in order; except on MPS, threads work ahead."""
@@ -77,15 +96,10 @@ class Chain:
 
     def step(self, frames: Sequence[Frame]) -> Step:
         """Return the instances of a few frames, computed in this thread."""
-        step = self._find(frames := self._cut(frames))
+        frames = self._cut(frames)
+        uses_flow = self.flow_interval > 1 and len({frame.image.shape for frame in frames}) == 1
+        step = self._carry(frames) if uses_flow else self._look_again(frames, self._find(frames))
         for t, (frame, found) in enumerate(zip(frames, step.estimates)):
-            if self.zoom_each:
-                found = self._find_at_own_zoom(frame, found)
-            if (
-                self.detection.is_top_down
-                and self.pose.model.predict_thresholds.fallback_score_ratio
-            ):
-                found = self._find_in_wider_view(frame, found, step.detections[t])
             if self.describes:
                 found = replace(found, appearance=describe(frame, found))
             if self.region is not None:
@@ -109,6 +123,38 @@ class Chain:
     def _cut(self, frames: Sequence[Frame]) -> Sequence[Frame]:
         region = self.region
         return frames if region is None else [Frame(region.cut(each.image)) for each in frames]
+
+    def _carry(self, frames: Sequence[Frame]) -> Step:
+        """Run the networks on keyframes, and on those between that the flow cannot reach."""
+        detection, thresholds, passes = self.detection, self.pose.model.predict_thresholds, []
+        if not detection.is_top_down:
+            pairs = zip(frames, detection.detect(frames, self.zoom))
+            frames = [crop for pair in pairs for crop in detection.crop(*pair)]
+
+        def compute(indices: list[int]) -> list[_Seen]:
+            chosen = [frames[t] for t in indices]
+            step = self._estimate(chosen, detection.detect(chosen, self.zoom))
+            passes.append(step.first_pass)
+            return list(zip(self._look_again(chosen, step).estimates, step.detections))
+
+        def fill(first: int, last: int, one: _Seen, other: _Seen) -> list[_Seen] | None:
+            between = carry_poses(frames[first : last + 1], one[0], other[0], thresholds)
+            return None if between is None else [(each, one[1]) for each in between]
+
+        seen, _ = bisect_frames(compute, fill, len(frames), self.flow_interval)
+        first_pass = next((each for each in passes if each is not None), None)
+        return Step([each for each, _ in seen], [each for _, each in seen], first_pass)
+
+    def _look_again(self, frames: Sequence[Frame], step: Step) -> Step:
+        """Return a step in which the frames without a clear instance have had a second look."""
+        has_fallback = self.pose.model.predict_thresholds.fallback_score_ratio
+        for t, (frame, found) in enumerate(zip(frames, step.estimates)):
+            if self.zoom_each:
+                found = self._find_at_own_zoom(frame, found)
+            if self.detection.is_top_down and has_fallback:
+                found = self._find_in_wider_view(frame, found, step.detections[t])
+            step.estimates[t] = found
+        return step
 
     def _find_at_own_zoom(self, frame: Frame, found: Estimates) -> Estimates:
         """Return a frame's instances at another zoom, if only that one shows them clearly."""
@@ -186,7 +232,7 @@ class Chain:
 
 def frames_per_task(chains: Sequence[Chain], size: Sequence[int]) -> int:
     """Return how many frames with these two sides `stream_together` hands to a thread at a time."""
-    return max(chain.detection.frames_per_task(size) for chain in chains)
+    return max(chain.frames_per_task(size) for chain in chains)
 
 
 def stream_together(chains: Sequence[Chain], frames: Iterable[Frame]) -> Iterator[list[Step]]:
@@ -194,7 +240,7 @@ def stream_together(chains: Sequence[Chain], frames: Iterable[Frame]) -> Iterato
 
     def run(chain: Chain, task: list[Frame]) -> Step:
         # Keyframes must not lie further apart because another region follows several animals.
-        count = chain.detection.frames_per_task(task[0].image.shape[:2])
+        count = chain.frames_per_task(task[0].image.shape[:2])
         steps = [chain.step(task[start : start + count]) for start in range(0, len(task), count)]
         return Step(
             [found for step in steps for found in step.estimates],

@@ -1,0 +1,123 @@
+"""Optical flow carries the points between keyframes, and gives way to the model where it cannot."""
+
+from dataclasses import replace
+
+import numpy as np
+import pytest
+
+import zoo
+from components.data.media.video_writer import write_video
+from components.pipelines.ensemble import Ensemble
+from tests.support.tiny.colour_animals import draw, make_model
+from zoo.cli.app import main
+from zoo.inference.predictor import Predictor
+from zoo.recordings.recording import VideoRecording
+
+LENGTH, SIZE = 41, (128, 96)
+
+
+def wiggle(y=30):
+    """(T, 2, 2): head and tail swing apart, so that no straight line joins two keyframes."""
+    t = np.arange(LENGTH)
+    x, swing = 30 + t, np.rint(5 * np.sin(t * np.pi / 8))
+    return np.stack(([x + 14, y + swing], [x - 14, y - swing])).transpose(2, 0, 1).astype(float)
+
+
+def film(*tracks, size=SIZE):
+    return [draw(poses[np.isfinite(poses)], size) for poses in np.stack(tracks, axis=1)]
+
+
+def whole_frames():
+    """Return a model without a detector, and a track that stays within its small frames."""
+    model, track = make_model(), wiggle(24)
+    model.instance_detector = None
+    return model, track - (track.mean(axis=1, keepdims=True) - 24)
+
+
+@pytest.fixture
+def seen(monkeypatch):
+    """The number of crops in each pass through the network."""
+    counts, predict = [], Ensemble.predict
+
+    def counted(self, images, **options):
+        counts.append(len(images))
+        return predict(self, images, **options)
+
+    monkeypatch.setattr(Ensemble, "predict", counted)
+    return counts
+
+
+def test_the_flow_follows_two_animals_that_the_model_sees_in_every_eighth_frame(seen):
+    tracks = wiggle(22), wiggle(70)[::-1]
+    xy = zoo.predict(make_model(), film(*tracks), fps=25, flow_interval=8).xy
+    order = xy[0, :, 0, 1].argsort()
+    np.testing.assert_allclose(xy[:, order], np.stack(tracks, axis=1), atol=2)
+    assert sum(seen) == 2 * 6
+
+
+def test_it_serves_a_model_without_a_detector(seen):
+    model, track = whole_frames()
+    xy = zoo.predict(model, film(track, size=(48, 48)), fps=25, flow_interval=8).xy[:, 0]
+    np.testing.assert_allclose(xy, track, atol=2)
+    assert sum(seen) == 6
+
+
+def test_the_model_runs_where_the_animal_hides_leaps_or_leaves(seen):
+    track = wiggle()
+    track[5] = track[35:] = np.nan
+    track[19:] += (10, 40)
+    xy = zoo.predict(make_model(single=True), film(track), fps=25, flow_interval=8).xy[:, 0]
+    np.testing.assert_allclose(xy, track, atol=2)
+    assert sum(seen) < LENGTH / 2
+
+
+@pytest.mark.parametrize(
+    ("options", "count"),
+    [({"fps": 25}, 6), ({"fps": 25, "flow_interval": 1}, LENGTH), ({}, LENGTH)],
+)
+def test_the_interval_of_a_model_applies_to_videos_unless_another_is_given(seen, options, count):
+    model, track = whole_frames()
+    model.predict_thresholds = replace(model.predict_thresholds, flow_interval=8)
+    zoo.predict(model, film(track, size=(48, 48)), **options)
+    assert sum(seen) == count
+
+
+@pytest.mark.parametrize("has_detector", [True, False])
+def test_resuming_gives_the_same_points_and_needs_the_same_interval(tmp_path, seen, has_detector):
+    model, track = (make_model(single=True), wiggle()) if has_detector else whole_frames()
+    clip, file = tmp_path / "clip.mp4", tmp_path / "unfinished"
+    write_video(clip, film(track, size=SIZE if has_detector else (48, 48)), 25)
+
+    def run(interval, batch_size=16):
+        seen.clear()
+        predictor = Predictor(model, batch_size=batch_size, flow_interval=interval)
+        return predictor.run(VideoRecording(clip), "clip", {0: file}).tracks.xy, sum(seen)
+
+    (expected, count), stored = run(3), file.read_bytes()
+    part = stored[: 32 + (len(stored) - 32) // LENGTH * 30]  # within the second chunk
+    file.write_bytes(part)
+    resumed, remaining = run(3, batch_size=5)
+    np.testing.assert_allclose(resumed, expected, atol=1e-3)
+    assert remaining < count / 2
+    file.write_bytes(part)
+    assert run(1)[1] >= LENGTH
+
+
+def test_a_wrong_interval_is_refused_by_the_command(tmp_path, capsys):
+    write_video(clip := tmp_path / "clip.mp4", film(wiggle())[:2], 25)
+    words = ["predict", "named-mouse", str(clip), "--out", str(tmp_path), "--flow-interval", "0"]
+    assert main(words) != 0
+    assert "--flow-interval must be a number of frames from 1 to 64" in capsys.readouterr().err
+
+
+def test_images_are_said_to_need_a_frame_rate(capsys):
+    zoo.predict(make_model(single=True), film(wiggle())[:2], flow_interval=8)
+    assert "the flow follows images only as a recording, with --fps" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(("interval", "count"), [(1, 6), (16, 3)])
+def test_a_short_clip_gives_fewer_frames_to_the_search_for_a_zoom(interval, count):
+    model, asked = make_model(), []
+    model.predict_thresholds = replace(model.predict_thresholds, zoom_frame_interval=interval)
+    Predictor(model).make_chain(LENGTH, is_video=True, sample=lambda n: asked.append(n) or [])
+    assert asked == [count]

@@ -1,0 +1,105 @@
+"""Carry the poses of two keyframes through the frames between them, with optical flow.
+
+Each point is tracked forward from the first keyframe, and backward from the second. The flow is
+trusted only if most points then arrive where the model has found them in the other keyframe.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import accumulate, pairwise
+
+import cv2
+import numpy as np
+
+from components.data.media.resize import fit_image, resize_by_halving, to_normalized, to_pixels
+from components.data.motion.point_tracking import track_points
+from registry.assignment import match
+from registry.thresholds import PredictThresholds
+from zoo.inference.chain.estimates import Estimates
+from zoo.recordings.frame import Array, Frame
+
+# In sides of a crop: the room around both poses in a view, and the largest that keeps its scale.
+MARGIN, MAX_VIEW = 0.25, 4
+
+
+def carry_poses(
+    frames: Sequence[Frame], first: Estimates, last: Estimates, thresholds: PredictThresholds
+) -> list[Estimates] | None:
+    """Return the instances of the frames between two keyframes; None if the flow cannot tell.
+
+    Args:
+        frames: from one keyframe to the next, with both. They have one size, and an affine only if
+            each is the model's input as a whole.
+        first, last: the instances of the two keyframes.
+        thresholds: those of the model.
+    """
+    if (count := len(first.scores)) != len(last.scores):
+        return None
+    if not count:
+        return [first] * (len(frames) - 2)
+    partners = np.zeros(1, int)
+    if count > 1:
+        moves = np.median(np.linalg.norm(first.xy[:, None] - last.xy, axis=-1), axis=-1)
+        partners = match(np.nan_to_num(moves / first.sides[:, None], nan=np.inf), 1.0)[1]
+    if len(partners) < count:
+        return None
+    peaks = np.full((len(frames), *first.peaks.shape), np.nan, np.float32)
+    for row, partner in enumerate(partners):
+        ends = np.stack((first.peaks[row, :, 0], last.peaks[partner, :, 0]))
+        side = float(max(first.sides[row], last.sides[partner]))
+        if (points := _carry(frames, ends, side, thresholds)) is None:
+            return None
+        peaks[:, row, :, 0] = points
+    scores = np.linspace(first.scores, last.scores[partners], len(frames), dtype=np.float32)
+    sides = np.linspace(first.sides, last.sides[partners], len(frames), dtype=np.float32)
+    orders = enumerate(np.argsort(-scores, kind="stable")[1:-1], 1)
+    return [Estimates.of_frame(scores[t, i], sides[t, i], peaks[t, i]) for t, i in orders]
+
+
+def _carry(
+    frames: Sequence[Frame], ends: Array, side: float, thresholds: PredictThresholds
+) -> Array | None:
+    """Return the points (T, K, 3) of an instance from those (2, K, 3) of its keyframes, or None."""
+    if not np.isfinite(ends[..., :2]).all():
+        return None
+    images, affines, crop_side = _cut_views(frames, ends[..., :2], side, thresholds.flow_side)
+    images = [each if each.ndim == 2 else cv2.cvtColor(each, cv2.COLOR_RGB2GRAY) for each in images]
+    start, end = (to_normalized(ends[i, :, :2], affines[i]) for i in (0, -1))
+    forward, backward = _track(images, start), _track(images[::-1], end)[::-1]
+    errors = np.linalg.norm((forward - backward)[[0, -1]], axis=-1).max(axis=0)
+    arrives = errors <= thresholds.max_flow_error * crop_side  # false for a lost point
+    # A hidden point has no place to arrive at, so each counts by its score.
+    weights = np.nan_to_num(ends[..., 2].min(axis=0), nan=1.0)
+    if weights[~arrives].sum() > thresholds.max_flow_misses * weights.sum():
+        return None
+    share = np.linspace(0, 1, len(frames))[:, None, None]
+    line = start + share * (end - start)
+    forward, backward = (np.where(np.isnan(track), line, track) for track in (forward, backward))
+    xy = [to_pixels(*pair) for pair in zip(forward + share * (backward - forward), affines)]
+    scores = ends[0, :, 2:] + share * (ends[1, :, 2:] - ends[0, :, 2:])
+    return np.concatenate((xy, scores), axis=-1)
+
+
+def _cut_views(
+    frames: Sequence[Frame], xy: Array, side: float, flow_side: int
+) -> tuple[list[Array], list[Array], float]:
+    """Return views of points (2, K, 2), their affines, and a crop's side if a view's is 2."""
+    if frames[0].affine is not None:
+        images = [resize_by_halving(frame.image, flow_side, flow_side) for frame in frames]
+        return images, [frame.affine for frame in frames if frame.affine is not None], 2.0
+    low, high = xy.min(axis=(0, 1)), xy.max(axis=(0, 1))
+    extent = round(max(side, float((high - low).max()) + MARGIN * side, 2))
+    left, top = np.rint((low + high - extent) / 2).astype(int).tolist()
+    window, size = (left, top, extent, extent), round(flow_side * min(extent / side, MAX_VIEW))
+    views = [
+        fit_image(frame.image, size, "stretch", window, cv2.BORDER_REPLICATE, bilinear=True)
+        for frame in frames
+    ]
+    return [image for image, _ in views], [affine for _, affine in views], 2 * side / extent
+
+
+def _track(images: Sequence[Array], points: Array) -> Array:
+    """Return the places (T, K, 2) of the first image's points (K, 2); NaN once they are lost."""
+    steps = accumulate(pairwise(images), lambda xy, pair: track_points(*pair, xy), initial=points)
+    return np.stack(list(steps))

@@ -1,0 +1,88 @@
+"""What prediction knows of people: how messages call them, and which way is up for them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+import numpy as np
+
+from zoo.inference.chain.detection import TopDown
+from zoo.inference.chain.estimates import Estimates
+from zoo.inference.chain.loop import Chain
+from zoo.models.model import Model
+from zoo.recordings.frame import Array, Frame
+
+SHOULDERS, HIPS = ("left_shoulder", "right_shoulder"), ("left_hip", "right_hip")
+ARMS = (*SHOULDERS, "left_wrist", "right_wrist")  # models of four-legged animals have paws
+HEADS = ("head_top", "head", "nose")
+SURE_SCORE = 0.5  # of the joints at both ends of a body's axis
+MIN_UPRIGHT_SHARE = 0.1  # of the poses; with fewer, a video is also tried on its side
+NUM_TURNED_FRAMES = 4
+TURNS = {1: "counterclockwise", -1: "clockwise"}  # by the quarter turns of ``np.rot90``
+
+
+class Noun(NamedTuple):
+    """What messages call the subjects of a model."""
+
+    one: str
+    many: str
+
+
+PERSON, ANIMAL = Noun("person", "people"), Noun("animal", "animals")
+
+
+def noun_of(model: Model) -> Noun:
+    """Return ``PERSON`` if a model has both shoulders and wrists, else ``ANIMAL``."""
+    return PERSON if set(ARMS) <= set(model.keypoints["names"]) else ANIMAL
+
+
+def find_turn(chain: Chain, found: Estimates, sample: Callable[[int], list[Frame]]) -> str | None:
+    """Return the way to turn a video whose people are upright only on its side; else None.
+
+    Args:
+        chain: the stages that have predicted the video.
+        found: their result.
+        sample: given a number, returns up to so many frames of the video.
+    """
+    model, detection = chain.pose.model, chain.detection
+    names, zooms = model.keypoints["names"], {chain.zoom} if len(found.scores) else set()
+    if noun_of(model) is not PERSON or not set(names) & {*HEADS, *HIPS}:
+        return None
+    if is_upright(found, names).sum() > MIN_UPRIGHT_SHARE * len(found.scores):
+        return None
+    if not (frames := sample(NUM_TURNED_FRAMES)):
+        return None
+    if isinstance(detection, TopDown):
+        # The search for a zoom is slow, and its result is wrong if it has seen no person.
+        sides = detection.detector.crop_sides
+        zooms.add(max(frames[0].image.shape[:2]) / sides[1] if sides else 1.0)
+        detection = replace(detection, given_count=1, scenery=None)
+    counts = dict.fromkeys(TURNS, 0)
+    for quarters in TURNS:
+        turned = [Frame(np.ascontiguousarray(np.rot90(each.image, quarters))) for each in frames]
+        for zoom in zooms or {1.0}:
+            step = Chain(detection, chain.pose, zoom=zoom).step(turned)
+            count = int(is_upright(Estimates.concatenate(step.estimates), names).sum())
+            counts[quarters] = max(counts[quarters], count)
+    best = max(counts, key=counts.__getitem__)
+    return TURNS[best] if 2 * counts[best] >= len(frames) and counts[best] > counts[-best] else None
+
+
+def is_upright(found: Estimates, names: Sequence[str]) -> Array:
+    """Return which poses (M,) clearly rise within 45 degrees of the vertical.
+
+    A pose rises from the hips to the shoulders; if the hips are unclear, from these to the head.
+    """
+
+    def middle(joints: Sequence[str]) -> Array:
+        if not (columns := [names.index(name) for name in joints if name in names]):
+            return np.full((len(found.scores), 2), np.nan)
+        is_sure = found.keypoint_scores[:, columns].mean(axis=1, keepdims=True) >= SURE_SCORE
+        return np.where(is_sure, found.xy[:, columns].mean(axis=1), np.nan)
+
+    shoulders = middle(SHOULDERS)
+    trunk = shoulders - middle(HIPS)
+    x, y = np.where(np.isnan(trunk), middle(HEADS) - shoulders, trunk).T
+    return np.asarray(-y > np.abs(x))
