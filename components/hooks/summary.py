@@ -12,6 +12,7 @@ from mmengine.dist import get_dist_info
 from mmengine.hooks import Hook
 
 from components.data.media.video_writer import write_gif
+from components.steps.rendering import as_renders
 from components.visualization.images import write_png
 from components.visualization.panels import draw_training_images
 from components.visualization.predictions import draw_dataset_frames, draw_test_errors
@@ -264,7 +265,7 @@ def suggest_commands(job: Any) -> list[str]:
     if pipeline.infers:
         lines.append(f"  {out_of_distribution.predict_command(job.work_dir, statistics, program)}")
     # beside a pose prior, the decoder only serves to train the detector, and its pictures are poor
-    if hasattr(pipeline, "animator") and getattr(pipeline, "prior", None) is None:
+    if as_renders(pipeline) is not None and getattr(pipeline, "prior", None) is None:
         usual = out_of_distribution.load_ood_detector(statistics)
         follows = getattr(pipeline, "working_size", None) and usual is not None and usual.room
         video = "YOUR_VIDEO --crop" if follows else "YOUR_VIDEO"

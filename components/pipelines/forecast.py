@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Any
 
 import torch
@@ -11,6 +11,7 @@ from torch import Tensor, nn
 from components.data.landmark_cache import compute_states, fingerprint
 from components.data.landmark_sequences import StateClips
 from components.ops.landmark_states import constant_velocity, from_states, to_states
+from components.steps.rendering import as_renders
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.data.loader import RunCache
 from registry.protocols import Pipeline, Predictor
@@ -33,7 +34,7 @@ class Forecast(nn.Module):
 
     Args:
         image_pipeline: trained and frozen; detects landmarks in images and renders an image in
-            other poses.
+            other poses, as ``registry.protocols.Renders`` says.
         predictor: maps states and a number of steps to predictions; its ``state`` is the state type
             (components/ops/landmark_states.py).
         train_context: number of ground-truth states that the predictor receives in training.
@@ -41,8 +42,8 @@ class Forecast(nn.Module):
         context: number of context frames at inference; None for ``train_context``.
 
     Attributes:
-        working_size: that of ``pipelines/motion_transfer``, if this is the image pipeline. Unless
-            it is None, frames may have any size, and so do the forecasts.
+        working_size: that of the image pipeline. Unless it is None, frames may have any size, and
+            so do the forecasts.
 
     Source: factorized sec D; factorized fig 8; monkeynet sec 3.5
     """
@@ -129,15 +130,27 @@ class Forecast(nn.Module):
             (B, 3, H, W), (B, T, K, S) -> (B, T, 3, H, W) in [0, 1]
         Source: factorized sec D
         """
-        path = []
+        return torch.stack(list(self._iter_renders(last, states)), dim=1)
+
+    @torch.no_grad()
+    def iter_forecast(self, frames: Tensor, steps: int, last: Tensor) -> Iterator[Tensor]:
+        """Yield the frames of ``forecast`` one by one, drawn from the last frame at any size.
+
+        Shapes:
+            (B, T, 3, S, S), steps, (B, 3, H, W) -> steps of (B, 3, H, W)
+        """
+        yield from self._iter_renders(last, self.predictor(self.read(frames), steps)[:, -steps:])
+
+    def _iter_renders(self, last: Tensor, states: Tensor) -> Iterator[Tensor]:
+        if (model := as_renders(self.image_pipeline)) is None:
+            raise ValueError("pipelines/forecast: its image_pipeline has no renderer.")
+        render = model.renderer(last)
         for state in states.unbind(dim=1):
             xy, matrix = from_states(state, self.predictor.state)
             matrix_field: dict[str, Any] = {}
             if matrix is not None:
                 matrix_field[STATE_MATRICES[self.predictor.state][0]] = matrix
-            path.append(Landmarks(xy=xy, **matrix_field))
-        frames = self.image_pipeline.animate(last, path)
-        return torch.stack(frames, dim=1).clamp(0, 1)
+            yield need(render(Landmarks(xy=xy, **matrix_field)), "render").clamp(0, 1)
 
     @torch.no_grad()
     def forecast(self, frames: Tensor, steps: int) -> Tensor:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import fields
 from typing import Any
 
@@ -11,7 +11,8 @@ from torch import Tensor, nn
 
 from components.ops.image.rescale import shrink
 from components.steps.gan_single_backward import critic_scores
-from components.steps.relative_motion import expand_batch, feature_pairs, relative_motion
+from components.steps.relative_motion import expand_batch, feature_pairs
+from components.steps.rendering import RenderingMixin
 from registry.contract import Batch, Landmarks, Layers, Motion, Outputs, as_encoding, need
 from registry.protocols import (
     BackgroundMotion,
@@ -29,7 +30,7 @@ IMAGE_FIELDS = ("deformed", "render")
 
 
 @PIPELINES.register_module("pipelines/motion_transfer")
-class MotionTransfer(nn.Module):
+class MotionTransfer(RenderingMixin, nn.Module):
     """Landmarks of both images -> dense motion -> warped source features -> decoder.
 
     Args:
@@ -114,6 +115,9 @@ class MotionTransfer(nn.Module):
         self.compositor = compositor
         self.working_size = working_size
         layer_fields = ["layers", *(f"layers.{n}" for n in compositor.fills)] if compositor else []
+        self.layer_names = tuple(compositor.fills) if compositor else ()
+        if compositor and working_size is not None:
+            self.layer_names += ("foreground", "background")
         landmark_fields = [f"landmarks.{name}" for name in bottleneck.fills]
         motion_fields = [f"motion.{name}" for name in motion.fills]
         critic_fields = (
@@ -282,24 +286,6 @@ class MotionTransfer(nn.Module):
 
         return render_poses
 
-    @torch.no_grad()
-    def animate(self, image: Tensor, path: Sequence[Landmarks]) -> list[Tensor]:
-        """Render ``image`` in each pose of a landmark sequence; its appearance is encoded once.
-
-        Shapes:
-            image (B, 3, H, W), T Landmarks -> T of (B, 3, H, W)
-        """
-        render_poses = self.renderer(image)
-        return [need(render_poses(landmarks), "render") for landmarks in path]
-
-    def edit(self, image: Tensor, landmarks: Landmarks) -> Tensor:
-        """Render ``image`` with its landmarks moved to ``landmarks``.
-
-        Shapes:
-            (B, 3, H, W), Landmarks -> (B, 3, H, W)
-        """
-        return self.animate(image, [landmarks])[0]
-
     def reconstruct(self, source: Tensor, driving: Tensor) -> Tensor:
         """Render ``source`` in the pose of ``driving``.
 
@@ -307,48 +293,6 @@ class MotionTransfer(nn.Module):
             (B, 3, H, W), (B, 3, H, W) -> (B, 3, H, W)
         """
         return need(self.infer(Batch(source=source, driving=driving)), "render")
-
-    @torch.no_grad()
-    def animator(
-        self, source: Tensor, initial: Tensor | None = None, adapt_scale: bool = False
-    ) -> Callable[[Tensor], Tensor]:
-        """Return a function that animates one source image, encoded once, by driving frames.
-
-        Args:
-            source: (3, H, W).
-            initial: (3, H, W) driving frame in the source's pose: the source then moves as the
-                driving frames do relative to this frame; None copies the driving poses.
-            adapt_scale: scale movements by the source's size relative to ``initial``.
-
-        Shapes:
-            -> function of (T, 3, H, W) to (T, 3, H, W)
-        Source: fomm sec 3.4
-        """
-        render_poses = self.renderer(source[None])
-        source_landmarks = None if initial is None else self._landmarks(source[None])
-        initial_landmarks = None if initial is None else self._landmarks(initial[None])
-
-        @torch.no_grad()
-        def animate_frames(frames: Tensor) -> Tensor:
-            landmarks = self._landmarks(frames)
-            if source_landmarks is not None and initial_landmarks is not None:
-                landmarks = relative_motion(
-                    source_landmarks, landmarks, initial_landmarks, adapt_scale
-                )
-            rendered: Tensor = need(render_poses(landmarks), "render")
-            return rendered
-
-        return animate_frames
-
-    def transfer(
-        self, source: Tensor, driving_frames: Tensor, initial: Tensor | None = None
-    ) -> Tensor:
-        """Animate one source image by the frames of a clip: ``animator`` for all of them at once.
-
-        Shapes:
-            (3, H, W), (T, 3, H, W), (3, H, W) -> (T, 3, H, W)
-        """
-        return self.animator(source, initial)(driving_frames)
 
 
 def _split_batch(landmarks: Landmarks) -> list[Landmarks]:

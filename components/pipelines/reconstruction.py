@@ -19,7 +19,8 @@ from components.ops.confidence import agreement
 from components.ops.flips import nearer_flip
 from components.steps.fit_encoder import fit_to_images
 from components.steps.gan_single_backward import critic_scores, frozen_call
-from components.steps.relative_motion import expand_batch, relative_motion, swap_halves
+from components.steps.relative_motion import expand_batch, swap_halves
+from components.steps.rendering import RenderingMixin, landmark_driver
 from components.steps.select_limbs import select_limbs
 from registry.contract import Appearance, Batch, Landmarks, Layers, Outputs, Pose, as_encoding, need
 from registry.data.loader import RunCache
@@ -29,12 +30,14 @@ from registry.protocols import (
     Compositor,
     Critic,
     Decoder,
+    Driver,
     Encoder,
     Prior,
     Rasterizer,
 )
 from registry.roles import PIPELINES
 
+DECODER_INPUT = "decoder_input"  # in the extra of a pose; it is drawn from the landmarks if absent
 # fields that ``infer`` fills; those of landmarks and layers are included
 INFERENCE_FIELDS = {
     *("landmarks", "landmarks.cov", "landmarks.affine", "landmarks.score", "landmarks.prob"),
@@ -43,7 +46,7 @@ INFERENCE_FIELDS = {
 
 
 @PIPELINES.register_module("pipelines/reconstruction")
-class Reconstruction(nn.Module):
+class Reconstruction(RenderingMixin, nn.Module):
     """encoder -> bottleneck -> rasterizer -> decoder, with the appearance from another image.
 
     Args:
@@ -141,6 +144,7 @@ class Reconstruction(nn.Module):
         self.symmetric_pairs = symmetric_pairs
         self.fit_encoder = fit_encoder
         self.blank = rasterizer.blank
+        self.layer_names = tuple(compositor.fills) if compositor else ()
         self.uses_prior = (
             isolate_bottleneck or prior_cycle or prior is not None or prior_image_critic is not None
         )
@@ -374,6 +378,43 @@ class Reconstruction(nn.Module):
             return self._select_decoder_input(self.predict(images))
         return self._encode_pose(images).drawn
 
+    @torch.no_grad()
+    def renderer(self, source: Tensor) -> Callable[[Landmarks], Outputs]:
+        """Return a function that renders images, encoded once, in the pose of given landmarks.
+
+        Shapes:
+            (B, 3, H, W) -> function of Landmarks of B poses, or of any number if B = 1, to Outputs
+            with drawn, render and, if there is a compositor, layers
+        """
+        source_pose = self._encode_source_pose(source)
+        encoded = self._encode_appearance(source, source_pose), source, source_pose
+
+        @torch.no_grad()
+        def render_poses(landmarks: Landmarks) -> Outputs:
+            drawn = landmarks.extra.get(DECODER_INPUT)
+            drawn = self.rasterizer(landmarks) if drawn is None else drawn
+            render, layers = self._render(drawn, *expand_batch(encoded, len(drawn)))
+            return Outputs(landmarks=landmarks, drawn=drawn, render=render, layers=layers)
+
+        return render_poses
+
+    def driver(self, source: Tensor, initial: Tensor | None, adapt_scale: bool) -> Driver:
+        """Return the function that gives the poses of driving frames; see ``Renders``.
+
+        A copied pose holds the decoder's input, which in the CycleGAN ablations is the pose image.
+
+        Shapes:
+            (1, 3, H, W), (1, 3, H, W) -> function of (T, 3, H, W) to Landmarks
+        """
+
+        def find(frames: Tensor) -> Landmarks:
+            if initial is not None:
+                return need(self.predict(frames), "landmarks")
+            extra = {DECODER_INPUT: self._compute_decoder_input(frames)}
+            return Landmarks(xy=frames.new_zeros(len(frames), 0, 2), extra=extra)
+
+        return landmark_driver(find, source, initial, adapt_scale)
+
     def edit(self, image: Tensor, landmarks: Landmarks) -> Tensor:
         """Render ``image`` with its landmarks moved to ``landmarks``; covariances are kept.
 
@@ -383,19 +424,7 @@ class Reconstruction(nn.Module):
         """
         if landmarks.cov is None:
             landmarks = replace(landmarks, cov=need(self.predict(image), "landmarks").cov)
-        return self.animate(image, [landmarks])[0]
-
-    @torch.no_grad()
-    def animate(self, image: Tensor, path: Sequence[Landmarks]) -> list[Tensor]:
-        """Render ``image`` in each pose of a landmark sequence; its appearance is encoded once.
-
-        Shapes:
-            (B, 3, H, W), T Landmarks -> T of (B, 3, H, W)
-        """
-        source_pose = self._encode_source_pose(image)
-        appearance = self._encode_appearance(image, source_pose)
-        drawn_poses = (self.rasterizer(landmarks) for landmarks in path)
-        return [self._render(drawn, appearance, image, source_pose)[0] for drawn in drawn_poses]
+        return super().edit(image, landmarks)
 
     def reconstruct(self, source: Tensor, driving: Tensor) -> Tensor:
         """Render the appearance of ``source`` in the pose of ``driving``.
@@ -405,53 +434,6 @@ class Reconstruction(nn.Module):
         Source: keypointgan sec 5.6; keypointgan fig 11
         """
         return need(self.compose(source, self._compute_decoder_input(driving)), "render")
-
-    @torch.no_grad()
-    def animator(
-        self, source: Tensor, initial: Tensor | None = None, adapt_scale: bool = False
-    ) -> Callable[[Tensor], Tensor]:
-        """Return a function that animates one source image, encoded once, by driving frames.
-
-        Args:
-            source: (3, H, W).
-            initial: (3, H, W) driving frame in the source's pose: the source then moves as the
-                driving frames do relative to this frame; None copies the driving poses.
-            adapt_scale: scale movements by the source's size relative to ``initial``.
-
-        Shapes:
-            -> function of (T, 3, H, W) to (T, 3, H, W)
-        """
-        image = source[None]
-        pose = self._encode_source_pose(image)
-        appearance = self._encode_appearance(image, pose)
-        initial_landmarks = None if initial is None else self.predict(initial[None]).landmarks
-        source_landmarks = None if initial is None else self.predict(image).landmarks
-
-        @torch.no_grad()
-        def animate_frames(frames: Tensor) -> Tensor:
-            if initial_landmarks is not None and source_landmarks is not None:
-                driving_landmarks = need(self.predict(frames), "landmarks")
-                drawn = self.rasterizer(
-                    relative_motion(
-                        source_landmarks, driving_landmarks, initial_landmarks, adapt_scale
-                    )
-                )
-            else:
-                drawn = self._compute_decoder_input(frames)
-            source_inputs = expand_batch((appearance, image, pose), len(frames))
-            return self._render(drawn, *source_inputs)[0]
-
-        return animate_frames
-
-    def transfer(
-        self, source: Tensor, driving_frames: Tensor, initial: Tensor | None = None
-    ) -> Tensor:
-        """Animate one source image by the frames of a clip: ``animator`` for all of them at once.
-
-        Shapes:
-            (3, H, W), (T, 3, H, W), (3, H, W) -> (T, 3, H, W)
-        """
-        return self.animator(source, initial)(driving_frames)
 
 
 def _as_pose_image(maps: Tensor, images: Tensor) -> Tensor | None:

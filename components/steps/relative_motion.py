@@ -57,7 +57,7 @@ def relative_motion(
         )
         affine = product(product(driving_affine, inverse(initial_affine)), source_affine)
     xy = source_xy + scale * (driving_xy - initial_xy)
-    return Landmarks(xy=xy, cov=cov, affine=affine, score=driving.score)
+    return Landmarks(xy=xy, cov=cov, affine=affine, score=driving.score, extra=driving.extra)
 
 
 def _hull_area(xy: Tensor) -> float:

@@ -11,10 +11,13 @@ import torch
 from torch import Tensor
 
 from components.ops.pixel_coordinates import to_pixel
+from components.steps.rendering import as_renders, start_animation
 from components.visualization.images import add_border, aspect_ratio, enlarge
 from components.visualization.landmarks import make_palette, overlay
 from registry.config.sections import parse_section
+from registry.contract import need
 from registry.data.loader import evenly_spaced, iter_batches, to_batch
+from registry.protocols import Forecasts
 
 if TYPE_CHECKING:
     from registry.training.job import Job
@@ -93,7 +96,7 @@ def draw_dataset_frames(job: Job, name: str, frames: int = 48) -> Iterator[np.nd
     pipeline: Any = job.evaluated()
     device = next(pipeline.parameters()).device
     aspect = None  # that of the first batch: the frames of a GIF have one size
-    if hasattr(pipeline, "forecast"):
+    if isinstance(pipeline, Forecasts):
         for arrays in iter_batches(dataset, range(min(4, len(dataset))), batch_size=1):
             batch: Any = to_batch(arrays, device)
             aspect = aspect or aspect_ratio(batch.size)
@@ -102,8 +105,8 @@ def draw_dataset_frames(job: Job, name: str, frames: int = 48) -> Iterator[np.nd
     last_item: Any = to_batch(
         next(iter(iter_batches(dataset, [len(dataset) - 1], batch_size=1))), device
     )
-    can_animate = hasattr(pipeline, "animator") and last_item.source is not None
-    animate = pipeline.animator(last_item.source[0]) if can_animate else None
+    model = None if last_item.source is None else as_renders(pipeline)
+    animate = None if model is None else start_animation(model, last_item.source, None)
     for arrays in iter_batches(dataset, range(min(frames, len(dataset))), batch_size=16):
         batch = to_batch(arrays, device)
         images, aspect = batch.driving, aspect or aspect_ratio(batch.size)
@@ -111,7 +114,7 @@ def draw_dataset_frames(job: Job, name: str, frames: int = 48) -> Iterator[np.nd
         scale = max(1, 256 // images.shape[-1])
         canvases = [overlay(*pair, pipeline.limbs(), scale, aspect) for pair in zip(images, points)]
         if animate is not None:
-            animated = [enlarge(image, scale, aspect) for image in animate(images)]
+            animated = [enlarge(image, scale, aspect) for image in need(animate(images), "render")]
             source = enlarge(last_item.source[0], scale, aspect)
             canvases = [np.hstack((source, *pair)) for pair in zip(canvases, animated)]
         yield from canvases

@@ -47,6 +47,7 @@ from registry.protocols.networks import (
     Rasterizer,
     ShapePrior,
 )
+from registry.protocols.rendering import Driver, Forecasts, Renders
 from registry.protocols.training import BatchPredictor, Hook, Loss, Pipeline
 
 __all__ = [
@@ -61,7 +62,9 @@ __all__ = [
     "Critic",
     "Dataset",
     "Decoder",
+    "Driver",
     "Encoder",
+    "Forecasts",
     "FramePredictor",
     "HeatmapPrior",
     "Hook",
@@ -78,6 +81,7 @@ __all__ = [
     "Prior",
     "Rasterizer",
     "Reader",
+    "Renders",
     "ShapePrior",
     "Spline",
     "TopDownModel",

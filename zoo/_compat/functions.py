@@ -1,10 +1,12 @@
-"""Functions of release 0.1.0 that have no successor in ``zoo``."""
+"""Functions of earlier releases that have no successor in ``zoo``."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from components.visualization.images import to_uint8
 from registry.errors import ConfigError
 from zoo._compat.checkpoint_flag import as_run
 from zoo.catalog import index
@@ -13,6 +15,7 @@ from zoo.errors import UnknownEntryError
 from zoo.models import locate as locate_module
 from zoo.models.load import best_device, load
 from zoo.package.golden_outputs import probe_landmarks
+from zoo.rendering.animate import iter_batches
 
 
 def open_model(ref: str | Path, checkpoint: str | Path | None = None) -> Any:
@@ -58,3 +61,14 @@ def config_file(name: str) -> Path:
     if entry.config is None:
         raise UnknownEntryError(f"'{entry.name}' of {entry.provider} has no config.")
     return entry.config
+
+
+def iter_animated_frames(
+    model: Any, source: Any, frames: Any, initial: Any, batch_size: int, adapt_scale: bool = False
+) -> Iterator[tuple[Any, Any]]:
+    """Yield each driving frame with the source in its pose, both (H, W, 3) uint8."""
+    device = next(model.parameters()).device
+    stills = iter_batches([source] if initial is None else [source, initial], 1, device)
+    animator = model.animator(*(batch[0] for _, batch in stills), adapt_scale=adapt_scale)
+    for batch, images in iter_batches(frames, batch_size, device):
+        yield from zip(batch, map(to_uint8, animator(images)))

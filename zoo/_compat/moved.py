@@ -69,7 +69,7 @@ RENAMED = {
         "Animated": "AnimationResult",
         "forecast": "zoo.rendering.forecast:forecast",
         "batches": "iter_batches",
-        "moved": "iter_animated_frames",
+        "moved": "zoo._compat.functions:iter_animated_frames",
     },
     "zoo.annotating": {
         "POINTS": "zoo.fewshot.label_table:LABELS_FILE",

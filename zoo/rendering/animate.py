@@ -10,31 +10,23 @@ from typing import Any
 
 import numpy as np
 import torch
-from numpy.typing import NDArray
 from torch import Tensor
 
-from components.data.media.files import is_image
-from components.data.media.frame_iterators import iter_readable_frames
 from components.data.media.images import read_image
 from components.data.media.resize import fit_image
-from components.data.media.skipped_files import report_all_but_images
-from components.data.media.video import VideoReader
-from components.data.media.video_writer import write_gif, write_video
-from components.steps.relative_motion import pose_distance, relative_motion
-from registry.contract import Landmarks, Outputs
+from components.steps.relative_motion import pose_distance
+from components.steps.rendering import as_renders, start_animation
+from registry.contract import Outputs
 from registry.errors import ConfigError
-from registry.io.folders import check_not_input, claim_file
+from registry.io.folders import check_not_input
+from registry.protocols import Renders
 from registry.runtime.progress import track_progress, write_line
 from zoo.models.load import best_device, load
-from zoo.recordings.recording import is_single_image
-from zoo.rendering.canvas import Canvas, check_layer, renders_any_size, require_any_size, with_box
-from zoo.rendering.display_aspect import display_size, resize, scale_to_height
-from zoo.rendering.subject_windows import Follower
+from zoo.rendering.canvas import Canvas, Drawing, check_layer
+from zoo.rendering.display_aspect import Image, resize, scale_to_height
+from zoo.rendering.driving import DrivingVideo
+from zoo.rendering.subject_windows import SubjectWindows
 
-Frame = NDArray[np.uint8]  # (H, W, 3) RGB
-
-PLAYBACK_FPS = 25.0  # of a video that is made from images, which have no frame rate
-SILENT_SUFFIXES = (".gif", ".tif", ".tiff")
 MAX_BATCH_PIXELS = 2**19  # that are rendered at a time; more only fill the memory
 
 
@@ -94,107 +86,67 @@ def animate(
     if batch_size < 1:
         raise ValueError(f"batch_size must be at least 1, not {batch_size}.")
     model = load(ref, device=best_device())
-    preprocess = model.preprocess
-    if not hasattr(model, "animator") or preprocess is None:
+    if (renders := as_renders(model)) is None or model.preprocess is None:
         raise ConfigError(
             f"{ref} does not animate images. Give a motion transfer model with an image_size."
         )
-    for option, is_set in (("--crop", crop), ("--box", box), ("--layer", layer != "render")):
-        if is_set:
-            require_any_size(model, ref, option)
-    check_layer(model, layer)
-    picture = read_image(source)
-    reader, errors = None, set[str]()
-    if driving.is_dir():
-        report_all_but_images(driving)
-        fps, total = PLAYBACK_FPS, sum(map(is_image, driving.iterdir()))
-    elif is_single_image(driving):
-        fps, total = PLAYBACK_FPS, 1
-    else:
-        reader = VideoReader(driving)
-        fps, total = reader.fps, reader.expected_length
-    follower = None
-    if crop:
-        follower = Follower(driving, fps, model.ood_detector.room if model.ood_detector else None)
-    if follower is not None and box is None:
-        canvas = follower.find(picture)
-    else:
-        canvas = Canvas.fitted(picture, with_box(preprocess, box))
-    source_image = fit_image(canvas.region, preprocess.image_size)[0]
+    drawing = Drawing(model, ref, box)
+    if crop or layer != "render":
+        drawing.require_own_size("--crop" if crop else "--layer")
+    check_layer(layer, renders.layer_names)
+    picture, video = read_image(source), DrivingVideo(driving)
+    crop_scale = model.ood_detector.room if model.ood_detector else None
+    windows = SubjectWindows(driving, video.fps, crop_scale) if crop else None
+    canvas = windows.find(picture) if windows and box is None else drawing.canvas(picture)
 
-    def iter_driving_frames() -> Iterator[tuple[Frame, Frame]]:
-        """Yield each frame, and what the model sees of it."""
-        frames = iter_readable_frames(driving, errors) if reader is None else reader
-        for number, frame in enumerate(frames):
-            if follower is None:
-                yield frame, preprocess.fitted(frame)[0]
-            else:
-                yield frame, follower.cut(number, frame, preprocess.image_size)
-
-    initial, best_index = None, None
+    pairs, initial, start = _iter_seen(model, video, windows), None, None
     if best_frame:
-        candidates = track_progress((f for _, f in iter_driving_frames()), total, "comparing poses")
-        best_index, initial = nearest_frame(model, source_image, candidates, batch_size)
+        seen = track_progress((each for _, each in pairs), video.expected_length, "comparing poses")
+        source_image = fit_image(canvas.region, model.preprocess.image_size)[0]
+        start, initial = nearest_frame(model, source_image, seen, batch_size)
     elif not absolute:
-        initial = next(iter_driving_frames())[1]
+        start, initial = 0, next(pairs)[1]
+    pairs = _iter_seen(model, video, windows)
+    outputs = iter_outputs(renders, drawing, canvas, pairs, initial, batch_size, adapt_scale)
+    whole, num_written = Drawing(model, ref), 0  # the box is the source's alone
+    first = whole.canvas(next(iter(video))) if side_by_side else None
 
-    def iter_own_size() -> Iterator[tuple[Frame, Frame]]:
-        initial_index = None if initial is None else best_index or 0
-        pairs = iter_outputs(model, canvas, iter_driving_frames(), initial, batch_size, adapt_scale)
-        for number, (frame, outputs, row) in enumerate(pairs):
-            centre = follower.destination(number, canvas, initial_index) if follower else None
-            yield frame, canvas.compose(outputs, row, layer, centre)
-
-    first_frame = next(iter_readable_frames(driving))
-    if renders_any_size(model):
-        pairs, source_panel = iter_own_size(), picture
-        source_size = picture.shape[1], picture.shape[0]
-        driving_size = first_frame.shape[1], first_frame.shape[0]
-        height = source_size[1]
-    else:
-        seen = (fitted for _, fitted in iter_driving_frames())
-        pairs = iter_animated_frames(model, source_image, seen, initial, batch_size, adapt_scale)
-        source_panel = source_image
-        source_size, driving_size = (
-            display_size(preprocess.fitted(image)[1], preprocess.image_size)
-            for image in (picture, first_frame)
-        )
-        height = max(source_size[1], driving_size[1])
-    if side_by_side:
-        source_size = scale_to_height(source_size, height)
-        driving_size = scale_to_height(driving_size, height)
-        source_panel = resize(source_panel, source_size)
-    num_written = 0
-
-    def iter_output_frames() -> Iterator[Frame]:
+    def iter_frames() -> Iterator[Image]:
         nonlocal num_written
-        for driving_frame, animated in track_progress(pairs, total, str(out)):
-            frame = resize(animated, source_size)
-            if side_by_side:
-                frame = np.hstack((source_panel, resize(driving_frame, driving_size), frame))
-            yield frame
+        for frame, batch, row in track_progress(outputs, video.expected_length, str(out)):
+            centre = windows.destination(num_written, canvas, start) if windows else None
+            render = canvas.compose(batch, row, layer, centre)
+            if first is not None:
+                yield _side_by_side(canvas, first, whole.canvas(frame).picture, render)
+            else:
+                yield resize(render, canvas.size)
             num_written += 1
 
-    times = None if reader is None else uneven_times(reader)
-    with claim_file(out):
-        if out.suffix.lower() == ".gif":
-            write_gif(out, iter_output_frames(), fps, times=times)
-        else:
-            may_have_audio = reader is not None and driving.suffix.lower() not in SILENT_SUFFIXES
-            sound = driving if may_have_audio else None
-            write_video(out, iter_output_frames(), fps, sound=sound, times=times)
-    for error in sorted(errors):
+    video.write_alike(out, iter_frames())
+    for error in sorted(video.errors):
         write_line(f"left out: {error}")
-    num_unreadable = reader.missing if reader else len(errors)
-    return AnimationResult(out, num_written, num_written + num_unreadable, best_index)
+    stated = num_written + video.num_unreadable
+    return AnimationResult(out, num_written, stated, start if best_frame else None)
 
 
-def uneven_times(reader: VideoReader) -> NDArray[np.float64] | None:
-    """Return the seconds at which a video shows its frames; None if they follow its frame rate."""
-    times = reader.timestamps()
-    if times is None or np.abs(times * reader.fps - np.arange(len(times))).max() < 0.5:
-        return None
-    return times
+def _iter_seen(
+    model: Any, video: DrivingVideo, windows: SubjectWindows | None
+) -> Iterator[tuple[Image, Image]]:
+    """Yield each driving frame, and what the model sees of it."""
+    for number, frame in enumerate(video):
+        if windows is None:
+            yield frame, model.preprocess.fitted(frame)[0]
+        else:
+            yield frame, windows.cut(number, frame, model.preprocess.image_size)
+
+
+def _side_by_side(source: Canvas, first: Canvas, driving: Image, render: Image) -> Image:
+    """Return a row of three pictures; each driving frame takes the place of the first one."""
+    size, driving_size = (
+        scale_to_height(each.size, source.row_height(first)) for each in (source, first)
+    )
+    panels = (source.picture, size), (driving, driving_size), (render, size)
+    return np.hstack([resize(*panel) for panel in panels])
 
 
 def check_paths(out: Path, *inputs: Path) -> None:
@@ -208,8 +160,8 @@ def check_paths(out: Path, *inputs: Path) -> None:
 
 
 def iter_batches(
-    frames: Iterable[Frame], size: int, device: torch.device
-) -> Iterator[tuple[list[Frame], Tensor]]:
+    frames: Iterable[Image], size: int, device: torch.device
+) -> Iterator[tuple[list[Image], Tensor]]:
     """Yield the frames of each batch, and the batch (T, 3, H, W) in [0, 1]."""
     frames = iter(frames)
     while batch := list(islice(frames, size)):
@@ -218,13 +170,13 @@ def iter_batches(
 
 
 def nearest_frame(
-    model: Any, source: Frame, frames: Iterable[Frame], batch_size: int
-) -> tuple[int, Frame]:
+    model: Any, source: Image, frames: Iterable[Image], batch_size: int
+) -> tuple[int, Image]:
     """Return the index and the pixels of the frame whose landmarks are closest to the source's."""
     device = next(model.parameters()).device
     ((_, image),) = iter_batches([source], 1, device)
     source_landmarks = model.predict(image).landmarks
-    best: tuple[float, int, Frame] | None = None  # distance, index, frame
+    best: tuple[float, int, Image] | None = None  # distance, index, frame
     offset = 0
     for batch, images in iter_batches(frames, batch_size, device):
         distances = pose_distance(model.predict(images).landmarks, source_landmarks)
@@ -238,37 +190,19 @@ def nearest_frame(
     return best[1:]
 
 
-def iter_animated_frames(
-    model: Any,
-    source: Frame,
-    frames: Iterable[Frame],
-    initial: Frame | None,
+def iter_outputs(
+    model: Renders,
+    drawing: Drawing,
+    canvas: Canvas,
+    frames: Iterable[tuple[Image, Image]],
+    initial: Image | None,
     batch_size: int,
     adapt_scale: bool = False,
-) -> Iterator[tuple[Frame, Frame]]:
-    """Yield each driving frame with the source in its pose, both (H, W, 3) uint8."""
-    device = next(model.parameters()).device
-    stills = [source] if initial is None else [source, initial]
-    tensors = [next(iter_batches([still], 1, device))[1][0] for still in stills]
-    animator = model.animator(*tensors, adapt_scale=adapt_scale)
-    for batch, images in iter_batches(frames, batch_size, device):
-        pixels = animator(images).clamp(0, 1).mul(255).round().byte()
-        yield from zip(batch, pixels.permute(0, 2, 3, 1).cpu().numpy())
-
-
-def iter_outputs(
-    model: Any,
-    canvas: Canvas,
-    frames: Iterable[tuple[Frame, Frame]],
-    initial: Frame | None,
-    batch_size: int,
-    adapt_scale: bool,
-) -> Iterator[tuple[Frame, Outputs, int]]:
-    """Render the window of a canvas, at its own size, in the pose of each driving frame.
+) -> Iterator[tuple[Image, Outputs, int]]:
+    """Render the window of a canvas in the pose of each driving frame.
 
     Args:
-        model: one that renders at any size.
-        canvas: of the source.
+        model, drawing, canvas: what draws, how, and its source.
         frames: each driving frame, and what the model sees of it.
         initial: what it sees of the frame in the source's pose; None copies the driving poses.
         batch_size: the most frames at a time; fewer if they are large.
@@ -277,22 +211,12 @@ def iter_outputs(
     Yields:
         The driving frame, the outputs of its batch, and its row in them.
     """
-    source = canvas.to_tensor(model)
-    render_poses = model.renderer(source)
-
-    def find_landmarks(images: Sequence[Frame]) -> Landmarks:
-        ((_, batch),) = iter_batches(images, len(images), source.device)
-        landmarks: Landmarks = model.predict(batch).landmarks
-        return landmarks
-
-    source_landmarks = canvas.find_landmarks(model)
-    initial_landmarks = None if initial is None else find_landmarks([initial])
+    source = drawing.to_tensor([canvas.region])
+    start = None if initial is None else drawing.to_tensor([initial])
+    draw = start_animation(model, source, start, adapt_scale)
     batch_size = min(batch_size, max(MAX_BATCH_PIXELS // source[0, 0].numel(), 1))
     frames = iter(frames)
     while batch := list(islice(frames, batch_size)):
-        landmarks = find_landmarks([seen for _, seen in batch])
-        if initial_landmarks is not None:
-            landmarks = relative_motion(source_landmarks, landmarks, initial_landmarks, adapt_scale)
-        outputs = render_poses(landmarks)
+        outputs = draw(drawing.to_tensor([seen for _, seen in batch]))
         for row, (frame, _) in enumerate(batch):
             yield frame, outputs, row

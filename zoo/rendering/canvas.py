@@ -1,9 +1,13 @@
-"""Pictures at their own size: cut out what a model works on, and paste its renders back."""
+"""What a model draws on: a picture at its own size, or the square of the model's size.
+
+This file alone tells the two apart. The commands get a `Canvas` from `Drawing`, and use it alike.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
 import cv2
@@ -11,49 +15,87 @@ import numpy as np
 import torch
 from numpy.typing import NDArray
 from torch import Tensor
+from torch.nn.functional import interpolate
 
 from components.data.media.resize import Crop, check_crop, source_window
-from registry.contract import Landmarks, Layers, Outputs, need
+from components.visualization.images import BORDER_WIDTH, to_uint8
+from registry.contract import Layers, Outputs, need
 from registry.errors import ConfigError
 from zoo.models.preprocess import Preprocess
-
-Frame = NDArray[np.uint8]  # (H, W, 3) RGB
+from zoo.rendering.display_aspect import Image, display_size
 
 LAYERS = ("mask", "foreground", "background")
 FEATHER = 0.04  # of a window's side: over this distance a render fades into the picture around it
+DISPLAY_SIZE = 256  # pixels; a model's smaller square is enlarged by a whole factor, up to this
 
 
-def renders_any_size(model: Any) -> bool:
-    """Return whether a model renders at the size of its source, instead of at its own."""
-    return getattr(model, "working_size", None) is not None
+class Drawing:
+    """How a loaded model sees pictures, and at which size it draws them.
+
+    Args:
+        model: from ``zoo.load``, with a ``preprocess``.
+        ref: its name, for messages.
+        box: (left, top, width, height) in pixels: the part of each picture to work on.
+
+    Raises:
+        ConfigError, ValueError: the model takes no box, or the box is malformed.
+    """
+
+    def __init__(self, model: Any, ref: str | Path, box: Sequence[int] | None = None) -> None:
+        self._model, self._ref = model, ref
+        self._any_size = getattr(model, "working_size", None) is not None
+        self.preprocess: Preprocess = model.preprocess
+        if box is not None:
+            self.require_own_size("--box")
+            if len(box) != 4 or min(box[2:]) < 1:
+                raise ValueError(
+                    f"--box {tuple(box)} must be left, top, width and height, in pixels."
+                )
+            self.preprocess = replace(self.preprocess, crop=(box[0], box[1], box[2], box[3]))
+
+    def require_own_size(self, option: str) -> None:
+        """Refuse an option that pastes into the picture, for a model that draws only its square."""
+        if not self._any_size:
+            raise ConfigError(
+                f"{option} needs a model that renders at the picture's size, and {self._ref} does "
+                "not. Leave it out, or train a config such as fomm_video_warp or "
+                "factorized_video_warp."
+            )
+
+    def canvas(self, picture: Image) -> Canvas:
+        """Return the canvas of a picture; raise ValueError if the box goes beyond it."""
+        size, preprocess = (picture.shape[1], picture.shape[0]), self.preprocess
+        check_crop(preprocess.crop, size, "--box, or the model's preprocess.crop")
+        if self._any_size:
+            return Canvas(picture, source_window(size, preprocess.fit, preprocess.crop))
+        return SquareCanvas(*preprocess.fitted(picture))
+
+    def reopen(self, fitted: tuple[Image, NDArray[Any]], read: Callable[[], Image]) -> Canvas:
+        """Return a canvas from what ``preprocess.fitted`` gave, or else ``read`` its picture."""
+        return self.canvas(read()) if self._any_size else SquareCanvas(*fitted)
+
+    def to_tensor(self, images: Sequence[Image]) -> Tensor:
+        """Return images as (B, 3, H, W) in [0, 1], on the model's device and in its dtype."""
+        parameter = next(self._model.parameters())
+        batch = torch.from_numpy(np.stack(images)).to(parameter.device)
+        return batch.permute(0, 3, 1, 2).to(parameter.dtype) / 255
+
+    def forecast(self, context: Sequence[Image], canvas: Canvas, steps: int) -> Iterable[Tensor]:
+        """Return the renders (3, h, w) that follow some frames, the last of which is the canvas."""
+        frames = self.to_tensor([self.preprocess.fitted(frame)[0] for frame in context])[None]
+        if not self._any_size:
+            return list(self._model.forecast(frames, steps)[0])
+        last = self.to_tensor([canvas.region])  # one at a time, since they may be large
+        return (batch[0] for batch in self._model.iter_forecast(frames, steps, last))
 
 
-def require_any_size(model: Any, ref: object, option: str) -> None:
-    """Refuse an option that pastes into the picture, for a model that renders at its own size."""
-    if not renders_any_size(model):
-        raise ConfigError(
-            f"{option} needs a model that renders at the picture's size, and {ref} does not. Leave "
-            "it out, or train a config such as fomm_video_warp or factorized_video_warp."
-        )
-
-
-def check_layer(model: Any, layer: str) -> None:
-    """Refuse a layer that the model does not have; every model has ``render``."""
-    compositor = getattr(model, "compositor", None)
-    if layer != "render" and (compositor is None or layer not in LAYERS):
+def check_layer(layer: str, names: Sequence[str]) -> None:
+    """Refuse a layer that is not among a model's ``layer_names``; every model has ``render``."""
+    if layer != "render" and layer not in names:
         raise ValueError(
             f"this model has no layer '{layer}'. Those of factorized_video_warp have "
             f"{', '.join(LAYERS)}."
         )
-
-
-def with_box(preprocess: Preprocess, box: Sequence[int] | None) -> Preprocess:
-    """Return the preprocessing that cuts out ``box`` (left, top, width, height), if given."""
-    if box is None:
-        return preprocess
-    if len(box) != 4 or min(box[2:]) < 1:
-        raise ValueError(f"--box {tuple(box)} must be left, top, width and height, in pixels.")
-    return replace(preprocess, crop=(box[0], box[1], box[2], box[3]))
 
 
 class Canvas:
@@ -63,41 +105,38 @@ class Canvas:
         picture: (H, W, 3) uint8 RGB.
         window: (left, top, width, height) in pixels; it may extend beyond the picture.
         border: OpenCV's mode for the pixels of the window that lie beyond the picture.
+
+    Attributes:
+        region: the pixels of the window, from which the model draws.
+        size, region_size: (width, height) at which the picture and the region look undistorted.
+        magnification: the whole factor by which a small picture is enlarged in a grid.
     """
 
-    def __init__(self, picture: Frame, window: Crop, border: int = cv2.BORDER_CONSTANT) -> None:
+    magnification = 1
+
+    def __init__(self, picture: Image, window: Crop, border: int = cv2.BORDER_CONSTANT) -> None:
         self.picture, self.window = picture, window
         (rows, columns), (inner_rows, inner_columns) = _overlap(window, picture)
         above, before = inner_rows.start, inner_columns.start
         below, after = window[3] - inner_rows.stop, window[2] - inner_columns.stop
-        self.region: Frame = np.asarray(
+        self.region: Image = np.asarray(
             cv2.copyMakeBorder(picture[rows, columns], above, below, before, after, border)
         )
+        self.size, self.region_size = (picture.shape[1], picture.shape[0]), window[2:]
 
-    @classmethod
-    def fitted(cls, picture: Frame, preprocess: Preprocess) -> Canvas:
-        """Return the canvas whose window is what ``preprocess`` cuts out.
+    def row_height(self, other: Canvas) -> int:
+        """Return the height at which this picture and another are shown side by side."""
+        return self.size[1]
 
-        Raises:
-            ValueError: its crop goes beyond the picture.
-        """
-        size = picture.shape[1], picture.shape[0]
-        check_crop(preprocess.crop, size, "--box, or the model's preprocess.crop")
-        return cls(picture, source_window(size, preprocess.fit, preprocess.crop))
+    def present(self, frame: Image, colour: Sequence[int] | None) -> Image:
+        """Return a frame of the picture's shape as a forecast shows it, in a border if coloured."""
+        if colour is not None:  # inside it, so that the video has the size of the clip
+            frame = frame.copy()
+            frame[:BORDER_WIDTH] = frame[-BORDER_WIDTH:] = colour
+            frame[:, :BORDER_WIDTH] = frame[:, -BORDER_WIDTH:] = colour
+        return frame
 
-    def to_tensor(self, model: Any) -> Tensor:
-        """Return the window (1, 3, h, w) in [0, 1], on the model's device and in its dtype."""
-        parameter = next(model.parameters())
-        image = torch.from_numpy(self.region).to(parameter.device).permute(2, 0, 1)[None]
-        return image.contiguous().to(parameter.dtype) / 255
-
-    def find_landmarks(self, model: Any) -> Landmarks:
-        """Return the landmarks at which a model renders the window without moving anything."""
-        # the pipeline's own method, since that of a loaded model would resize the window first
-        landmarks: Landmarks = model.pipeline_class.predict(model, self.to_tensor(model)).landmarks
-        return landmarks
-
-    def paste(self, render: Tensor) -> Frame:
+    def paste(self, render: Tensor) -> Image:
         """Return the picture with a render (3, h, w) in place of the window."""
         if self.window == (0, 0, *self.picture.shape[1::-1]):
             return _to_frame(render)
@@ -109,7 +148,7 @@ class Canvas:
         row: int = 0,
         layer: str = "render",
         centre: Sequence[float] | None = None,
-    ) -> Frame:
+    ) -> Image:
         """Return one of a model's outputs as a whole picture.
 
         Args:
@@ -132,18 +171,47 @@ class Canvas:
         return _blend(np.zeros_like(self.picture), colours.expand(3, -1, -1), window, mask)
 
 
+class SquareCanvas(Canvas):
+    """What a model without a ``working_size`` sees of a picture, as ``Preprocess.fitted`` gives."""
+
+    def __init__(self, square: Image, affine: NDArray[Any]) -> None:
+        super().__init__(square, (0, 0, len(square), len(square)))
+        self.size = self.region_size = display_size(affine, len(square))
+        self.magnification, self._affine = max(1, DISPLAY_SIZE // len(square)), affine
+
+    def row_height(self, other: Canvas) -> int:
+        return max(self.size[1], other.size[1])
+
+    def present(self, frame: Image, colour: Sequence[int] | None) -> Image:
+        width, height = display_size(self._affine, self.magnification * len(frame))
+        image = torch.from_numpy(frame).permute(2, 0, 1)[None] / 255
+        frame = to_uint8(interpolate(image, (height, width), mode="nearest-exact")[0])
+        margins = (0 if colour is None else BORDER_WIDTH,) * 2
+        return super().present(np.pad(frame, (margins, margins, (0, 0))), colour)
+
+    def compose(
+        self,
+        outputs: Outputs,
+        row: int = 0,
+        layer: str = "render",
+        centre: Sequence[float] | None = None,
+    ) -> Image:
+        """Return a render, or a layer as the model has drawn it."""
+        return to_uint8(need(outputs if layer == "render" else outputs.layers, layer)[row])
+
+
 def window_around(centre: Sequence[float], size: Sequence[float]) -> Crop:
     """Return the window of whole pixels with this centre (x, y) and size (width, height)."""
     width, height = round(size[0]), round(size[1])
     return round(centre[0] - width / 2), round(centre[1] - height / 2), width, height
 
 
-def _to_frame(image: Tensor) -> Frame:
+def _to_frame(image: Tensor) -> Image:
     planes = image.float().mul(255).round_().clamp_(0, 255).byte().cpu().numpy()
     return np.asarray(cv2.merge(list(planes)))
 
 
-def _overlap(window: Crop, picture: Frame) -> tuple[tuple[slice, slice], tuple[slice, slice]]:
+def _overlap(window: Crop, picture: Image) -> tuple[tuple[slice, slice], tuple[slice, slice]]:
     """Return rows and columns of what a window and a picture share, in the picture and in it."""
     left, top, width, height = window
     outer, inner = [], []
@@ -155,7 +223,7 @@ def _overlap(window: Crop, picture: Frame) -> tuple[tuple[slice, slice], tuple[s
     return (outer[0], outer[1]), (inner[0], inner[1])
 
 
-def _blend(picture: Frame, image: Tensor, window: Crop, mask: Tensor | None = None) -> Frame:
+def _blend(picture: Image, image: Tensor, window: Crop, mask: Tensor | None = None) -> Image:
     """Return a copy of a picture with an image (3, h, w) over it, as far as a mask (1, h, w) says.
 
     The image fades out towards those edges of the window that lie inside the picture.
@@ -166,7 +234,7 @@ def _blend(picture: Frame, image: Tensor, window: Crop, mask: Tensor | None = No
         alpha *= mask[0].float().cpu().numpy()
     outer, inner = _overlap(window, picture)
     alpha = np.ascontiguousarray(alpha[inner])
-    result: Frame = picture.copy()
+    result: Image = picture.copy()
     if alpha.size:
         result[outer] = cv2.blendLinear(_to_frame(image)[inner], picture[outer], alpha, 1 - alpha)
     return result

@@ -13,11 +13,11 @@ from typing import Any
 import cv2
 import numpy as np
 import torch
-from numpy.typing import NDArray
 
 from components.data.media.resize import to_normalized, to_pixels
 from components.data.media.skipped_files import report_all_but_images
 from components.data.media.video import iter_frames
+from components.steps.rendering import as_renders, find_poses
 from components.visualization.images import to_uint8, write_png
 from registry._compat.signatures import accepts_old_names
 from registry.contract import Landmarks, Outputs, need
@@ -25,14 +25,11 @@ from registry.errors import ConfigError
 from registry.io.folders import claim_file
 from registry.runtime.threads import take_turns
 from zoo.models.load import best_device, load
-from zoo.rendering.canvas import LAYERS, Canvas, renders_any_size, require_any_size, with_box
-from zoo.rendering.display_aspect import display_size, resize
+from zoo.rendering.canvas import LAYERS, Canvas, Drawing, check_layer
+from zoo.rendering.display_aspect import Image, display_size, resize
 
 PAGE = Path(__file__).with_name("edit_pose.html")
 MAX_FRAMES = 600  # that an editor holds in memory
-CELL_SIZE = 256  # pixels; smaller images of a grid are enlarged by a whole factor, up to this size
-
-Frame = NDArray[np.uint8]  # (H, W, 3) RGB
 
 
 @accepts_old_names
@@ -60,45 +57,35 @@ class Editor:
         self, ref: str | Path, inputs: Iterable[str | Path], box: Sequence[int] | None = None
     ) -> None:
         self.model: Any = load(ref, device=best_device())
-        preprocess = self.model.preprocess
-        if not hasattr(self.model, "edit") or preprocess is None:
+        if (renders := as_renders(self.model)) is None or self.model.preprocess is None:
             raise ConfigError(
                 f"{ref} does not reconstruct images. Give a model that has a decoder."
             )
-        if box is not None:
-            require_any_size(self.model, ref, "--box")
-        self._preprocess, self._any_size = with_box(preprocess, box), renders_any_size(self.model)
+        self._renders, self._drawing = renders, Drawing(self.model, ref, box)
+        inputs = list(inputs)
         for path in inputs:
             report_all_but_images(Path(path))
         fitted = (
-            (*self._preprocess.fitted(frame), (path, position))
+            (*self._drawing.preprocess.fitted(frame), (path, position))
             for path in inputs
             for position, frame in enumerate(iter_frames(path))
         )
         self.frames, self.affines, self._origins = zip(*islice(fitted, MAX_FRAMES))
-        self._canvas = lru_cache(maxsize=8)(self._read_canvas)
-        compositor = getattr(self.model, "compositor", None)
-        available = () if compositor is None else compositor.fills
-        if compositor is not None and self._any_size:
-            available = (*available, "foreground", "background")
-        self.layers = [name for name in LAYERS if name in available]
+        self._canvas = lru_cache(maxsize=8)(self._open_canvas)
+        self.layers = [name for name in LAYERS if name in renders.layer_names]
         self.landmarks = lru_cache(maxsize=64)(self._predict_landmarks)
 
+    @torch.no_grad()
     def _predict_landmarks(self, number: int) -> Landmarks:
-        if self._any_size:
-            return self._canvas(number).find_landmarks(self.model)
-        landmarks: Landmarks = self.model.predict(self._to_tensor(number)).landmarks
-        return landmarks
+        return find_poses(self._renders, self._drawing.to_tensor([self._canvas(number).region]))
 
-    def _read_canvas(self, number: int) -> Canvas:
-        """Read a frame again, at its own size: all of them might not fit into memory."""
+    def _open_canvas(self, number: int) -> Canvas:
+        """Read a frame again if its own size is needed: all of them might not fit into memory."""
         path, position = self._origins[number]
-        return Canvas.fitted(next(islice(iter_frames(path), position, None)), self._preprocess)
-
-    def _to_tensor(self, number: int) -> torch.Tensor:
-        parameter = next(self.model.parameters())
-        image = torch.from_numpy(self.frames[number]).to(parameter.device)
-        return image.permute(2, 0, 1)[None].to(parameter.dtype) / 255
+        return self._drawing.reopen(
+            (self.frames[number], self.affines[number]),
+            lambda: next(islice(iter_frames(path), position, None)),
+        )
 
     @torch.no_grad()
     def reconstruct(
@@ -125,23 +112,18 @@ class Editor:
 
     def draw(
         self, number: int, xy: Any = None, *, appearance: int | None = None, layer: str = "render"
-    ) -> Frame:
+    ) -> Image:
         """Return :meth:`reconstruct` as an undistorted picture, (H, W, 3) uint8 RGB.
 
         With a ``working_size``, it is the whole frame that gives the appearance.
         """
         appearance = number if appearance is None else appearance
-        if self._any_size:
-            outputs = self._render(number, xy, appearance, layer)
-            return self._canvas(appearance).compose(outputs, layer=layer)
-        image = to_uint8(self.reconstruct(number, xy, appearance=appearance, layer=layer))
-        return self.restore_aspect_ratio(image, appearance)
+        canvas, outputs = self._canvas(appearance), self._render(number, xy, appearance, layer)
+        return resize(canvas.compose(outputs, layer=layer), canvas.size)
 
-    def original(self, number: int) -> Frame:
+    def original(self, number: int) -> Image:
         """Return a frame itself, at the size at which :meth:`draw` renders it."""
-        if self._any_size:
-            return self._canvas(number).picture
-        return self.restore_aspect_ratio(self.frames[number], number)
+        return resize(self._canvas(number).picture, self._canvas(number).size)
 
     @torch.no_grad()
     def _render(self, number: int, xy: Any, appearance: int, layer: str) -> Outputs:
@@ -151,21 +133,11 @@ class Editor:
             if new_xy.shape != pose.xy.shape or not new_xy.isfinite().all():
                 raise ValueError(f"a frame has {pose.xy.shape[1]} landmarks, each with x and y.")
             pose = replace(pose, xy=new_xy)
-        if layer != "render" and layer not in self.layers:
-            raise ValueError(f"this model has no layer '{layer}'.")
-        if self._any_size:
-            source = self._canvas(appearance).to_tensor(self.model)
-        else:
-            source = self._to_tensor(appearance)
-        if hasattr(self.model, "renderer"):
-            outputs: Outputs = self.model.renderer(source)(pose)
-        elif layer == "render":
-            outputs = Outputs(render=self.model.edit(source, pose))
-        else:
-            outputs = self.model.compose(source, self.model.rasterizer(pose))
-        return outputs
+        check_layer(layer, self.layers)
+        source = self._drawing.to_tensor([self._canvas(appearance).region])
+        return self._renders.renderer(source)(pose)
 
-    def restore_aspect_ratio(self, image: Frame, number: int) -> Frame:
+    def restore_aspect_ratio(self, image: Image, number: int) -> Image:
         """Resize a square image to the aspect ratio of frame ``number``."""
         return resize(image, display_size(self.affines[number], len(image)))
 
@@ -184,7 +156,7 @@ class Editor:
         if route == "points":
             with take_turns(self.model):  # each request has a thread of its own
                 return ((self.landmarks(number).xy[0] + 1) / 2).tolist()
-        image = self._canvas(number).region if self._any_size else self.frames[number]
+        image, size = self._canvas(number).region, self._canvas(number).region_size
         if route == "redraw":
             xy = 2 * np.array(body["points"], np.float32) - 1
             appearance, layer = int(body["appearance"]), str(body["layer"])
@@ -192,9 +164,7 @@ class Editor:
                 raise ValueError(f"there is no frame {appearance}.")
             with take_turns(self.model):
                 image = to_uint8(self.reconstruct(number, xy, appearance=appearance, layer=layer))
-        if not self._any_size:
-            image = self.restore_aspect_ratio(image, number)
-        return cv2.imencode(".png", image[..., ::-1])[1].tobytes()
+        return cv2.imencode(".png", resize(image, size)[..., ::-1])[1].tobytes()
 
 
 @accepts_old_names
@@ -259,17 +229,16 @@ def swap(
     Source: factorized fig 5; keypointgan fig 11
     """
     editor = Editor(ref, images, box)
-    indices, side = range(len(editor.frames)), len(editor.frames[0])
-    scale = 1 if renders_any_size(editor.model) else max(1, CELL_SIZE // side)
+    indices, scale = range(len(editor.frames)), editor._canvas(0).magnification
     pictures = [editor.original(i) for i in indices]
     cell_height, cell_width = scale * np.max([picture.shape[:2] for picture in pictures], 0)
     blank = np.full((cell_height, cell_width, 3), 255, np.uint8)
 
-    def make_cell(image: Frame) -> Frame:
+    def make_cell(image: Image) -> Image:
         image = image.repeat(scale, 0).repeat(scale, 1)
         height, width = image.shape[:2]
         top, left = (cell_height - height) // 2, (cell_width - width) // 2
-        cell: Frame = blank.copy()
+        cell: Image = blank.copy()
         cell[top : top + height, left : left + width] = image
         return cell
 

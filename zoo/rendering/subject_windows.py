@@ -15,10 +15,11 @@ from components.data.motion.autocrop import autocrop
 from components.data.motion.blobs import mask_blobs
 from components.data.motion.foreground import downscale, subtract_background
 from registry.runtime.progress import write_line
-from zoo.rendering.canvas import Canvas, Frame, window_around
+from zoo.rendering.canvas import Canvas, window_around
+from zoo.rendering.display_aspect import Image
 
 
-class Follower:
+class SubjectWindows:
     """The square windows around the moving subject of a video, as ``prepare video`` places them.
 
     Where no subject is visible, the window stays where it was.
@@ -59,11 +60,11 @@ class Follower:
         left, top, width, height = self._boxes[number].tolist()
         return window_around((left + width / 2, top + height / 2), (width, height))
 
-    def cut(self, number: int, frame: Frame, side: int) -> Frame:
+    def cut(self, number: int, frame: Image, side: int) -> Image:
         """Return the window of a frame as (side, side, 3)."""
         return fit_image(frame, side, crop=self.window(number), border=cv2.BORDER_REPLICATE)[0]
 
-    def find(self, picture: Frame) -> Canvas:
+    def find(self, picture: Image) -> Canvas:
         """Return a picture of the video's scene, with the window around its subject.
 
         Raises:

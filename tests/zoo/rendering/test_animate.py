@@ -27,7 +27,8 @@ from tests.support.tiny.motion_transfer import CONFIG, checkpoint_of, tiny
 from zoo.cli import app as app_module
 from zoo.models.publishing import save as save_module
 from zoo.models.publishing.metadata import resize_options
-from zoo.rendering.animate import iter_animated_frames, nearest_frame
+from zoo.rendering.animate import iter_outputs, nearest_frame
+from zoo.rendering.canvas import Canvas, Drawing
 
 SIDE = 32
 
@@ -161,6 +162,13 @@ def counted(frames: list[np.ndarray], alive: list[int]) -> Iterator[np.ndarray]:
         alive.append(sum(reference() is not None for reference in known))
         yield copy
         del copy
+
+
+def iter_animated_frames(pipeline, source, frames, initial, batch_size):
+    pipeline.preprocess, canvas = None, Canvas(source, (0, 0, SIDE, SIDE))
+    pairs, drawing = ((frame, frame) for frame in frames), Drawing(pipeline, "tiny")
+    for frame, outputs, row in iter_outputs(pipeline, drawing, canvas, pairs, initial, batch_size):
+        yield frame, canvas.compose(outputs, row)
 
 
 def test_frames_come_and_go_in_batches():

@@ -13,9 +13,10 @@ from components.data.media.video_writer import write_gif, write_video
 from components.ops.grid import plane
 from components.pipelines.motion_transfer import MotionTransfer
 from components.visualization.images import write_png
-from registry import build
+from registry import PIPELINES, build
 from registry.contract import Landmarks
 from tests.support.cases import for_each
+from tests.support.tiny.drawing_plugin import Shift
 from tests.support.tiny.warping import make_rigid, rigid_run, warping_node, write_run
 from zoo.cli import main
 from zoo.rendering.canvas import Canvas
@@ -144,6 +145,66 @@ def test_a_forecast_moves_the_last_frame():
     framed = np.array(list(iter_frames("out.gif")))
     assert framed.shape == (4, 96, 160, 3)
     assert framed[:, 0, 0].tolist() == 2 * [[90, 90, 90]] + 2 * [[220, 40, 40]]
+
+
+def write_plugin_run(monkeypatch, cls, **arguments):
+    monkeypatch.setitem(PIPELINES.module_dict, "pipelines/acme/shift", None)  # removed afterwards
+    PIPELINES.register_module("pipelines/acme/shift", force=True, module=cls)
+    node = dict(type="pipelines/acme/shift", **arguments)
+    write_run(Path("run"), node, build(node, "model"))
+    write_png(Path("source.png"), scene(100, 40))
+    write_frames("clip", [scene(30 + 10 * t, 30) for t in range(3)])
+    return node
+
+
+def test_a_plugin_with_two_methods_is_driven_by_all_four_commands(monkeypatch):
+    node = write_plugin_run(monkeypatch, type("Plain", (Shift,), {"driver": None}))
+    assert zoo("animate run source.png clip --out out.gif") == 0
+    frames = list(iter_frames("out.gif"))
+    assert np.shape(frames) == (3, 96, 160, 3)
+    assert [corner(frame) for frame in frames] == [(100, 40), (110, 40), (120, 40)]
+    assert zoo("edit run source.png --move 0:-20,7 --out out.png") == 0
+    assert corner(read_image("out.png")) == (80, 47)
+    assert zoo("swap run source.png clip/1.png --out out.png") == 0
+    assert corner(read_image("out.png")[96:192, 320:]) == (40, 30)
+
+    lstm = dict(type="predictors/lstm", num_landmarks=1, width=2, depth=1, state="points")
+    node = dict(type="pipelines/forecast", image_pipeline=node, predictor=lstm, train_context=2)
+    pipeline = build(node, "model")
+    with torch.no_grad():  # 8 pixels to the right per frame
+        pipeline.predictor.linear.weight.zero_()
+        pipeline.predictor.linear.bias.copy_(torch.tensor([0.1, 0.0]))
+    write_run(Path("next"), node, pipeline)
+    assert zoo("forecast next clip --frames 2 --no-border --out out.gif") == 0
+    assert [corner(f) for f in iter_frames("out.gif")] == [(40, 30), (50, 30), (58, 30), (66, 30)]
+
+
+def test_a_driver_passes_more_than_landmarks_and_remembers_earlier_batches(monkeypatch):
+    write_plugin_run(monkeypatch, Shift, fades=True)
+    assert zoo("animate run source.png clip --batch-size 2 --out out.gif") == 0
+    grey = [frame[0, 0, 0] for frame in iter_frames("out.gif")]
+    assert grey == pytest.approx([128, 0.9 * 128, 0.8 * 128], abs=1)
+
+
+def test_a_plugin_for_0_5_0_draws_with_its_own_animator_and_edit(monkeypatch):
+    class Released(torch.nn.Module):
+        forward, predict, parameter_groups = Shift.forward, Shift.predict, Shift.parameter_groups
+
+        def __init__(self):
+            super().__init__()
+            self.threshold = torch.nn.Parameter(torch.tensor(0.5))
+
+        def animator(self, source, initial=None, adapt_scale=False):
+            return lambda frames: torch.full_like(frames, 0.2)
+
+        def edit(self, image, landmarks):
+            return torch.full_like(image, 0.8)
+
+    write_plugin_run(monkeypatch, Released)
+    assert zoo("animate run source.png clip --out out.gif") == 0
+    assert np.unique(list(iter_frames("out.gif"))).tolist() == [51]
+    assert zoo("edit run source.png --move 0:1,1 --out out.png") == 0
+    assert np.unique(read_image("out.png")).tolist() == [204]
 
 
 @for_each(

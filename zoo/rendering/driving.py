@@ -1,0 +1,75 @@
+"""The video, GIF or folder of images that drives a picture, and the video that results from it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+
+import numpy as np
+from numpy.typing import NDArray
+
+from components.data.media.files import is_image
+from components.data.media.frame_iterators import iter_readable_frames
+from components.data.media.skipped_files import report_all_but_images
+from components.data.media.video import VideoReader
+from components.data.media.video_writer import write_gif, write_video
+from registry.io.folders import claim_file
+from zoo.recordings.recording import is_single_image
+from zoo.rendering.display_aspect import Image
+
+PLAYBACK_FPS = 25.0  # of a video that is made from images, which have no frame rate
+SILENT_SUFFIXES = (".gif", ".tif", ".tiff")
+
+
+class DrivingVideo:
+    """Frames that can be read several times, without those that are damaged.
+
+    Attributes:
+        fps, expected_length: as the file states them.
+        errors: one for each image of a folder that could not be read.
+    """
+
+    def __init__(self, path: Path) -> None:
+        report_all_but_images(path)
+        self.path, self.errors = path, set[str]()
+        self._reader = None if path.is_dir() or is_single_image(path) else VideoReader(path)
+        num_images = sum(map(is_image, path.iterdir())) if path.is_dir() else 1
+        self.fps = PLAYBACK_FPS if self._reader is None else self._reader.fps
+        self.expected_length = num_images if self._reader is None else self._reader.expected_length
+
+    def __iter__(self) -> Iterator[Image]:
+        if self._reader is None:
+            return iter_readable_frames(self.path, self.errors)
+        return iter(self._reader)
+
+    @property
+    def num_unreadable(self) -> int:
+        """The number of frames that were left out, once all have been read."""
+        return len(self.errors) if self._reader is None else self._reader.missing
+
+    def write_alike(self, out: Path, frames: Iterable[Image]) -> None:
+        """Write a frame for each of its own, with its timing and, in an .mp4, its sound."""
+        has_sound = self._reader is not None and self.path.suffix.lower() not in SILENT_SUFFIXES
+        write_clip(out, frames, self.fps, self.path if has_sound else None, self._uneven_times())
+
+    def _uneven_times(self) -> NDArray[np.float64] | None:
+        """Return the seconds at which it shows its frames; None if they follow its frame rate."""
+        times = None if self._reader is None else self._reader.timestamps()
+        if times is None or np.abs(times * self.fps - np.arange(len(times))).max() < 0.5:
+            return None
+        return times
+
+
+def write_clip(
+    out: Path,
+    frames: Iterable[Image],
+    fps: float,
+    sound: Path | None = None,
+    times: NDArray[np.float64] | None = None,
+) -> None:
+    """Write a GIF, which has no sound, or a video; see ``write_video``."""
+    with claim_file(out):
+        if out.suffix.lower() == ".gif":
+            write_gif(out, frames, fps, times=times)
+        else:
+            write_video(out, frames, fps, sound=sound, times=times)
