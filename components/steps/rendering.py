@@ -18,7 +18,7 @@ from registry.protocols import Driver, Renders, with_defaults
 def as_renders(pipeline: Any) -> Renders | None:
     """Return a pipeline with every attribute of the protocol; None if it does not draw."""
     if has_released_methods(pipeline):
-        return ReleasedRendering(pipeline)  # type: ignore[return-value]
+        return ReleasedRendering(pipeline)
     return with_defaults(pipeline, Renders) if hasattr(pipeline, "renderer") else None
 
 

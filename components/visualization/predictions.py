@@ -96,7 +96,7 @@ def draw_dataset_frames(job: Job, name: str, frames: int = 48) -> Iterator[np.nd
     pipeline: Any = job.evaluated()
     device = next(pipeline.parameters()).device
     aspect = None  # that of the first batch: the frames of a GIF have one size
-    if isinstance(pipeline, Forecasts):
+    if isinstance(job.evaluated(), Forecasts):
         for arrays in iter_batches(dataset, range(min(4, len(dataset))), batch_size=1):
             batch: Any = to_batch(arrays, device)
             aspect = aspect or aspect_ratio(batch.size)

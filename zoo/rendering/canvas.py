@@ -122,7 +122,8 @@ class Canvas:
         self.region: Image = np.asarray(
             cv2.copyMakeBorder(picture[rows, columns], above, below, before, after, border)
         )
-        self.size, self.region_size = (picture.shape[1], picture.shape[0]), window[2:]
+        self.size: tuple[int, int] = picture.shape[1], picture.shape[0]
+        self.region_size = window[2:]
 
     def row_height(self, other: Canvas) -> int:
         """Return the height at which this picture and another are shown side by side."""

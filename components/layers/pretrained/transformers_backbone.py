@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import warnings
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from importlib.metadata import version
 from pathlib import Path
 from typing import Any
@@ -75,24 +75,33 @@ class TransformersBackbone(FeatureStages):
         self.register_load_state_dict_pre_hook(_to_network_names)
 
     def upgrade_state_dict(self, state: dict[str, Tensor], prefix: str) -> None:
-        """Give the tensors that release 0.5.0 has stored their current names, in place."""
+        """Convert tensors that another version of this library or of that has stored, in place."""
         if not (stored := _take(state, f"{prefix}network.")):
             return
         if self.normalization is not None:
             state.setdefault(f"{prefix}normalization", _as_tensor(IMAGENET_NORMALIZATION))
         own = self.network.state_dict()
+        is_whole = 2 * len(stored) > len(own)  # and not only its buffers
         if stored.keys() == own.keys():
             stored = _revert_conversion(self.network, stored)
-        elif len(stored) == len(saved := _revert_conversion(self.network, own)) and (
-            stored.keys() != saved.keys()
-        ):
-            warnings.warn(
-                f"the tensors of '{prefix}network' have the names of another version of "
-                f"transformers than {version('transformers')}. Install the version that they were "
-                "saved with; a model that is saved again from there opens in any.",
-                stacklevel=2,
-            )
+        elif is_whole and stored.keys() != _revert_conversion(self.network, own).keys():
+            try:
+                stored = _revert_conversion(self.network, self.convert(stored))
+            except ConfigError as error:
+                warnings.warn(
+                    f"transformers {version('transformers')} cannot convert '{prefix}network' "
+                    f"({error}) If it was saved with another version, install that one.",
+                    stacklevel=2,
+                )
         state |= {f"{prefix}network.{key}": value for key, value in stored.items()}
+
+    def convert(self, stored: Mapping[str, Tensor]) -> dict[str, Tensor]:
+        """Return stored tensors as the network has them; raise ConfigError if a used one lacks."""
+        config = self.network.config
+        used = dict(self.network.named_parameters()).keys() - set(self._unused)
+        with torch.random.fork_rng(devices=[]):
+            network = _create_network(config.model_type, config, stored, self.is_plain, used)
+        return dict(network.state_dict())
 
     def forward(self, image: Tensor) -> list[Tensor]:
         if self.normalization is not None:
@@ -167,8 +176,7 @@ def _to_network_names(backbone: Any, state: dict[str, Tensor], prefix: str, *_: 
     own_names = {id(tensor): key for key, tensor in own.items()}
     names = {key: own_names.get(id(t)) for key, t in _revert_conversion(network, own).items()}
     if None in names.values() and names.keys() <= stored.keys():  # tensors are split or joined
-        with torch.random.fork_rng(devices=[]):
-            stored = _create_network(prefix, network.config, stored, backbone.is_plain).state_dict()
+        stored = backbone.convert(stored)
     state |= {f"{prefix}network.{names.get(key) or key}": value for key, value in stored.items()}
 
 
@@ -197,7 +205,9 @@ def _read_config(name: str) -> Any:
     return config
 
 
-def _create_network(name: str, config: Any, weights: Any, is_plain: bool) -> Any:
+def _create_network(
+    name: str, config: Any, weights: Any, is_plain: bool, needed: Collection[str] | None = None
+) -> Any:
     import transformers
 
     classes = transformers.MODEL_MAPPING if is_plain else transformers.MODEL_FOR_BACKBONE_MAPPING
@@ -212,7 +222,8 @@ def _create_network(name: str, config: Any, weights: Any, is_plain: bool) -> Any
     except RuntimeError as error:  # a shape differs
         raise ConfigError(f"not the weights of '{name}': {format_error(error)}") from error
     # a classifier has no normalisation after each stage, which starts as the identity
-    if missing := sorted(key for key in info["missing_keys"] if "hidden_states_norms" not in key):
+    needed = needed or [key for key in network.state_dict() if "hidden_states_norms" not in key]
+    if missing := sorted(key for key in info["missing_keys"] if key in needed):
         raise ConfigError(f"not the weights of '{name}': no '{missing[0]}'.")
     network = network.float()
     # from_pretrained assigns its tensors, but only copied ones are safe from an outer init_cfg
