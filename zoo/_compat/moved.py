@@ -32,7 +32,7 @@ MOVED_MODULES = {
     "zoo.inference.animate": "zoo.rendering.animate",
     "zoo.inference.frame_names": "components.data.formats.frame_names",
     "zoo.inference.live.predictor": "zoo.inference.live",
-    "zoo.inference.track_formats": "zoo.results.track_formats",
+    "zoo.inference.track_formats": "components.data.formats.result_formats",
     "zoo.inference.tracks": "zoo.results.tracks",
     "zoo.label_free": "zoo.evaluation.label_free_scores",
     "zoo.leaderboard": "zoo.reports.leaderboard",
@@ -49,6 +49,10 @@ MOVED_MODULES = {
     "zoo.refs": "zoo.catalog.model_refs",
     "zoo.regressing": "zoo.fewshot.linear_probe",
     "zoo.reporting": "zoo.reports.html_report",
+    "zoo.results.nwb_writer": "components.data.formats.nwb",
+    "zoo.results.sleap_writer": "components.data.formats.sleap",
+    "zoo.results.track_arrays": "components.data.formats.labels",
+    "zoo.results.track_formats": "components.data.formats.result_formats",
     "zoo.saving": "zoo.models.publishing.save",
     "zoo.schema": "zoo.package.schema",
     "zoo.scoring": "zoo.evaluation.evaluate",
@@ -58,8 +62,19 @@ MOVED_MODULES = {
     "zoo.tensors": "zoo.package.safetensors_io",
     "zoo.timed_steps": "zoo.benchmark.step_server",
     "zoo.timing": "zoo.benchmark.timing",
-    "zoo.tracks": "zoo.results.track_formats",
+    "zoo.tracks": "components.data.formats.result_formats",
     "zoo.verifying": "zoo.models.verify",
+}
+
+_TRACK_FORMATS = {
+    **{
+        name: f"zoo._compat.track_writers:{name}"
+        for name in ("FORMATS", "write_tracks", "write_deeplabcut")
+    },
+    "DEEPLABCUT_SCORER": "components.data.formats.deeplabcut:DEEPLABCUT_SCORER",
+    "SCORER": "components.data.formats.labels:SCORER",
+    "TIDY_COLUMNS": "components.data.formats.csv_tables:TIDY_COLUMNS",
+    "write_doubtful": "zoo.results.output_folder:write_doubtful",
 }
 
 # old module -> old name -> "name" in the present module, or "module:name"
@@ -229,8 +244,9 @@ RENAMED = {
         "problems": "plugin_problems",
     },
     "zoo.inference.track_formats": {
+        **_TRACK_FORMATS,
         "CALIBRATED": "components.data.formats.nwb:CALIBRATED",
-        "MAX_JITTER_S": "zoo.results.nwb_writer:MAX_JITTER_S",
+        "MAX_JITTER_S": "components.data.formats.nwb:MAX_JITTER_S",
     },
     "zoo.inference.tracks": {
         "DoubtfulMoment": "registry.instances:PossibleIdSwitch",
@@ -280,6 +296,13 @@ RENAMED = {
     "zoo.refs": {"parse": "parse_reference", "is_run": "zoo.package.reader:is_run"},
     "zoo.regressing": {"Ridge": "LinearProbe"},
     "zoo.reporting": {"remarks": "diagnose"},
+    "zoo.results.nwb_writer": {"write_nwb": "zoo._compat.track_writers:write_nwb"},
+    "zoo.results.sleap_writer": {
+        "write_slp": "zoo._compat.track_writers:write_slp",
+        "write_sleap_analysis": "zoo._compat.track_writers:write_sleap_analysis",
+    },
+    "zoo.results.track_arrays": {"to_labels": "zoo._compat.track_writers:to_labels"},
+    "zoo.results.track_formats": _TRACK_FORMATS,
     "zoo.schema": {
         "LIBRARY": "LIBRARY_VERSION",
         "MAX_JSON": "zoo.package.strict_json:MAX_JSON_BYTES",
@@ -322,6 +345,7 @@ RENAMED = {
     "zoo.timed_steps": {"Steps": "StepServer", "replies": "handle_requests"},
     "zoo.timing": {"compare": "time_variants"},
     "zoo.tracks": {
+        **_TRACK_FORMATS,
         "Tracks": "zoo.results.tracks:Tracks",
         "joined": "zoo.recordings.prepared:assign_individuals",
     },

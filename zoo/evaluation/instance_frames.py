@@ -24,8 +24,7 @@ from components.data.sources.label_matching import (
     strip_suffixes,
 )
 from registry.evaluation.instance_metrics import Frame, animal_lengths, box_areas
-from zoo.results.track_arrays import to_labels
-from zoo.results.tracks import Tracks
+from zoo.results.tracks import Tracks, to_labels
 
 Poses = str | os.PathLike[str] | Labels | Annotations | Tracks | Array
 

@@ -25,8 +25,7 @@ from registry.runtime.progress import write_line
 from zoo.inference.chain.estimates import Estimates
 from zoo.recordings.frame import Array
 from zoo.recordings.recording import Recording, recording_name
-from zoo.results.track_arrays import to_labels
-from zoo.results.tracks import Tracks
+from zoo.results.tracks import Tracks, to_labels
 
 MAX_DISTANCE = 0.15  # between a given pose and the instance that it means, in sides of a crop
 SEEN_FRAMES = 5  # before and after a swap, the person has seen who is who

@@ -12,13 +12,13 @@ from pathlib import Path
 import numpy as np
 
 from components.data.formats.labels import Labels
+from components.data.formats.result_formats import FORMATS
 from registry.io.atomic import atomic_write
 from registry.io.folders import sha256
 from registry.runtime.progress import write_line
 from zoo.inference.anchors import poses_around_swaps
 from zoo.results.output_folder import OutputFolder
 from zoo.results.result_record import RECORD_SUFFIX, EarlierResult
-from zoo.results.track_formats import FORMATS
 from zoo.results.tracks import Tracks
 
 TOLERANCE_PX = 1e-3

@@ -15,6 +15,7 @@ import numpy as np
 import torch
 from numpy.typing import NDArray
 
+from components.data.formats.result_formats import FORMATS, FORMATS_WITH_TIMES, check_formats
 from components.data.store.reader import is_prepared
 from components.visualization.images import write_png
 from registry._compat.pickles import opens_old_pickles
@@ -35,7 +36,6 @@ from zoo.results.output_folder import OutputFolder, without_overlays
 from zoo.results.overlays import write_overlays
 from zoo.results.result_record import EarlierResult
 from zoo.results.summary import Summary, find_worst_region, measure_found
-from zoo.results.track_formats import FORMATS, FORMATS_WITH_TIMES, check_formats
 from zoo.results.tracks import Tracks
 
 Source = ImageLike | NDArray[Any] | torch.Tensor | Iterable[ImageLike | NDArray[Any] | torch.Tensor]
@@ -235,7 +235,7 @@ def predict_to_files(
             of an earlier result are written again.
         batch_size, smooth, min_score, fps, num_individuals, identities, regions, frames, fill_gaps,
             flow_interval: as for :func:`predict`.
-        formats: keys of `zoo.results.track_formats.FORMATS` to write beside the CSV.
+        formats: keys of `components.data.formats.result_formats.FORMATS` to write beside the CSV.
         crop: as for :func:`predict`, but the crops are kept in ``out`` and reused.
         video: also write overlays of videos and prepared sets.
         amp: autocast to bfloat16, unless the device would only emulate it.

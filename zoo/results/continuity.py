@@ -5,16 +5,14 @@ Legend: P predicted frames, S of them in which an individual is seen, N individu
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from itertools import pairwise
-from typing import TYPE_CHECKING
 
 import numpy as np
 from scipy.ndimage import median_filter
 
 from components.data.formats.labels import Array
-
-if TYPE_CHECKING:
-    from zoo.results.tracks import Tracks
+from registry.instances import PossibleIdSwitch
 
 # An animal jumps if all its points move by more than its length plus this many times the way that
 # its speed of that time explains.
@@ -23,34 +21,34 @@ NUM_SPEED_STEPS = 5  # whose median is that speed
 POINT_LENGTH = 0.1  # in sides of the frame: the length of an animal that has only one landmark
 
 
-def may_be_unrelated(tracks: Tracks) -> bool:
-    """Return whether an individual's number says nothing about who it is in the next frame."""
-    is_video = tracks.times is not None or (bool(tracks.source) and isinstance(tracks.source, str))
-    return not tracks.tracked and (tracks.xy.shape[1] > 1 or not is_video)
-
-
-def number_stretches(tracks: Tracks, max_outlier: int = 0) -> Array:
+def number_stretches(
+    xy: Array,
+    predicted: Array | slice,
+    sizes: Array | None,
+    doubtful: Sequence[PossibleIdSwitch],
+    max_outlier: int = 0,
+) -> Array:
     """Return for each predicted frame and individual (P, N) the number of its stretch.
 
     A stretch ends at a doubtful moment, at a jump, and where the size of the frames changes.
 
     Args:
-        tracks: of one recording.
+        xy, predicted, sizes, doubtful: as in ``zoo.Tracks``.
         max_outlier: a jump ends no stretch if the animal is back after so many frames or fewer,
             and was never absent meanwhile.
     """
-    frames, xy = np.arange(len(tracks.xy))[tracks.predicted], tracks.xy[tracks.predicted]
+    frames, xy = np.arange(len(xy))[predicted], xy[predicted]
     is_seen = np.isfinite(xy[..., 0]).any(axis=2)
     sightings = [np.flatnonzero(column) for column in is_seen.T]
     is_first = np.zeros(xy.shape[:2], bool)
-    if tracks.sizes is not None:
-        is_first[1:] = np.diff(tracks.sizes[frames], axis=0).any(axis=1, keepdims=True)
+    if sizes is not None:
+        is_first[1:] = np.diff(sizes[frames], axis=0).any(axis=1, keepdims=True)
     for n, rows in enumerate(sightings):
         if len(rows) > 1:
             points = xy[rows, n]
-            jumps = _find_jumps(points, rows, _measure_length(points, tracks.sizes), max_outlier)
+            jumps = _find_jumps(points, rows, _measure_length(points, sizes), max_outlier)
             is_first[rows[jumps], n] = True
-    for moment in tracks.doubtful:
+    for moment in doubtful:
         row = int(frames.searchsorted(moment.frame))
         concerned = {n: sightings[n] for n in moment.individuals if len(sightings[n])}
         # A tracker lists one frame of an encounter, though each animal returns at its own time.

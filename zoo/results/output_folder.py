@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import csv
 import tempfile
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -10,8 +11,11 @@ from itertools import accumulate, chain, count, takewhile
 from os.path import realpath  # unlike Path.resolve, it does not raise for a loop of links
 from pathlib import Path
 
+from components.data.formats.csv_tables import escape_cell, time_decimals
+from components.data.formats.deeplabcut import DEEPLABCUT_SCORER
+from components.data.formats.result_formats import FORMATS, check_formats, write_result
 from registry.errors import ConfigError
-from registry.io.atomic import find_stale_files
+from registry.io.atomic import atomic_write, find_stale_files
 from registry.io.folders import claim_file, remove_outdated, sha256
 from registry.runtime.progress import write_line
 from zoo.recordings.recording import recording_name
@@ -24,15 +28,7 @@ from zoo.results.result_record import (
     write_digests,
     write_source,
 )
-from zoo.results.track_formats import (
-    DEEPLABCUT_SCORER,
-    FORMATS,
-    check_formats,
-    write_deeplabcut,
-    write_doubtful,
-    write_tracks,
-)
-from zoo.results.tracks import Tracks
+from zoo.results.tracks import Tracks, to_labels
 
 TABLE_SUFFIX, DOUBTFUL_SUFFIX = "_landmarks.csv", "_doubtful.csv"
 DEEPLABCUT_SUFFIXES = {"dlc": ".csv", "dlc-h5": ".h5"}  # by format, which names their folder
@@ -132,7 +128,7 @@ class OutputFolder:
         if outdated and not drawn and (table := self.root / (name + TABLE_SUFFIX)).is_file():
             with tempfile.TemporaryDirectory() as temporary:
                 new = Path(temporary, "new.csv")
-                write_tracks(tracks if size_columns else replace(tracks, sizes=None), "csv", new)
+                (tracks if size_columns else replace(tracks, sizes=None)).save(new)
                 if sha256(new) == sha256(table):
                     return
         remove_outdated(self.root, {self._relative(path): None for path in outdated})
@@ -184,7 +180,7 @@ class OutputFolder:
         made = []  # the format and the path of each file
         for format_name in formats:
             path = self.reserve(f"{name}_landmarks{FORMATS[format_name][0]}")
-            write_tracks(contents.get(format_name, tracks), format_name, path)
+            write_result(to_labels(contents.get(format_name, tracks)), format_name, path)
             made.append((format_name, path))
         for format_name in formats:
             if format_name == "nwb":
@@ -243,7 +239,7 @@ class OutputFolder:
             path = self.root / file_name
             if index < tracks.xy.shape[1]:
                 paths.append(self.reserve(file_name))
-                write_tracks(tracks.individual(index), "nwb", path)
+                write_result(to_labels(tracks.individual(index)), "nwb", path)
             elif path.is_file() and realpath(path) not in self._protected:
                 path.unlink()  # an earlier result with more individuals would be read with this one
             else:
@@ -261,7 +257,25 @@ class OutputFolder:
         suffix = DEEPLABCUT_SUFFIXES[format_name]
         stem = f"{format_name}/{name}{DEEPLABCUT_SCORER}"
         path = self.reserve(f"{stem}{tracker}{suffix}")
-        write_deeplabcut(tracks, path)
+        write_result(to_labels(tracks), format_name, path, scorer=DEEPLABCUT_SCORER)
         # consumers would read it beside, or in place of, this
         self._remove_outdated(f"{stem}{other_tracker}{suffix}")
         return path
+
+
+def write_doubtful(tracks: Tracks, target: Path) -> None:
+    """Write a row per doubtful moment atomically: frame from 0, seconds, individuals from 1.
+
+    If the individuals have names, a last column gives these.
+    """
+    decimals, has_names = time_decimals(tracks.times), bool(tracks.individuals)
+    with atomic_write(target) as path, path.open("w", encoding="utf-8", newline="") as file:
+        writer = csv.writer(file)
+        writer.writerow(["frame", "time", "individuals", "reason", *["names"] * has_names])
+        for moment in tracks.doubtful:
+            time = "NaN" if tracks.times is None else f"{tracks.times[moment.frame]:.{decimals}f}"
+            individuals = " ".join(str(index + 1) for index in moment.individuals)
+            texts = [moment.reason]
+            if has_names:
+                texts.append(" and ".join(tracks.individuals[i] for i in moment.individuals))
+            writer.writerow([moment.frame, time, individuals, *map(escape_cell, texts)])

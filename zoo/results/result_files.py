@@ -9,6 +9,7 @@ from pathlib import Path
 
 import numpy as np
 
+from components.data.formats.result_formats import FORMATS, check_formats
 from registry.io.atomic import rename_with_retry
 from registry.io.folders import claim_file, sha256
 from registry.runtime.progress import write_line
@@ -17,7 +18,6 @@ from zoo.recordings.recording import VideoRecording
 from zoo.results.output_folder import TABLE_SUFFIX, OutputFolder
 from zoo.results.overlays import write_overlays
 from zoo.results.result_record import RECORD_SUFFIX, ResultRecord
-from zoo.results.track_formats import FORMATS, check_formats
 from zoo.results.tracks import Tracks
 
 

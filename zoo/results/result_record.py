@@ -23,8 +23,7 @@ import numpy as np
 from components.data.formats.npz import read_npz, write_npz
 from registry.io.atomic import atomic_write
 from registry.io.provenance import digest_files
-from zoo.results.track_arrays import to_labels
-from zoo.results.tracks import Tracks, from_labels
+from zoo.results.tracks import Tracks, from_labels, to_labels
 
 RECORD_SUFFIX = "_tracks.npz"
 DIGESTS_SUFFIX = "_results.sha256"

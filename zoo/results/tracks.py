@@ -14,16 +14,15 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components._compat.annotations import Annotations
+from components.data.formats import result_formats
 from components.data.formats.detect_format import read_labels
-from components.data.formats.labels import Labels, filled_to_dense, mean_rate, to_dense
+from components.data.formats.labels import Labels, filled_to_dense, from_dense, mean_rate, to_dense
 from components.data.formats.regions import Regions
 from registry._compat.pickles import opens_old_pickles
 from registry.errors import ConfigError
 from registry.instances import PossibleIdSwitch
-from zoo.results import track_formats
-from zoo.results.continuity import may_be_unrelated, number_stretches
+from zoo.results.continuity import number_stretches
 from zoo.results.time_axis import put_on_time_axis
-from zoo.results.track_arrays import to_labels
 
 Array = NDArray[Any]
 
@@ -120,14 +119,14 @@ class Tracks:
             ValueError: the format refers to the recording, but ``source`` is unknown.
             OSError: the file cannot be written.
         """
-        name = track_formats.infer_format(Path(path)) if format is None else format
-        track_formats.check_formats([name])
-        if name in track_formats.FORMATS_WITH_SOURCE and not self.source:
+        name = result_formats.infer_format(Path(path)) if format is None else format
+        result_formats.check_formats([name])
+        if name in result_formats.FORMATS_WITH_SOURCE and not self.source:
             raise ValueError(
                 f"the format '{name}' refers to the recording, which these tracks do not name. "
                 "Save dataclasses.replace(tracks, source='clip.mp4') instead."
             )
-        track_formats.write_tracks(self, name, Path(path))
+        result_formats.write_result(to_labels(self), name, Path(path))
 
     @staticmethod
     def load(path: str | os.PathLike[str]) -> Tracks:
@@ -246,6 +245,14 @@ class Tracks:
         )
         return replace(self, **self._map_points(swap), doubtful=doubtful)
 
+    def _may_be_unrelated(self) -> bool:
+        """Return whether an individual's number says nothing about who it is in the next frame."""
+        is_video = self.times is not None or (bool(self.source) and isinstance(self.source, str))
+        return not self.tracked and (self.xy.shape[1] > 1 or not is_video)
+
+    def _number_stretches(self, max_outlier: int = 0) -> Array:
+        return number_stretches(self.xy, self.predicted, self.sizes, self.doubtful, max_outlier)
+
     def smoothed(self, length: int) -> tuple[Tracks, float]:
         """Apply a running median over ``length`` predicted frames; gaps remain gaps.
 
@@ -256,14 +263,14 @@ class Tracks:
         Returns:
             The smoothed tracks, and the mean distance in pixels by which a point moved.
         """
-        if may_be_unrelated(self):
+        if self._may_be_unrelated():
             warnings.warn(f"{NOT_TRACKED}, so they are not smoothed.", stacklevel=2)
             return replace(self, xy=self.xy.astype(np.float32)), 0.0
         before = length // 2
         padding = [(before, length - 1 - before), (0, 0), (0, 0), (0, 0)]
         padded = np.pad(self.xy[self.predicted], padding, constant_values=np.nan)
         windows = np.lib.stride_tricks.sliding_window_view(padded, length, axis=0)
-        stretches = number_stretches(self, max_outlier=(length - 1) // 2)
+        stretches = self._number_stretches(max_outlier=(length - 1) // 2)
         around = np.lib.stride_tricks.sliding_window_view(
             np.pad(stretches, padding[:2]), length, axis=0
         )
@@ -301,10 +308,10 @@ class Tracks:
             raise ValueError(f"a gap cannot have {max_gap} frames. Give 0 or more.")
         if not self.tracked and self.xy.shape[1] > 1:
             raise ValueError(f"{NOT_TRACKED}, so they have no gaps to fill.")
-        if may_be_unrelated(self):
+        if self._may_be_unrelated():
             warnings.warn(f"{NOT_TRACKED}, so their gaps are not filled.", stacklevel=2)
             max_gap = 0
-        stretches = number_stretches(self)
+        stretches = self._number_stretches()
         xy, frames = self.xy.copy(), np.arange(len(self.xy))[self.predicted]
         filled = np.zeros(xy.shape[:3], bool) if self.filled is None else self.filled.copy()
         has_times = self.times is not None and (np.diff(self.times) > 0).all()
@@ -327,8 +334,30 @@ class Tracks:
 
     def rows(self) -> tuple[Annotations, list[int]]:
         """Return one row per frame and individual, and each row's individual, counted from 1."""
-        labels = to_labels(self, decimals=4)
+        labels = to_labels(self).with_rounded_scores()
         return Annotations.from_labels(labels), (labels.individual_ids + 1).tolist()
+
+
+def to_labels(tracks: Tracks) -> Labels:
+    """Return a row for each frame and individual."""
+    return from_dense(
+        tracks.names,
+        tracks.frames,
+        np.asarray(tracks.xy, np.float32),
+        tracks.scores,
+        tracks.sizes,
+        tracks.individuals if len(tracks.individuals) == tracks.xy.shape[1] else (),
+        tracks.filled,
+        edges=tuple(tracks.edges),
+        times=None if tracks.times is None else np.asarray(tracks.times),
+        media=tracks.source,
+        fps=tracks.fps,
+        tracked=tracks.tracked,
+        doubtful=tracks.doubtful,
+        calibrated=tracks.calibrated,
+        regions=tracks.regions,
+        predicted_frames=tracks.predicted_frames,
+    )
 
 
 def from_labels(labels: Labels) -> Tracks:

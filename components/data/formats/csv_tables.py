@@ -9,6 +9,7 @@ import re
 import unicodedata
 from collections.abc import Iterator, Sequence
 from itertools import chain
+from pathlib import Path
 from typing import Any
 
 import numpy as np
@@ -47,6 +48,7 @@ PathLike = str | os.PathLike[str]
 _DECIMAL_COMMA = re.compile(r"[-+]?\d+,\d+(e[-+]?\d+)?", re.I)
 _SAVED_NUMBER = re.compile(r"'?(\d+)(?:\.0)?")  # as text in a spreadsheet, or as a float by pandas
 FILLED = "filled"  # the title of a column of 0 and 1, or its end after the keypoint's name
+TIDY_COLUMNS = ["file", "time", "individual", "keypoint", "x", "y", "score"]
 _OPTIONAL_ROLES = ("time", "other_file", "other_frame", FILLED)
 _TEXT_ROLES = (
     "file",
@@ -412,3 +414,31 @@ def write_csv(path: PathLike, labels: Labels) -> None:
             np.bincount(labels.frame_ids, minlength=len(labels.frames)) == 0
         ):
             write_row(int(frame), -1, [""] * (len(axes) * len(labels.names) + len(flags)))
+
+
+def write_tidy_csv(path: Path, labels: Labels) -> None:
+    """Write a long table, with a row per point; ``time`` is NaN if the times are unknown."""
+    decimals = time_decimals(labels.times)
+    labels = labels.only_predicted().with_scores()
+    assert labels.scores is not None
+    names, times, filled = [*map(escape_cell, labels.names)], labels.times, labels.filled
+    individuals = [*map(escape_cell, labels.individuals), ""]
+    with path.open("w", encoding="utf-8", errors="surrogateescape", newline="") as file:
+        writer = csv.writer(file)
+        writer.writerow(TIDY_COLUMNS + [FILLED] * (filled is not None))
+        for row, (t, individual) in enumerate(zip(labels.frame_ids, labels.individual_ids)):
+            time = "NaN" if times is None else f"{times[t]:.{decimals}f}"
+            start = escape_cell(portable_name(labels.frames[int(t)])), time, individuals[individual]
+            points = zip(names, labels.xy[row].tolist(), labels.scores[row].tolist())
+            for k, (name, (x, y), score) in enumerate(points):
+                cells = [""] * 3 if math.isnan(x) else [f"{x:.3f}", f"{y:.3f}", f"{score:.4f}"]
+                if filled is not None:
+                    cells.append(str(int(filled[row, k])))
+                writer.writerow([*start, name, *cells])
+
+
+def time_decimals(times: Array | None) -> int:
+    """Return decimals of a second that resolve 1 % of the shortest frame interval; at least 4."""
+    intervals = np.diff([] if times is None else times)
+    shortest = intervals[intervals > 0].min(initial=1.0)
+    return max(4, math.ceil(2 - math.log10(shortest) - 1e-6))

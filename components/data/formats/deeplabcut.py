@@ -6,6 +6,7 @@ import csv
 import math
 import os
 import re
+import warnings
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import reduce
@@ -22,7 +23,14 @@ from components.data.formats.hdf5 import (
     open_hdf5,
     walk,
 )
-from components.data.formats.labels import Array, Labels, from_dense, to_dense
+from components.data.formats.labels import (
+    SCORER,
+    Array,
+    Labels,
+    from_dense,
+    individual_titles,
+    to_dense,
+)
 from components.data.formats.limits import (
     MAX_POINTS,
     MAX_ROWS,
@@ -51,6 +59,7 @@ from components.data.media.files import natural_sort_key
 PathLike = str | os.PathLike[str]
 
 ANNOTATE_SCORER = "annotated"  # of points.csv, whose individuals only count within each frame
+DEEPLABCUT_SCORER = f"DLC_{SCORER}"  # SimBA finds the video's name by splitting at "DLC_"
 UNIQUE = "single"  # the pseudo-individual that holds the unique body parts
 # Of pandas' layout. pandas 3.1 no longer notes it in the file, but older versions need it.
 HDF5_VERSION = "0.15.2"
@@ -329,16 +338,12 @@ def from_columns(
 def to_columns(labels: Labels, scorer: str) -> tuple[dict[str, list[str]], Array]:
     """Return the levels of DeepLabCut's columns by name, and the values (F, C) of the frames.
 
-    The level ``individuals`` exists only if there are several; numbers become ``individual1`` ...
+    The level ``individuals`` exists only if there are several.
     """
     xy, scores = to_dense(labels)
     levels = {"scorer": [scorer]}
     if xy.shape[1] > 1:
-        names = [
-            *labels.individuals,
-            *map(str, range(len(labels.individuals) + 1, xy.shape[1] + 1)),
-        ]
-        levels["individuals"] = [f"individual{n}" if n.isdecimal() else n for n in names]
+        levels["individuals"] = individual_titles(labels, xy.shape[1])
     levels |= {"bodyparts": list(labels.names), "coords": ["x", "y"]}
     if scores is not None:
         levels["coords"].append("likelihood")
@@ -365,3 +370,29 @@ def write_deeplabcut_csv(
         empty = "NaN" if numbered and t == 0 and np.isnan(row).all() else ""
         cells = [empty if math.isnan(v) else format(v, number_format) for v in row.tolist()]
         writer.writerow([t if numbered else escape_cell(labels.frames[t]), *cells])
+
+
+def write_predictions_csv(path: Path, labels: Labels, scorer: str = SCORER) -> None:
+    """Write DeepLabCut's .csv of predictions: a numbered row per frame, with likelihoods."""
+    with path.open("w", encoding="utf-8") as file:
+        write_deeplabcut_csv(file, labels.with_scores(), scorer, numbered=True)
+
+
+def write_predictions_h5(path: Path, labels: Labels, scorer: str = SCORER) -> None:
+    """Write the table of `write_predictions_csv` as DeepLabCut's .h5."""
+    import pandas
+    from tables import HDF5ExtError, open_file
+
+    levels, values = to_columns(labels.with_scores(), scorer)
+    columns = pandas.MultiIndex.from_product(levels.values(), names=list(levels))
+    table = pandas.DataFrame(values.astype(np.float64), columns=columns, copy=False)
+    with warnings.catch_warnings():
+        # pandas pickles the titles, and DeepLabCut reads no other layout
+        warnings.filterwarnings("ignore", "serializing objects with pickle")
+        try:
+            table.to_hdf(path, key="df_with_missing", format="table", mode="w")
+        except HDF5ExtError:
+            # That layout keeps the titles in an attribute of 64 KiB, too little for a crowd.
+            table.to_hdf(path, key="df_with_missing", format="fixed", mode="w")
+    with open_file(path, "a") as file:
+        file.root.df_with_missing._v_attrs.pandas_version = HDF5_VERSION

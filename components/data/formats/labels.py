@@ -13,6 +13,7 @@ import os
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
+from pathlib import Path
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -24,6 +25,7 @@ from registry.instances import PossibleIdSwitch
 
 Array = NDArray[Any]
 
+SCORER = "keypoint-zoo"  # the author of a result, in the formats that name one
 MISSING, OCCLUDED, VISIBLE = 0, 1, 2  # COCO's flags
 _PER_POINT = ("xy", "occluded", "filled", "scores")
 _PER_ROW = ("frame_ids", "individual_ids", "instance_scores", "boxes", "areas", "is_crowd")
@@ -193,6 +195,26 @@ class Labels:
         """Leave out the rows that have a box but no point; their frames stay."""
         return self if self.boxes is None else self.select(self.has_points, keep_frames=True)
 
+    def with_scores(self) -> Labels:
+        """If there are no scores, give each point 1, or 0 if it is filled."""
+        if self.scores is not None:
+            return self
+        if self.filled is not None:
+            return replace(self, scores=(~self.filled).astype(np.float32))
+        return replace(self, scores=np.broadcast_to(np.float32(1), self.xy.shape[:2]))
+
+    def with_rounded_scores(self, decimals: int = 4) -> Labels:
+        """Round the scores for a text file; NaN becomes 0."""
+        if self.scores is None:
+            return self
+        scores = np.nan_to_num(self.scores).round(decimals)
+        return replace(self, scores=scores.astype(np.float32, copy=False))
+
+    def absolute_media(self) -> list[str]:
+        """Return the absolute path of the video, or those of the images."""
+        paths = [self.media] if isinstance(self.media, str) else self.media
+        return [str(Path(path).absolute()) for path in paths]
+
     def select_keypoints(self, names: Sequence[str]) -> Labels:
         """Return the keypoints `names` in this order, without edges; unknown ones are missing."""
         columns = [self.names.index(name) if name in self.names else 0 for name in names]
@@ -316,6 +338,21 @@ def filled_to_dense(labels: Labels) -> Array | None:
         return None
     _, flags = to_dense(replace(labels, scores=labels.filled.astype(np.float32)))
     return np.asarray(flags == 1)
+
+
+def to_scored_points(labels: Labels) -> Array:
+    """Return x, y and the score of `Labels.with_scores`, (F, I, J, 3) float64; NaN if absent."""
+    xy, scores = to_dense(labels.with_scores())
+    points = np.empty((*xy.shape[:3], 3))
+    points[..., :2], points[..., 2] = xy, scores
+    points[np.isnan(xy[..., 0])] = np.nan
+    return points
+
+
+def individual_titles(labels: Labels, count: int) -> list[str]:
+    """Return the names of the I individuals of `to_dense`; numbers become ``individual1`` ..."""
+    names = [*labels.individuals, *map(str, range(len(labels.individuals) + 1, count + 1))]
+    return [f"individual{name}" if name.isdecimal() else name for name in names]
 
 
 def mean_rate(times: Array | None) -> float | None:

@@ -1,4 +1,4 @@
-"""Read SLEAP projects (.slp, .pkg.slp) and analysis files (.h5) with sleap-io."""
+"""Read and write SLEAP projects (.slp, .pkg.slp) and analysis files (.h5) with sleap-io."""
 
 from __future__ import annotations
 
@@ -12,7 +12,13 @@ from typing import Any
 import numpy as np
 
 from components.data.formats.hdf5 import check_dataset_sizes, import_extra, open_hdf5, walk
-from components.data.formats.labels import Labels, Source
+from components.data.formats.labels import (
+    Array,
+    Labels,
+    Source,
+    individual_titles,
+    to_scored_points,
+)
 from components.data.formats.limits import (
     MAX_POINTS,
     MAX_ROWS,
@@ -24,6 +30,7 @@ from components.data.formats.limits import (
 from components.data.formats.text import native_name
 from components.data.media.files import IMAGE_SUFFIXES, is_image, natural_sort_key
 from components.data.media.images import convert_exif_points
+from registry.runtime.progress import write_line
 
 PathLike = str | os.PathLike[str]
 
@@ -318,3 +325,133 @@ def read_frames(file: Path, source: Source, indices: Sequence[int]) -> Iterator[
             yield np.ascontiguousarray(
                 frame[..., :3] if frame.shape[2] > 2 else frame[..., [0] * 3]
             )
+
+
+def _is_sleap_video(path: str) -> bool:
+    from sleap_io.io.video_reading import MediaVideo
+
+    return path.lower().endswith(MediaVideo.EXTS)
+
+
+def _stored_points(labels: Labels) -> Array:
+    """Return `to_scored_points` for SLEAP, which ignores a photograph's EXIF orientation."""
+    points = to_scored_points(labels)
+    if not isinstance(labels.media, str):
+        xy = points[..., :2].astype(labels.xy.dtype)
+        points[..., :2] = convert_exif_points(xy, labels.media, to_stored=True)
+    return points
+
+
+def _sleap_template(labels: Labels, count: int, open_video: bool) -> Any:
+    """Return sleap-io's labels with the video, skeleton, ``count`` tracks and a placeholder frame.
+
+    sleap-io needs kilobytes of objects per frame. So it writes the file's structure from this
+    template, and the arrays in the file are then replaced with the real ones.
+    """
+    import sleap_io
+
+    edges = [list(edge) for edge in labels.edges]
+    skeleton = sleap_io.Skeleton(list(labels.names), edges=edges, name="landmarks")
+    paths = labels.absolute_media()
+    is_video = isinstance(labels.media, str)
+    if is_video and labels.sizes.any() and not _is_sleap_video(paths[0]):
+        # sleap-io cannot open these, or would load a whole TIFF stack to guess its axes
+        width, height = map(int, labels.sizes[0])
+        metadata = {"filename": paths[0], "shape": [len(labels.frames), height, width, 3]}
+        video = sleap_io.Video(paths[0], backend_metadata=metadata, open_backend=False)
+    else:
+        video = sleap_io.Video(paths[0] if is_video else paths, open_backend=open_video)
+    if labels.fps is not None:
+        video.fps = labels.fps
+    individuals = [sleap_io.Track(name) for name in individual_titles(labels, count)]
+    placeholder = np.ones((1, count, len(labels.names), 3))
+    return sleap_io.Labels.from_numpy(
+        placeholder, [video], [skeleton], individuals, return_confidence=True
+    )
+
+
+def _replace_dataset(file: Any, name: str, data: Array) -> None:
+    """Replace an HDF5 dataset, keeping its attributes and compression."""
+    attributes, compression = dict(file[name].attrs), file[name].compression
+    del file[name]
+    file.create_dataset(name, data=data, compression=compression).attrs.update(attributes)
+
+
+def write_slp(path: Path, labels: Labels) -> None:
+    """Write a project that holds the instances as predictions."""
+    import h5py
+    import sleap_io
+
+    if isinstance(labels.media, str) and not _is_sleap_video(labels.media):
+        write_line(
+            f"{labels.media}: SLEAP may not show the frames of this file type. Convert it to .mp4 "
+            "with all its frames, and replace the video in SLEAP."
+        )
+    points = _stored_points(labels)
+    template = _sleap_template(labels, points.shape[1], open_video=True)
+    if not labels.tracked:
+        template.tracks = []
+        for instance in template[0].instances:
+            instance.track = None
+    sleap_io.save_slp(template, str(path), verbose=False)
+    present = np.asarray(np.isfinite(points[..., 0]).any(axis=-1))
+    points = points[present].reshape(-1, 3)
+    frame_of_instance, track_of_instance = present.nonzero()
+    # The last frame is listed even if it is empty: readers take the recording's length from it.
+    frame_indices = np.union1d(frame_of_instance, len(present) - 1)
+    counts = present.sum(axis=1)[frame_indices]
+    starts = np.cumsum(counts) - counts
+    instance_ids, frame_ids = np.arange(present.sum()), np.arange(len(frame_indices))
+    tables: dict[str, dict[str, Array]] = {
+        "frames": {
+            "frame_id": frame_ids,
+            "frame_idx": frame_indices,
+            "instance_id_start": starts,
+            "instance_id_end": starts + counts,
+        },
+        "instances": {
+            "instance_id": instance_ids,
+            "frame_id": np.repeat(frame_ids, counts),
+            "track": track_of_instance if labels.tracked else np.full_like(track_of_instance, -1),
+            "point_id_start": instance_ids * len(labels.names),
+            "point_id_end": (instance_ids + 1) * len(labels.names),
+        },
+        "pred_points": {
+            "x": points[:, 0],
+            "y": points[:, 1],
+            "visible": np.isfinite(points[:, 0]),
+            "score": np.nan_to_num(points[:, 2]),
+        },
+    }
+    with h5py.File(path, "r+") as file:
+        for name, columns in tables.items():
+            num_rows = len(next(iter(columns.values())))
+            rows = np.repeat(file[name][:1], num_rows)  # other columns are as in the template
+            for column, values in columns.items():
+                rows[column] = values
+            _replace_dataset(file, name, rows)
+
+
+def write_sleap_analysis(path: Path, labels: Labels) -> None:
+    """Write the HDF5 file of arrays that SLEAP exports for analysis."""
+    import h5py
+    import sleap_io
+
+    points = _stored_points(labels)
+    template = _sleap_template(labels, points.shape[1], open_video=False)
+    # The file has room for one path, and sleap-io cannot read the list that it would write.
+    template.video.filename = labels.absolute_media()[0]
+    sleap_io.save_analysis_h5(template, str(path))
+    present = np.isfinite(points[..., 0]).any(axis=-1)
+    arrays: dict[str, Any] = {
+        "tracks": points[..., :2],
+        "point_scores": points[..., 2],
+        "track_occupancy": present.astype(np.uint8),
+        "instance_scores": np.where(present, 1.0, np.nan),
+        "tracking_scores": np.full(present.shape, np.nan),
+    }
+    with h5py.File(path, "r+") as file:
+        for name, array in arrays.items():
+            dims = json.loads(file[name].attrs["dims"])
+            axes = [("frame", "track", "node", "xy").index(dim) for dim in dims]
+            _replace_dataset(file, name, array.transpose(axes))

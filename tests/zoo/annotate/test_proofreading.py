@@ -10,6 +10,7 @@ import cv2
 import numpy as np
 import pytest
 
+from components.data.formats import result_formats
 from components.data.formats.frame_names import FrameNames
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
@@ -17,7 +18,6 @@ from registry.instances import PossibleIdSwitch
 from tests.support.browser import opened
 from zoo.annotate.proofreading import ProofreadingSession
 from zoo.cli import main, web_server
-from zoo.results import track_formats
 from zoo.results.output_folder import OutputFolder
 from zoo.results.tracks import Tracks
 
@@ -131,13 +131,13 @@ def test_an_impossible_swap(body, truth):
 
 
 def test_a_failed_write_replaces_nothing(truth, monkeypatch):
-    def fail(path, tracks):
+    def fail(path, labels):
         raise OSError("disk full")
 
     write_switched(truth, ["tidy"])
     before, session = contents(), ProofreadingSession(TABLE)
     with monkeypatch.context() as patch:
-        patch.setitem(track_formats.FORMATS, "tidy", ("_tidy.csv", fail))
+        patch.setitem(result_formats.FORMATS, "tidy", ("_tidy.csv", fail))
         with pytest.raises(OSError, match="disk full"):
             swap(session)
     assert (contents(), session.swaps) == (before, [])

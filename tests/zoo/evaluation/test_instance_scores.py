@@ -10,10 +10,10 @@ from pycocotools.coco import COCO
 from pycocotools.cocoeval import COCOeval
 
 from components.data.formats.labels import make_labels
+from components.data.formats.result_formats import FORMATS, write_result
 from zoo.cli.app import main
 from zoo.evaluation.instance_scores import score_instances
-from zoo.results.track_formats import FORMATS, write_tracks
-from zoo.results.tracks import Tracks
+from zoo.results.tracks import Tracks, to_labels
 
 NAMES = ("head", "side", "tail")
 POSE = np.array([[0.0, 1], [40, 11], [80, 61]])  # 100 px long
@@ -44,7 +44,9 @@ def write(folder, stem, xy, kind="csv", scores=None, video="clip"):
     frames = [f"{video}/{t:06d}" for t in range(len(xy))]
     source = str(folder / stem / f"{video}.mp4")
     path = folder / f"{stem}{FORMATS[kind][0]}"
-    write_tracks(Tracks(NAMES, (), frames, xy.astype(np.float32), scores, source), kind, path)
+    write_result(
+        to_labels(Tracks(NAMES, (), frames, xy.astype(np.float32), scores, source)), kind, path
+    )
     return path
 
 

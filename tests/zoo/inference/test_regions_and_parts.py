@@ -12,6 +12,7 @@ import pytest
 
 import zoo
 from components.data.formats.detect_format import read_labels
+from components.data.formats.result_formats import FORMATS
 from components.data.media.video import VideoReader
 from components.data.media.video_writer import write_video
 from components.data.store.reader import FrameStore
@@ -20,7 +21,6 @@ from zoo.annotate.proofreading import ProofreadingSession
 from zoo.cli import main
 from zoo.inference.chain.loop import Chain
 from zoo.results.result_files import ResultFiles
-from zoo.results.track_formats import FORMATS
 
 LENGTH, SIZE = 40, (400, 240)
 RIG = """\

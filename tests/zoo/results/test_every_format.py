@@ -11,6 +11,7 @@ import pytest
 import zoo
 from components.data.formats import limits, spreadsheet
 from components.data.formats.detect_format import read_labels
+from components.data.formats.result_formats import FORMATS
 from components.data.media.video_writer import write_video
 from components.data.store.reader import FrameStore
 from tests.support.cases import for_each
@@ -19,7 +20,6 @@ from zoo.cli import main
 from zoo.fewshot.label_table import from_normalized, labelled_instances, open_labelled
 from zoo.inference.anchors import read_identities, select_recording
 from zoo.recordings.recording import VideoRecording
-from zoo.results.track_formats import FORMATS
 
 KEYPOINTS = ["nose", "Rücken", "left ear", "tail_x", "=paw", "a,b"]
 INDIVIDUALS = ["ann", "bob 2", "bob 10", "émil"]  # in natural order

@@ -10,17 +10,17 @@ import numpy as np
 import pytest
 
 from components.data.formats.frame_names import FrameNames
+from components.data.formats.result_formats import FORMATS, write_result
 from components.data.media.video_writer import write_video
 from registry.instances import PossibleIdSwitch
 from tests.support.tiny.tracks import make_tracks
 from zoo.results.output_folder import OutputFolder
-from zoo.results.track_formats import FORMATS, write_tracks
-from zoo.results.tracks import Tracks
+from zoo.results.tracks import Tracks, to_labels
 
 
 def write_file(folder, name, tracks):
     file = folder / f"clip_landmarks{FORMATS[name][0]}"
-    write_tracks(tracks, name, file)
+    write_result(to_labels(tracks), name, file)
     assert [path.name for path in folder.iterdir()] == [file.name]
     return file
 
@@ -263,12 +263,12 @@ def test_writers_hold_no_objects_per_point(name, tmp_path):
         tracks = Tracks(list("abcdefgh"), [], FrameNames("clip", num_frames), xy, None, "clip.mp4")
         tracemalloc.start()
         try:
-            write_tracks(tracks, name, tmp_path / "file")
+            write_result(to_labels(tracks), name, tmp_path / "file")
             return tracemalloc.get_traced_memory()[1]
         finally:
             tracemalloc.stop()
 
-    write_tracks(make_tracks(), name, tmp_path / "file")  # imports
+    write_result(to_labels(make_tracks()), name, tmp_path / "file")  # imports
     assert (peak_bytes(1100) - peak_bytes(100)) / (1000 * 8) < 100
 
 
@@ -299,7 +299,7 @@ def test_slp_describes_a_video_that_sleap_cannot_open(tmp_path, capsys):
     source = str(tmp_path / "clip.MTS")
     write_video(source, np.zeros((2, 48, 64, 3), np.uint8), 30)
     tracks = Tracks(["nose"], [], FrameNames("clip", 2), xy, None, source, sizes, fps=30)
-    write_tracks(tracks, "slp", tmp_path / "clip.slp")
+    write_result(to_labels(tracks), "slp", tmp_path / "clip.slp")
     video = sleap_io.load_slp(tmp_path / "clip.slp").video
     assert (video.filename, tuple(video.shape)) == (source, (2, 48, 64, 3))
     assert "Convert it to .mp4" in capsys.readouterr().err
