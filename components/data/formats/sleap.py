@@ -206,17 +206,17 @@ def _select(frame: Any, predictions: bool) -> list[Any]:
     ]
 
 
-def _convert(
-    labels: Any, path: PathLike, predictions: bool | None, is_analysis: bool, length: int
-) -> Labels:
-    frames, notes = labels.labeled_frames, []
+def _select_frames(
+    frames: list[Any], path: PathLike, predictions: bool | None
+) -> tuple[list[tuple[Any, list[Any]]], list[str]]:
+    """Return the frames to read, each with its instances, and notes on that choice."""
+    notes = []
     has_labels = any(not i.is_empty for frame in frames for i in frame.user_instances)
     use_predictions = not has_labels if predictions is None else predictions
     selected = [(f, [i for i in _select(f, use_predictions) if not i.is_empty]) for f in frames]
     selected = [(f, each) for f, each in selected if each or getattr(f, "is_negative", False)]
-    instances = [instance for _, each in selected for instance in each]
     unused = sum(len(_select(f, True)) - len(_select(f, use_predictions)) for f in frames)
-    if unused and not instances:
+    if unused and not any(each for _, each in selected):
         raise ValueError(f"'{path}' has predictions only: set predictions=true to use them.")
     if unused:
         notes.append(
@@ -226,21 +226,51 @@ def _convert(
         notes.append(f"'{path}' has no manual labels, so its predictions are used.")
     elif has_labels and predictions:
         notes.append(f"'{path}' has manual labels, which are taken with its predictions.")
+    return selected, notes
 
+
+def _merge_skeletons(
+    skeletons: list[Any], instances: list[Any]
+) -> tuple[list[str], dict[int, list[int]], list[tuple[int, int]]]:
+    """Return the keypoints in use, their columns by the id of each skeleton, and the edges."""
     used = {id(instance.skeleton) for instance in instances}
-    skeletons = [skeleton for skeleton in labels.skeletons if id(skeleton) in used or not used]
+    skeletons = [skeleton for skeleton in skeletons if id(skeleton) in used or not used]
     names = list(dict.fromkeys(name for skeleton in skeletons for name in skeleton.node_names))
-    check_shape(path, len(instances), len(names))
     columns = {id(s): [names.index(name) for name in s.node_names] for s in skeletons}
     edges = [(columns[id(s)][a], columns[id(s)][b]) for s in skeletons for a, b in s.edge_inds]
+    return names, columns, [(int(a), int(b)) for a, b in dict.fromkeys(edges)]
 
+
+def _read_points(
+    selected: list[tuple[Any, list[Any]]], columns: dict[int, list[int]], shape: tuple[int, int]
+) -> tuple[Array, Array | None]:
+    """Return xy (N, J, 2) of the selected instances, and scores (N, J) if any is a prediction."""
+    xy, scores = np.full((*shape, 2), np.nan, np.float32), np.full(shape, np.nan, np.float32)
+    for row, (frame, instance) in enumerate((f, i) for f, each in selected for i in each):
+        # labels of a virtually cropped video count from the corner of the crop
+        offset = frame.video.backend_metadata.get("crop", (0, 0))[:2]
+        xy[row, columns[id(instance.skeleton)]] = instance.numpy() + offset
+        if "score" in instance.points.dtype.names:
+            scores[row, columns[id(instance.skeleton)]] = instance.points["score"]
+    is_scored = np.isfinite(scores).any(axis=1)
+    scores[~is_scored] = 1  # a person's instance among predictions
+    scores[~np.isfinite(xy[..., 0])] = np.nan
+    return xy, scores if is_scored.any() else None
+
+
+def _convert(
+    labels: Any, path: PathLike, predictions: bool | None, is_analysis: bool, length: int
+) -> Labels:
+    selected, notes = _select_frames(labels.labeled_frames, path, predictions)
+    instances = [instance for _, each in selected for instance in each]
+    names, columns, edges = _merge_skeletons(labels.skeletons, instances)
+    check_shape(path, len(instances), len(names))
     sources: dict[Source, int] = {}
     for video in labels.videos:  # unlabelled videos too: they rule out their namesakes
         if video.filename != []:
             sources.setdefault(_locate_frame(video, 0, is_analysis)[0], len(sources))
     tracks = {name: k for k, name in enumerate(dict.fromkeys(str(t.name) for t in labels.tracks))}
-    xy = np.full((len(instances), len(names), 2), np.nan, np.float32)
-    scores = np.full(xy.shape[:2], np.nan, np.float32)
+    xy, scores = _read_points(selected, columns, (len(instances), len(names)))
     places: dict[tuple[int, str], tuple[int, int]] = {}  # the index and position of each frame
     rows: list[tuple[int, int]] = []  # frame and individual
     for frame, each in selected:
@@ -254,40 +284,31 @@ def _convert(
         file = f"{source.path}/{name}"
         key = sources.setdefault(source, len(sources)), name if is_analysis else file
         index, start = places.setdefault(key, (len(places), frame.frame_idx))[0], len(rows)
-        # labels of a virtually cropped video count from the corner of the crop
-        offset = frame.video.backend_metadata.get("crop", (0, 0))[:2]
-        for row, instance in enumerate(each, start):
-            xy[row, columns[id(instance.skeleton)]] = instance.numpy() + offset
-            if "score" in instance.points.dtype.names:
-                scores[row, columns[id(instance.skeleton)]] = instance.points["score"]
+        for instance in each:
             track = -1 if instance.track is None else tracks[str(instance.track.name)]
             rows.append((index, -1 if (index, track) in rows[start:] else track))
         if source.is_folder and not source.container:
             points = xy[None, start : len(rows)]
             points[:] = convert_exif_points(points, [file], to_stored=False)
 
-    is_finite, is_scored = np.isfinite(xy), np.isfinite(scores).any(axis=1)
     frame_ids, individual_ids = np.array(rows, int).reshape(-1, 2).T
-    for row, column in np.argwhere(is_finite[..., 0] != is_finite[..., 1])[:1].tolist():
+    for row, column in np.argwhere(np.isfinite(xy[..., 0]) != np.isfinite(xy[..., 1]))[:1].tolist():
         raise ValueError(
             f"'{path}': {names[column]!r} has only one of x and y in "
             f"'{list(places)[frame_ids[row]][1]}'. Place it again, or hide it."
         )
-    scores[~is_scored] = 1  # a person's instance among predictions
-    scores[~is_finite[..., 0]] = np.nan
     # The last frame of a result is listed even if it is empty.
-    if len(labels.videos) == 1:
-        length = max([length, *(int(frame.frame_idx) + 1 for frame in frames)])
-    video = labels.videos[0] if len(labels.videos) == 1 else None
+    if (video := labels.videos[0] if len(labels.videos) == 1 else None) is not None:
+        length = max([length, *(int(frame.frame_idx) + 1 for frame in labels.labeled_frames)])
     return Labels(
         names=tuple(names),
-        edges=tuple((int(a), int(b)) for a, b in dict.fromkeys(edges)),
+        edges=tuple(edges),
         frames=tuple(name for _, name in places),
         individuals=tuple(tracks),
         frame_ids=frame_ids,
         individual_ids=individual_ids,
         xy=xy,
-        scores=scores if is_scored.any() else None,
+        scores=scores,
         sizes=np.zeros((len(places), 2), int),
         places=np.array([(s, t) for (s, _), (_, t) in places.items()], int).reshape(-1, 2),
         sources=tuple(source._replace(length=length) for source in sources),
@@ -377,6 +398,40 @@ def _replace_dataset(file: Any, name: str, data: Array) -> None:
     file.create_dataset(name, data=data, compression=compression).attrs.update(attributes)
 
 
+def _slp_tables(points: Array, tracked: bool) -> dict[str, dict[str, Array]]:
+    """Return the columns of a project's tables for x, y and score (F, I, J, 3)."""
+    num_keypoints = points.shape[2]
+    present = np.asarray(np.isfinite(points[..., 0]).any(axis=-1))
+    points = points[present].reshape(-1, 3)
+    frame_of_instance, track_of_instance = present.nonzero()
+    # The last frame is listed even if it is empty: readers take the recording's length from it.
+    frame_indices = np.union1d(frame_of_instance, len(present) - 1)
+    counts = present.sum(axis=1)[frame_indices]
+    starts = np.cumsum(counts) - counts
+    instance_ids, frame_ids = np.arange(present.sum()), np.arange(len(frame_indices))
+    return {
+        "frames": {
+            "frame_id": frame_ids,
+            "frame_idx": frame_indices,
+            "instance_id_start": starts,
+            "instance_id_end": starts + counts,
+        },
+        "instances": {
+            "instance_id": instance_ids,
+            "frame_id": np.repeat(frame_ids, counts),
+            "track": track_of_instance if tracked else np.full_like(track_of_instance, -1),
+            "point_id_start": instance_ids * num_keypoints,
+            "point_id_end": (instance_ids + 1) * num_keypoints,
+        },
+        "pred_points": {
+            "x": points[:, 0],
+            "y": points[:, 1],
+            "visible": np.isfinite(points[:, 0]),
+            "score": np.nan_to_num(points[:, 2]),
+        },
+    }
+
+
 def write_slp(path: Path, labels: Labels) -> None:
     """Write a project that holds the instances as predictions."""
     import h5py
@@ -394,37 +449,8 @@ def write_slp(path: Path, labels: Labels) -> None:
         for instance in template[0].instances:
             instance.track = None
     sleap_io.save_slp(template, str(path), verbose=False)
-    present = np.asarray(np.isfinite(points[..., 0]).any(axis=-1))
-    points = points[present].reshape(-1, 3)
-    frame_of_instance, track_of_instance = present.nonzero()
-    # The last frame is listed even if it is empty: readers take the recording's length from it.
-    frame_indices = np.union1d(frame_of_instance, len(present) - 1)
-    counts = present.sum(axis=1)[frame_indices]
-    starts = np.cumsum(counts) - counts
-    instance_ids, frame_ids = np.arange(present.sum()), np.arange(len(frame_indices))
-    tables: dict[str, dict[str, Array]] = {
-        "frames": {
-            "frame_id": frame_ids,
-            "frame_idx": frame_indices,
-            "instance_id_start": starts,
-            "instance_id_end": starts + counts,
-        },
-        "instances": {
-            "instance_id": instance_ids,
-            "frame_id": np.repeat(frame_ids, counts),
-            "track": track_of_instance if labels.tracked else np.full_like(track_of_instance, -1),
-            "point_id_start": instance_ids * len(labels.names),
-            "point_id_end": (instance_ids + 1) * len(labels.names),
-        },
-        "pred_points": {
-            "x": points[:, 0],
-            "y": points[:, 1],
-            "visible": np.isfinite(points[:, 0]),
-            "score": np.nan_to_num(points[:, 2]),
-        },
-    }
     with h5py.File(path, "r+") as file:
-        for name, columns in tables.items():
+        for name, columns in _slp_tables(points, labels.tracked).items():
             num_rows = len(next(iter(columns.values())))
             rows = np.repeat(file[name][:1], num_rows)  # other columns are as in the template
             for column, values in columns.items():

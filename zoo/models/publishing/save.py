@@ -23,9 +23,14 @@ from zoo.catalog.model_refs import Access
 from zoo.errors import IntegrityError, PublishRefusedError, WeightsMismatchError
 from zoo.models.architecture import build_architecture, get_architecture
 from zoo.models.load import load_package
-from zoo.models.publishing import metadata as metadata_module
 from zoo.models.publishing import model_card
 from zoo.models.publishing.backbones import find_references
+from zoo.models.publishing.metadata import (
+    describe_coordinates,
+    describe_model,
+    find_plugins,
+    pretrained_backbones,
+)
 from zoo.package import reader as package_reader
 from zoo.package import schema, strict_json
 from zoo.package import writer as package_writer
@@ -98,35 +103,10 @@ def save(
     )
     state = _export_state_dict(model.state_dict(), expected, dtype, name, referenced)
     stored = {key: value for key, value in state.items() if key not in referenced}
-    float_dtypes = {
-        str(v.dtype).removeprefix("torch.") for v in stored.values() if v.is_floating_point()
-    }
     rebuilt.load_state_dict(state)
     rebuilt = to_channels_last(rebuilt.eval())
     golden, landmarks, flops = compute_golden(rebuilt, preprocess)
-    original = copy.deepcopy(model).cpu().float().eval()
-    original.load_state_dict(state, strict=False)  # rounded, as they are stored
-    problem = (
-        f"'{name}': rebuilt from its config, the model computes something else (give the cfg "
-        "that it was built with)"
-    )
-    original = to_channels_last(original)
-    _check_outputs(original, golden, TOLERANCE, problem)
-    parameter_counts = {key: parameter.numel() for key, parameter in rebuilt.named_parameters()}
-    args = architecture["args"].items()
-    parts = {role: node for role, node in args if is_component(node)}
-
-    def describe_part(role: str, node: Mapping[str, Any]) -> dict[str, Any]:
-        count = sum(n for key, n in parameter_counts.items() if key.startswith(f"{role}."))
-        return {"type": node["type"], "prefix": f"{role}.", "parameters": count}
-
-    weights_info = {
-        "role": "inference",
-        "tensors": len(stored),
-        "parameters": sum(n for key, n in parameter_counts.items() if key not in referenced),
-        "dtype": "+".join(sorted(float_dtypes)),
-        "flops": flops,
-    }
+    _check_rebuilt(model, state, golden, name)
     config = {
         "format": schema.FORMAT,
         "format_version": schema.BACKBONES_FORMAT_VERSION if references else schema.FORMAT_VERSION,
@@ -134,14 +114,12 @@ def save(
         "name": name,
         "task": model.task,
         "architecture": architecture,
-        "components": {role: describe_part(role, node) for role, node in parts.items()},
-        "plugins": metadata_module.find_plugins(
-            {**architecture["args"], "type": architecture["type"]}
-        ),
+        "components": _describe_components(rebuilt, architecture),
+        "plugins": find_plugins({**architecture["args"], "type": architecture["type"]}),
         "preprocess": preprocess,
         "keypoints": keypoints,
-        "coordinates": metadata_module.describe_coordinates(landmarks),
-        "weights": {"model.safetensors": weights_info},
+        "coordinates": describe_coordinates(landmarks),
+        "weights": {"model.safetensors": _describe_weights(rebuilt, stored, referenced, flops)},
         **({"backbones": [asdict(reference) for reference in references]} if references else {}),
         "training": {
             **_describe_backbones(model, cfg),
@@ -149,16 +127,64 @@ def save(
             "library": schema.LIBRARY_VERSION,
         },
     }
+    ood_detector = ood_detector or getattr(model, "ood_detector", None)
+    if ood_detector is not None:
+        config["usual"] = asdict(ood_detector)
+    files = _document_files(config, evaluation, images or {}, dest, license, notes, repo_id)
+    metadata = {"config_sha256": hashlib.sha256(files["config.json"]).hexdigest()}
+    files["model.safetensors"] = to_bytes(stored, metadata)
+    files["golden.safetensors"] = to_bytes(golden, {"tolerance": str(TOLERANCE)})
+    if license_text:
+        files["LICENSE"] = license_text.encode()
+    _check_round_trip(files, name, getattr(model, "cache_dir", None))
+    package_writer.write_package(dest, files, overwrite=overwrite)
+    return dest
+
+
+def _describe_components(model: nn.Module, architecture: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the type, state-dict prefix and number of parameters of each part."""
+    sizes = {key: parameter.numel() for key, parameter in model.named_parameters()}
+    return {
+        role: {
+            "type": node["type"],
+            "prefix": f"{role}.",
+            "parameters": sum(n for key, n in sizes.items() if key.startswith(f"{role}.")),
+        }
+        for role, node in architecture["args"].items()
+        if is_component(node)
+    }
+
+
+def _describe_weights(
+    model: nn.Module, stored: Mapping[str, Tensor], referenced: Collection[str], flops: int | None
+) -> dict[str, Any]:
+    """Return what config.json says about the file of weights."""
+    dtypes = {str(v.dtype).removeprefix("torch.") for v in stored.values() if v.is_floating_point()}
+    return {
+        "role": "inference",
+        "tensors": len(stored),
+        "parameters": sum(p.numel() for k, p in model.named_parameters() if k not in referenced),
+        "dtype": "+".join(sorted(dtypes)),
+        "flops": flops,
+    }
+
+
+def _document_files(
+    config: dict[str, Any],
+    evaluation: Sequence[Mapping[str, Any]],
+    images: Mapping[str, bytes],
+    dest: Path,
+    license: str,
+    notes: str,
+    repo_id: str | None,
+) -> dict[str, bytes]:
+    """Return the JSON files, the card and its images; without notes, those in ``dest`` stay."""
     evaluation_json = {
         "format_version": schema.FORMAT_VERSION,
         "results": [dict(row) for row in evaluation],
     }
-    schema.check_evaluation(json.loads(json.dumps(evaluation_json)), f"'{name}'")
-    ood_detector = ood_detector or getattr(model, "ood_detector", None)
-    if ood_detector is not None:
-        config["usual"] = asdict(ood_detector)
-    config_json = strict_json.pretty_json(config)
-    assets = {f"assets/{file}": data for file, data in (images or {}).items()}
+    schema.check_evaluation(json.loads(json.dumps(evaluation_json)), f"'{config['name']}'")
+    assets = {f"assets/{file}": data for file, data in images.items()}
     old_card = dest / "README.md"
     if old_card.is_file() and not notes:
         notes = model_card.get_user_notes(old_card.read_text("utf-8", "replace"))
@@ -171,20 +197,25 @@ def save(
         images=sorted(assets),
         folder=dest,
     )
-    metadata = {"config_sha256": hashlib.sha256(config_json).hexdigest()}
-    files = {
-        "config.json": config_json,
+    return {
+        "config.json": strict_json.pretty_json(config),
         "evaluation.json": strict_json.pretty_json(evaluation_json),
         "README.md": card.encode(),
-        "model.safetensors": to_bytes(stored, metadata),
-        "golden.safetensors": to_bytes(golden, {"tolerance": str(TOLERANCE)}),
         **assets,
     }
-    if license_text:
-        files["LICENSE"] = license_text.encode()
-    _check_round_trip(files, name, getattr(model, "cache_dir", None))
-    package_writer.write_package(dest, files, overwrite=overwrite)
-    return dest
+
+
+def _check_rebuilt(
+    model: nn.Module, state: Mapping[str, Tensor], golden: Mapping[str, Tensor], name: str
+) -> None:
+    """Check that the model computes the golden outputs of the one that its config builds."""
+    original = copy.deepcopy(model).cpu().float().eval()
+    original.load_state_dict(state, strict=False)  # rounded, as they are stored
+    problem = (
+        f"'{name}': rebuilt from its config, the model computes something else (give the cfg "
+        "that it was built with)"
+    )
+    _check_outputs(to_channels_last(original), golden, TOLERANCE, problem)
 
 
 def _check_outputs(
@@ -215,7 +246,7 @@ def _describe_model(
 ) -> tuple[dict[str, Any], dict[str, Any], dict[str, Any]]:
     """Return architecture, preprocess and keypoints."""
     if cfg is not None:
-        return get_architecture(cfg), *metadata_module.describe_model(cast(Pipeline, model), cfg)
+        return get_architecture(cfg), *describe_model(cast(Pipeline, model), cfg)
     package = getattr(model, "package", None)
     if package is None:
         raise PublishRefusedError(
@@ -227,7 +258,7 @@ def _describe_model(
 
 def _describe_backbones(model: nn.Module, cfg: Mapping[str, Any] | None) -> dict[str, Any]:
     """Return the ``pretrained`` entry of ``training``; nothing for a model trained from scratch."""
-    backbones = metadata_module.pretrained_backbones(cfg) if cfg is not None else []
+    backbones = pretrained_backbones(cfg) if cfg is not None else []
     # the architecture of a loaded package says weights="random", whatever it started from
     if not backbones and (package := getattr(model, "package", None)) is not None:
         backbones = package.config["training"].get("pretrained")
