@@ -107,6 +107,12 @@ def test_rows_import_only_from_earlier_rows(package):
                 assert row(parts) <= row(file.split("/")), f"{file} imports {module}"
 
 
+def test_loading_a_model_does_not_depend_on_publishing():
+    for file, tree in FILES.items():
+        if file.startswith("zoo/models/") and "/publishing/" not in file:
+            assert not [m for m in imports(tree) if m.startswith("zoo.models.publishing")], file
+
+
 def test_components_of_one_role_do_not_import_another_role():
     # parts are put together by configs; what several need lies in these
     shared = {"ops", "layers", "steps", "data", "visualization", "baselines", "_compat"}

@@ -129,22 +129,24 @@ PACKAGES = ("registry", "components", "zoo", "tools")
 
 
 def imported(tree, name, files):
-    """Return our files that a file imports anywhere in it, except for type checkers alone."""
-    found = set()
+    """Return our files that a file imports: also in a function, for type checkers or by a string.
 
-    def visit(node):
-        if isinstance(node, ast.If) and ast.unparse(node.test) == "TYPE_CHECKING":
-            return
+    A formatted string stands for every module that begins as it does. The tables of old names are
+    data, so their lookups do not count.
+    """
+    found = set()
+    for node in ast.walk(tree):
         if isinstance(node, ast.Import):
             found.update(alias.name for alias in node.names)
         elif isinstance(node, ast.ImportFrom):
             for alias in node.names:  # from zoo import errors: the file, not the package
                 inner = f"{node.module}.{alias.name}"
                 found.add(inner if inner in files else node.module)
-        for child in ast.iter_child_nodes(node):
-            visit(child)
-
-    visit(tree)
+        elif isinstance(node, ast.Call) and ast.unparse(node.func).endswith("import_module"):
+            if isinstance(text := node.args[0], ast.Constant):
+                found.add(text.value)
+            elif isinstance(text, ast.JoinedStr) and isinstance(text.values[0], ast.Constant):
+                found.update(file for file in files if file.startswith(text.values[0].value))
     return {module for module in found if module in files and module != name}
 
 
@@ -180,6 +182,16 @@ def test_no_files_import_each_other_in_a_circle():
     assert "zoo.catalog.index" in graph["zoo.catalog.model_refs"]  # it does see imports
     assert "zoo.hub.download" in graph["zoo.models.locate"]  # inside functions, too
     assert cycles(graph) == set()
+
+
+def test_every_kind_of_import_counts():
+    source = (
+        "if TYPE_CHECKING:\n    from zoo.a import A\n"
+        "def f(name):\n    import zoo.b\n    from zoo import c\n"
+        "    importlib.import_module('zoo.d')\n    import_module(f'zoo.e.{name}')\n"
+    )
+    used = {"zoo.a", "zoo.b", "zoo.c", "zoo.d", "zoo.e.one", "zoo.e.two"}
+    assert imported(ast.parse(source), "zoo.x", {*used, "zoo", "zoo.x", "zoo.unused"}) == used
 
 
 def test_a_circle_is_found():

@@ -19,7 +19,7 @@ MOVED_MODULES = {
     "zoo.comparing": "zoo.training.sweep",
     "zoo.comparison": "zoo.reports.result_tables",
     "zoo.convert.official": "zoo.convert.torch_checkpoint",
-    "zoo.describe": "zoo.models.publishing.metadata",
+    "zoo.describe": "zoo.models.metadata",
     "zoo.editing": "zoo.rendering.edit_pose",
     "zoo.experiments": "zoo.evaluation",
     "zoo.experiments.evaluate": "zoo.evaluation.evaluate",
@@ -38,6 +38,7 @@ MOVED_MODULES = {
     "zoo.leaderboard": "zoo.reports.leaderboard",
     "zoo.listing": "zoo.models.listing",
     "zoo.model": "zoo.models.load",
+    "zoo.models.publishing.metadata": "zoo.models.metadata",
     "zoo.naming": "zoo.fewshot.fit",
     "zoo.other_frames": "zoo.evaluation.external_frames",
     "zoo.package": "zoo.package.reader",
@@ -269,6 +270,7 @@ RENAMED = {
         "Run": "zoo.models.runs:Run",
         "open_run": "zoo.models.runs:open_run",
     },
+    "zoo.models.preprocess": {"to_model_input": "zoo.models.model:to_model_input"},
     "zoo.naming": {
         "CONFIG": "zoo.fewshot.recipe:PIXEL_CONFIG",
         "Named": "FitResult",
@@ -291,7 +293,7 @@ RENAMED = {
     "zoo.preprocess": {
         "Prepared": "PreprocessedImages",
         "Predict": "zoo._compat.predict_class:Predict",
-        "images_of": "to_model_input",
+        "images_of": "zoo.models.model:to_model_input",
     },
     "zoo.refs": {"parse": "parse_reference", "is_run": "zoo.package.reader:is_run"},
     "zoo.regressing": {"Ridge": "LinearProbe"},

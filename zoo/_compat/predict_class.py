@@ -8,7 +8,7 @@ from torch import Tensor
 
 from registry.data.loader import evenly_spaced
 from registry.data.out_of_distribution import NUM_CHECKED_IMAGES, warn_out_of_distribution
-from zoo.models.preprocess import to_model_input
+from zoo.models.model import to_model_input
 
 
 class Predict:

@@ -132,7 +132,7 @@ def _build_with_weights(
     """Return the config's model, without training-only parts, with strictly loaded weights."""
     from registry.build import build_model, resolve
     from registry.io import checkpoint
-    from zoo.models.publishing import metadata
+    from zoo.models import metadata
 
     training_only = metadata.training_only_arguments(resolve(cfg["model"]["type"], "model"))
     weights = {

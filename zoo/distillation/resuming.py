@@ -12,7 +12,7 @@ from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets
 from registry.io import checkpoint, provenance
 from registry.training.work_dir import digest_training_data
-from zoo.models.publishing.metadata import inference_config
+from zoo.models.metadata import inference_config
 from zoo.moved_projects import PATH_KEYS, SPLITS
 
 

@@ -28,7 +28,7 @@ from zoo.errors import (
     UnknownEntryError,
     WeightsMismatchError,
 )
-from zoo.models.publishing import metadata
+from zoo.models import metadata
 
 DISTRIBUTION_PATTERN = r"[A-Za-z0-9][A-Za-z0-9._-]{0,60}"
 MODEL_ROLES = (  # the only roles whose components a package may name

@@ -22,11 +22,11 @@ from registry.thresholds import THRESHOLDS_KEY, spell_out_thresholds
 from zoo.catalog.entry import Entry
 from zoo.catalog.model_refs import Access, parse_reference
 from zoo.errors import IntegrityError, UnknownEntryError
+from zoo.models import metadata
 from zoo.models.architecture import apply_overrides, build_architecture, get_architecture
 from zoo.models.locate import entry_from_package, locate, resolve_reference
 from zoo.models.model import Model
 from zoo.models.preprocess import Preprocess
-from zoo.models.publishing import metadata
 from zoo.models.resource_limits import ResourceLimits
 from zoo.models.runs import open_run
 from zoo.models.weights import drop_training_only, load_weights, read_backbones

@@ -24,7 +24,7 @@ from registry.data.out_of_distribution import (
 from registry.protocols import TopDownModel, with_defaults
 from zoo._compat.top_down import undeclared_members
 from zoo.catalog.entry import Entry
-from zoo.models.preprocess import Images, Preprocess, PreprocessedImages, to_model_input
+from zoo.models.preprocess import Images, Preprocess, PreprocessedImages
 from zoo.package.reader import Package
 
 MAX_CROP_ASPECT = 1.2  # of the longer side of a crop to its shorter one
@@ -145,6 +145,13 @@ class Model(nn.Module):
     def __setstate__(self, state: dict[str, Any]) -> None:
         super().__setstate__(state)  # type: ignore[no-untyped-call]
         with_defaults(self, TopDownModel)  # an earlier release may have pickled it
+
+
+def to_model_input(model: Model, images: Images | PreprocessedImages | Tensor) -> Tensor:
+    """Return `Preprocess.to_batch` of a model that has ``preprocess``, on its device and dtype."""
+    assert model.preprocess is not None
+    parameter: Tensor = next(model.parameters())
+    return model.preprocess.to_batch(images).to(parameter.device, parameter.dtype)
 
 
 def _warn_unless_crops(model: Model, images: Any, outputs: Outputs) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import numpy as np
 import torch
@@ -17,9 +17,7 @@ from torch.nn.functional import interpolate
 from components.data.media.images import read_image
 from components.data.media.resize import check_crop, fit_image, to_pixels
 from registry.contract import summarize_fields
-
-if TYPE_CHECKING:
-    from zoo.models.model import Model
+from zoo._compat.import_paths import keep_old_names
 
 ImageLike = str | os.PathLike[str] | Image.Image | NDArray[np.uint8]
 Images = ImageLike | Iterable[ImageLike]
@@ -101,37 +99,26 @@ class Preprocess:
         check_crop(self.crop, (image.shape[1], image.shape[0]), "the model's preprocess.crop")
         return fit_image(image, self.image_size, self.fit, self.crop)
 
+    def to_batch(self, images: Images | PreprocessedImages | Tensor) -> Tensor:
+        """Convert anything that :meth:`zoo.Model.predict` accepts to a batch of this size.
 
-def to_model_input(model: Model, images: Images | PreprocessedImages | Tensor) -> Tensor:
-    """Convert anything that :meth:`zoo.Model.predict` accepts to a batch for the network.
+        Shapes:
+            N images, or (N, 3, H, W) in [0, 1] -> (N, 3, S, S)
 
-    Args:
-        model: must have ``preprocess``.
-        images: the input.
-
-    Shapes:
-        N images, or (N, 3, H, W) in [0, 1] -> (N, 3, S, S) of the model's device and dtype
-
-    Raises:
-        ValueError, OSError: the input is of another type, shape or range.
-    """
-    parameter: Tensor = next(model.parameters())
-    assert model.preprocess is not None
-    size = model.preprocess.image_size
-    if isinstance(images, Tensor):
+        Raises:
+            ValueError, OSError: the input is of another type, shape or range.
+        """
+        size = self.image_size
+        if not isinstance(images, Tensor):
+            batch = (images if isinstance(images, PreprocessedImages) else self(images)).images
+            _check_batch(batch, size)
+            return batch
         if not torch.compiler.is_compiling():  # while compiling, its values are unknown
             _check_batch(images, size, any_size=True)
-        if tuple(images.shape[2:]) != (size, size):
-            resized: Tensor = interpolate(
-                images.float(), (size, size), mode="bilinear", antialias=True
-            )
-            return resized.to(parameter.device, parameter.dtype)
-        return images.to(parameter.device, parameter.dtype)
-    preprocessed: PreprocessedImages = (
-        images if isinstance(images, PreprocessedImages) else model.preprocess(images)
-    )
-    _check_batch(preprocessed.images, size)
-    return preprocessed.images.to(parameter.device, parameter.dtype)
+        if tuple(images.shape[2:]) == (size, size):
+            return images
+        resized: Tensor = interpolate(images.float(), (size, size), mode="bilinear", antialias=True)
+        return resized
 
 
 def _check_batch(images: Tensor, size: int, any_size: bool = False) -> None:
@@ -189,3 +176,6 @@ def _to_rgb_array(image: Any) -> NDArray[np.uint8]:
         advice = "Pass tensors in [0, 1] of the model's own size directly to predict()."
     actual = f"{image.shape} {image.dtype}"
     raise ValueError(f"an image must be (H, W, 3) uint8 RGB, not {actual}. {advice}")
+
+
+keep_old_names(__name__)

@@ -17,7 +17,7 @@ from registry.contract import Batch
 from registry.io import checkpoint
 from registry.training.work_dir import load_pipeline
 from tests.support.paths import ROOT
-from zoo.models.publishing.metadata import pretrained_backbones
+from zoo.models.metadata import pretrained_backbones
 
 SMALL = "mobilenetv3_small_050"
 VIT = "vit_tiny_patch16_224"

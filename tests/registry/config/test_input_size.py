@@ -8,7 +8,7 @@ from registry.config.input_size import get_image_size
 from registry.errors import ConfigError
 from registry.training.job import Job
 from tests.support.paths import ROOT
-from zoo.models.publishing import metadata
+from zoo.models import metadata
 
 CONFIGS = ROOT / "configs"
 

@@ -13,7 +13,7 @@ from tests.support.official.golden_file import GOLDEN
 from tests.support.runs import ROOT
 from zoo.catalog import index
 from zoo.convert import SOURCES, autolink, bkind, factorized, fomm, keypointgan, tpsm
-from zoo.models.publishing import metadata
+from zoo.models import metadata
 
 
 def states_of(name: str) -> dict[str, dict[str, torch.Tensor]]:

@@ -30,7 +30,7 @@ from zoo.errors import (
     UnknownEntryError,
 )
 from zoo.models.architecture import get_architecture
-from zoo.models.publishing.metadata import nested_backbones
+from zoo.models.metadata import nested_backbones
 from zoo.package import schema
 
 VIT, CONVNET = "test_vit", "test_efficientnet"  # timm's smallest; the latter has batch statistics

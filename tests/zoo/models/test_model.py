@@ -20,7 +20,7 @@ from tests.support.zoo_packages import loadable_package
 from zoo._compat.predict_class import Predict
 from zoo.errors import UnknownEntryError
 from zoo.models.architecture import build_architecture, get_architecture
-from zoo.models.publishing.metadata import nested_backbones
+from zoo.models.metadata import nested_backbones
 
 IMAGE = np.random.default_rng(0).integers(0, 256, (40, 50, 3), np.uint8)
 

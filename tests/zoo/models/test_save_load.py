@@ -22,11 +22,10 @@ from zoo.errors import IntegrityError, PublishRefusedError, UnknownEntryError, W
 from zoo.fewshot.head_training import finetuning_config
 from zoo.fewshot.recipe import load_recipe
 from zoo.models import load as load_module
-from zoo.models import preprocess
+from zoo.models import metadata, preprocess
 from zoo.models.architecture import build_architecture, get_architecture
-from zoo.models.publishing import metadata
+from zoo.models.metadata import find_types
 from zoo.models.publishing import save as save_module
-from zoo.models.publishing.metadata import find_types
 
 CONFIGS = ROOT / "configs"
 SMALL = ("keypointgan", "factorized", "fomm", "monkeynet", "imm", "lorenz", "forecast", "i2v")

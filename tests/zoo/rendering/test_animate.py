@@ -25,8 +25,8 @@ from tests.support.runs import CONFIG as RECONSTRUCTION
 from tests.support.runs import write_config
 from tests.support.tiny.motion_transfer import CONFIG, checkpoint_of, tiny
 from zoo.cli import app as app_module
+from zoo.models.metadata import resize_options
 from zoo.models.publishing import save as save_module
-from zoo.models.publishing.metadata import resize_options
 from zoo.rendering.animate import iter_animated_frames, nearest_frame
 
 SIDE = 32

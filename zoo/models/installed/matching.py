@@ -143,7 +143,7 @@ def _config_signature(cfg: Mapping[str, Any]) -> dict[str, Any]:
 def _model_signature(model: Mapping[str, Any], image_size: int | None) -> dict[str, Any]:
     """Return the model config and image size to compare: all defaults, no training-only parts."""
     from registry.errors import ConfigError
-    from zoo.models.publishing.metadata import inference_config
+    from zoo.models.metadata import inference_config
 
     with suppress(ConfigError):  # a component that is not installed shows up as a difference
         model = inference_config(model)

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from zoo.models.architecture import get_architecture
-from zoo.models.publishing.metadata import nested_backbones
+from zoo.models.metadata import nested_backbones
 from zoo.models.runs import open_run
 from zoo.package.reader import Package
 

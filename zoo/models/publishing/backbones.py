@@ -16,7 +16,7 @@ import torch
 from torch import Tensor, nn
 
 from components.layers.pretrained.backbone import HUB_FILENAME, read_backbone_weights
-from zoo.models.publishing.metadata import pretrained_backbones
+from zoo.models.metadata import pretrained_backbones
 from zoo.package.backbones import BackboneReference, file_sha256, get_references
 from zoo.package.schema import is_repo_id
 

@@ -31,9 +31,9 @@ from registry.runtime import shell
 from registry.training.work_dir import load_pipeline
 from zoo.catalog import index
 from zoo.catalog.index_file import ZOO_DIR
+from zoo.models.metadata import find_local_modules
 from zoo.models.publishing import save as save_module
 from zoo.models.publishing.backbones import find_references
-from zoo.models.publishing.metadata import find_local_modules
 from zoo.package import schema
 from zoo.package import writer as package_writer
 

@@ -23,14 +23,14 @@ from zoo.catalog.model_refs import Access
 from zoo.errors import IntegrityError, PublishRefusedError, WeightsMismatchError
 from zoo.models.architecture import build_architecture, get_architecture
 from zoo.models.load import load_package
-from zoo.models.publishing import model_card
-from zoo.models.publishing.backbones import find_references
-from zoo.models.publishing.metadata import (
+from zoo.models.metadata import (
     describe_coordinates,
     describe_model,
     find_plugins,
     pretrained_backbones,
 )
+from zoo.models.publishing import model_card
+from zoo.models.publishing.backbones import find_references
 from zoo.package import reader as package_reader
 from zoo.package import schema, strict_json
 from zoo.package import writer as package_writer
