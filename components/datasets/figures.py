@@ -15,7 +15,8 @@ from components.data.figure_rendering.pose_sheet import draw_pose_sheet
 from components.data.figure_rendering.scenes import FigureFrame, Scene, Setting
 from components.data.figure_rendering.skeleton import SHIPPED, read_skeleton
 from components.data.figure_rendering.up_axis import AXES
-from components.data.generated.arguments import check_choices, check_minima, check_range
+from components.data.generated.arguments import check_choices, check_range
+from components.data.generated.clips import SPLITS, GeneratedClips
 from components.data.generated.noise import Array
 from components.data.motion.background import lru_get
 from components.ops.pixel_coordinates import from_pixel
@@ -23,14 +24,13 @@ from registry.protocols import ImageDataset
 from registry.roles import DATASETS
 
 NAME = "datasets/figures"
-SPLITS = ("train", "test", "prior")  # the position is part of every seed
 FIGURE_SIZES = {"crop": (0.6, 0.88), "frame": (0.2, 0.8)}  # by view, in sides of the image
 CACHED_CLIPS = 4  # each holds the surfaces of its figures, of some megabytes
 MAX_FIGURES = 32
 
 
 @DATASETS.register_module("datasets/figures")
-class Figures:
+class Figures(GeneratedClips):
     """Dressed figures in the poses of motion capture, with exact keypoints, masks and identities.
 
     Each clip has its own figures, clothes, backdrop, light and camera. In a clip, a figure moves
@@ -70,6 +70,8 @@ class Figures:
         seed: seed of all random choices.
     """
 
+    _name = NAME
+
     def __init__(
         self,
         *,
@@ -91,16 +93,10 @@ class Figures:
         label_hidden: bool = False,
         seed: int = 0,
     ) -> None:
-        check_choices(NAME, split=(split, SPLITS), view=(view, tuple(FIGURE_SIZES)))
+        super().__init__(split, image_size, clips, frames_per_clip, seed)
+        check_choices(NAME, view=(view, tuple(FIGURE_SIZES)))
         up_axis = up_axis and up_axis.lower().removeprefix("+")
         check_choices(NAME, up_axis=(up_axis, (*AXES, None)))
-        check_minima(
-            NAME,
-            image_size=(image_size, 16),
-            clips=(clips, 1),
-            frames_per_clip=(frames_per_clip, 1),
-            seed=(seed, 0),
-        )
         figure_size = figure_size or FIGURE_SIZES[view]
         check_range(NAME, "figure_size", figure_size, 0.02, 2)
         check_range(NAME, "lying", (lying, lying), 0, 1)
@@ -126,8 +122,6 @@ class Figures:
             azimuth,
             lying,
         )
-        self.split, self.image_size, self.seed = split, image_size, seed
-        self.clips, self.frames_per_clip = clips, frames_per_clip
         self.backgrounds, self.label_hidden = backgrounds, label_hidden
         self.keypoint_names = species.keypoint_names
         self.edges, self.flip_pairs = species.edges, species.flip_pairs
@@ -136,25 +130,12 @@ class Figures:
         self.generated = not self.source_files
         self._scenes: OrderedDict[int, Scene] = OrderedDict()
 
-    def __len__(self) -> int:
-        return self.clips * self.frames_per_clip
-
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return frame `index`, annotated, and as the source any other frame of its clip."""
-        (clip, t), frame = self._locate(index), self.render(index)
-        source, xy = frame.image, from_pixel(frame.xy[0], self.image_size)
-        if (length := self.frames_per_clip) > 1:
-            source = self.image(clip * length + (t + int(rng.integers(1, length))) % length)
+        frame = self.render(index)
+        xy = from_pixel(frame.xy[0], self.image_size)
         visible = (np.abs(xy) <= 1).all(axis=-1) if self.label_hidden else frame.visible[0]
-        return {
-            "target": frame.image,
-            "source": source,
-            "keypoints": xy,
-            "visible": visible.astype(np.float32),
-            "mask": (frame.identities == 1).astype(np.uint8),
-            "size": self.size(index),
-            "name": f"{self.split}/{clip:05d}/{t:03d}",
-        }
+        return self._sample(index, rng, frame, xy, visible)
 
     def render(self, index: int) -> FigureFrame:
         """Return frame `index` with the keypoints, in pixels, and the masks of all its figures."""
@@ -181,26 +162,9 @@ class Figures:
         xy: Array = from_pixel(self._scene(clip).points(t)[0], self.image_size)
         return xy if np.abs(xy).max() <= 1 else None
 
-    def clip_ranges(self) -> list[tuple[str, range]]:
-        """Return the name of each clip and the indices of its frames, for `image`."""
-        length = self.frames_per_clip
-        return [
-            (f"{self.split}/{clip:05d}", range(clip * length, (clip + 1) * length))
-            for clip in range(self.clips)
-        ]
-
     def image(self, index: int) -> Array:
         """Return frame `index` (H, H, 3)."""
         return self.render(index).image
-
-    def size(self, index: int) -> Array:
-        """Return width and height (2,) float32 of a frame, which is drawn at this size."""
-        return np.full(2, self.image_size, np.float32)
-
-    def _locate(self, index: int) -> tuple[int, int]:
-        if not 0 <= index < len(self):
-            raise IndexError(f"{NAME}: no frame {index}; the dataset has {len(self)}.")
-        return divmod(int(index), self.frames_per_clip)
 
     def _scene(self, clip: int) -> Scene:
         return lru_get(self._scenes, clip, self._make_scene, CACHED_CLIPS)

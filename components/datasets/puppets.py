@@ -16,6 +16,8 @@ from typing import Any, NamedTuple
 import cv2
 import numpy as np
 
+from components.data.generated.arguments import check_choices
+from components.data.generated.clips import SPLITS, GeneratedClips
 from components.data.motion.background import (
     Background,
     camera_path,
@@ -35,7 +37,6 @@ from components.ops.pixel_coordinates import from_pixel, to_pixel
 from registry._compat.import_paths import keep_old_names
 from registry.roles import DATASETS
 
-SPLITS = ("train", "test", "prior")  # the position is part of every seed
 CACHED_CLIPS = 512  # about 50 KB each for 64 x 64 images, 140 KB for 128 x 128
 MAX_COORDINATE = 0.92  # joints stay in [-MAX_COORDINATE, MAX_COORDINATE]
 SUPERSAMPLING = 4  # textures are drawn this many times larger, then averaged, for antialiasing
@@ -61,7 +62,7 @@ class ClipAppearance(NamedTuple):
 
 
 @DATASETS.register_module("datasets/puppets")
-class Puppets:
+class Puppets(GeneratedClips):
     """Articulated figures with exact joints, visibility and masks; no split shares a figure.
 
     Left and right can be told apart in every image: the right limbs of every figure are dark with
@@ -85,6 +86,7 @@ class Puppets:
         scene: also return the background of each frame, estimated from the clip's images.
     """
 
+    _name, _min_frames = "datasets/puppets", 2
     generated = True
 
     def __init__(
@@ -100,25 +102,9 @@ class Puppets:
         pair_range: tuple[int, int] | None = None,
         scene: bool = False,
     ) -> None:
-        for name, value, choices in (
-            ("split", split, SPLITS),
-            ("background", background, ("static", "moving")),
-            ("skeleton", skeleton, tuple(SKELETONS)),
-        ):
-            if value not in choices:
-                raise ValueError(
-                    f"datasets/puppets: {name} must be one of {', '.join(choices)}, not {value!r}."
-                )
-        for name, size, minimum in (
-            ("image_size", image_size, 16),
-            ("clips", clips, 1),
-            ("frames_per_clip", frames_per_clip, 2),
-            ("seed", seed, 0),
-        ):
-            if size < minimum:
-                raise ValueError(
-                    f"datasets/puppets: {name} must be at least {minimum}, not {size}."
-                )
+        super().__init__(split, image_size, clips, frames_per_clip, seed)
+        check_choices(self._name, background=(background, ("static", "moving")))
+        check_choices(self._name, skeleton=(skeleton, tuple(SKELETONS)))
         min_gap, max_gap = pair_range or (1, frames_per_clip)
         half = frames_per_clip // 2  # the maximum distance from the middle frame
         if not 1 <= min_gap <= min(max_gap, half):
@@ -126,8 +112,6 @@ class Puppets:
                 f"datasets/puppets: pair_range={pair_range} leaves a frame without a partner. Use "
                 f"(min, max) with 1 <= min <= max and min <= {half}, half a clip."
             )
-        self.split, self.image_size, self.seed = split, image_size, seed
-        self.clips, self.frames_per_clip = clips, frames_per_clip
         self.background, self.pair_range = background, (min_gap, max_gap)
         self.scene = scene
         self._skeleton = SKELETONS[skeleton]
@@ -152,9 +136,6 @@ class Puppets:
         self._motions: OrderedDict[int, Motion] = OrderedDict()
         self._appearances: OrderedDict[int, ClipAppearance] = OrderedDict()
         self._backgrounds: OrderedDict[int, tuple[Background, np.ndarray]] = OrderedDict()
-
-    def __len__(self) -> int:
-        return self.clips * self.frames_per_clip
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return target frame `index`, annotated, and a source frame that `rng` picks."""
@@ -188,21 +169,9 @@ class Puppets:
         clip, frame = self._locate(index)
         return self._motion(clip).points[frame].astype(np.float32)
 
-    def clip_ranges(self) -> list[tuple[str, range]]:
-        """Return the name of each clip and the indices of its frames, for `image`."""
-        length = self.frames_per_clip
-        return [
-            (f"{self.split}/{clip:05d}", range(clip * length, (clip + 1) * length))
-            for clip in range(self.clips)
-        ]
-
     def image(self, index: int) -> np.ndarray:
         """Return frame `index` (H, H, 3)."""
         return self.parts(*self._locate(index))[0]
-
-    def size(self, index: int) -> np.ndarray:
-        """Return width and height (2,) float32 of a frame, which is drawn at this size."""
-        return np.full(2, self.image_size, np.float32)
 
     def render(
         self, clip: int, frame: int
@@ -286,11 +255,6 @@ class Puppets:
             + pixel_flows[..., 2]
         )
         return flow.astype(np.float32)
-
-    def _locate(self, index: int) -> tuple[int, int]:
-        if not 0 <= index < len(self):
-            raise IndexError(f"datasets/puppets: no frame {index}; the dataset has {len(self)}.")
-        return divmod(index, self.frames_per_clip)
 
     def _rng(self, clip: int, stream: int) -> np.random.Generator:
         if not 0 <= clip < self.clips:

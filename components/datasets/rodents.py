@@ -13,6 +13,7 @@ import numpy as np
 from components.data.formats.csv_tables import write_csv
 from components.data.formats.labels import VISIBLE, keypoint_indices, make_labels
 from components.data.generated.arguments import check_choices, check_minima, check_range
+from components.data.generated.clips import SPLITS, GeneratedClips
 from components.data.generated.noise import Array
 from components.data.media.video_writer import write_video
 from components.data.motion.background import lru_get
@@ -24,7 +25,6 @@ from components.data.rodents.scenes import RodentFrame, Scene
 from components.ops.pixel_coordinates import from_pixel
 from registry.roles import DATASETS
 
-SPLITS = ("train", "test", "prior")  # the position is part of every seed
 BODY_LENGTHS = {"crop": (0.3, 0.7), "frame": (0.1, 0.35)}  # by view, in sides of the image
 CACHED_CLIPS = 16  # each holds the image of its arena, of up to some megabytes
 MAX_ANIMALS = 32
@@ -32,7 +32,7 @@ NAME = "datasets/rodents"
 
 
 @DATASETS.register_module("datasets/rodents")
-class Rodents:
+class Rodents(GeneratedClips):
     """Articulated mice and rats from above, with exact keypoints, masks and identities.
 
     Each clip has its own animals, arena, light and camera. The animals walk, sniff, turn, rear and
@@ -66,6 +66,7 @@ class Rodents:
         seed: seed of all random choices.
     """
 
+    _name = NAME
     generated = True
 
     def __init__(
@@ -84,25 +85,16 @@ class Rodents:
         apparatus: bool = False,
         seed: int = 0,
     ) -> None:
+        super().__init__(split, image_size, clips, frames_per_clip, seed)
         check_choices(
             NAME,
-            split=(split, SPLITS),
             view=(view, tuple(BODY_LENGTHS)),
             coat=(coat, (*COATS, None)),
             floor=(floor, (*FLOORS, None)),
         )
-        check_minima(
-            NAME,
-            image_size=(image_size, 16),
-            clips=(clips, 1),
-            frames_per_clip=(frames_per_clip, 1),
-            seed=(seed, 0),
-        )
         self.body_length, self.animals = body_length or BODY_LENGTHS[view], animals
         check_range(NAME, "body_length", self.body_length, 0.01, 2)
         check_range(NAME, "animals", animals, 1, MAX_ANIMALS)
-        self.split, self.image_size, self.seed = split, image_size, seed
-        self.clips, self.frames_per_clip = clips, frames_per_clip
         self.view, self.coat, self.floor, self.apparatus = view, coat, floor, apparatus
         self._columns = _select(points)
         self.keypoint_names = tuple(KEYPOINT_NAMES[j] for j in self._columns)
@@ -116,24 +108,11 @@ class Rodents:
         )
         self._scenes: OrderedDict[int, Scene] = OrderedDict()
 
-    def __len__(self) -> int:
-        return self.clips * self.frames_per_clip
-
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return frame `index`, annotated, and as the source any other frame of its clip."""
-        (clip, t), frame = self._locate(index), self.render(index)
-        source = frame.image
-        if (length := self.frames_per_clip) > 1:
-            source = self.image(clip * length + (t + int(rng.integers(1, length))) % length)
-        return {
-            "target": frame.image,
-            "source": source,
-            "keypoints": from_pixel(frame.xy[0], self.image_size),
-            "visible": frame.visible[0].astype(np.float32),
-            "mask": (frame.identities == 1).astype(np.uint8),
-            "size": self.size(index),
-            "name": f"{self.split}/{clip:05d}/{t:03d}",
-        }
+        frame = self.render(index)
+        xy = from_pixel(frame.xy[0], self.image_size)
+        return self._sample(index, rng, frame, xy, frame.visible[0])
 
     def render(self, index: int) -> RodentFrame:
         """Return frame `index` with the keypoints, in pixels, and the masks of all its animals."""
@@ -149,26 +128,9 @@ class Rodents:
         xy: Array = from_pixel(self._scene(clip).points(t)[0, self._columns], self.image_size)
         return xy if np.abs(xy).max() <= 1 else None
 
-    def clip_ranges(self) -> list[tuple[str, range]]:
-        """Return the name of each clip and the indices of its frames, for `image`."""
-        length = self.frames_per_clip
-        return [
-            (f"{self.split}/{clip:05d}", range(clip * length, (clip + 1) * length))
-            for clip in range(self.clips)
-        ]
-
     def image(self, index: int) -> Array:
         """Return frame `index` (H, H, 3)."""
         return self.render(index).image
-
-    def size(self, index: int) -> Array:
-        """Return width and height (2,) float32 of a frame, which is drawn at this size."""
-        return np.full(2, self.image_size, np.float32)
-
-    def _locate(self, index: int) -> tuple[int, int]:
-        if not 0 <= index < len(self):
-            raise IndexError(f"datasets/rodents: no frame {index}; the dataset has {len(self)}.")
-        return divmod(int(index), self.frames_per_clip)
 
     def _scene(self, clip: int) -> Scene:
         return lru_get(self._scenes, clip, self._make_scene, CACHED_CLIPS)

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
-from components.data.sources.train_test_videos import LAYOUT, SplitVideos
-from registry.raw import About, RawClip
+from components.data.sources.train_test_videos import LAYOUT, SplitVideoReader
+from registry.raw import About
 from registry.roles import READERS
 
 
 @READERS.register_module("readers/taichi")
-class Taichi:
+class Taichi(SplitVideoReader):
     """One clip per video.
 
     Args:
@@ -22,6 +20,7 @@ class Taichi:
     Source: fomm sec 4
     """
 
+    _name = "taichi"
     about = About(
         title="Tai-Chi-HD",
         origin="github.com/AliaksandrSiarohin/video-preprocessing: a list of YouTube videos, and a "
@@ -29,12 +28,3 @@ class Taichi:
         licence="videos of YouTube users; research",
         layout=LAYOUT,
     )
-    keypoint_names = edges = flip_pairs = ()
-    image_size = 256
-
-    def __init__(self, *, raw: str) -> None:
-        self.videos = SplitVideos(raw, "taichi", self.about.origin)
-
-    def clips(self) -> Iterator[RawClip]:
-        """Yield ``train/<video>`` ..., then ``test/<video>`` ..."""
-        yield from self.videos

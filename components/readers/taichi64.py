@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
-from components.data.sources.train_test_videos import LAYOUT, SplitVideos
-from registry.raw import About, RawClip
+from components.data.sources.train_test_videos import LAYOUT, SplitVideoReader
+from registry.raw import About
 from registry.roles import READERS
 
 
 @READERS.register_module("readers/taichi64")
-class Taichi64:
+class Taichi64(SplitVideoReader):
     """One clip per video.
 
     Args:
@@ -22,18 +20,11 @@ class Taichi64:
     Source: monkeynet sec 4
     """
 
+    _name = "taichi64"
     about = About(
         title="Tai-Chi of MoCoGAN",
         origin="the authors of MoCoGAN (github.com/sergeytulyakov/mocogan), on request",
         licence="videos of YouTube users; research",
         layout=LAYOUT,
     )
-    keypoint_names = edges = flip_pairs = ()
     image_size = 64
-
-    def __init__(self, *, raw: str) -> None:
-        self.videos = SplitVideos(raw, "taichi64", self.about.origin)
-
-    def clips(self) -> Iterator[RawClip]:
-        """Yield ``train/<video>`` ..., then ``test/<video>`` ..."""
-        yield from self.videos

@@ -13,7 +13,7 @@ import numpy as np
 from components.data.media.files import is_image, is_video, natural_sort_key
 from components.data.media.frame_iterators import iter_images, iter_video_frames
 from components.data.sources.find_clips import Clip
-from registry.raw import RawClip
+from registry.raw import About, RawClip
 
 LAYOUT = (
     "train and test with a video each: an mp4 or gif, a folder of frames, or an image with the "
@@ -53,6 +53,22 @@ class SplitVideos:
                     identity=name.partition("#")[0],
                     file=path.relative_to(path.parents[1]).as_posix(),
                 )
+
+
+class SplitVideoReader:
+    """Base of a reader of `SplitVideos` without keypoints; ``_name`` is its name for errors."""
+
+    _name: str
+    about: About
+    keypoint_names = edges = flip_pairs = ()
+    image_size = 256
+
+    def __init__(self, *, raw: str) -> None:
+        self.videos = SplitVideos(raw, self._name, self.about.origin)
+
+    def clips(self) -> Iterator[RawClip]:
+        """Yield ``train/<video>`` ..., then ``test/<video>`` ..."""
+        yield from self.videos
 
 
 def iter_clip_frames(path: Path) -> Iterator[np.ndarray | Exception]:
