@@ -8,7 +8,6 @@ from typing import Any
 
 import cv2
 import numpy as np
-from numpy.typing import NDArray
 from torch import Tensor
 
 from components.data.motion.point_tracking import track_or_hold
@@ -16,8 +15,8 @@ from components.ops.stats.aggregate import clip_name, split_frame_number
 from components.ops.stats.ridge import cross_validation_groups, fit_by_visibility, ridge
 from registry.contract import Batch, need
 from registry.data.loader import evenly_spaced
+from registry.type_aliases import Array
 
-Array = NDArray[Any]
 Prediction = tuple[Array | None, str]
 
 BASELINE_NAMES = ("predict_mean", "nearest_frame", "ridge_pixels", "ridge_blob", "tracking")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
@@ -13,10 +12,9 @@ import numpy as np
 
 from components.data.formats import coco, csv_tables, imglab, penn_300w, sleap
 from components.data.formats.detect_format import read_labels
-from components.data.formats.labels import Array, Labels, make_labels
+from components.data.formats.labels import Labels, make_labels
 from components.data.sources.label_matching import RecordingFrames, match_frames
-
-PathLike = str | os.PathLike[str]
+from registry.type_aliases import Array, PathLike
 
 
 @dataclass(frozen=True, eq=False)

@@ -11,7 +11,6 @@ from pathlib import Path
 from typing import Any, Literal
 
 import numpy as np
-from numpy.typing import NDArray
 
 from components.data.media.files import is_image, is_video, natural_sort_key
 from components.data.media.images import image_size as size_of
@@ -19,8 +18,7 @@ from components.data.media.resize import fit_image
 from components.data.media.video import VideoReader
 from components.data.sources.find_clips import Clip
 from registry.roles import DATASETS
-
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 OPEN_VIDEOS = 8  # file handles kept
 

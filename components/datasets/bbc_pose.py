@@ -6,15 +6,13 @@ from pathlib import Path
 from typing import Any, Literal
 
 import numpy as np
-from numpy.typing import NDArray
 
 from components.data.media.images import image_size as size_of
 from components.data.media.images import read_image
 from components.data.media.resize import Crop, fit_affine, fit_image, fit_size, to_normalized
 from components.data.sources.sampled_files import sample_files
 from registry.roles import DATASETS
-
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 SPLIT_VIDEOS = {"train": range(1, 11), "val": range(11, 16)}
 

@@ -17,11 +17,11 @@ from components.data.figure_rendering.skeleton import SHIPPED, read_skeleton
 from components.data.figure_rendering.up_axis import AXES
 from components.data.generated.arguments import check_choices, check_range
 from components.data.generated.clips import SPLITS, GeneratedClips
-from components.data.generated.noise import Array
 from components.data.motion.background import lru_get
 from components.ops.pixel_coordinates import from_pixel
 from registry.protocols import ImageDataset
 from registry.roles import DATASETS
+from registry.type_aliases import Array
 
 NAME = "datasets/figures"
 FIGURE_SIZES = {"crop": (0.6, 0.88), "frame": (0.2, 0.8)}  # by view, in sides of the image

@@ -14,8 +14,7 @@ from components.data.formats.labels import Labels
 from components.data.media.images import read_image
 from components.data.media.resize import resize_by_halving
 from registry.roles import DATASETS
-
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 OVERSAMPLING = 1.4  # frames are kept this much larger than the patches show them, for zooming in
 CENTERED_SHARE = 0.6  # of the patches show an instance for certain

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import warnings
 from pathlib import Path
-from typing import Any
 
 import numpy as np
-from numpy.typing import NDArray
 
 from components.data.formats.detect_format import read_labels
 from components.data.formats.labels import MISSING, Labels, keypoint_indices
@@ -15,8 +13,7 @@ from components.data.store.reader import is_prepared, prepare_hint, read_prepare
 from components.ops.flips import flip_order
 from components.ops.pixel_coordinates import from_pixel
 from registry.roles import DATASETS
-
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 MAX_COORDINATE = 0.95  # a pose placed with fit="box" stays in [-MAX_COORDINATE, MAX_COORDINATE]
 

@@ -14,7 +14,6 @@ from components.data.formats.csv_tables import write_csv
 from components.data.formats.labels import VISIBLE, keypoint_indices, make_labels
 from components.data.generated.arguments import check_choices, check_minima, check_range
 from components.data.generated.clips import SPLITS, GeneratedClips
-from components.data.generated.noise import Array
 from components.data.media.video_writer import write_video
 from components.data.motion.background import lru_get
 from components.data.rodents.arenas import FLOORS
@@ -24,6 +23,7 @@ from components.data.rodents.coats import COATS
 from components.data.rodents.scenes import RodentFrame, Scene
 from components.ops.pixel_coordinates import from_pixel
 from registry.roles import DATASETS
+from registry.type_aliases import Array
 
 BODY_LENGTHS = {"crop": (0.3, 0.7), "frame": (0.1, 0.35)}  # by view, in sides of the image
 CACHED_CLIPS = 16  # each holds the image of its arena, of up to some megabytes

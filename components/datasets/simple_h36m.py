@@ -7,14 +7,12 @@ from pathlib import Path
 from typing import Any, Literal
 
 import numpy as np
-from numpy.typing import NDArray
 
 from components.data.media.images import read_image
 from components.data.media.resize import fit_image, fit_size
 from components.data.sources.sampled_files import sample_files
 from registry.roles import DATASETS
-
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 MASK_DIR = "BackgroudMask"  # spelt so in the release
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
-from typing import Any
 
 import cv2
 import numpy as np
@@ -17,8 +16,7 @@ from registry.contract import Batch, Outputs, as_encoding, need
 from registry.instances import Detections
 from registry.protocols import Encoder
 from registry.roles import DETECTORS
-
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 SIZE_MULTIPLE = 32  # of the encoder's input
 PRIOR_LOGIT = -4.0  # few pixels are centres; an untrained network should say so

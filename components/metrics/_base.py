@@ -7,14 +7,13 @@ from typing import Any, Literal
 
 import numpy as np
 import torch
-from numpy.typing import NDArray
 from torch import Tensor
 
 from components.baselines import KeypointBaselines
 from components.ops.stats.aggregate import aggregate_frames, aggregate_steps
 from registry.contract import Batch, Landmarks, Outputs, need
+from registry.type_aliases import Array
 
-Array = NDArray[Any]
 Normaliser = Literal["image", "eyes", "pixels"]
 Eyes = Sequence[int | Sequence[int]]
 UNITS = {"image": "% of image", "eyes": "% of eye distance", "pixels": "px"}

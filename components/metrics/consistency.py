@@ -8,10 +8,11 @@ from typing import Any
 
 import numpy as np
 
-from components.metrics._base import Array, get_landmarks, item_names, offset_lengths, to_numpy
+from components.metrics._base import get_landmarks, item_names, offset_lengths, to_numpy
 from components.ops.stats.aggregate import clip_name, summarize
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.roles import METRICS
+from registry.type_aliases import Array
 
 
 @METRICS.register_module("metrics/consistency")

@@ -10,13 +10,14 @@ from zlib import crc32
 import numpy as np
 import torch
 
-from components.metrics._base import Array, get_landmarks, item_names, offset_lengths, to_numpy
+from components.metrics._base import get_landmarks, item_names, offset_lengths, to_numpy
 from components.ops.per_item_random import ItemRandom
 from components.ops.stats.aggregate import summarize
 from components.ops.tps import affine_matrix, control_grid, fit
 from components.ops.warp import warp
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.roles import METRICS
+from registry.type_aliases import Array
 
 MAX_ROTATION_RAD = math.radians(20)
 MAX_SCALE_CHANGE = 0.15

@@ -9,10 +9,11 @@ import cv2
 import numpy as np
 
 from components.baselines import FOREGROUND_THRESHOLD, background_difference, to_grayscale
-from components.metrics._base import Array, get_landmarks, item_names, to_numpy
+from components.metrics._base import get_landmarks, item_names, to_numpy
 from components.ops.stats.aggregate import clip_name, summarize
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.roles import METRICS
+from registry.type_aliases import Array
 
 MIN_RMS_MOTION = 0.02  # 1 % of the image: a landmark that moves less is dead
 MIN_RMS_SEPARATION = 0.04  # 2 % of the image: landmarks that stay closer are duplicates

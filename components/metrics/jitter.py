@@ -7,17 +7,11 @@ from typing import Any
 import numpy as np
 import torch
 
-from components.metrics._base import (
-    UNITS,
-    Array,
-    get_landmarks,
-    item_names,
-    offset_lengths,
-    to_numpy,
-)
+from components.metrics._base import UNITS, get_landmarks, item_names, offset_lengths, to_numpy
 from components.ops.stats.aggregate import aggregate_frames, split_frame_number
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.roles import METRICS
+from registry.type_aliases import Array
 
 
 @METRICS.register_module("metrics/jitter")

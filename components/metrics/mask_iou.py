@@ -7,11 +7,12 @@ from typing import Any
 import numpy as np
 import torch
 
-from components.metrics._base import Array, item_names, to_numpy
+from components.metrics._base import item_names, to_numpy
 from components.ops.backend.float64 import to_float64
 from components.ops.stats.aggregate import summarize
 from registry.contract import Batch, Layers, Outputs, need
 from registry.roles import METRICS
+from registry.type_aliases import Array
 
 
 @METRICS.register_module("metrics/mask_iou")

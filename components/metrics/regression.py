@@ -10,7 +10,6 @@ import numpy as np
 
 from components.metrics._base import (
     UNITS,
-    Array,
     Eyes,
     KeypointScore,
     Normaliser,
@@ -27,6 +26,7 @@ from components.ops.stats.ridge import (
 )
 from registry.contract import Batch, Outputs, need
 from registry.roles import METRICS
+from registry.type_aliases import Array
 
 NUM_LABEL_DRAWS = 5  # random subsets of frames for each entry of `labels`
 

@@ -4,17 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from components.metrics._base import (
-    UNITS,
-    Array,
-    context_length,
-    item_names,
-    offset_lengths,
-    to_numpy,
-)
+from components.metrics._base import UNITS, context_length, item_names, offset_lengths, to_numpy
 from components.ops.stats.aggregate import aggregate_steps
 from registry.contract import Batch, Outputs, need
 from registry.roles import METRICS
+from registry.type_aliases import Array
 
 
 @METRICS.register_module("metrics/state_error")

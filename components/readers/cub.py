@@ -11,8 +11,9 @@ import numpy as np
 from components.data.formats.text import local_name, read_text
 from components.data.media.frame_iterators import iter_images
 from components.data.media.images import image_size
-from registry.raw import About, Array, RawClip
+from registry.raw import About, RawClip
 from registry.roles import READERS
+from registry.type_aliases import Array
 
 PARTS = (
     *("back", "beak", "belly", "breast", "crown", "forehead"),

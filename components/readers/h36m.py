@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-from numpy.typing import NDArray
 
 from components.data.binary.mat_cdf import import_optional, read_cdf, read_mat
 from components.data.media.boxes import squares_around, to_squares
@@ -18,8 +17,7 @@ from components.data.media.frame_iterators import iter_images, iter_video_frames
 from registry._compat.import_paths import keep_old_names
 from registry.raw import About, RawClip
 from registry.roles import READERS
-
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 # "Sitting.54138969", "Sitting 1.54138969", "WalkDog 1.58860488"; "_ALL" is a summary
 SEQUENCE_PATTERN = re.compile(r"([A-Za-z]+)(?:[ _](\d))?\.(\d{8})")

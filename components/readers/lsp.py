@@ -12,8 +12,9 @@ from scipy.io import loadmat
 from scipy.io.matlab import MatReadError
 
 from components.data.media.frame_iterators import iter_images
-from registry.raw import About, Array, RawClip
+from registry.raw import About, RawClip
 from registry.roles import READERS
+from registry.type_aliases import Array
 
 NUM_TRAIN, NUM_TEST = 1000, 1000
 

@@ -11,8 +11,9 @@ import numpy as np
 
 from components.data.formats.text import local_name, read_text
 from components.data.media.frame_iterators import iter_images
-from registry.raw import About, Array, RawClip
+from registry.raw import About, RawClip
 from registry.roles import READERS
+from registry.type_aliases import Array
 
 NUM_TRAIN, NUM_AFLW_FIT, NUM_AFLW_TEST = 10000, 1995, 1000
 NUM_POINTS, NUM_ATTRIBUTES = 5, 4  # gender, smile, glasses and head pose, which are not kept

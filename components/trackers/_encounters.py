@@ -13,7 +13,8 @@ import numpy as np
 from scipy.ndimage import minimum_filter1d
 
 from components.trackers._id_switches import CHUNK
-from components.trackers._tracklets import Array, Poses
+from components.trackers._tracklets import Poses
+from registry.type_aliases import Array
 
 MIN_COST, MAX_COST = 0.5, 12.0  # of a swap that is considered; the motion's choice wins a tie
 MIN_SPREAD, MAX_SPREAD = 0.05, 5.0  # of where an animal is seen next, in body lengths

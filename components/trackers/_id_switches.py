@@ -7,8 +7,9 @@ from itertools import permutations
 
 import numpy as np
 
-from components.trackers._tracklets import Array, Poses
+from components.trackers._tracklets import Poses
 from registry.instances import PossibleIdSwitch
+from registry.type_aliases import Array
 
 # Swapping two costs nearly the same if their distances sum to less than RATIO * as linked + MARGIN.
 DOUBT_RATIO, DOUBT_MARGIN = 1.5, 0.15

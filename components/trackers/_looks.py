@@ -9,7 +9,8 @@ import numpy as np
 
 from components.trackers._encounters import Encounters, Evidence
 from components.trackers._id_switches import CHUNK
-from components.trackers._tracklets import Array, Poses
+from components.trackers._tracklets import Poses
+from registry.type_aliases import Array
 
 MIN_DISTANCE = 0.3  # in body lengths; beside a nearer animal, a pose may be partly the other's
 NOISE = 0.015  # smaller differences of colour (0 to 1) or of length (in body lengths) mean nothing

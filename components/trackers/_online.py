@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import numpy as np
-from numpy.typing import NDArray
 
 from registry.assignment import match
-
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 MAX_COASTING_FRAMES = 4  # for which a lost animal is expected to keep its velocity
 VELOCITY_GAIN = 0.5  # the share of the newest step

@@ -12,7 +12,7 @@ from scipy.spatial import KDTree
 
 from components.trackers._encounters import Encounters
 from components.trackers._looks import MIN_SAMPLES, Looks, Pair, Samples, describe
-from components.trackers._tracklets import Array
+from registry.type_aliases import Array
 
 MAX_DISTANCE, MAX_DELAY = 0.4, 20  # between two samples of one place; the delay is in samples
 MAX_JUMP_DISTANCE = 1.0  # between the last sight before a swap and the first one after it

@@ -10,12 +10,10 @@ from itertools import pairwise
 from typing import Any
 
 import numpy as np
-from numpy.typing import NDArray
 
 from registry.assignment import match
 from registry.instances import Instances
-
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 TENTATIVE_MEMORY_FRAMES = 3
 MIN_RUN = 3  # detections that show, after a longer gap, that the animal is back

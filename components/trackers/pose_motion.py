@@ -15,6 +15,7 @@ from components.trackers._id_switches import find_id_switches
 from components.trackers._online import OnlineLinker
 from registry.instances import Identities, Instances
 from registry.roles import TRACKERS
+from registry.type_aliases import Array
 
 MIN_MEMORY_FRAMES = 10
 
@@ -29,9 +30,9 @@ class Linked(NamedTuple):
         memory: the number of frames for which a tracklet waits for its animal.
     """
 
-    rows: _tracklets.Array
+    rows: Array
     poses: _tracklets.Poses
-    packed: list[list[_tracklets.Array]]
+    packed: list[list[Array]]
     step: float
     memory: int
 

@@ -10,11 +10,9 @@ from itertools import pairwise
 from typing import Any
 
 import numpy as np
-from numpy.typing import NDArray
 
 from registry.assignment import match
-
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 MATCH_DISTANCE = 0.5  # of the labelled animal's length
 TOUCH_DISTANCE = 0.25  # likewise

@@ -18,6 +18,7 @@ from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets, evenly_spaced
 from registry.errors import ConfigError
 from registry.runtime.progress import write_line
+from registry.type_aliases import Array
 from zoo._compat.fit_outputs import adopt_first_stage
 from zoo._compat.label_tables import labelled_points
 from zoo._compat.released_self_training import FIRST_STAGE_DIR, TrainingJob, train_jobs
@@ -32,7 +33,6 @@ from zoo.fewshot.cross_validation import (
 from zoo.fewshot.detection.decision import other_labels_error
 from zoo.fewshot.label_table import (
     LABELS_FILE,
-    Array,
     from_normalized,
     locate_frames,
     matches_label_table,

@@ -18,7 +18,7 @@ from torch import Tensor
 from torch.nn import functional as F
 
 from components.ops.grid import plane
-from zoo.fewshot.label_table import Array
+from registry.type_aliases import Array
 
 NUM_NEAREST_VIEWS = 6
 RIDGE_PENALTY = 0.3  # for features of unit length

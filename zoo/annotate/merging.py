@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 
 from registry.assignment import match
-from zoo.fewshot.label_table import Array
+from registry.type_aliases import Array
 
 MAX_DISTANCE = 0.03  # between two copies of one animal; the frame is 2 wide
 ROUNDING = 2e-3  # of a point that has been written to the table and read again

@@ -16,6 +16,7 @@ from components.data.media.images import image_size
 from components.data.store.reader import FrameStore
 from components.data.store.suspect_labels import SuspectLabel, locate_suspects, read_suspects
 from registry.runtime.threads import take_turns
+from registry.type_aliases import Array
 from zoo.annotate.frame_selection import select_frames
 from zoo.annotate.instances import track_instances
 from zoo.annotate.project import PREVIEW_SIZE_PX, LabelProject
@@ -24,7 +25,6 @@ from zoo.annotate.skeleton import named_edges
 from zoo.annotate.suggestions import FeatureFunction, Suggester, Suggestion
 from zoo.annotate.whole_frames import detect_instances, read_window, uses_detector
 from zoo.fewshot.batch_predict import predict_keypoints
-from zoo.fewshot.label_table import Array
 from zoo.models.load import best_device, load
 from zoo.models.model import Model
 

@@ -26,12 +26,13 @@ from registry.io import checkpoint, provenance
 from registry.io.atomic import atomic_write
 from registry.runtime.progress import track_progress, write_line
 from registry.thresholds import THRESHOLDS_KEY
+from registry.type_aliases import Array
 from zoo.distillation.self_labels import SelfLabeller
 from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.zoom import NUM_ZOOM_FRAMES
 from zoo.inference.people import noun_of
 from zoo.models.model import Model
-from zoo.recordings.frame import Array, Frame
+from zoo.recordings.frame import Frame
 from zoo.recordings.inputs import open_recordings
 from zoo.recordings.recording import Recording
 from zoo.training.part_training import discard_checkpoint, train_part, write_image_dataset

@@ -13,7 +13,7 @@ import numpy as np
 
 from components._compat.annotations import Annotations
 from components.data.formats.detect_format import read_labels
-from components.data.formats.labels import Array, Labels, from_dense
+from components.data.formats.labels import Labels, from_dense
 from components.data.formats.spreadsheet import is_image_name
 from components.data.media.files import natural_sort_key
 from components.data.sources.label_matching import (
@@ -24,6 +24,7 @@ from components.data.sources.label_matching import (
     strip_suffixes,
 )
 from registry.evaluation.instance_metrics import Frame, animal_lengths, box_areas
+from registry.type_aliases import Array
 from zoo.results.tracks import Tracks, to_labels
 
 Poses = str | os.PathLike[str] | Labels | Annotations | Tracks | Array

@@ -12,7 +12,6 @@ from registry.evaluation.instance_metrics import (
     COCO_MAX_DETECTIONS,
     MATCH_DISTANCE,
     TOUCH_DISTANCE,
-    Array,
     Frame,
     identity_continuity,
     identity_switches,
@@ -20,6 +19,7 @@ from registry.evaluation.instance_metrics import (
     match_instances,
     oks_precision,
 )
+from registry.type_aliases import Array
 from zoo.evaluation.instance_frames import PairedFrames, Poses, pair_frames
 
 Row = dict[str, Any]

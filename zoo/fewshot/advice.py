@@ -12,7 +12,7 @@ import torch
 from components.visualization.curves import plot_curves
 from components.visualization.images import write_png
 from registry.runtime.device import select_device
-from zoo.fewshot.label_table import Array
+from registry.type_aliases import Array
 from zoo.fewshot.schedule import StageScores
 from zoo.fewshot.timing import time_call
 from zoo.inference.chain.pose import video_options

@@ -7,11 +7,12 @@ from typing import Any
 
 import numpy as np
 
+from registry.type_aliases import Array
 from zoo.inference.chain.detection import WholeFrames
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.chain.loop import Chain
 from zoo.inference.chain.pose import PoseEstimator
-from zoo.recordings.frame import Array, Frame
+from zoo.recordings.frame import Frame
 
 BATCH_SIZE = 8
 

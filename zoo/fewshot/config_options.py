@@ -13,7 +13,8 @@ from components.data.store.reader import FrameStore
 from components.ops.stats.procrustes import align_all, mean_squared_distance, to_complex
 from registry.config.options import parse_options
 from registry.runtime.progress import write_line
-from zoo.fewshot.label_table import Array, is_filmed, labelled_instances, normalize, single_poses
+from registry.type_aliases import Array
+from zoo.fewshot.label_table import is_filmed, labelled_instances, normalize, single_poses
 from zoo.moved_projects import SPLITS
 
 MAX_UPRIGHT_SPREAD_DEG = 25  # poses that differ less in direction count as upright

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from components.ops.stats.aggregate import aggregate_frames
-from zoo.fewshot.label_table import Array
+from registry.type_aliases import Array
 
 NUM_FOLDS = 3  # with the final model, four runs: they share two or four cores evenly
 NO_FOLD = -1  # of a frame that every run learns from

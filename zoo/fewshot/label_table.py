@@ -9,10 +9,8 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
 
 import numpy as np
-from numpy.typing import NDArray
 
 from components.data.formats.deeplabcut import (
     ANNOTATE_SCORER,
@@ -29,12 +27,12 @@ from registry.errors import ConfigError
 from registry.io.atomic import atomic_write
 from registry.runtime import shell
 from registry.runtime.progress import write_line
+from registry.type_aliases import Array
 
 LABELS_FILE = "points.csv"  # in the folder of a dataset
 REMOVED_FILE = "removed-point-{}.csv"  # beside it; numbered from 1
 MIN_LABELLED_FRAMES = 4  # a frame counts once for each of its instances
 
-Array = NDArray[Any]
 FrameId = tuple[int, int]  # index of the clip, and of the frame within it
 
 

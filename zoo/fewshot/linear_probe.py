@@ -12,7 +12,6 @@ from typing import Any
 
 import numpy as np
 import torch
-from numpy.typing import NDArray
 
 from components.data.store.reader import FrameStore
 from components.ops.stats.ridge import cross_validation_groups, fit_by_visibility, ridge_on_points
@@ -21,12 +20,11 @@ from registry.data import out_of_distribution
 from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.io.atomic import atomic_write
+from registry.type_aliases import Array
 from zoo.fewshot.label_table import locate_frames
 from zoo.models.load import best_device, load
 from zoo.models.model import Model
 from zoo.models.publishing.as_part import describe_as_part
-
-Array = NDArray[Any]
 
 
 def load_landmark_model(ref: str | Path) -> Model:

@@ -15,12 +15,13 @@ from components.pipelines.ensemble import Members
 from registry.data.feature_cache import use_feature_cache
 from registry.data.loader import evenly_spaced
 from registry.runtime.device import select_device
+from registry.type_aliases import Array
 from zoo.fewshot.assembly import Assembler, EnsembleConfig
 from zoo.fewshot.batch_predict import BATCH_SIZE
 from zoo.fewshot.cross_validation import HeldOutPredictions
 from zoo.fewshot.detection.held_out import DetectedCrops
 from zoo.fewshot.head_training import feature_cache
-from zoo.fewshot.label_table import Array, is_filmed, normalize
+from zoo.fewshot.label_table import is_filmed, normalize
 from zoo.fewshot.plan import Runs
 from zoo.fewshot.recipe import FEATURES
 

@@ -15,10 +15,11 @@ from components.data.store.reader import FrameStore
 from registry.config.loader import load_config
 from registry.data.loader import evenly_spaced
 from registry.runtime.progress import track_progress, write_line
+from registry.type_aliases import Array
 from zoo.fewshot import cross_validation as cv
 from zoo.fewshot.detection.decision import TrainedDetector
 from zoo.fewshot.empty_frames import read_empty
-from zoo.fewshot.label_table import Array, FrameId, locate_frames, single_poses, write_labels
+from zoo.fewshot.label_table import FrameId, locate_frames, single_poses, write_labels
 from zoo.fewshot.recipe import FEATURES, PIXELS, Recipe
 from zoo.fewshot.schedule import Schedule
 from zoo.fewshot.stage_folders import TRIALS_DIR

@@ -14,10 +14,11 @@ from components.data.store.reader import FrameStore
 from components.ops.flips import flip_order
 from registry.data.feature_cache import use_feature_cache
 from registry.runtime.progress import track_progress
+from registry.type_aliases import Array
 from zoo.fewshot.assembly import Assembler, EnsembleConfig
 from zoo.fewshot.config_options import mirrored_pairs
 from zoo.fewshot.head_training import feature_cache
-from zoo.fewshot.label_table import Array, FrameId, from_normalized, normalize, write_labels
+from zoo.fewshot.label_table import FrameId, from_normalized, normalize, write_labels
 from zoo.fewshot.model_selection import iter_batches
 from zoo.fewshot.plan import Run, Runs
 from zoo.fewshot.stage_folders import PSEUDO_LABELS_FILE

@@ -15,10 +15,11 @@ from components.data.store.suspect_labels import SuspectLabel, find_suspects, wr
 from registry._compat.pickles import opens_old_pickles
 from registry.evaluation.evaluator import write_metrics
 from registry.runtime.progress import write_line
+from registry.type_aliases import Array
 from zoo._compat.fit_outputs import ReleasedFitFields
 from zoo.fewshot import cross_validation as cv
 from zoo.fewshot.assembly import RUN_LOGS
-from zoo.fewshot.label_table import Array, normalize, single_poses
+from zoo.fewshot.label_table import normalize, single_poses
 from zoo.fewshot.linear_probe import LinearProbe
 from zoo.fewshot.schedule import StageScores
 from zoo.models.load import load

@@ -20,8 +20,9 @@ from components.data.media.files import is_image
 from components.data.media.images import read_frame
 from registry.data.loader import evenly_spaced
 from registry.runtime.progress import track_progress
+from registry.type_aliases import Array
 from zoo.models.preprocess import RANGE_TOLERANCE
-from zoo.recordings.frame import Array, Frame
+from zoo.recordings.frame import Frame
 from zoo.recordings.part import check_not_empty, limit
 from zoo.recordings.recording import Recording, check_exists, complete_sizes
 

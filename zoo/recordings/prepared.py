@@ -17,7 +17,8 @@ from components.data.store.reader import STORE_FILE, FrameStore
 from registry.assignment import match
 from registry.instances import PossibleIdSwitch
 from registry.runtime.progress import track_progress
-from zoo.recordings.frame import Array, Frame
+from registry.type_aliases import Array
+from zoo.recordings.frame import Frame
 from zoo.recordings.part import check_not_empty, limit
 from zoo.recordings.recording import Recording, list_images, video_size
 

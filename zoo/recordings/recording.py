@@ -27,8 +27,9 @@ from registry.data.loader import evenly_spaced
 from registry.data.out_of_distribution import NUM_CHECKED_IMAGES
 from registry.instances import PossibleIdSwitch
 from registry.runtime.progress import track_progress, write_line
+from registry.type_aliases import Array
 from zoo.models.preprocess import Preprocess
-from zoo.recordings.frame import Array, Frame
+from zoo.recordings.frame import Frame
 from zoo.recordings.part import check_not_empty, limit
 
 TIMESTAMP_RESOLUTION_S = 1e-3  # of the coarsest common container, Matroska

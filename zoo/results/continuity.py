@@ -11,8 +11,8 @@ from itertools import pairwise
 import numpy as np
 from scipy.ndimage import median_filter
 
-from components.data.formats.labels import Array
 from registry.instances import PossibleIdSwitch
+from registry.type_aliases import Array
 
 # An animal jumps if all its points move by more than its length plus this many times the way that
 # its speed of that time explains.

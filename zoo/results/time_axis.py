@@ -11,7 +11,7 @@ from pathlib import Path
 import numpy as np
 
 from components.data.formats.frame_names import FrameNames, list_frames, names_in
-from components.data.formats.labels import Array, Labels
+from components.data.formats.labels import Labels
 from components.data.formats.limits import MAX_POINTS
 from components.data.media.files import natural_sort_key
 from components.data.sources.label_matching import (
@@ -20,6 +20,7 @@ from components.data.sources.label_matching import (
     match_frames,
     strip_suffixes,
 )
+from registry.type_aliases import Array
 
 
 def put_on_time_axis(labels: Labels, file: str | os.PathLike[str]) -> Labels:

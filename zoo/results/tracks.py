@@ -11,7 +11,6 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-from numpy.typing import NDArray
 
 from components._compat.annotations import Annotations
 from components.data.formats import result_formats
@@ -21,10 +20,9 @@ from components.data.formats.regions import Regions
 from registry._compat.pickles import opens_old_pickles
 from registry.errors import ConfigError
 from registry.instances import PossibleIdSwitch
+from registry.type_aliases import Array
 from zoo.results.continuity import number_stretches
 from zoo.results.time_axis import put_on_time_axis
-
-Array = NDArray[Any]
 
 MAX_MEDIAN_VALUES = 2**20  # values that the median filter sorts at a time, which bounds its memory
 NOT_TRACKED = "these individuals are not tracked"

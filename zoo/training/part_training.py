@@ -16,7 +16,7 @@ from registry.config.loader import load_config
 from registry.io import checkpoint
 from registry.training.resume_checks import config_difference
 from registry.training.runner import train
-from zoo.recordings.frame import Array
+from registry.type_aliases import Array
 
 Weights = Mapping[str, Tensor]
 

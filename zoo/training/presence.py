@@ -8,7 +8,7 @@ import numpy as np
 
 from components.data.motion.background import NOISE_LEVEL
 from registry.protocols import InstanceDetector
-from zoo.recordings.frame import Array
+from registry.type_aliases import Array
 
 MAX_FRAMES = 12  # that an empty arena is made of
 MIN_STATIC_SHARE = 0.9  # of the pixels beside the animals, which must agree with it

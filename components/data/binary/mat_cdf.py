@@ -7,9 +7,8 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-from numpy.typing import NDArray
 
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 
 def import_optional(name: str, purpose: str) -> Any:

@@ -7,7 +7,8 @@ from collections.abc import Callable
 import cv2
 import numpy as np
 
-from components.data.generated.noise import Array, Rng, log_uniform, random_tint, smooth_noise
+from components.data.generated.noise import Rng, log_uniform, random_tint, smooth_noise
+from registry.type_aliases import Array
 
 PHOTO_SHARE = 0.6  # of the backdrops, if there are photographs
 

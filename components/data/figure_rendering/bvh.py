@@ -17,7 +17,7 @@ import numpy as np
 from scipy.spatial.transform import Rotation
 
 from components.data.formats.text import read_text
-from components.data.generated.noise import Array
+from registry.type_aliases import Array
 
 END_SITE = "EndSite"  # an End Site is called so, followed by the name of its parent
 _CHANNEL = re.compile("[xyz](position|rotation|scale)")

@@ -9,7 +9,8 @@ import cv2
 import numpy as np
 
 from components.data.figure_rendering.surfaces import Figure
-from components.data.generated.noise import Array, Rng, random_tint
+from components.data.generated.noise import Rng, random_tint
+from registry.type_aliases import Array
 
 FAR = -1e4  # the depth of the background, in pixels; depths grow towards the camera
 

@@ -26,10 +26,10 @@ from components.data.figure_rendering.up_axis import (
     measure_upright_shares,
     turn_upright,
 )
-from components.data.generated.noise import Array
 from components.data.media.skipped_files import report_skipped
 from registry.errors import ConfigError
 from registry.runtime.progress import write_line
+from registry.type_aliases import Array
 
 SUFFIXES = (".bvh", ".npz", ".npy")
 POSES_PER_SECOND = 5  # that are taken from a BVH file; those between them are nearly the same

@@ -11,7 +11,7 @@ import numpy as np
 
 from components.data.figure_rendering.posing import retarget
 from components.data.figure_rendering.skeleton import LEFT, RIGHT, Skeleton
-from components.data.generated.noise import Array
+from registry.type_aliases import Array
 
 MAX_LENGTH_RATIO = 1.5  # of a bone to that of the skeleton, at the same overall size
 MAX_SIDE_RATIO = 1.25  # of a bone to that of the other side

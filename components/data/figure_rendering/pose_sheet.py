@@ -10,8 +10,8 @@ import numpy as np
 
 from components.data.figure_rendering.posing import forward_kinematics
 from components.data.figure_rendering.skeleton import LEFT, RIGHT, Skeleton
-from components.data.generated.noise import Array
 from components.visualization.text import title_strip
+from registry.type_aliases import Array
 
 ROWS, COLUMNS, SIDE = 3, 4, 160  # a pose has two views, each of SIDE x SIDE pixels
 COLOURS = {LEFT: (0, 114, 178), RIGHT: (230, 120, 0), "": (70, 70, 70)}

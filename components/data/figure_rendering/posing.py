@@ -6,7 +6,8 @@ import numpy as np
 from scipy.spatial.transform import Rotation
 
 from components.data.figure_rendering.skeleton import Skeleton
-from components.data.generated.noise import Array, Rng
+from components.data.generated.noise import Rng
+from registry.type_aliases import Array
 
 # Recorded people move more calmly than those in photographs, so their poses are varied.
 BORROWED_SHARE = 0.2  # of the limbs come from another recorded pose

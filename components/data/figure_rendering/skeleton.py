@@ -14,8 +14,8 @@ from typing import Any
 import numpy as np
 import yaml
 
-from components.data.generated.noise import Array
 from registry.errors import ConfigError
+from registry.type_aliases import Array
 
 SHIPPED = {name: Path(__file__).with_name(f"{name}.yaml") for name in ("person", "horse")}
 LEFT, RIGHT = "left_", "right_"

@@ -10,7 +10,8 @@ import cv2
 import numpy as np
 
 from components.data.figure_rendering.skeleton import LEFT, RIGHT, Layer, Limb, Skeleton
-from components.data.generated.noise import Array, Rng, random_tint, smooth_noise
+from components.data.generated.noise import Rng, random_tint, smooth_noise
+from registry.type_aliases import Array
 
 POINTS_PER_PIXEL = 1.5  # along each direction; a turned square grid needs the root of 2
 SWATCH_SIZE = 64

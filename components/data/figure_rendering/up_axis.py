@@ -10,7 +10,7 @@ from scipy.spatial.transform import Rotation
 
 from components.data.figure_rendering.posing import best_rotation
 from components.data.figure_rendering.skeleton import Skeleton
-from components.data.generated.noise import Array
+from registry.type_aliases import Array
 
 AXES = {
     sign + name: (-1.0 if sign else 1.0) * direction

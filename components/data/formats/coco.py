@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import re
 from collections import defaultdict
 from collections.abc import Iterator
@@ -16,7 +15,6 @@ from components.data.formats.labels import (
     MISSING,
     OCCLUDED,
     VISIBLE,
-    Array,
     Labels,
     NamedPoints,
     from_named_points,
@@ -32,8 +30,8 @@ from components.data.formats.limits import (
 from components.data.formats.text import local_name, portable_name, read_text
 from components.data.media.files import natural_sort_key
 from registry.io.atomic import atomic_write
+from registry.type_aliases import Array, PathLike
 
-PathLike = str | os.PathLike[str]
 Json = dict[str, Any]
 
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import csv
 import math
-import os
 import re
 import unicodedata
 from collections.abc import Iterator, Sequence
@@ -15,7 +14,7 @@ from typing import Any
 import numpy as np
 
 from components.data.formats.deeplabcut import convert_table
-from components.data.formats.labels import Array, Labels
+from components.data.formats.labels import Labels
 from components.data.formats.limits import check_shape
 from components.data.formats.spreadsheet import (
     SCORE_TITLES,
@@ -40,10 +39,10 @@ from components.data.formats.spreadsheet import (
 from components.data.formats.text import local_name, portable_name
 from components.data.media.files import VIDEO_SUFFIXES, natural_sort_key
 from registry.io.atomic import atomic_write
+from registry.type_aliases import Array, PathLike
 
 __all__ = ["escape_cell", "read_rows", "read_table", "unescape_cell", "write_csv"]
 
-PathLike = str | os.PathLike[str]
 
 _DECIMAL_COMMA = re.compile(r"[-+]?\d+,\d+(e[-+]?\d+)?", re.I)
 _SAVED_NUMBER = re.compile(r"'?(\d+)(?:\.0)?")  # as text in a spreadsheet, or as a float by pandas

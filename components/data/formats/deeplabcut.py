@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import csv
 import math
-import os
 import re
 import warnings
 from collections.abc import Sequence
@@ -23,14 +22,7 @@ from components.data.formats.hdf5 import (
     open_hdf5,
     walk,
 )
-from components.data.formats.labels import (
-    SCORER,
-    Array,
-    Labels,
-    from_dense,
-    individual_titles,
-    to_dense,
-)
+from components.data.formats.labels import SCORER, Labels, from_dense, individual_titles, to_dense
 from components.data.formats.limits import (
     MAX_POINTS,
     MAX_ROWS,
@@ -55,8 +47,7 @@ from components.data.formats.spreadsheet import (
 )
 from components.data.formats.text import local_name, read_yaml
 from components.data.media.files import natural_sort_key
-
-PathLike = str | os.PathLike[str]
+from registry.type_aliases import Array, PathLike
 
 ANNOTATE_SCORER = "annotated"  # of points.csv, whose individuals only count within each frame
 DEEPLABCUT_SCORER = f"DLC_{SCORER}"  # SimBA finds the video's name by splitting at "DLC_"

@@ -17,13 +17,11 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 import numpy as np
-from numpy.typing import NDArray
 
 from components.data.formats.limits import check_shape
 from components.data.formats.regions import Regions
 from registry.instances import PossibleIdSwitch
-
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 SCORER = "keypoint-zoo"  # the author of a result, in the formats that name one
 MISSING, OCCLUDED, VISIBLE = 0, 1, 2  # COCO's flags

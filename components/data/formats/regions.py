@@ -16,14 +16,12 @@ from typing import Any
 import cv2
 import numpy as np
 import yaml
-from numpy.typing import NDArray
 
 from components.data.formats.text import read_yaml
 from components.data.media.files import natural_sort_key
 from components.data.media.limits import MAX_FRAME_PIXELS
 from registry.io.atomic import atomic_write
-
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 SHAPE_KEYS = {"rectangle": ("left", "top", "right", "bottom"), "circle": ("x", "y", "radius")}
 SHAPES = (*SHAPE_KEYS, "polygon")

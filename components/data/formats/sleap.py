@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import tempfile
 from collections.abc import Iterator, Sequence
 from pathlib import Path, PurePosixPath
@@ -12,13 +11,7 @@ from typing import Any
 import numpy as np
 
 from components.data.formats.hdf5 import check_dataset_sizes, import_extra, open_hdf5, walk
-from components.data.formats.labels import (
-    Array,
-    Labels,
-    Source,
-    individual_titles,
-    to_scored_points,
-)
+from components.data.formats.labels import Labels, Source, individual_titles, to_scored_points
 from components.data.formats.limits import (
     MAX_POINTS,
     MAX_ROWS,
@@ -31,8 +24,7 @@ from components.data.formats.text import native_name
 from components.data.media.files import IMAGE_SUFFIXES, is_image, natural_sort_key
 from components.data.media.images import convert_exif_points
 from registry.runtime.progress import write_line
-
-PathLike = str | os.PathLike[str]
+from registry.type_aliases import Array, PathLike
 
 _PURPOSE = "files of SLEAP"
 _SCORES = {

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import csv
 import math
-import os
 import re
 import warnings
 from array import array
@@ -16,7 +15,6 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from components.data.formats.labels import Array
 from components.data.formats.limits import (
     MAX_COLUMNS,
     MAX_POINTS,
@@ -27,8 +25,8 @@ from components.data.formats.limits import (
 )
 from components.data.formats.text import EncodingError, read_text, stream_lines
 from components.data.media.files import IMAGE_SUFFIXES
+from registry.type_aliases import Array, PathLike
 
-PathLike = str | os.PathLike[str]
 Row = tuple[int, list[str]]  # the row's number in a spreadsheet, and its cells
 Locate = Callable[[int, int], str]  # describes the place of values[row, column] in the file
 

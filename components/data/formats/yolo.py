@@ -16,14 +16,7 @@ from typing import Any
 import numpy as np
 from PIL import ExifTags, Image
 
-from components.data.formats.labels import (
-    MISSING,
-    OCCLUDED,
-    VISIBLE,
-    Array,
-    Labels,
-    make_labels,
-)
+from components.data.formats.labels import MISSING, OCCLUDED, VISIBLE, Labels, make_labels
 from components.data.formats.limits import (
     MAX_YAML_BYTES,
     check_file_size,
@@ -32,8 +25,7 @@ from components.data.formats.limits import (
 )
 from components.data.formats.text import decode_text, native_name, read_text, read_yaml
 from components.data.media.files import IMAGE_SUFFIXES, natural_sort_key
-
-PathLike = str | os.PathLike[str]
+from registry.type_aliases import Array, PathLike
 
 _SPLITS = {"train": "train", "val": "val", "valid": "val", "validation": "val", "test": "test"}
 _YAML_SUFFIXES = (".yaml", ".yml")

@@ -7,7 +7,8 @@ from typing import NamedTuple
 import cv2
 import numpy as np
 
-from components.data.generated.noise import Array, Rng, log_uniform, random_tint
+from components.data.generated.noise import Rng, log_uniform, random_tint
+from registry.type_aliases import Array
 
 MIN_BODY_PX = 18  # the lowest resolution at which an animal is recorded
 

@@ -7,7 +7,7 @@ from typing import Any, ClassVar
 import numpy as np
 
 from components.data.generated.arguments import check_choices, check_minima
-from components.data.generated.noise import Array
+from registry.type_aliases import Array
 
 SPLITS = ("train", "test", "prior")  # the position is part of every seed
 

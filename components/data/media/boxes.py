@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import numpy as np
-from numpy.typing import NDArray
 
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 
 def to_squares(boxes: Array, scale: float = 1.0) -> Array:

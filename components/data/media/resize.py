@@ -10,13 +10,13 @@ from numpy.typing import NDArray
 
 from components.data.media.grayscale import squeeze_gray
 from components.ops.pixel_coordinates import from_pixel
+from registry.type_aliases import Array
 
 FIT_MODES = ("stretch", "pad", "crop")
 DEFAULT_CROP_SCALE = (
     1.25  # default side of the square crop around a subject, relative to its length
 )
 
-Array = NDArray[Any]
 Crop = tuple[int, int, int, int]
 
 

@@ -8,10 +8,9 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 import numpy as np
-from numpy.typing import NDArray
 
 from components.data.media.grayscale import squeeze_gray
 from components.data.media.resize import DEFAULT_CROP_SCALE
@@ -46,8 +45,7 @@ from components.data.motion.subject_tracks import (
     subject_length,
     typical_size,
 )
-
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 MAX_STATIC_CHANGE = 0.2  # fraction of pixels that differ from the background under a static camera
 MIN_SUBJECT_LENGTH = 30  # pixels of the original; shorter subjects get a warning

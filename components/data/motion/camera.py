@@ -11,14 +11,12 @@ from typing import Any
 
 import cv2
 import numpy as np
-from numpy.typing import NDArray
 
 from components.data.motion.blobs import (
     Blob,
 )
 from components.data.motion.foreground import MIN_CONTRAST, edge_strength, find_blobs
-
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 CORNER_CELL_SIZE = 40  # pixels; corners are detected in each cell of a grid
 MAX_STATIC_SHIFT = 0.01  # of the width; a camera that moves less counts as static

@@ -6,18 +6,14 @@ of its bounding box.
 
 from __future__ import annotations
 
-from typing import Any
-
 import cv2
 import numpy as np
-from numpy.typing import NDArray
 
 from components.data.motion.subject_tracks import (
     Track,
     subject_length,
 )
-
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 # Pixels around a subject. Tails, legs and antennae are thinner than a downscaled pixel, so only the
 # body of a small animal is detected.

@@ -11,7 +11,6 @@ from typing import Any, NamedTuple
 
 import cv2
 import numpy as np
-from numpy.typing import NDArray
 
 from components.data.media.grayscale import expand_gray, squeeze_gray
 from components.data.motion.blobs import (
@@ -27,8 +26,7 @@ from components.data.motion.lighting import (
     find_sharp_regions,
     has_soft_outline,
 )
-
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 ANALYSIS_SIZE = 320  # pixels, the longer side of the frames that are analysed
 NUM_BACKGROUND_SAMPLES = 100  # frames whose median is the background; up to twice as many

@@ -12,14 +12,12 @@ from dataclasses import dataclass
 from typing import IO, Any
 
 import numpy as np
-from numpy.typing import NDArray
 
 from components.data.media.frame_iterators import iter_video_frames
 from components.data.media.grayscale import expand_gray, squeeze_gray
 from components.data.media.video import VideoReader
 from components.data.motion.foreground import downscale
-
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 # At 30 frames per second, 15 minutes of downscaled gray frames, or 4 minutes at 640 x 480 pixels.
 # Color takes three times the space.

@@ -9,11 +9,9 @@ from __future__ import annotations
 
 import itertools
 from collections.abc import Iterable, Sequence
-from typing import Any
 
 import cv2
 import numpy as np
-from numpy.typing import NDArray
 
 from components.data.motion.blobs import (
     MIN_SUBJECT_AREA_RATIO,
@@ -23,8 +21,7 @@ from components.data.motion.blobs import (
 )
 from components.data.motion.foreground import color_difference, subtract_background
 from components.data.motion.lighting import apply_gain, estimate_gain
-
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 # Of the frames, in which a subject must be clear of the border. Otherwise it is cut off by the
 # border, as a speaker is, and nothing counts as an intruder.

@@ -6,13 +6,10 @@ the background, and has a sharp outline. Frames are (H, W, 3) uint8 RGB.
 
 from __future__ import annotations
 
-from typing import Any
-
 import cv2
 import numpy as np
-from numpy.typing import NDArray
 
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 GAIN_TOLERANCE = 0.03  # a smaller change of brightness is ignored
 MIN_GAIN = 0.15  # a darker frame shows mostly noise

@@ -15,9 +15,8 @@ from typing import Any
 
 import cv2
 import numpy as np
-from numpy.typing import NDArray
 
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 INDEX = "index.json"
 MIN_SIDE = 12  # pixels; the minimum side OpenCV accepts

@@ -4,13 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from itertools import pairwise
-from typing import Any
 
 import cv2
 import numpy as np
-from numpy.typing import NDArray
 
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 MAX_ROUND_TRIP_ERROR = 0.002  # of forward-backward tracking; the image is 2 wide
 

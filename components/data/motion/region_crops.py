@@ -9,9 +9,10 @@ from typing import Any
 import numpy as np
 
 from components.data.formats.regions import Region
-from components.data.motion.autocrop import Array, AutocropResult, Crop, autocrop
+from components.data.motion.autocrop import AutocropResult, Crop, autocrop
 from components.data.motion.blobs import Blob
 from components.data.motion.foreground import isolate_subject
+from registry.type_aliases import Array
 
 
 def autocrop_region(

@@ -9,10 +9,8 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
 
 import numpy as np
-from numpy.typing import NDArray
 
 from components.data.motion.blobs import (
     MIN_SUBJECT_AREA_RATIO,
@@ -21,8 +19,6 @@ from components.data.motion.blobs import (
     group_blobs,
 )
 from registry.assignment import match
-
-Array = NDArray[Any]
 
 # In subject lengths: blobs of one subject, such as shirt and trousers, are no farther apart.
 MAX_PART_DISTANCE = 0.3

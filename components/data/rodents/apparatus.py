@@ -12,7 +12,6 @@ import cv2
 import numpy as np
 
 from components.data.generated.noise import (
-    Array,
     Rng,
     colourize,
     log_uniform,
@@ -23,6 +22,7 @@ from components.data.generated.noise import (
 from components.data.rodents.body import Build
 from components.data.rodents.coats import Coat
 from components.data.rodents.drawing import Canvas, Sprite
+from registry.type_aliases import Array
 
 _CIRCLE = np.exp(2j * np.pi * np.arange(20) / 20)
 _CORNERS = np.array([1 + 1j, 1 - 1j, -1 - 1j, -1 + 1j])

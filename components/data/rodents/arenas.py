@@ -9,7 +9,6 @@ import cv2
 import numpy as np
 
 from components.data.generated.noise import (
-    Array,
     Rng,
     colourize,
     log_uniform,
@@ -18,6 +17,7 @@ from components.data.generated.noise import (
     smooth_noise,
     to_fixed_point,
 )
+from registry.type_aliases import Array
 
 FLOORS = {"plain": 0.3, "bedding": 0.25, "grid": 0.15, "wood": 0.07, "dark": 0.13, "mottled": 0.1}
 MIN_CONTRAST = 0.15  # between the brightness of the floor and of the first animal, if it can be had

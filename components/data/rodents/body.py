@@ -13,7 +13,8 @@ from typing import NamedTuple
 
 import numpy as np
 
-from components.data.generated.noise import Array, Rng
+from components.data.generated.noise import Rng
+from registry.type_aliases import Array
 
 KEYPOINT_NAMES = (
     *("snout", "left_ear", "right_ear", "neck", "trunk", "tail_base"),

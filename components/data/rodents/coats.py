@@ -7,14 +7,8 @@ from typing import NamedTuple
 import cv2
 import numpy as np
 
-from components.data.generated.noise import (
-    Array,
-    Rng,
-    colourize,
-    log_uniform,
-    random_tint,
-    smooth_noise,
-)
+from components.data.generated.noise import Rng, colourize, log_uniform, random_tint, smooth_noise
+from registry.type_aliases import Array
 
 COATS = {"black": 0.3, "grey": 0.1, "brown": 0.15, "white": 0.25, "hooded": 0.12, "piebald": 0.08}
 # The fur's texture spans -0.1 to 1.1 body lengths from the base of the tail, and 0.3 to each side.

@@ -8,9 +8,10 @@ from typing import NamedTuple
 import cv2
 import numpy as np
 
-from components.data.generated.noise import Array, to_fixed_point
+from components.data.generated.noise import to_fixed_point
 from components.data.rodents.body import TAIL_SEGMENTS, Body
 from components.data.rodents.coats import FUR_ORIGIN, TEXELS, Coat
+from registry.type_aliases import Array
 
 SURFACE_SAMPLES = 44  # per body length; the surface is smooth, so it is interpolated between them
 BLEND_HEIGHT = 0.018  # body lengths over which neighbouring spheres merge

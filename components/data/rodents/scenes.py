@@ -10,7 +10,7 @@ import cv2
 import numpy as np
 
 from components.data.generated.cameras import random_camera, record
-from components.data.generated.noise import Array, Rng, log_uniform, random_direction, smooth_noise
+from components.data.generated.noise import Rng, log_uniform, random_direction, smooth_noise
 from components.data.rodents import apparatus as rig
 from components.data.rodents.arenas import FLOORS, draw_arena, random_arena
 from components.data.rodents.behaviour import simulate
@@ -26,6 +26,7 @@ from components.data.rodents.drawing import (
     paste,
     reflect,
 )
+from registry.type_aliases import Array
 
 CROP_JITTER = 0.035  # deviation of a crop's centre from that of the animal, in sides of the crop
 FURS = {"plain": 0.45, "silhouette": 0.3, "ruffled": 0.25}  # in a scene with apparatus

@@ -6,10 +6,8 @@ import warnings
 from collections.abc import Iterable, Sequence
 from fnmatch import fnmatchcase
 from pathlib import Path
-from typing import Any
 
 import numpy as np
-from numpy.typing import NDArray
 
 from components.data.formats.detect_format import read_labels
 from components.data.formats.labels import Labels, from_dense, keypoint_indices, to_dense
@@ -28,8 +26,7 @@ from components.data.sources.find_clips import Clip, clips_from_table, find_clip
 from components.data.sources.label_matching import match_frames, strip_suffixes
 from registry.config.options import format_option
 from registry.runtime.progress import track_progress
-
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 OPEN_VIDEOS = 8  # file handles kept open if frames do not fit into memory
 

@@ -8,10 +8,8 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 import numpy as np
-from numpy.typing import NDArray
 
 from components.data.formats.csv_tables import read_rows
 from components.data.formats.text import native_name
@@ -30,8 +28,7 @@ from components.data.sources.label_matching import RecordingFrames
 from registry.errors import ConfigError
 from registry.io.folders import LeftOut
 from registry.raw import RawClip
-
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 # audio, photographs, cameras' previews and incomplete copies, which use the containers of videos
 NOT_RECORDING_SUFFIXES = (

@@ -13,8 +13,9 @@ from pathlib import Path
 import numpy as np
 
 from components.data.formats.frame_names import list_frames
-from components.data.formats.labels import Array, Labels
+from components.data.formats.labels import Labels
 from components.data.media.images import exif_orientation, to_upright
+from registry.type_aliases import Array
 
 Size = tuple[int, int]
 

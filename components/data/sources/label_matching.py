@@ -18,11 +18,12 @@ from urllib.parse import unquote
 import numpy as np
 
 from components.data.formats.frame_names import list_frames
-from components.data.formats.labels import Array, Labels, Source
+from components.data.formats.labels import Labels, Source
 from components.data.formats.spreadsheet import is_image_name
 from components.data.media.files import IMAGE_SUFFIXES, VIDEO_SUFFIXES, natural_sort_key
 from components.data.media.frame_iterators import iter_video_frames
 from components.data.sources.moved_files import fold_name, path_parts
+from registry.type_aliases import Array
 
 Parts = tuple[str, ...]  # of a path, without case and suffixes
 Place = tuple[int, int]  # a recording, and the index of a frame in it

@@ -27,14 +27,12 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-from numpy.typing import NDArray
 
 from components.data.formats.labels import MISSING
 from components.data.media.resize import fit_affine, to_normalized
 from registry.roles import READERS
 from registry.runtime import shell
-
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 STORE_FILE = "frames.sqlite"
 FORMAT_VERSION = 1

@@ -17,12 +17,12 @@ import cv2
 import numpy as np
 
 from components.data.formats.frame_names import list_frames
-from components.data.formats.labels import Array
 from components.data.media.images import image_size, read_frame
 from components.data.media.resize import fit_affine, to_pixels
 from components.data.sources.instance_crops import INSTANCE_CLIPS
 from components.data.sources.label_corrections import are_fractions
 from components.data.store.reader import FrameStore
+from registry.type_aliases import Array
 
 # The labels of the papers' datasets are taken as they were released.
 LABEL_READERS = ("video", "deeplabcut", "sleap", "coco", "yolo", "imglab")

@@ -8,11 +8,9 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from itertools import islice
 from pathlib import Path
-from typing import Any
 
 import cv2
 import numpy as np
-from numpy.typing import NDArray
 
 from components.data.media.files import IMAGE_SUFFIXES
 from components.data.media.images import read_frame
@@ -20,8 +18,7 @@ from components.data.media.resize import Crop, fit_image
 from components.data.media.video import VideoReader
 from components.data.motion.background import Background
 from components.data.store.encode import JPEG_OPTIONS
-
-Array = NDArray[Any]
+from registry.type_aliases import Array
 
 MATCH_THRESHOLD = 6  # grey levels; the same frame differs by up to 3, a moved subject by 12 or more
 # of the foreground; the rims of masked neighbours stay below it, and motion changes 5 % or more

@@ -49,6 +49,7 @@ from components.data.store.database import (
     prepare_hint,
 )
 from registry.runtime import shell
+from registry.type_aliases import Array
 
 __all__ = [
     "AUTOCROP_READERS",
@@ -68,7 +69,6 @@ __all__ = [
     "read_prepared",
 ]
 
-Array = NDArray[Any]
 
 AUTOCROP_READERS = ("video", "deeplabcut")
 INSTANCE_READERS = ("coco", "imglab", "yolo")  # their frames are named <row>_<stem>

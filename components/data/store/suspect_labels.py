@@ -15,10 +15,10 @@ from pathlib import Path
 import numpy as np
 
 from components.data.formats.csv_tables import escape_cell, unescape_cell
-from components.data.formats.labels import Array
 from components.data.media.resize import fit_affine, to_pixels
 from components.data.store.reader import FrameStore
 from registry.io.atomic import atomic_write
+from registry.type_aliases import Array
 
 SUSPECTS_FILE = "suspect_labels.csv"  # in the folder of a fit
 MIN_ERROR_RATIO = 4  # to the median error of the keypoint, and to that of all

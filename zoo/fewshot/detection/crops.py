@@ -12,6 +12,7 @@ from components.data.store.writer import prepare
 from registry.protocols import InstanceDetector
 from registry.raw import About, RawClip
 from registry.runtime.progress import track_progress
+from registry.type_aliases import Array
 from zoo.fewshot.detection.frames import (
     CROP_SCALE,
     FrameKey,
@@ -19,7 +20,6 @@ from zoo.fewshot.detection.frames import (
     WholeFrame,
     iter_whole_frames,
 )
-from zoo.fewshot.label_table import Array
 
 MIN_DETECTION_SCORE = 0.4
 MAX_CROPS_PER_FRAME = 4  # of an unlabelled frame

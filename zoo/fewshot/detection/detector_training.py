@@ -20,8 +20,8 @@ from registry.build import build
 from registry.config.loader import load_config
 from registry.runtime.device import select_device
 from registry.runtime.progress import track_progress
+from registry.type_aliases import Array
 from zoo.fewshot.detection.frames import FrameKey, Frames, iter_whole_frames
-from zoo.fewshot.label_table import Array
 from zoo.fewshot.recipe import DETECTOR, Recipe, is_trainable
 from zoo.training.part_training import Weights, length_options, train_part
 

@@ -20,6 +20,7 @@ from registry.io import checkpoint
 from registry.io.atomic import atomic_write
 from registry.runtime.progress import track_progress
 from registry.thresholds import DEFAULT_THRESHOLDS
+from registry.type_aliases import Array
 from zoo.fewshot.detection.crops import crop_prefix
 from zoo.fewshot.detection.detector_training import Targets, build_detector, train_detector
 from zoo.fewshot.detection.frames import (
@@ -29,7 +30,7 @@ from zoo.fewshot.detection.frames import (
     iter_whole_frames,
     window_crops,
 )
-from zoo.fewshot.label_table import Array, FrameId
+from zoo.fewshot.label_table import FrameId
 from zoo.fewshot.recipe import Recipe
 
 # in the folder of the trials

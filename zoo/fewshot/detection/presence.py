@@ -8,9 +8,9 @@ from itertools import groupby
 from components.data.store.reader import FrameStore
 from registry.data.loader import evenly_spaced
 from registry.protocols import InstanceDetector
+from registry.type_aliases import Array
 from zoo.fewshot.detection.detector_training import Targets
 from zoo.fewshot.detection.frames import Frames, iter_whole_frames
-from zoo.fewshot.label_table import Array
 from zoo.training.presence import MAX_FRAMES, best_scores, calibrate_presence, erase_animals
 
 MAX_EMPTY_FRAMES, MAX_RECORDINGS, NUM_CALIBRATION_FRAMES = 40, 8, 24

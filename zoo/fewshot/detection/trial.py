@@ -19,9 +19,9 @@ from registry.data.loader import evenly_spaced
 from registry.runtime.device import select_device
 from registry.runtime.progress import log_to, write_line
 from registry.training.runner import train
+from registry.type_aliases import Array
 from zoo.fewshot.detection.frames import FrameKey, Frames, iter_whole_frames
 from zoo.fewshot.detection.held_out import Boxes, cut, halves, to_window
-from zoo.fewshot.label_table import Array
 from zoo.fewshot.recipe import PIXELS, Recipe
 from zoo.training.part_training import length_options, write_image_dataset
 

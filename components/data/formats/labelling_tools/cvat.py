@@ -5,7 +5,6 @@ Format: docs.cvat.ai/docs/other/xml_format.
 
 from __future__ import annotations
 
-import os
 import re
 import warnings
 from collections import defaultdict
@@ -32,8 +31,8 @@ from components.data.formats.limits import (
     check_xml_depth,
 )
 from components.data.formats.text import local_name, read_text
+from registry.type_aliases import PathLike
 
-PathLike = str | os.PathLike[str]
 Frame = tuple[str, tuple[int, int]]  # name, and width and height
 Shape = tuple[Element, Element]  # a shape, and what has its label and group: itself or its track
 

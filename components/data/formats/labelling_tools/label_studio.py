@@ -6,7 +6,6 @@ Format: labelstud.io/tags/keypointlabels.
 from __future__ import annotations
 
 import json
-import os
 import re
 import warnings
 from collections import defaultdict
@@ -23,8 +22,8 @@ from components.data.formats.labels import (
 from components.data.formats.limits import MAX_POINTS, check_json_depth, check_limit
 from components.data.formats.text import local_name, read_text
 from components.data.media.files import IMAGE_SUFFIXES
+from registry.type_aliases import PathLike
 
-PathLike = str | os.PathLike[str]
 Json = dict[str, Any]
 
 
