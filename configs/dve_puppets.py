@@ -3,7 +3,8 @@
 Paper: Thewlis et al., Unsupervised Learning of Landmarks by Descriptor Vector Exchange, ICCV 2019.
 It has no results on puppets. Ten minutes on a CPU; dve_celeba.py has the published size.
 No image is reconstructed: every pixel gets a descriptor, and a landmark lies where the image looks
-most like its own.
+most like its own. The exchange should make it the same body part on every figure, which our
+metrics/consistency measures.
 """
 
 image_size = 64
@@ -43,7 +44,9 @@ train = dict(
     checkpoint_every=250,
 )
 evaluate = dict(
-    metrics=dict(regression=dict(type="metrics/regression")),
+    metrics=dict(
+        regression=dict(type="metrics/regression"), consistency=dict(type="metrics/consistency")
+    ),
     max_items=640,
     fit_items=1000,
 )

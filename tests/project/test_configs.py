@@ -63,10 +63,12 @@ QUICK = {
     "pipelines/pose_autoencoder": "keypointgan_puppets_regressor",
     "pipelines/reconstruction": "keypointgan_puppets",
 }
+# Each adds metrics that need large networks to a config that is trained here.
+RESCORED = {"fomm_taichi_akd_aed": "fomm_taichi", "savp_bair_fvd": "savp_bair"}
 TRAINED = [
     pytest.param(path, id=path.stem, marks=() if path.stem in QUICK.values() else pytest.mark.slow)
     for path in CONFIGS
-    if path.stem != RECIPE
+    if path.stem not in (RECIPE, *RESCORED)
 ]
 
 
@@ -347,6 +349,14 @@ def test_every_config_is_literal_and_consistent(path, tmp_path):
 @for_each(("pipeline", "name"), QUICK.items())
 def test_the_configs_of_the_quick_tier_have_their_pipelines(pipeline, name):
     assert config(name)["model"]["type"] == pipeline
+
+
+@for_each(("name", "original"), RESCORED.items())
+def test_a_rescored_config_only_adds_metrics(name, original):
+    cfg, expected = config(name), config(original)
+    for section in ("model", "losses", "data", "train"):
+        assert cfg[section] == expected[section]
+    assert cfg["evaluate"]["metrics"].items() > expected["evaluate"]["metrics"].items()
 
 
 @pytest.mark.parametrize("path", TRAINED)
