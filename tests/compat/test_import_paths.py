@@ -15,6 +15,7 @@ from registry._compat import moved as registry_moved
 from registry._compat import tables
 from tests.support.cases import for_each
 from tests.support.paths import ROOT
+from tests.support.tiny.tracks import make_tracks
 from zoo._compat import moved as zoo_moved
 from zoo._compat import tables as zoo_tables
 
@@ -70,6 +71,17 @@ def test_both_paths_give_the_same_class():
     from registry.training.step import TrainModule
 
     assert (OldJob, Trainee) == (Job, TrainModule)
+
+
+def test_the_writers_at_their_old_paths_take_tracks(tmp_path):
+    from zoo.results.track_formats import FORMATS, write_tracks
+
+    tracks = make_tracks(2)
+    tracks.save(tmp_path / "new_tidy.csv")
+    write_tracks(tracks, "tidy", tmp_path / "function.csv")
+    FORMATS["tidy"][1](tmp_path / "table.csv", tracks)
+    first, *others = (file.read_bytes() for file in tmp_path.iterdir())
+    assert others == [first, first]
 
 
 def test_an_old_path_takes_old_keywords():
