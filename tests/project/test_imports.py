@@ -132,7 +132,8 @@ def imported(tree, name, files):
     """Return our files that a file imports: also in a function, for type checkers or by a string.
 
     A formatted string stands for every module that begins as it does. The tables of old names are
-    data, so their lookups do not count.
+    data, so their lookups do not count. Strings count only in ``zoo``, since it is the registry's
+    job to import components by their names.
     """
     found = set()
     for node in ast.walk(tree):
@@ -142,7 +143,9 @@ def imported(tree, name, files):
             for alias in node.names:  # from zoo import errors: the file, not the package
                 inner = f"{node.module}.{alias.name}"
                 found.add(inner if inner in files else node.module)
-        elif isinstance(node, ast.Call) and ast.unparse(node.func).endswith("import_module"):
+        elif isinstance(node, ast.Call) and name.startswith("zoo"):
+            if not ast.unparse(node.func).endswith("import_module"):
+                continue
             if isinstance(text := node.args[0], ast.Constant):
                 found.add(text.value)
             elif isinstance(text, ast.JoinedStr) and isinstance(text.values[0], ast.Constant):

@@ -33,7 +33,7 @@ from components.data.formats.limits import (
 from components.data.formats.text import local_name, read_text
 from registry.type_aliases import PathLike
 
-Frame = tuple[str, tuple[int, int]]  # name, and width and height
+FrameHeader = tuple[str, tuple[int, int]]  # name, and width and height
 Shape = tuple[Element, Element]  # a shape, and what has its label and group: itself or its track
 
 
@@ -86,11 +86,11 @@ def _is_task_of_images(root: Element) -> bool:
     return mode == "annotation" if mode else root.find("meta//source") is None
 
 
-def _shapes_by_frame(path: PathLike, root: Element) -> dict[Frame, list[Shape]]:
+def _shapes_by_frame(path: PathLike, root: Element) -> dict[FrameHeader, list[Shape]]:
     kind = "points" if root.find("*/skeleton") is None else "skeleton"
     if kind == "skeleton" and (loose := len(root.findall("*/points"))):
         warnings.warn(f"'{path}': {loose} points outside any skeleton are left out.", stacklevel=3)
-    frames: dict[Frame, list[Shape]] = defaultdict(list)
+    frames: dict[FrameHeader, list[Shape]] = defaultdict(list)
     has_subsets = len({image.get("subset") for image in root.iterfind("image")}) > 1
     for image in root.iterfind("image"):
         name = image.attrib["name"]
@@ -123,7 +123,7 @@ def _shapes_by_frame(path: PathLike, root: Element) -> dict[Frame, list[Shape]]:
     return frames
 
 
-def _instances(frame: Frame, shapes: list[Shape]) -> Iterator[NamedPoints]:
+def _instances(frame: FrameHeader, shapes: list[Shape]) -> Iterator[NamedPoints]:
     groups: dict[object, dict[str, tuple[float, float, int]]] = defaultdict(dict)
     tracks: dict[object, str | None] = {
         shape: track.get("id") for shape, track in shapes if track.tag == "track"
