@@ -13,8 +13,7 @@ from torchvision.models.detection import (
 )
 
 from registry.contract import Landmarks
-from registry.io.downloads import MissingWeightsError, torchvision_state_dict
-from registry.io.external_weights import read_weights
+from registry.io.downloads import local_state_dict, torchvision_state_dict
 from registry.roles import BOTTLENECKS
 
 
@@ -49,12 +48,7 @@ class KeypointRCNN(nn.Module):
             rpn_post_nms_top_n_test=100, box_detections_per_img=1,  # one person is enough
         )  # fmt: skip
         if weights not in ("torchvision", "random"):
-            if not Path(weights).is_file():
-                raise MissingWeightsError(
-                    f"no Keypoint R-CNN weights at '{weights}'. Set weights= to 'torchvision' or "
-                    "the path of a downloaded .pth file."
-                )
-            self.detector.load_state_dict(read_weights(weights))
+            self.detector.load_state_dict(local_state_dict(weights, "Keypoint R-CNN"))
         self.detector.requires_grad_(False)
 
     @staticmethod

@@ -63,6 +63,17 @@ def offset_lengths(offsets: Array, sides: Any) -> Array:
     return lengths
 
 
+class StillBaseline:
+    """Base of a score of landmarks whose baseline ignores the images."""
+
+    baseline = "still_landmarks"
+
+    def guess(self, batch: Batch) -> Outputs:
+        """Return one static landmark at the image centre."""
+        images = need(batch, "driving", "the dataset (data.test)")
+        return Outputs(landmarks=Landmarks(xy=images.new_zeros(len(images), 1, 2)))
+
+
 class ImageScore:
     """Mean over frames of what `compare` returns, for renders or for each predicted frame.
 

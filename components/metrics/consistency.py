@@ -8,15 +8,21 @@ from typing import Any
 
 import numpy as np
 
-from components.metrics._base import get_landmarks, item_names, offset_lengths, to_numpy
+from components.metrics._base import (
+    StillBaseline,
+    get_landmarks,
+    item_names,
+    offset_lengths,
+    to_numpy,
+)
 from components.ops.stats.aggregate import clip_name, summarize
-from registry.contract import Batch, Landmarks, Outputs, need
+from registry.contract import Batch, Outputs, need
 from registry.roles import METRICS
 from registry.type_aliases import Array
 
 
 @METRICS.register_module("metrics/consistency")
-class Consistency:
+class Consistency(StillBaseline):
     """How much the offset of landmarks from annotated keypoints varies between individuals.
 
     Each landmark belongs to the keypoint from which its offset varies least. Its mean offset in a
@@ -28,8 +34,6 @@ class Consistency:
     Source: none
     """
 
-    baseline = "still_landmarks"
-
     def __init__(self) -> None:
         self.offsets: dict[str, list[Array]] = defaultdict(list)  # clip -> (K, J, 2) of each frame
 
@@ -39,11 +43,6 @@ class Consistency:
         landmarks = to_numpy(get_landmarks(outputs).xy)
         for name, xy, points in zip(item_names(batch, len(landmarks)), landmarks, keypoints):
             self.offsets[clip_name(name)].append(xy[:, None] - points)
-
-    def guess(self, batch: Batch) -> Outputs:
-        """Return one static landmark at the image centre."""
-        images = need(batch, "driving", "the dataset (data.test)")
-        return Outputs(landmarks=Landmarks(xy=images.new_zeros(len(images), 1, 2)))
 
     def compute(self) -> dict[str, Any]:
         """Return metric, unit, value, interval, n, and further statistics under ``extra``.

@@ -10,7 +10,13 @@ from zlib import crc32
 import numpy as np
 import torch
 
-from components.metrics._base import get_landmarks, item_names, offset_lengths, to_numpy
+from components.metrics._base import (
+    StillBaseline,
+    get_landmarks,
+    item_names,
+    offset_lengths,
+    to_numpy,
+)
 from components.ops.per_item_random import ItemRandom
 from components.ops.stats.aggregate import summarize
 from components.ops.tps import affine_matrix, control_grid, fit
@@ -26,7 +32,7 @@ BEND_STD = 0.04  # of the control points' offsets, in normalized coordinates
 
 
 @METRICS.register_module("metrics/equivariance")
-class Equivariance:
+class Equivariance(StillBaseline):
     """Squared error of landmarks under known warps, in percent of chance.
 
     Each image is rotated, scaled, shifted and bent (a thin-plate spline), the same way for every
@@ -38,8 +44,6 @@ class Equivariance:
 
     Source: none; for two series of points it is 1 minus Lin's concordance coefficient
     """
-
-    baseline = "still_landmarks"
 
     def __init__(self) -> None:
         self.landmarks: list[Array] = []
@@ -67,11 +71,6 @@ class Equivariance:
         self.landmarks.append(to_numpy(get_landmarks(outputs).xy))
         self.mapped_back.append(to_numpy(spline(view.xy.float())))
         self.names += item_names(batch, len(view.xy))
-
-    def guess(self, batch: Batch) -> Outputs:
-        """Return one static landmark at the image centre."""
-        images = need(batch, "driving", "the dataset (data.test)")
-        return Outputs(landmarks=Landmarks(xy=images.new_zeros(len(images), 1, 2)))
 
     def compute(self) -> dict[str, Any]:
         """Return metric, unit, value, interval, n, and further statistics under ``extra``."""

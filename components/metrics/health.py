@@ -9,9 +9,9 @@ import cv2
 import numpy as np
 
 from components.baselines import FOREGROUND_THRESHOLD, background_difference, to_grayscale
-from components.metrics._base import get_landmarks, item_names, to_numpy
+from components.metrics._base import StillBaseline, get_landmarks, item_names, to_numpy
 from components.ops.stats.aggregate import clip_name, summarize
-from registry.contract import Batch, Landmarks, Outputs, need
+from registry.contract import Batch, Outputs, need
 from registry.roles import METRICS
 from registry.type_aliases import Array
 
@@ -22,7 +22,7 @@ MAX_FOREGROUND_FRACTION = 0.8  # if more of the pixels differ, the camera has mo
 
 
 @METRICS.register_module("metrics/health")
-class Health:
+class Health(StillBaseline):
     """Share of landmarks that are dead, duplicates, or on the background, mean over frames.
 
     Dead landmarks hardly move within a clip (among all images, if no clip has several frames).
@@ -32,8 +32,6 @@ class Health:
     The number of landmarks of each kind is also reported; one that is on the background in most of
     the frames is counted.
     """
-
-    baseline = "still_landmarks"
 
     def __init__(self) -> None:
         self.landmarks: list[Array] = []
@@ -49,11 +47,6 @@ class Health:
         self.images += list(images)
         self.pair_differences += [cv2.absdiff(*pair) for pair in zip(images, sources)]
         self.names += item_names(batch, len(images))
-
-    def guess(self, batch: Batch) -> Outputs:
-        """Return one static landmark at the image centre."""
-        images = need(batch, "driving", "the dataset (data.test)")
-        return Outputs(landmarks=Landmarks(xy=images.new_zeros(len(images), 1, 2)))
 
     def compute(self) -> dict[str, Any]:
         """Return metric, unit, value, interval, n, and further statistics under ``extra``."""

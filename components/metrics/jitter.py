@@ -7,15 +7,22 @@ from typing import Any
 import numpy as np
 import torch
 
-from components.metrics._base import UNITS, get_landmarks, item_names, offset_lengths, to_numpy
+from components.metrics._base import (
+    UNITS,
+    StillBaseline,
+    get_landmarks,
+    item_names,
+    offset_lengths,
+    to_numpy,
+)
 from components.ops.stats.aggregate import aggregate_frames, split_frame_number
-from registry.contract import Batch, Landmarks, Outputs, need
+from registry.contract import Batch, Outputs
 from registry.roles import METRICS
 from registry.type_aliases import Array
 
 
 @METRICS.register_module("metrics/jitter")
-class Jitter:
+class Jitter(StillBaseline):
     """Mean length of the second differences p(t + 1) - 2 p(t) + p(t - 1) of landmarks.
 
     Uniform motion has no jitter, whatever its speed. A frame is scored if both frames next to it by
@@ -29,8 +36,6 @@ class Jitter:
     Source: none
     """
 
-    baseline = "still_landmarks"
-
     def __init__(self) -> None:
         self.predictions: list[Array] = []
         self.targets: list[Array] = []
@@ -43,11 +48,6 @@ class Jitter:
         self.predictions.append(to_numpy(xy))
         self.targets.append(to_numpy(unknown if batch.keypoints is None else batch.keypoints))
         self.names += item_names(batch, len(xy))
-
-    def guess(self, batch: Batch) -> Outputs:
-        """Return one static landmark at the image centre."""
-        images = need(batch, "driving", "the dataset (data.test)")
-        return Outputs(landmarks=Landmarks(xy=images.new_zeros(len(images), 1, 2)))
 
     def compute(self) -> dict[str, Any]:
         """Return metric, unit, value, interval, n, and further statistics under ``extra``."""

@@ -14,6 +14,7 @@ import torch
 from torch import Tensor
 
 from registry.errors import ConfigError, format_error
+from registry.io.external_weights import read_weights
 from registry.runtime.progress import write_line
 
 T = TypeVar("T")
@@ -136,3 +137,17 @@ def torchvision_state_dict(weights: Any, name: str, argument: str = "weights") -
             f"cannot download {name} weights from {weights.url}: {error}. Download that file "
             f"elsewhere and pass its path as {argument}=."
         ) from error
+
+
+def local_state_dict(path: str | Path, name: str, argument: str = "weights") -> dict[str, Tensor]:
+    """Return the weights in a file that ``argument`` gives in place of torchvision's ``name``.
+
+    Raises:
+        MissingWeightsError: there is no such file.
+    """
+    if not Path(path).is_file():
+        raise MissingWeightsError(
+            f"no {name} weights at '{path}'. Set {argument}= to 'torchvision' or the path of a "
+            "downloaded .pth or .safetensors file."
+        )
+    return dict(read_weights(path))

@@ -83,3 +83,14 @@ def _named_modules(cfg: Any) -> Iterator[Any]:
     origins = cfg.get("origins")
     for origin in origins.values() if isinstance(origins, dict) else ():
         yield from _named_modules(origin)
+
+
+def training_seconds(folder: Path) -> float:
+    """Return the total time of a run's iterations, across resumes; 0 if it did not record it."""
+    scalars, total, last_iteration = folder / "scalars.jsonl", 0.0, 0
+    for line in scalars.read_text("utf-8", "replace").splitlines() if scalars.is_file() else ():
+        record = json.loads(line)
+        if "seconds_per_iteration" in record:
+            total += record["seconds_per_iteration"] * (record["iteration"] - last_iteration)
+            last_iteration = record["iteration"]
+    return total

@@ -31,6 +31,7 @@ from registry.training.resume_checks import config_difference
 from registry.training.runner import train, train_and_evaluate
 from registry.training.work_dir import digest_training_data
 from zoo.evaluation.label_free_scores import score_without_labels
+from zoo.models.runs import training_seconds
 from zoo.reports.html_pages import write_text
 from zoo.reports.result_tables import write_comparison
 from zoo.training.process_pool import run_in_processes
@@ -255,7 +256,7 @@ def _train_and_score(run: SweepRun) -> dict[str, Any]:
     except (FloatingPointError, RunError) as error:
         write_line(f"{run.name} failed: {error}")
         return {**result, "failed": str(error)}
-    seconds = sum(_training_seconds(run.folder / name / "scalars.jsonl") for name in step_times)
+    seconds = sum(training_seconds(run.folder / name) for name in step_times)
     panels = sorted((work_dir / "panels").glob("*.png"))
     return {
         **result,
@@ -328,14 +329,3 @@ def _measure_step_time(cfg: Mapping[str, Any], run: SweepRun) -> float:
     finally:
         shutil.rmtree(folder, ignore_errors=True)
     raise AssertionError("a million iterations took less than the time of a measurement")
-
-
-def _training_seconds(scalars: Path) -> float:
-    """Return the total seconds of training logged in a scalars.jsonl, across resumes."""
-    records = map(json.loads, scalars.read_text("utf-8").splitlines())
-    total, last_iteration = 0.0, 0
-    for record in records:
-        if "seconds_per_iteration" in record:
-            total += record["seconds_per_iteration"] * (record["iteration"] - last_iteration)
-            last_iteration = record["iteration"]
-    return total

@@ -10,7 +10,7 @@ import torch
 from torch import Tensor, nn
 
 from registry.errors import ConfigError
-from registry.io.downloads import MissingWeightsError, torchvision_state_dict
+from registry.io.downloads import local_state_dict, torchvision_state_dict
 from registry.io.external_weights import read_weights
 
 # the convolutions before the last ReLU: index in torchvision's ``features`` -> slice of the network
@@ -51,7 +51,7 @@ def lpips_network(trunk: str) -> nn.Module:
 
 
 def _load_trunk_weights(source: str) -> dict[str, Tensor]:
-    state = _download() if source == "torchvision" else _read_file(Path(source))
+    state = _download() if source == "torchvision" else local_state_dict(source, "AlexNet", "trunk")
     try:
         return {
             f"slice{slice_index}.{index}.{name}": state[f"features.{index}.{name}"]
@@ -68,15 +68,6 @@ def _download() -> dict[str, Tensor]:
     from torchvision.models import AlexNet_Weights
 
     return torchvision_state_dict(AlexNet_Weights.IMAGENET1K_V1, "AlexNet", "trunk")
-
-
-def _read_file(path: Path) -> dict[str, Tensor]:
-    if not path.is_file():
-        raise MissingWeightsError(
-            f"no AlexNet weights at '{path}'. Set trunk= to 'torchvision' or the path of a "
-            "downloaded alexnet .pth or .safetensors."
-        )
-    return dict(read_weights(path))
 
 
 def _init_random(trunk: nn.Module) -> None:

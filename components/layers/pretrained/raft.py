@@ -4,8 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import nullcontext
-from pathlib import Path
-from typing import Any, Literal
+from typing import Literal
 
 import torch
 from torch import Tensor, nn
@@ -16,8 +15,7 @@ from components.ops.backend.transfer import NonBlockingUploads
 from components.ops.flow import to_contract
 from components.ops.grid import at_least_float32
 from registry.errors import ConfigError
-from registry.io.downloads import MissingWeightsError, torchvision_state_dict
-from registry.io.external_weights import read_weights
+from registry.io.downloads import local_state_dict, torchvision_state_dict
 
 MIN_SIZE = 128  # pixels: RAFT's coarsest correlation map must be at least 2 x 2
 SIZE_MULTIPLE = 8  # RAFT works on maps of 1/8 of the size
@@ -100,19 +98,10 @@ def _build(network: str, weights: str) -> nn.Module:
         net.load_state_dict(torchvision_state_dict(get_model_weights(network)["DEFAULT"], network))
         return net
     try:
-        net.load_state_dict(_read_file(Path(weights)))
+        net.load_state_dict(local_state_dict(weights, "RAFT"))
     except RuntimeError as error:
         reason = str(error).splitlines()[1].strip() if "\n" in str(error) else str(error)
         raise ConfigError(
             f"{weights}: not {network} weights with torchvision's names: {reason}"
         ) from error
     return net
-
-
-def _read_file(path: Path) -> dict[str, Any]:
-    if not path.is_file():
-        raise MissingWeightsError(
-            f"no RAFT weights at '{path}'. Set weights= to 'torchvision' or the path of a "
-            "downloaded .pth or .safetensors file."
-        )
-    return dict(read_weights(path))

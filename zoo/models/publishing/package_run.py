@@ -34,6 +34,7 @@ from zoo.catalog.index_file import ZOO_DIR
 from zoo.models.metadata import find_local_modules
 from zoo.models.publishing import save as save_module
 from zoo.models.publishing.backbones import find_references
+from zoo.models.runs import training_seconds
 from zoo.package import schema
 from zoo.package import writer as package_writer
 
@@ -149,7 +150,7 @@ def package_run(
         "selection": checkpoint_file.stem,
         "seed": cfg["train"].get("seed", 0),
         "hardware": hardware or _describe_hardware(work_dir / "log.txt"),
-        "seconds": _training_seconds(work_dir / "scalars.jsonl"),
+        "seconds": round(seconds) if (seconds := training_seconds(work_dir)) else None,
         "config": config.name if config is not None else None,
         "overrides": overrides,
         "base": ", ".join(sorted(bases)) or None,
@@ -349,17 +350,6 @@ def _describe_hardware(log: Path) -> str:
         cpu = f"CPU ({threads} thread{'' if threads == '1' else 's'})"
         devices.append(re.sub(r"\bmps(:0)?$", "Apple GPU (MPS)", re.sub(r"\bcpu$", cpu, device)))
     return ", then ".join(dict.fromkeys(devices)) or "not recorded"
-
-
-def _training_seconds(scalars: Path) -> int | None:
-    """Return the total time of the iterations; None if the run did not record it."""
-    total, last_iteration = 0.0, 0
-    for line in scalars.read_text("utf-8", "replace").splitlines() if scalars.is_file() else ():
-        record = json.loads(line)
-        if "seconds_per_iteration" in record:
-            total += record["seconds_per_iteration"] * (record["iteration"] - last_iteration)
-            last_iteration = record["iteration"]
-    return round(total) if last_iteration else None
 
 
 def _library_commit() -> str | None:
