@@ -15,6 +15,7 @@ import numpy as np
 from components.data.formats.frame_names import names_in
 from components.data.formats.hdf5 import check_dataset_sizes, import_extra, open_hdf5, walk
 from components.data.formats.labels import SCORER, Labels, from_dense, mean_rate, to_scored_points
+from registry.type_aliases import Array
 
 CALIBRATED = "calibrated: the probability that a point is shown, and within 5 % of its crop's side"
 INDIVIDUAL = "landmarks of one individual"  # in a description; ": NAME" may follow
@@ -94,12 +95,32 @@ def _allowed_names(names: Sequence[str]) -> list[str]:
     return allowed
 
 
+def _series(labels: Labels, points: Array, timing: dict[str, Any]) -> list[Any]:
+    """Return a series for each keypoint of one individual's x, y and score (F, J, 3)."""
+    from ndx_pose import PoseEstimationSeries
+
+    note = "" if labels.filled is None else "; interpolated where the confidence is 0"
+    return [
+        PoseEstimationSeries(
+            name=name,
+            description=f"position of {name}{note}",
+            data=points[:, k, :2],
+            unit="pixels",
+            reference_frame="(0, 0) is the centre of the top left pixel, y points down",
+            confidence=points[:, k, 2],
+            confidence_definition=CALIBRATED if labels.calibrated else "0 to 1, not calibrated",
+            **timing,
+        )
+        for k, name in enumerate(_allowed_names(labels.names))
+    ]
+
+
 def write_nwb(path: Path, labels: Labels) -> None:
     """Write a ``PoseEstimation`` for each individual, with a sample per frame.
 
     Other readers expect one individual per file; several are numbered ``PoseEstimation1``, ...
     """
-    from ndx_pose import PoseEstimation, PoseEstimationSeries, Skeleton, Skeletons
+    from ndx_pose import PoseEstimation, Skeleton, Skeletons
     from pynwb import NWBHDF5IO, NWBFile
     from pynwb.image import ImageSeries
 
@@ -107,8 +128,7 @@ def write_nwb(path: Path, labels: Labels) -> None:
     file = NWBFile(description, str(uuid4()), datetime.now(timezone.utc))
     module = file.create_processing_module("behavior", "landmarks")
     edges = np.array(labels.edges, np.min_scalar_type(len(labels.names))).reshape(-1, 2)
-    names = _allowed_names(labels.names)
-    skeleton = Skeleton(name="landmarks", nodes=names, edges=edges)
+    skeleton = Skeleton(name="landmarks", nodes=_allowed_names(labels.names), edges=edges)
     module.add(Skeletons(skeletons=[skeleton]))
     timing = _timing(labels)
     # HDF5 strings are UTF-8, which a file name need not be
@@ -127,26 +147,12 @@ def write_nwb(path: Path, labels: Labels) -> None:
     file.add_acquisition(video)
     points = to_scored_points(labels)
     num_individuals = points.shape[1]
-    note = "" if labels.filled is None else "; interpolated where the confidence is 0"
     is_numbered = labels.individuals == tuple(str(n + 1) for n in range(num_individuals))
     individuals = () if is_numbered and labels.regions is None else labels.individuals
     for index in range(num_individuals):
-        series = [
-            PoseEstimationSeries(
-                name=name,
-                description=f"position of {name}{note}",
-                data=points[:, index, k, :2],
-                unit="pixels",
-                reference_frame="(0, 0) is the centre of the top left pixel, y points down",
-                confidence=points[:, index, k, 2],
-                confidence_definition=CALIBRATED if labels.calibrated else "0 to 1, not calibrated",
-                **timing,
-            )
-            for k, name in enumerate(names)
-        ]
         pose = PoseEstimation(
             name=f"PoseEstimation{index + 1 if num_individuals > 1 else ''}",
-            pose_estimation_series=series,
+            pose_estimation_series=_series(labels, points[:, index], timing),
             description=INDIVIDUAL + "".join(f": {n}" for n in individuals[index : index + 1]),
             source_software=SCORER,
             skeleton=skeleton,

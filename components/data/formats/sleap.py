@@ -250,19 +250,15 @@ def _read_points(
     return xy, scores if is_scored.any() else None
 
 
-def _convert(
-    labels: Any, path: PathLike, predictions: bool | None, is_analysis: bool, length: int
-) -> Labels:
-    selected, notes = _select_frames(labels.labeled_frames, path, predictions)
-    instances = [instance for _, each in selected for instance in each]
-    names, columns, edges = _merge_skeletons(labels.skeletons, instances)
-    check_shape(path, len(instances), len(names))
-    sources: dict[Source, int] = {}
-    for video in labels.videos:  # unlabelled videos too: they rule out their namesakes
-        if video.filename != []:
-            sources.setdefault(_locate_frame(video, 0, is_analysis)[0], len(sources))
-    tracks = {name: k for k, name in enumerate(dict.fromkeys(str(t.name) for t in labels.tracks))}
-    xy, scores = _read_points(selected, columns, (len(instances), len(names)))
+def _place_rows(
+    selected: list[tuple[Any, list[Any]]],
+    xy: Array,
+    sources: dict[Source, int],
+    tracks: dict[str, int],
+    path: PathLike,
+    is_analysis: bool,
+) -> tuple[dict[tuple[int, str], tuple[int, int]], list[tuple[int, int]]]:
+    """Return the frames by source and name, and the rows; extend ``sources``, turn xy upright."""
     places: dict[tuple[int, str], tuple[int, int]] = {}  # the index and position of each frame
     rows: list[tuple[int, int]] = []  # frame and individual
     for frame, each in selected:
@@ -282,7 +278,23 @@ def _convert(
         if source.is_folder and not source.container:
             points = xy[None, start : len(rows)]
             points[:] = convert_exif_points(points, [file], to_stored=False)
+    return places, rows
 
+
+def _convert(
+    labels: Any, path: PathLike, predictions: bool | None, is_analysis: bool, length: int
+) -> Labels:
+    selected, notes = _select_frames(labels.labeled_frames, path, predictions)
+    instances = [instance for _, each in selected for instance in each]
+    names, columns, edges = _merge_skeletons(labels.skeletons, instances)
+    check_shape(path, len(instances), len(names))
+    sources: dict[Source, int] = {}
+    for video in labels.videos:  # unlabelled videos too: they rule out their namesakes
+        if video.filename != []:
+            sources.setdefault(_locate_frame(video, 0, is_analysis)[0], len(sources))
+    tracks = {name: k for k, name in enumerate(dict.fromkeys(str(t.name) for t in labels.tracks))}
+    xy, scores = _read_points(selected, columns, (len(instances), len(names)))
+    places, rows = _place_rows(selected, xy, sources, tracks, path, is_analysis)
     frame_ids, individual_ids = np.array(rows, int).reshape(-1, 2).T
     for row, column in np.argwhere(np.isfinite(xy[..., 0]) != np.isfinite(xy[..., 1]))[:1].tolist():
         raise ValueError(
