@@ -7,14 +7,13 @@ from typing import Any, Literal
 
 import numpy as np
 import torch
-from numpy.typing import NDArray
 from torch import Tensor
 
 from components.baselines import KeypointBaselines
 from components.ops.stats.aggregate import aggregate_frames, aggregate_steps
 from registry.contract import Batch, Landmarks, Outputs, need
+from registry.type_aliases import Array
 
-Array = NDArray[Any]
 Normaliser = Literal["image", "eyes", "pixels"]
 Eyes = Sequence[int | Sequence[int]]
 UNITS = {"image": "% of image", "eyes": "% of eye distance", "pixels": "px"}
@@ -62,6 +61,17 @@ def offset_lengths(offsets: Array, sides: Any) -> Array:
     """Return the lengths (...) of converted offsets."""
     lengths: Array = np.linalg.norm(scale_offsets(offsets, sides), axis=-1)
     return lengths
+
+
+class StillBaseline:
+    """Base of a score of landmarks whose baseline ignores the images."""
+
+    baseline = "still_landmarks"
+
+    def guess(self, batch: Batch) -> Outputs:
+        """Return one static landmark at the image centre."""
+        images = need(batch, "driving", "the dataset (data.test)")
+        return Outputs(landmarks=Landmarks(xy=images.new_zeros(len(images), 1, 2)))
 
 
 class ImageScore:
