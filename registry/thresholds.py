@@ -141,11 +141,6 @@ class PredictThresholds:
     keyframe_max_shift: float = 0.3
     keyframe_score_ratio: float = 0.9
 
-    flow_interval: int = _added(1)
-    flow_side: int = _added(128)
-    max_flow_error: float = _added(0.06)
-    max_flow_misses: float = _added(0.3)
-
     detection_interval: int = 4
     check_interval: int = 8
     max_shift: float = 0.3
@@ -160,7 +155,6 @@ class PredictThresholds:
     near_zooms: tuple[float, ...] = (0.7, 1.4)
     smaller_zooms: tuple[float, ...] = (0.25,)
     larger_zooms: tuple[float, ...] = (5.6, 8.0, 11.0)
-    zoom_frame_interval: int = _added(1)
     same_crop_distance: float = _added(0.0)
     max_worse_zooms: int = _added(MAX_ZOOMS)
     own_zoom_score_ratio: float = _added(1.0)
@@ -180,6 +174,13 @@ class PredictThresholds:
     decode_frames: int = 32
     decode_frames_behind: int = 128
     decode_frames_ahead: int = 32
+
+    # A new field comes last, since programs may give the others by position.
+    flow_interval: int = _added(1)
+    flow_side: int = _added(128)
+    max_flow_error: float = _added(0.06)
+    max_flow_misses: float = _added(0.3)
+    zoom_frame_interval: int = _added(1)
 
     def __post_init__(self) -> None:
         for item in fields(self):

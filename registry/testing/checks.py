@@ -139,8 +139,8 @@ def find_style_problems(name: str, cls: Any) -> Iterator[str]:
     for parameter in current_signature(cls).parameters.values() if has_constructor else ():
         if parameter.kind is not parameter.KEYWORD_ONLY:
             yield f"argument '{parameter}' must be named and keyword-only; put a * before it"
-        # Numbers by name, such as Mapping[str, float], are no config.
-        config = r"\b([Dd]ict|\w*Mapping|Config(Dict)?)\b(?!\[str, (float|int)\b)"
+        # Numbers or names by name, such as Mapping[str, float], are no config.
+        config = r"\b([Dd]ict|\w*Mapping|Config(Dict)?)\b(?!\[str, (float|int|str)\b)"
         if re.search(config, str(parameter.annotation)):
             yield f"argument '{parameter}' is a config; take finished parts and numbers"
     doc = get_docstring(cls)

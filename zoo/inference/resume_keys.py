@@ -78,13 +78,15 @@ class ResumeKeys:
 def _suits_former_keys(model: Model, thresholds: PredictThresholds) -> bool:
     """Return whether a key of 0.5.0, which lacks some thresholds, can stand for these.
 
-    It can if those are the defaults, or the ones that a run or a bundled entry has always had.
+    It can if those are the defaults, or the ones that its run or package is stored with.
     """
     if all(item.repr for item in fields(thresholds) if item.name in thresholds.changed()):
         return True
+    if model.overrides:
+        return False
     if model.run_config is not None:
         arguments = model.run_config["model"]
-    elif model.package is not None and model.entry.weights == "bundled":
+    elif model.package is not None:
         arguments = model.package.config["architecture"]["args"]
     else:
         return False

@@ -46,6 +46,7 @@ class Model(nn.Module):
         package: the package that it was loaded from, without the weights' bytes; None for a run or
             a config.
         run_config: the resolved config of the run that it was loaded from, with its overrides.
+        overrides: those that it was loaded with, if any.
         cache_dir: the Hub cache that has the backbones of its package; None for the default one.
         ood_detector: statistics of the training images, with which ``predict`` recognises
             out-of-distribution input; None if they are unknown. Set it to None to skip that check.
@@ -62,6 +63,7 @@ class Model(nn.Module):
     preprocess: Preprocess | None = None
     package: Package | None = None
     run_config: dict[str, Any] | None = None
+    overrides: dict[str, Any] | None = None
     cache_dir: str | Path | None = None
     ood_detector: OodDetector | None = None
     pipeline_class: ClassVar[type[nn.Module]]

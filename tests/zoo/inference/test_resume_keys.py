@@ -65,8 +65,8 @@ def test_each_threshold_is_part_of_the_key(recording, tmp_path, own):
 def test_a_file_of_0_5_0_resumes_unless_a_threshold_that_it_omits_was_changed(
     recording, tmp_path, name, changes, resumes
 ):
-    model, weights = zoo.load(name), hashlib.sha256()
-    model.predict_thresholds = replace(model.predict_thresholds, **changes)
+    overrides = {f"predict_thresholds.{key}": value for key, value in changes.items()}
+    model, weights = zoo.load(name, overrides=overrides), hashlib.sha256()
     for key, value in sorted(model.state_dict().items()):
         weights.update(key.encode() + value.numpy().tobytes())
     count = Predictor(model).top_down.num_individuals
