@@ -77,12 +77,12 @@ def read_config(source: Path | Mapping[str, Any], variables: dict[str, Any]) -> 
 
 
 def _is_note(key: Any, value: Any) -> bool:
-    """Return whether an item is no section, and Python's ``json`` can save it, however loosely."""
+    """Return whether an item is a dict but no section, and ``json`` can save it, however loosely."""
     try:
         check_json_types({key: json.loads(json.dumps(value), parse_constant=str)})
     except (TypeError, ValueError, RecursionError):
         return False
-    return key not in MERGED_KEYS
+    return key not in MERGED_KEYS and isinstance(value, Mapping)
 
 
 def read_bases(file: Path) -> dict[str, Any]:
