@@ -47,6 +47,8 @@ class PredictThresholds:
     Attributes:
         min_instance_score: a detection with a lower score is no animal.
         min_expected_score: the same, while fewer than the given number of animals are found.
+        min_relative_score: a detection below ``high_instance_score`` also needs this share of the
+            best score in its frame. That spares a slow network the crops of clutter.
         high_instance_score: a detection with this score certainly is an animal.
         min_presence: an instance with a lower score is faint. It counts only if it continues a
             clear one in a video, or touches one in an image, whatever number of animals is given.
@@ -122,6 +124,7 @@ class PredictThresholds:
 
     min_instance_score: float = 0.25
     min_expected_score: float = 0.15
+    min_relative_score: float = _added(0.0)
     high_instance_score: float = 0.6
     min_presence: float = _added(0.25)
     clear_keypoint_score: float = _added(1000.0)

@@ -13,6 +13,7 @@ from pathlib import Path
 from named_training import fit_entry
 from people_home import train_people_home
 from person_training import make_person
+from person_v2_training import make_person_v2
 from rodent_training import make_rodent
 from rodent_v2_training import make_rodent_v2
 
@@ -244,12 +245,47 @@ ENTRIES = {
             "Skirts, robes and other wide clothes, children, and people in wheelchairs or without "
             "a limb: no generated figure is like them. It reports all 14 joints for everyone.",
             "Crowds, and people who embrace or hide each other.",
-            "People who are upside down, lie under a blanket or are seen from above.",
+            "People who are lying, even uncovered and in full view. `named-person-v2` finds them.",
+            "People who are upside down or are seen from above.",
             "Left and right, if a person is seen from the side or is only some pixels wide.",
             "People of very different sizes in one recording. It chooses one size, and finds those "
             "of half to twice that size.",
         ),
         train=make_person,
+    ),
+    "named-person-v2": BundledEntry(
+        recording="mocap",
+        purpose="It finds one or several people in photographs and videos, whether they stand, sit "
+        "or lie, or are seen from the waist up. Its points are the ankles, knees, hips, wrists, "
+        "elbows and shoulders, the neck and the top of the head. It needs no labels of yours. In a "
+        "video, optical flow carries the points between keyframes; `--flow-interval 1` turns that "
+        "off. `keypoint-zoo distill named-person-v2 clip.mp4` makes a fast model for a recording, "
+        "and `keypoint-zoo fit --init named-person-v2` adapts it to your own labels.\n\n"
+        "**It is not for** identifying or watching individuals, for medical measurements, or for "
+        "anything on which a person's safety depends, such as detecting falls.\n\n"
+        '**It is tested on real people**: the manual\'s page of results "People" has its scores. '
+        "How fair it is to people of different skin tones was not measured. The card of "
+        "`named-person`, from which it starts, scores that on generated figures.",
+        split="It starts from `named-person`, and went on with about 2,100 generated crops and 650 "
+        "generated frames, in more than half of which the figures lie, sit or are cut off. It also "
+        "learned from 78 model-labelled frames of Intel's video and of subjects 1 and 2 of "
+        "GMDCSA24, as they are, turned on their side, and with figures added. Of subjects 3 and 4, "
+        "only the detector of `named-person` has seen some frames. The table under Results scores "
+        "100 further generated crops.",
+        failures=(
+            "People who lie under a blanket, behind furniture, or with their head or feet towards "
+            "the camera. The joints of anyone who is lying are less exact than those of others.",
+            "Skirts, robes and other wide clothes, children, and people in wheelchairs or without "
+            "a limb: no generated figure is like them.",
+            "Joints outside the picture, which get an arbitrary place and a score near 0. Leave "
+            "them out with `--min-score 0.1`.",
+            "Crowds, and people who embrace or hide each other, are upside down or are seen from "
+            "above.",
+            "Left and right, if a person is seen from the side or is only some pixels wide.",
+            "People of very different sizes in one recording. It chooses one size, and finds those "
+            "of half to twice that size.",
+        ),
+        train=make_person_v2,
     ),
     "named-rodent": BundledEntry(
         recording="rodents",

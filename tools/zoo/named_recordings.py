@@ -80,7 +80,7 @@ def prepare_rodents_v2(raw: Path, out: Path) -> None:
 
 
 def prepare_mocap(raw: Path, out: Path) -> None:
-    """Copy the poses and videos that ``named-person`` learns from, and what it is scored on.
+    """Copy the poses and videos that both ``named-person`` entries learn from, and are scored on.
 
     The folder has poses.npz, with ``joints`` (N, 15, 3) and their ``names``. Beside it lie
     people_lsp and people_jhmdb, each with a labels.csv. The first has the photographs, whose names

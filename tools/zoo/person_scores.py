@@ -56,12 +56,17 @@ APPEARANCES: dict[str, dict[str, dict[str, Any]]] = {
 }
 
 
-def find_correct(tracks: zoo.Tracks, names: Sequence[str], xy: Array) -> Array:
-    """Return whether each labelled joint of poses (F, J, 2) is found, if the model has it."""
+def find_correct(
+    tracks: zoo.Tracks, names: Sequence[str], xy: Array, frames: list[int] | None = None
+) -> Array:
+    """Return whether each labelled joint of poses (F, J, 2) is found, if the model has it.
+
+    ``frames`` are those of the tracks that have the poses; by default, all.
+    """
     torsos = xy[:, names.index("left_shoulder")] - xy[:, names.index("right_hip")]
     shared = [name for name in names if name in tracks.names]
     true = xy[:, [names.index(name) for name in shared]]
-    found = tracks.xy[:, :, [tracks.names.index(name) for name in shared]]
+    found = tracks.xy[frames or slice(None)][:, :, [tracks.names.index(name) for name in shared]]
     errors = np.linalg.norm(found - true[:, None], axis=-1)
     errors = np.nan_to_num(errors / np.linalg.norm(torsos, axis=-1)[:, None, None], nan=1e3)
     nearest = errors[np.arange(len(errors)), errors.mean(axis=-1).argmin(axis=1)]
@@ -77,16 +82,22 @@ def score_photographs(model: zoo.Model, folder: Path) -> float:
     return _per_cent(find_correct(tracks, names, xy[rows]))
 
 
-def score_clips(model: zoo.Model, folder: Path, split: str = "test") -> float:
-    """Return the PCK on the labelled frames of JHMDB's clips, in per cent."""
+def score_clips(
+    model: zoo.Model, folder: Path, split: str = "test", as_videos: bool = False
+) -> float:
+    """Return the PCK on the labelled frames of JHMDB's clips, in per cent.
+
+    With ``as_videos``, each whole clip is predicted; otherwise those frames, as unrelated images.
+    """
     names, files, xy = read_labels(folder / "labels.csv")
     with (folder / "clips.csv").open(encoding="utf-8", newline="") as stream:
         clips = [folder / row["file"] for row in csv.DictReader(stream) if row["split"] == split]
     correct = []
     for clip in clips:
         rows = [row for row, file in enumerate(files) if Path(file).parent.name == clip.stem]
-        frames = list(VideoReader(clip).pick([int(Path(files[row]).name) for row in rows]))
-        correct.append(find_correct(zoo.predict(model, frames), names, xy[rows]))
+        numbers = [int(Path(files[row]).name) for row in rows]
+        tracks = zoo.predict(model, clip if as_videos else list(VideoReader(clip).pick(numbers)))
+        correct.append(find_correct(tracks, names, xy[rows], numbers if as_videos else None))
     return _per_cent(np.concatenate(correct))
 
 
@@ -122,6 +133,7 @@ def main() -> None:
     model = zoo.load(args.model)
     print("Leeds Sports Pose:", score_photographs(model, args.recordings / "people_lsp"))
     print("JHMDB:", score_clips(model, args.recordings / "people_jhmdb"))
+    print("JHMDB as videos:", score_clips(model, args.recordings / "people_jhmdb", as_videos=True))
 
 
 if __name__ == "__main__":

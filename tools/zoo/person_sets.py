@@ -1,10 +1,11 @@
-"""The images that ``named-person`` learns from: crops with keypoints, and frames with boxes."""
+"""The images that the models of people learn from: crops with keypoints, and frames with boxes."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import cache
 from pathlib import Path
+from typing import NamedTuple
 
 import cv2
 import numpy as np
@@ -27,18 +28,30 @@ SUBJECT = Subject("figures", _PERSON.keypoint_names, _PERSON.edges, _PERSON.flip
 SIZE = 256  # of crops and frames, in pixels
 FILLED_SHARE = 0.74  # of a crop's side by the keypoints that the frame shows
 MIN_KEYPOINTS = 4  # within the frame, for a figure to count
-CLOSE_UP_SHARE = 0.25  # of the crops lack the lower part of the figure
 NUM_DISTRACTORS = 300
 MIN_POSE_SCORE, MIN_POINT_SCORE = 0.5, 0.15  # of a real person, and of a joint within the crop
 # The place of a keypoint that a crop does not show. It teaches a low score.
 ABSENT = -2.0 * SIZE
 
 
+class Posture(NamedTuple):
+    """How the figures of a set are posed and framed."""
+
+    poses: Path = DATA / "poses.npz"
+    lying: float = 0.0  # share of the figures
+    close_ups: float = 0.25  # share of the images that lack the lower part of the figure
+    shown: tuple[float, float] = (0.4, 0.95)  # how much of the figure's height those show
+
+
+USUAL = Posture()
+
+
 @cache
-def _figures(view: str, least: float, most: float, count: int) -> Figures:
+def _figures(view: str, least: float, most: float, count: int, posture: Posture = USUAL) -> Figures:
     return Figures(
         image_size=SIZE,
-        poses=str(DATA / "poses.npz"),
+        poses=str(posture.poses),
+        lying=posture.lying,
         view=view,
         figure_size=(least, most),
         figures=(1, count),
@@ -46,19 +59,25 @@ def _figures(view: str, least: float, most: float, count: int) -> Figures:
     )
 
 
-def generate_crop(index: int) -> tuple[Array, Array]:
+def generate_crop(index: int, posture: Posture = USUAL) -> tuple[Array, Array]:
     """Return a crop as a detector would cut it, and the keypoints (14, 2) of its figure."""
     rng = np.random.default_rng((0, index))
-    frame = _figures("crop", 0.6, 0.9, 2).render(index)
+    frame = _figures("crop", 0.6, 0.9, 2, posture).render(index)
     image, xy = frame.image, frame.xy[0]
-    if rng.random() < CLOSE_UP_SHARE:
-        image = _cut_below(image, xy, rng)
+    if rng.random() < posture.close_ups:
+        image = _cut_below(image, xy, posture, rng)
+    return cut_crop(image, xy, rng)
+
+
+def cut_crop(image: Array, xy: Array, rng: np.random.Generator) -> tuple[Array, Array]:
+    """Return a crop around keypoints (14, 2), and their places in it; NaN stays NaN."""
     is_shown = _is_inside(xy, image)
     x, y, side = crop_around(xy[is_shown] if is_shown.sum() >= MIN_KEYPOINTS else xy)
     side = round(side * np.exp(rng.normal(0, 0.1)))
     corner = np.rint(np.array([x, y]) + side * (rng.normal(0, 0.04, 2) - 0.5)).astype(int)
     crop, _ = fit_image(image, SIZE, "stretch", (*corner, side, side), cv2.BORDER_REPLICATE)
-    return crop, np.where(is_shown[:, None], (xy - corner + 0.5) * SIZE / side - 0.5, ABSENT)
+    is_kept = is_shown[:, None] | np.isnan(xy)
+    return crop, np.where(is_kept, (xy - corner + 0.5) * SIZE / side - 0.5, ABSENT)
 
 
 def generate_background(index: int) -> tuple[Array, Array]:
@@ -67,20 +86,20 @@ def generate_background(index: int) -> tuple[Array, Array]:
     return (255 * image[..., :3]).round().astype(np.uint8), np.full((14, 2), ABSENT)
 
 
-def generate_frame(index: int) -> tuple[Array, Array]:
+def generate_frame(index: int, posture: Posture = USUAL) -> tuple[Array, Array]:
     """Return a frame with up to four figures, and their crops (N, 3)."""
     rng = np.random.default_rng((2, index))
-    frame = _figures("frame", 0.2, 0.75, 4).render(index)
+    frame = _figures("frame", 0.2, 0.75, 4, posture).render(index)
     image = frame.image
-    if rng.random() < CLOSE_UP_SHARE:
-        image = _cut_below(image, frame.xy[0], rng)
+    if rng.random() < posture.close_ups:
+        image = _cut_below(image, frame.xy[0], posture, rng)
     return image, _crops_of(frame, image)
 
 
-def generate_cluttered(index: int) -> tuple[Array, Array]:
+def generate_cluttered(index: int, posture: Posture = USUAL) -> tuple[Array, Array]:
     """Return a frame in which things that are no people lie behind the figures, and their crops."""
     rng = np.random.default_rng((3, index))
-    frame = _figures("frame", 0.2, 0.75, 3).render(index)
+    frame = _figures("frame", 0.2, 0.75, 3, posture).render(index)
     image = frame.image.copy()
     for _ in range(rng.integers(2, 12)):
         _paste(image, *_distractor(int(rng.integers(NUM_DISTRACTORS))), rng)
@@ -88,13 +107,15 @@ def generate_cluttered(index: int) -> tuple[Array, Array]:
     return image, _crops_of(frame, image)
 
 
+def sample_video(video: Path, count: int) -> list[Array]:
+    """Return evenly spaced frames, as wide as those of a set."""
+    frames = (reader := VideoReader(video)).pick(evenly_spaced(len(reader), count))
+    return [resize_by_halving(each, SIZE, SIZE * len(each) // each.shape[1]) for each in frames]
+
+
 def label_videos(model: zoo.Model, videos: Sequence[Path], count: int) -> list[tuple[Array, Array]]:
     """Try some frames of each video; return those with one clear person, and its crop (1, 3)."""
-    images = [
-        resize_by_halving(frame, SIZE, SIZE * len(frame) // frame.shape[1])
-        for reader in map(VideoReader, videos)
-        for frame in reader.pick(evenly_spaced(len(reader), count))
-    ]
+    images = [image for video in videos for image in sample_video(video, count)]
     tracks = zoo.predict(model, images, num_individuals=1)
     return [
         (image, np.array([crop_around(xy[(scores > MIN_POINT_SCORE) & _is_inside(xy, image)])]))
@@ -103,11 +124,13 @@ def label_videos(model: zoo.Model, videos: Sequence[Path], count: int) -> list[t
     ]
 
 
-def real_frame(frames: Sequence[tuple[Array, Array]], index: int) -> tuple[Array, Array]:
+def real_frame(
+    frames: Sequence[tuple[Array, Array]], index: int, posture: Posture = USUAL
+) -> tuple[Array, Array]:
     """Return a frame of :func:`label_videos` with figures beside the person, and all crops."""
     rng = np.random.default_rng((4, index))
     image, crops = frames[rng.integers(len(frames))]
-    frame = _figures("frame", 0.2, 0.5, 1).render(index)
+    frame = _figures("frame", 0.2, 0.5, 1, posture).render(index)
     added = _crops_of(frame, image)
     if not len(added) or abs(added[0, 0] - crops[0, 0]) < 0.4 * crops[0, 2]:
         return image, crops
@@ -156,9 +179,9 @@ def _paste(image: Array, thing: Array, mask: Array, rng: np.random.Generator) ->
     image[is_covered] = cv2.warpAffine(thing, affine, size)[is_covered]
 
 
-def _cut_below(image: Array, xy: Array, rng: np.random.Generator) -> Array:
+def _cut_below(image: Array, xy: Array, posture: Posture, rng: np.random.Generator) -> Array:
     """End an image above a figure's lowest keypoint, as a camera that is close to a person does."""
-    bottom = xy[:, 1].min() + rng.uniform(0.4, 0.95) * np.ptp(xy[:, 1])
+    bottom = xy[:, 1].min() + rng.uniform(*posture.shown) * np.ptp(xy[:, 1])
     return image[: max(round(float(bottom)), len(image) // 3)]
 
 

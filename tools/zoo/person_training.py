@@ -48,7 +48,7 @@ LIGHTING = {
     "noise": 0.02,
 }
 HIDDEN = {"type": "losses/hidden"}
-ENSEMBLE = {
+ENSEMBLE: dict[str, Any] = {
     "feature_weight": 0.75,
     "min_mean_score": 0.5,
     "edges": SUBJECT.edges,
@@ -73,7 +73,9 @@ def make_person(name: str) -> Path:
     write_sets()
     write_hard_frames()
     run = assemble(Path("runs", name), continue_detector())
-    _evaluate(run)
+    evaluate_on_crops(run)
+    if not (run / NOTES_FILE).is_file():
+        _write_notes(run)
     return run
 
 
@@ -87,17 +89,15 @@ def assemble(out: Path, detector: Path) -> Path:
     return assemble_ensemble(train_small(), parts, ENSEMBLE, crops, out)
 
 
-def _evaluate(run: Path) -> None:
-    """Score a run on further generated crops, and write the notes with its other scores."""
+def evaluate_on_crops(run: Path, count: int = 200) -> None:
+    """Score a run on further generated crops."""
     cfg = load_config(run / "config.json")
     for split, start in (("fit", 2 * NUM_CROPS), ("test", 3 * NUM_CROPS)):
-        write_crops(DATA / split, SUBJECT, SIZE, figures=(_shown, range(start, start + 200)))
+        write_crops(DATA / split, SUBJECT, SIZE, figures=(_shown, range(start, start + count)))
         cfg["data"][split] = _dataset(DATA / split)
     (run / "config.json").write_text(json.dumps(cfg, indent=2) + "\n", encoding="utf-8")
     rows = evaluate(load_pipeline(cfg, run / "last.pth"), cfg, selection="last")
     write_metrics(rows, run / "metrics.json")
-    if not (run / NOTES_FILE).is_file():
-        _write_notes(run)
 
 
 def _shown(index: int) -> tuple[Array, Array]:

@@ -20,6 +20,7 @@ HEADS = ("head_top", "head", "nose")
 SURE_SCORE = 0.5  # of the joints at both ends of a body's axis
 MIN_UPRIGHT_SHARE = 0.1  # of the poses; with fewer, a video is also tried on its side
 NUM_TURNED_FRAMES = 4
+MAX_TURNED_TILT = 20.0  # degrees; someone who leans far over is nearly upright after a turn too
 TURNS = {1: "counterclockwise", -1: "clockwise"}  # by the quarter turns of ``np.rot90``
 
 
@@ -64,14 +65,15 @@ def find_turn(chain: Chain, found: Estimates, sample: Callable[[int], list[Frame
         turned = [Frame(np.ascontiguousarray(np.rot90(each.image, quarters))) for each in frames]
         for zoom in zooms or {1.0}:
             step = Chain(detection, chain.pose, zoom=zoom).step(turned)
-            count = int(is_upright(Estimates.concatenate(step.estimates), names).sum())
+            poses = Estimates.concatenate(step.estimates)
+            count = int(is_upright(poses, names, MAX_TURNED_TILT).sum())
             counts[quarters] = max(counts[quarters], count)
     best = max(counts, key=counts.__getitem__)
     return TURNS[best] if 2 * counts[best] >= len(frames) and counts[best] > counts[-best] else None
 
 
-def is_upright(found: Estimates, names: Sequence[str]) -> Array:
-    """Return which poses (M,) clearly rise within 45 degrees of the vertical.
+def is_upright(found: Estimates, names: Sequence[str], max_tilt: float = 45.0) -> Array:
+    """Return which poses (M,) clearly rise within ``max_tilt`` degrees of the vertical.
 
     A pose rises from the hips to the shoulders; if the hips are unclear, from these to the head.
     """
@@ -85,4 +87,4 @@ def is_upright(found: Estimates, names: Sequence[str]) -> Array:
     shoulders = middle(SHOULDERS)
     trunk = shoulders - middle(HIPS)
     x, y = np.where(np.isnan(trunk), middle(HEADS) - shoulders, trunk).T
-    return np.asarray(-y > np.abs(x))
+    return np.asarray(np.degrees(np.arctan2(np.abs(x), -y)) < max_tilt)

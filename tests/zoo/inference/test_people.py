@@ -4,7 +4,10 @@ import numpy as np
 import pytest
 
 import zoo
+from registry.instances import Detections
+from registry.thresholds import PredictThresholds
 from tests.support.tiny.colour_animals import Colours, draw, make_model
+from zoo.inference.chain.detection import TopDown
 from zoo.inference.chain.estimates import Estimates
 from zoo.inference.diagnostics import score_shown_keypoints
 from zoo.inference.people import is_upright
@@ -47,6 +50,18 @@ def test_a_person_who_lies_down_does_not_put_the_video_on_its_side(capsys):
     standing, lying = (draw([pose], (64, 64)) for pose in ([30, 18, 30, 46], [18, 30, 46, 30]))
     zoo.predict(make_person(), [standing] * 2 + [lying] * 6, fps=25)
     assert "side" not in capsys.readouterr().err
+
+
+def test_a_person_who_leans_far_over_does_not_put_the_video_on_its_side(capsys):
+    zoo.predict(make_person(), [draw([[(44, 22), (20, 37)]], (64, 64))] * 4, fps=25)
+    assert "side" not in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(("scores", "count"), [([0.4, 0.3, 0.2], 2), ([0.9, 0.4, 0.3], 2)])
+def test_detections_far_below_the_best_get_no_pose_unless_they_are_high(scores, count):
+    limits = {"min_instance_score": 0.1, "min_relative_score": 0.6, "high_instance_score": 0.35}
+    stage = TopDown(make_model().instance_detector, 48, thresholds=PredictThresholds(**limits))
+    assert len(stage.shortlist(Detections(np.zeros((3, 2)), np.ones(3), np.array(scores)))) == count
 
 
 def test_without_hips_the_head_tells_which_way_is_up():

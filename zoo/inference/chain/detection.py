@@ -147,7 +147,10 @@ class TopDown:
 
     def shortlist(self, detections: Detections) -> Detections:
         """Return the clear detections, and faint ones as far as the given number needs them."""
-        count = int((detections.scores >= self.thresholds.min_instance_score).sum())
+        limits, scores = self.thresholds, detections.scores
+        best = float(scores.max(initial=0))
+        relative = min(limits.min_relative_score * best, limits.high_instance_score)
+        count = int(((scores >= limits.min_instance_score) & (scores >= relative)).sum())
         if (limit := self.num_individuals) is not None:
             if count > limit and len(known := self._near_expected(detections[:count])) == limit:
                 return known
