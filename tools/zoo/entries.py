@@ -277,6 +277,8 @@ ENTRIES = {
             "the camera. The joints of anyone who is lying are less exact than those of others.",
             "Skirts, robes and other wide clothes, children, and people in wheelchairs or without "
             "a limb: no generated figure is like them.",
+            "A sharp shadow on the ground, which it may take for a person who is lying. Give the "
+            "number of people with `--individuals`.",
             "Joints outside the picture, which get an arbitrary place and a score near 0. Leave "
             "them out with `--min-score 0.1`.",
             "Crowds, and people who embrace or hide each other, are upside down or are seen from "

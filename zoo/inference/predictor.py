@@ -343,7 +343,7 @@ class Predictor:
         if is_whole and (turn := find_turn(search.chain, estimates, recording.sample)):
             write_line(
                 f"{name} seems to lie on its side: its people are upright only after a quarter "
-                f"turn {turn}. Unless they are lying down, turn the video, and predict it again."
+                f"turn {turn}. Unless they lie or bend over, turn the video and predict it again."
             )
         if not is_video and not (tracking.tracker and self._is_sequence(recording, estimates)):
             search.tracking = replace(tracking, tracker=None)
