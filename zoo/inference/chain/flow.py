@@ -7,7 +7,7 @@ trusted only if most points then arrive where the model has found them in the ot
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import accumulate, pairwise
+from itertools import pairwise
 
 import cv2
 import numpy as np
@@ -101,5 +101,7 @@ def _cut_views(
 
 def _track(images: Sequence[Array], points: Array) -> Array:
     """Return the places (T, K, 2) of the first image's points (K, 2); NaN once they are lost."""
-    steps = accumulate(pairwise(images), lambda xy, pair: track_points(*pair, xy), initial=points)
-    return np.stack(list(steps))
+    track = [points]
+    for before, after in pairwise(images):
+        track.append(track_points(before, after, track[-1]))
+    return np.stack(track)
