@@ -35,6 +35,7 @@ from registry.roles import (
 if TYPE_CHECKING:
     from mmengine.config import Config
 
+    from registry.training.initial_weights import FindWeights
     from registry.training.job import Job
 
 __all__ = [
@@ -74,6 +75,7 @@ def train(
     resume: str | Path | None = None,
     launcher: str = "none",
     device: str | None = None,
+    find_weights: FindWeights | None = None,
 ) -> Job:
     """Train a config, evaluate it, write its figures and print the summary.
 
@@ -87,7 +89,9 @@ def train(
 
     from registry.training.runner import train_and_evaluate
 
-    job = train_and_evaluate(cfg, work_dir, resume=resume, launcher=launcher, device=device)
+    job = train_and_evaluate(
+        cfg, work_dir, resume=resume, launcher=launcher, device=device, find_weights=find_weights
+    )
     sys.stdout.write(f"{job.summary}\n" if job.summary else "")
     return job
 

@@ -64,6 +64,7 @@ if TYPE_CHECKING:
     from zoo.models.pull import pull as pull
     from zoo.models.verify import verify as verify
     from zoo.results.tracks import Tracks as Tracks
+    from zoo.training.initial_weights import initial_weights as initial_weights
 
 # public name -> the module that defines it, imported on first use
 _LAZY_IMPORTS = {
@@ -78,6 +79,7 @@ _LAZY_IMPORTS = {
     "features": "zoo.models.features",
     "fit": "zoo.fewshot.fit",
     "info": "zoo.models.info",
+    "initial_weights": "zoo.training.initial_weights",
     "load": "zoo.models.load",
     "predict": "zoo.inference.predict",
     "predict_recordings": "zoo.inference.predict",

@@ -2,8 +2,8 @@
 
 ``train.init`` maps a part of the model to an init config: ``config``, or ``config:part`` if the
 part has another name there (``pipeline`` is the whole model). Init configs are trained first, and a
-resolved config stores them under ``origins``. The name of a finished run or the path of a
-checkpoint can stand for the config. These options apply to a run and to its init config:
+resolved config stores them under ``origins``. A finished run, a checkpoint or a model of the zoo
+can stand for the config. These options apply to a run and to its init config:
 
 - a top-level variable (``image_size``) that both files assign;
 - ``model.PART.x``, if PART is initialised from the init config. It changes the same part there, so
@@ -13,7 +13,7 @@ checkpoint can stand for the config. These options apply to a run and to its ini
   the same type, such as the rasterizer of a skeleton regressor; ``data.prior_size``, if the prior
   is such a component;
 - the ``root`` of ``data.train`` or of its ``frame_dataset``, if both have the same;
-- ``train.seed``.
+- ``train.seed``; and any ``train.x`` of a recipe with data, which has no steps of its own.
 
 All other options (iterations, batch size, losses, training and test data, parts that only one of
 them has) apply to this run only. An option that makes a shared setting differ is an error.
@@ -35,47 +35,54 @@ from registry.errors import ConfigError
 OPTION_PREFIX = "origins."
 DATA_ROOT_KEYS = ("data.train.root", "data.train.frame_dataset.root")
 CHECKPOINT_SUFFIX = ".pth"
+PLAIN_NAME = re.compile(r"\w[\w.-]*")  # only such a name can be a folder beside the work dir
 
 
 def split_reference(reference: str) -> tuple[str, str]:
-    """Return the config, run or checkpoint that a value of ``train.init`` names, and the part.
+    """Return the source of weights that a value of ``train.init`` names, and the part.
 
     Example:
         >>> split_reference("imm_bbc:encoder"), split_reference("C:/runs/best.pth")
         (('imm_bbc', 'encoder'), ('C:/runs/best.pth', ''))
     """
-    if match := re.fullmatch(rf"(.*{re.escape(CHECKPOINT_SUFFIX)})(?::([\w.]*))?", reference):
-        return match[1], match[2] or ""
-    name, _, part = reference.partition(":")
-    return name, part
+    match = re.fullmatch(r"(.*):([\w.]*)", reference)
+    if match is None or reference.endswith(CHECKPOINT_SUFFIX):
+        return reference, ""
+    return match[1], match[2]
 
 
 def init_sources(cfg: Mapping[str, Any]) -> list[str]:
-    """Return the configs, runs and checkpoints that a config starts from, without duplicates."""
+    """Return the sources of weights that a config starts from, without duplicates."""
     return list(dict.fromkeys(split_reference(each)[0] for each in _get_init_mapping(cfg).values()))
 
 
 def checkpoint_path(source: str, init_root: Path) -> Path:
-    """Return the checkpoint of one of :func:`init_sources`; ``init_root`` holds the runs."""
-    in_run = init_root / source / "last.pth"
-    is_file = source.endswith(CHECKPOINT_SUFFIX) and not in_run.is_file()
-    return Path(source).expanduser() if is_file else in_run
+    """Return where the checkpoint of one of :func:`init_sources` is, or would be.
+
+    A run in ``init_root`` takes precedence over a file or a run's folder at that path.
+    """
+    path, beside = Path(source).expanduser(), init_root / source / "last.pth"
+    is_plain = PLAIN_NAME.fullmatch(source)
+    if is_plain and beside.is_file():
+        return beside
+    if source.endswith(CHECKPOINT_SUFFIX):
+        return path
+    return beside if is_plain and not (path / "last.pth").is_file() else path / "last.pth"
 
 
 def init_config_names(cfg: Mapping[str, Any]) -> list[str]:
-    """Return the names of the configs and runs that a config starts from, without duplicates.
+    """Return those of :func:`init_sources` that can be the name of a config.
 
     Raises:
-        ConfigError: a name is not a plain file name, which the folder of its run needs.
+        ConfigError: one is neither a name nor a path.
     """
-    names = [name for name in init_sources(cfg) if not name.endswith(CHECKPOINT_SUFFIX)]
-    for name in names:
-        if not re.fullmatch(r"\w[\w.-]*", name):
+    for name in (names := init_sources(cfg)):
+        if not name or not name.isprintable():
             raise ConfigError(
-                f"train.init: {name!r} is not the name of a config. To start from a run, give "
-                "its checkpoint, as in work_dirs/first/last.pth."
+                f"train.init: {name!r} is neither a name nor a path. Give a config, a run, a "
+                "checkpoint or a model of the zoo."
             )
-    return names
+    return [n for n in names if PLAIN_NAME.fullmatch(n) and not n.endswith(CHECKPOINT_SUFFIX)]
 
 
 def shared_options(

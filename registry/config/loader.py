@@ -48,7 +48,7 @@ from registry.config.runner_keys import (
     keep_later_settings,
     runner_settings,
 )
-from registry.config.sections import validate, warn_of_ignored_keys
+from registry.config.sections import is_recipe, validate, warn_of_ignored_keys
 from registry.errors import ConfigError, did_you_mean
 
 IMPORT_KEYS = ("plugins", "custom_imports")
@@ -146,6 +146,11 @@ def _resolve_config(
     embedded = cfg.pop("origins", {})
     _import_plugins(cfg, options, saved_dirs)
     before = with_registered_names(cfg)
+    of_parts = {}
+    if is_recipe(cfg) and "data" in cfg:
+        keys = (key for key in options if key.startswith("train."))
+        of_parts = {key: options[key] for key in keys if key.split(".")[1] != "init"}
+        options = {key: value for key, value in options.items() if key not in of_parts}
     cfg, options = _apply_options(deepcopy(before), options)
     check_changed_types(inherited, cfg, describe_source(source))
     _drop_removed_parts(cfg)
@@ -182,6 +187,7 @@ def _resolve_config(
             else _changed_by_child(inherited, original, init_original)
         )
         shared = init_from.shared_options(changed | options, original, name, init_original)
+        shared = of_parts | shared
         try:
             init_cfg = _resolve_config(init_source, shared, data, saved_dirs, (*chain, name))
         except ConfigError as error:

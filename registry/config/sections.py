@@ -99,7 +99,8 @@ class Train:
         ema: decay of the weights' moving average, which is then evaluated; None to disable it.
         init: part of the pipeline -> config whose trained weights it starts from
             (``{"bottleneck": "keypointgan_h36m_regressor"}``), trained first if necessary;
-            or the path of a ``.pth`` file. Add ``":part"`` if the part has another name there.
+            or a run's folder, a ``.pth`` file, an entry of the zoo or a package.
+            Add ``":part"`` if the part has another name there.
         amp: autocast to bfloat16.
         compile: compile the pipeline with torch.compile.
         sync_batch_norm: batch norm over the batches of all processes, as in FOMM; needs several
@@ -262,6 +263,7 @@ def parse_section(cfg: Mapping[str, Any], name: str) -> Any:
     if name == "train" and is_recipe(cfg):
         raise ConfigError(
             "train: this config is a recipe, which only names the configs that train its parts. "
-            "Run it with keypoint-zoo fit DATA --config FILE."
+            "Run it with keypoint-zoo fit DATA --config FILE, or with keypoint-zoo train if it "
+            "has data."
         )
     return SECTIONS[name](**effective_train_section(cfg) if name == "train" else cfg.get(name, {}))

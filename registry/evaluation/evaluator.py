@@ -301,7 +301,7 @@ def build_untrained(cfg: Mapping[str, Any], device: torch.device) -> tuple[Any, 
     A finished run must not need the pretrained weights that it began with. If they are gone, the
     note says so, and the pipeline, which then lacks them, must not be scored.
     """
-    torch.manual_seed(parse_section(cfg, "train").seed + 1)
+    torch.manual_seed(cfg["train"].get("seed", 0) + 1)
     try:
         return build_model(cfg).to(device), ""
     except ConfigError as error:  # the second attempt repeats any error that is not about weights

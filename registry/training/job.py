@@ -17,7 +17,6 @@ from torch import distributed as dist
 from torch.optim.swa_utils import AveragedModel
 
 from registry.build import build, build_initialized, build_model
-from registry.config import init_from
 from registry.config.input_size import get_image_size
 from registry.config.runner_keys import runner_settings
 from registry.config.sections import Data, Train, parse_section
@@ -37,7 +36,8 @@ from registry.runtime import progress
 from registry.runtime.memory_format import to_channels_last
 from registry.training.custom_hooks import load_hook_state, save_hook_state
 from registry.training.dashboards import Dashboards
-from registry.training.dry_run import dry_run, get_submodule
+from registry.training.dry_run import dry_run
+from registry.training.initial_weights import CREDITS_KEY, FindWeights, load_initial_weights
 from registry.training.lr_schedule import lr_factor
 from registry.training.optimizer import get_optimizer_config, resumed_groups
 from registry.training.resume_checks import check_optimizer_state, check_resumable
@@ -51,6 +51,7 @@ class Job:
         cfg: resolved config.
         work_dir: everything is written below it.
         resume: checkpoint to continue from, or None.
+        init_root, find_weights: as for :func:`registry.training.runner.train_and_evaluate`.
 
     Attributes:
         module: pipeline and losses.
@@ -62,6 +63,7 @@ class Job:
         feature_cache: for the outputs of frozen backbones.
         left_out: one line for each score that is skipped for lack of data, with the reason.
         scored: whether any metric has data to be computed on.
+        init_notes: one line for each part for which the model of ``train.init`` has no weights.
         lr_change_note: a line on how resuming changes the learning rate, if it does.
         progress: the hook that logs and prints progress.
         dashboards: the visualisation backends, which get losses, scores and panels.
@@ -76,6 +78,7 @@ class Job:
 
     progress: Any
     rows: Sequence[dict[str, Any]] = ()
+    init_notes: Sequence[str] = ()
     summary: str = ""
     iteration = 0
     sharded = False
@@ -87,6 +90,7 @@ class Job:
         work_dir: Path,
         resume: Path | None = None,
         init_root: Path | None = None,
+        find_weights: FindWeights | None = None,
     ) -> None:
         self.cfg, self.work_dir, self.resume = cfg, work_dir, resume
         self.init_root = init_root or work_dir.parent  # holds the runs named in train.init
@@ -100,6 +104,8 @@ class Job:
             self.state = checkpoint.load(resume)
             self.lr_change_note = check_resumable(self.state, resume, cfg, work_dir)
             self._keep_global_batch_size(self.state, resume)
+            if rows := json.loads(self.state["config"]).get(CREDITS_KEY):
+                self.cfg = {**cfg, CREDITS_KEY: rows}
         self.datasets = LazyDatasets(self.data)
         self.feature_cache = FeatureCache(self._count_images, log_rank_zero)
         if self.settings.fsdp and get_dist_info()[1] > 1:
@@ -128,7 +134,9 @@ class Job:
         check_metrics(pipeline, metrics)
         if resume is None:
             dry_run(cfg, self.datasets, metrics)
-            self._load_init_weights(pipeline)
+            self.cfg, self.init_notes = load_initial_weights(
+                pipeline, cfg, self.init_root, find_weights
+            )
         self.module = TrainModule(
             pipeline, losses, transforms, rematerialize=self.settings.checkpointing
         )
@@ -165,16 +173,6 @@ class Job:
             return False
         draws = (self.datasets("train").sample(0, np.random.default_rng(seed)) for seed in range(3))
         return len({np.asarray(each["target"]).tobytes() for each in draws}) == 1
-
-    def _load_init_weights(self, pipeline: nn.Module) -> None:
-        """Load the parts that start from the trained weights of another config."""
-        for part, reference in self.settings.init.items():
-            name, source = init_from.split_reference(reference)
-            module = get_submodule(pipeline, part)
-            path = init_from.checkpoint_path(name, self.init_root)
-            checkpoint.load_submodule(
-                module, checkpoint.load(path), source or part, f"train.init.{part}: {path}"
-            )
 
     def evaluated(self) -> nn.Module:
         """Return the pipeline to evaluate: the averaged one if the run keeps an average.

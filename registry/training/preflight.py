@@ -14,13 +14,14 @@ from registry._compat.former_recipe import replaces_random_vgg
 from registry.build import build, is_component, resolve
 from registry.config import init_from
 from registry.config.runner_keys import runner_settings
-from registry.config.sections import parse_section
+from registry.config.sections import is_recipe, parse_section
 from registry.data.loader import LazyDatasets
 from registry.errors import ConfigError
 from registry.io import checkpoint, provenance
 from registry.io.downloads import MissingWeightsError
 from registry.training.custom_hooks import build_hooks
 from registry.training.dashboards import Dashboards
+from registry.training.initial_weights import FindWeights, read_weights
 from registry.training.resume_checks import untrained_init_configs
 from registry.training.work_dir import digest_training_data
 from registry.typecheck import get_arguments
@@ -31,7 +32,12 @@ SPLITS = ("train", "prior", "val", "fit", "test")
 
 
 def check_inputs(
-    cfg: Mapping[str, Any], work_dir: Path, *, resuming: bool, init_root: Path | None = None
+    cfg: Mapping[str, Any],
+    work_dir: Path,
+    *,
+    resuming: bool,
+    init_root: Path | None = None,
+    find_weights: FindWeights | None = None,
 ) -> None:
     """Fetch the pretrained weights of a run and its untrained init configs; check their data.
 
@@ -44,6 +50,7 @@ def check_inputs(
         work_dir: folder of its run.
         resuming: the run continues from a checkpoint, so its init configs are not needed.
         init_root: holds the folders of its init configs; by default, they are beside ``work_dir``.
+        find_weights: reads the models of the zoo that ``train.init`` names.
 
     Raises:
         ConfigError: an input is missing or unusable, or the data of a trained init config have
@@ -51,7 +58,7 @@ def check_inputs(
             a local file.
     """
     init_root = init_root or work_dir.parent
-    runs = {"": cfg} if resuming else dict(_pending_runs(cfg, work_dir, init_root))
+    runs = {"": cfg} if resuming else dict(_pending_runs(cfg, work_dir, init_root, find_weights))
     sections = SECTIONS[1:] if resuming else SECTIONS  # a checkpoint holds the model's weights
     rng_state = checkpoint.get_rng_state()
     try:
@@ -73,21 +80,19 @@ def check_inputs(
 
 
 def _pending_runs(
-    cfg: Mapping[str, Any], work_dir: Path, init_root: Path, prefix: str = ""
+    cfg: Mapping[str, Any],
+    work_dir: Path,
+    init_root: Path,
+    find: FindWeights | None,
+    prefix: str = "",
 ) -> Iterator[tuple[str, Mapping[str, Any]]]:
     """Yield a config and all init configs still to be trained, each with its option prefix."""
     yield prefix, cfg
     for name in init_from.init_sources(cfg):
         if name not in cfg.get("origins", {}):  # it has no config, so it cannot be trained here
-            if not (path := init_from.checkpoint_path(name, init_root)).is_file():
-                raise ConfigError(
-                    f"train.init: there is no checkpoint '{path}'. Give the name of a config, or "
-                    "the path of a .pth file. For a model of the zoo, see 'Start from another "
-                    "config' in docs/reference/configs.md."
-                )
-            checkpoint.load(path)
+            read_weights(name, init_root, find)
     for name, folder, init_cfg in untrained_init_configs(cfg, work_dir, init_root):
-        yield from _pending_runs(init_cfg, folder, folder.parent, f"{prefix}origins.{name}.")
+        yield from _pending_runs(init_cfg, folder, folder.parent, find, f"{prefix}origins.{name}.")
 
 
 def _check_init_data(cfg: Mapping[str, Any], init_root: Path) -> None:
@@ -152,6 +157,8 @@ def _check_data(runs: Mapping[str, Mapping[str, Any]]) -> None:
             if not (unused or node in checked or datasets.absence(split)):
                 checked.append(node)
                 build(node, f"{prefix}data.{split}", "datasets")
+        if is_recipe(cfg):  # it has no steps
+            continue
         try:
             build_hooks(cfg)
             Dashboards(runner_settings(cfg).get("visualizer"), Path())

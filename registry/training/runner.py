@@ -47,6 +47,7 @@ from registry.training.activation_checkpoint import enable_checkpointing
 from registry.training.custom_hooks import build_hooks
 from registry.training.dashboard_backends import Status
 from registry.training.dry_run import dry_run
+from registry.training.initial_weights import FindWeights
 from registry.training.job import Job, log_rank_zero
 from registry.training.loop import Interrupted, TrainLoop
 from registry.training.optimizer import build_optimizer
@@ -147,6 +148,7 @@ def train_and_evaluate(
     device: str | None = None,
     init_root: Path | None = None,
     command: str = "train",
+    find_weights: FindWeights | None = None,
 ) -> Job:
     """Train, evaluate and draw: all that ``keypoint-zoo train`` does, except printing the result.
 
@@ -155,7 +157,7 @@ def train_and_evaluate(
             mmengine's ``Config``.
         work_dir: as in :func:`train`; also gets metrics.json and held_out.gif (training_frames.gif
             without other frames). Default for a path or name: that of ``default_work_dir``.
-        resume, launcher, device: as in :func:`train`.
+        resume, launcher, device, find_weights: as in :func:`train`.
         init_root: the folder that holds the runs named in ``train.init``; by default, the parent
             of ``work_dir``.
         command: the command that the folder belongs to; another one's folder is refused.
@@ -174,8 +176,11 @@ def train_and_evaluate(
             raise ConfigError("a resolved config has no name. Give work_dir=.")
         work_dir = default_work_dir(name)
     cfg = _resolve(cfg)
-    with _training_context(Path(work_dir), launcher, device) as cleanup:
-        job = _train(cfg, Path(work_dir), resume, launcher, cleanup, init_root, command)
+    with training_context(work_dir := Path(work_dir), launcher, device) as cleanup:
+        job, messages = _start_job(
+            cfg, work_dir, resume, launcher, find_weights, init_root, command
+        )
+        _train(job, messages, cleanup, command)
         summary = build({"type": "hooks/summary"}, "train")
         job.rows = job.score()
         if get_dist_info()[0] == 0:
@@ -191,6 +196,7 @@ def train(
     resume: str | Path | None = None,
     launcher: str = "none",
     device: str | None = None,
+    find_weights: FindWeights | None = None,
 ) -> Job:
     """Train a resolved config in ``work_dir``, after the configs that it starts from.
 
@@ -203,6 +209,7 @@ def train(
         launcher: none, pytorch (torchrun), slurm or mpi.
         device: see :func:`registry.runtime.device.select_device`. It is not stored with the run,
             which can resume on another device.
+        find_weights: ``zoo.initial_weights``, if ``train.init`` names an entry or a package.
 
     Returns:
         The finished job.
@@ -212,8 +219,10 @@ def train(
         Interrupted: Ctrl-C; ``work_dir/last.pth`` resumes.
     """
     cfg = _resolve(cfg)
-    with _training_context(Path(work_dir), launcher, device) as cleanup:
-        return _train(cfg, Path(work_dir), resume, launcher, cleanup)
+    with training_context(Path(work_dir), launcher, device) as cleanup:
+        job, messages = _start_job(cfg, Path(work_dir), resume, launcher, find_weights)
+        _train(job, messages, cleanup)
+    return job
 
 
 def _resolve(cfg: Any) -> Mapping[str, Any]:
@@ -225,7 +234,7 @@ def _resolve(cfg: Any) -> Mapping[str, Any]:
 
 
 @contextlib.contextmanager
-def _training_context(
+def training_context(
     work_dir: Path, launcher: str, device: str | None
 ) -> Iterator[contextlib.ExitStack]:
     """Select the device, join the process group and lock the run's folder.
@@ -259,61 +268,78 @@ def _restore_globals() -> Iterator[None]:
                 del by_name[name]
 
 
-def _train(
+def _start_job(
     cfg: Mapping[str, Any],
     work_dir: Path,
     resume: str | Path | None,
     launcher: str,
-    cleanup: contextlib.ExitStack,
+    find_weights: FindWeights | None,
     init_root: Path | None = None,
     command: str = "train",
-) -> Job:
-    """Train in a locked folder; nothing is written there until all checks have passed."""
+) -> tuple[Job, list[str]]:
+    """Check a run and train its init configs; return it with lines for its log, still unwritten."""
     init_root = init_root or work_dir.parent
-    rank, world_size = get_dist_info()
     resume_file = find_resume_checkpoint(work_dir, resume)
-    has_checkpoint = (work_dir / "last.pth").is_file()
-    if not has_checkpoint:  # any run may be trained further; its checkpoint is compared below
+    if not (work_dir / "last.pth").is_file():  # any run may be trained further, if its config fits
         provenance.check_owner(work_dir, command, "--work-dir")
     log_every, folder = parse_section(cfg, "train").log_every, str(work_dir)
     progress = build({"type": "hooks/progress", "every": log_every, "folder": folder}, "train")
     messages = []
-    if resume_file is not None:
+
+    def say(message: str) -> None:
+        messages.append(message)
+        log_rank_zero(message)
+
+    if resuming := resume_file is not None:
         cfg = config_to_resume(cfg, resume_file, log_rank_zero)
-    check_inputs(cfg, work_dir, resuming=resume_file is not None, init_root=init_root)
-    if resume_file is None:
+    check_inputs(cfg, work_dir, resuming=resuming, init_root=init_root, find_weights=find_weights)
+    if not resuming:
         if (offline_cfg := config_to_start(cfg)) is not cfg:
             cfg = offline_cfg
-            messages.append(OFFLINE_MESSAGE)
-            log_rank_zero(OFFLINE_MESSAGE)
+            say(OFFLINE_MESSAGE)
         for name, init_dir, init_cfg in untrained_init_configs(cfg, work_dir, init_root):
             dry_run(cfg)  # find mistakes in this config before its init config is trained
-            messages.append(f"train.init: training {name} first, for the initial weights")
-            log_rank_zero(messages[-1])
-            train(init_cfg, init_dir, resume="auto", launcher=launcher)
-    job = Job(cfg, work_dir, resume_file, init_root)
-    inputs = digest_training_data(job.datasets, work_dir)
-    if has_checkpoint:
-        checkpoint_path = shell.quote(str(work_dir / "last.pth"))
-        advice = (
-            f"To go on with the new data, give another --work-dir and --resume {checkpoint_path}."
-        )
-        provenance.check_unchanged(
-            work_dir, inputs, advice if command == "train" else "Give another --out."
-        )
-    settings = job.settings
-    device = select_device()
-    job.module.to(device)
-    if settings.ema is not None:
-        job.ema = WeightAverage(job.module.pipeline, settings.ema)
-    if settings.checkpointing:
-        enable_checkpointing(job.module.pipeline)
-    if settings.compile:
-        job.module.pipeline.compile()
+            say(f"train.init: training {name} first, for the initial weights")
+            train(init_cfg, init_dir, resume="auto", launcher=launcher, find_weights=find_weights)
+    job = Job(cfg, work_dir, resume_file, init_root, find_weights)
     job.progress = progress
-    optimizer = build_optimizer(
-        job.module.pipeline, settings, job.runner_settings.get("optim_wrapper")
-    )
+    for note in job.init_notes:
+        say(note)
+    return job, messages
+
+
+def _prepare_module(job: Job) -> torch.optim.Optimizer:
+    """Put the model on its device, in the form that the settings ask for; return its optimizer."""
+    settings, pipeline = job.settings, job.module.pipeline
+    job.module.to(select_device())
+    if settings.ema is not None:
+        job.ema = WeightAverage(pipeline, settings.ema)
+    if settings.checkpointing:
+        enable_checkpointing(pipeline)
+    if settings.compile:
+        pipeline.compile()
+    return build_optimizer(pipeline, settings, job.runner_settings.get("optim_wrapper"))
+
+
+def _check_training_data(job: Job, command: str) -> dict[str, str]:
+    """Return the digests of a run's data, which must be those that it began with."""
+    inputs, last = digest_training_data(job.datasets, job.work_dir), job.work_dir / "last.pth"
+    if last.is_file():
+        path = shell.quote(str(last))
+        advice = f"To go on with the new data, give another --work-dir and --resume {path}."
+        advice = advice if command == "train" else "Give another --out."
+        provenance.check_unchanged(job.work_dir, inputs, advice)
+    return inputs
+
+
+def _train(
+    job: Job, messages: list[str], cleanup: contextlib.ExitStack, command: str = "train"
+) -> None:
+    """Train in a locked folder; nothing is written there until all checks have passed."""
+    cfg, work_dir, settings = job.cfg, job.work_dir, job.settings
+    (rank, world_size), device = get_dist_info(), select_device()
+    has_checkpoint, inputs = (work_dir / "last.pth").is_file(), _check_training_data(job, command)
+    optimizer = _prepare_module(job)
     hooks = [
         build({"type": "hooks/summary"}, "train"),  # first: its lines come before the bar
         job.progress,
@@ -322,13 +348,10 @@ def _train(
         *build_hooks(cfg),
     ]
     if rank == 0:
-        for run_dir in (
-            work_dir,
-            *(init_root / name for name in init_from.init_config_names(cfg)),
-        ):
+        for run_dir in (work_dir, *(job.init_root / n for n in init_from.init_config_names(cfg))):
             atomic.find_stale_files(run_dir, remove=True)
         for message in messages:
-            progress.log(message)
+            job.progress.log(message)
     train_dataset = job.datasets("train")
     with use_feature_cache(job.feature_cache):
         prepare_training_data(job, rank, world_size)
@@ -365,7 +388,6 @@ def _train(
         with use_feature_cache(job.feature_cache):
             detector = out_of_distribution.fit_ood_detector(job.evaluated(), cfg)
         out_of_distribution.save_ood_detector(detector, work_dir)
-    return job
 
 
 def _exit_status(error: BaseException | None) -> Status:

@@ -74,7 +74,7 @@ def sizes_of(model: Model, ref: str | Path, recipe: Recipe) -> dict[str, Any]:
     if model.min_mean_score is None or model.preprocess is None:
         return {}
     node, outer = describe_as_part(ref, model.package, "model")
-    hub_ids = {row["part"]: row.get("hub_id") for row in outer["pretrained_backbones"]}
+    hub_ids = {r["part"]: r["hub_id"] for r in outer["pretrained_backbones"] if "hub_id" in r}
 
     def network(path: str, described: Mapping[str, Any]) -> dict[str, Any]:
         """Name the pretrained weights again, so that the result credits them."""

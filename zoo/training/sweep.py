@@ -33,6 +33,7 @@ from registry.training.work_dir import digest_training_data
 from zoo.evaluation.label_free_scores import score_without_labels
 from zoo.reports.html_pages import write_text
 from zoo.reports.result_tables import write_comparison
+from zoo.training.initial_weights import initial_weights
 from zoo.training.process_pool import run_in_processes
 
 # Before a run, its speed is measured for this fraction of its time budget, up to a limit.
@@ -250,7 +251,7 @@ def _train_and_score(run: SweepRun) -> dict[str, Any]:
         )
         cfg = _scale_iterations(cfg, MAIN_STAGE, run.seconds / full_seconds, step_times)
         work_dir = run.folder / MAIN_STAGE
-        job = train_and_evaluate(cfg, work_dir, resume="auto")
+        job = train_and_evaluate(cfg, work_dir, resume="auto", find_weights=initial_weights)
         label_free = score_without_labels(job.evaluated(), cfg, job.datasets)
     except (FloatingPointError, RunError) as error:
         write_line(f"{run.name} failed: {error}")

@@ -111,10 +111,16 @@ def test_configs_that_start_from_each_other(tmp_path):
     assert refused(tmp_path / "c.py").endswith("train.init: c -> c never ends.")
 
 
-@pytest.mark.parametrize("name", ["../up", "/tmp/x", "a/b", "", ".", "a\0b", "a\nb"])
-def test_an_origin_is_a_plain_name(name, pose):
+@pytest.mark.parametrize("name", ["", "a\0b", "a\nb"])
+def test_an_origin_is_a_name_or_a_path(name, pose):
     line = refused(pose, {"train.init": {"bottleneck": name}})
-    assert line.startswith(f"train.init: {name!r} is not the name of a config. To start from a run")
+    assert line.startswith(f"train.init: {name!r} is neither a name nor a path.")
+
+
+@pytest.mark.parametrize("name", ["../up", "/tmp/x", "a/b", "."])
+def test_nothing_is_trained_at_a_path(name, pose):
+    cfg = load_config(pose, {"train.init": {"bottleneck": name}})
+    assert "origins" not in load_config({**cfg, "origins": {name: load_config(pose)}})
 
 
 MISTAKES = [

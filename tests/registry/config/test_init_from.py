@@ -185,8 +185,8 @@ def test_a_run_starts_from_a_checkpoint_at_any_path(tmp_path):
         cfg = load_config(file, {"train.init": init, "train.lr": 0.0, "train.seed": 1})
         second = train(cfg, tmp_path / f"runs/{number}").evaluated()
         assert all(map(torch.equal, first.parameters(), second.parameters()))
-    for missing in ("nowhere.pth", "factorized-puppets"):
-        with pytest.raises(ConfigError, match=r"no checkpoint .*For a model of the zoo"):
+    for missing, advice in (("nowhere.pth", "its path"), ("factorized-puppets", "of the zoo")):
+        with pytest.raises(ConfigError, match=f"no checkpoint .*{advice}"):
             train(load_config(file, {"train.init": {"pipeline": missing}}), tmp_path / "runs/new")
 
 

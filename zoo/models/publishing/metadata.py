@@ -68,7 +68,7 @@ def pretrained_backbones(cfg: Mapping[str, Any]) -> list[dict[str, str]]:
 
     A part that ``train.init`` initialises inherits the backbones of that config, at any depth. A
     model that wraps a trained one lists the latter's in the config's ``pretrained_backbones``; see
-    :func:`nested_backbones`.
+    :func:`nested_backbones`. Training adds there the models of the zoo that it starts from.
 
     Returns:
         For each: ``part``, its dotted path in the model, and ``name``; where known also
@@ -78,7 +78,8 @@ def pretrained_backbones(cfg: Mapping[str, Any]) -> list[dict[str, str]]:
     """
     backbones = _find_backbones(cfg).items()
     rows = [{"part": ".".join(path) or "pipeline", **info} for path, info in backbones]
-    return rows + [dict(row) for row in cfg.get("pretrained_backbones", ())]
+    rows += [dict(row) for row in cfg.get("pretrained_backbones", ())]
+    return list({(row["part"], row.get("name")): row for row in rows}.values())
 
 
 def nested_backbones(

@@ -28,6 +28,7 @@ from registry.evaluation.evaluator import evaluate
 from registry.io import checkpoint, provenance
 from registry.roles import ROLES
 from registry.runtime import shell
+from registry.training.initial_weights import CREDITS_KEY
 from registry.training.work_dir import load_pipeline
 from zoo.catalog import index
 from zoo.catalog.index_file import ZOO_DIR
@@ -86,7 +87,7 @@ def package_run(
     cfg = load_config(work_dir / "config.json")
     last_checkpoint, checkpoint_file = work_dir / "last.pth", work_dir / checkpoint_name
     iteration = int(checkpoint.load(last_checkpoint).get("iteration", 0))
-    if iteration < cfg["train"]["iterations"]:
+    if iteration < cfg["train"].get("iterations", 0):  # a recipe has none
         raise ConfigError(
             f"{last_checkpoint} is at iteration {iteration} of {cfg['train']['iterations']}. "
             "Finish the run first: keypoint-zoo train "
@@ -288,7 +289,7 @@ def _find_overrides(cfg: Mapping[str, Any], config: Path) -> dict[str, Any]:
     keys = [
         key
         for key in {**expected, **actual}  # options of init configs follow from the others
-        if actual.get(key) != expected.get(key) and not key.startswith("origins.")
+        if actual.get(key) != expected.get(key) and not key.startswith(("origins.", CREDITS_KEY))
     ]
     options = {key: actual.get(key) for key in keys}
     added = [key for key in keys if _is_new_part(key, expected)]

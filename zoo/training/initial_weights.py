@@ -1,0 +1,46 @@
+"""A model of the zoo as the start of a training."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from registry.build import is_component, resolve
+from registry.errors import ConfigError
+from registry.training.initial_weights import InitialWeights
+from zoo.errors import ZooError
+from zoo.models.load import load
+from zoo.models.publishing.as_part import describe_as_part
+from zoo.models.publishing.metadata import training_only_arguments
+
+
+def initial_weights(ref: str) -> InitialWeights:
+    """Return the weights and credits of a model that ``train.init`` names.
+
+    Give this function to :func:`registry.train` as ``find_weights``.
+
+    Args:
+        ref: as for :func:`load`.
+
+    Raises:
+        ConfigError: the model cannot be loaded.
+    """
+    try:
+        model = load(ref)
+    except ZooError as error:
+        raise ConfigError(f"train.init: '{ref}' is no config or run. {error}") from error
+    node, outer = describe_as_part(ref, model.package, "pipeline")
+    rows = [
+        {**row, "part": row["part"].removeprefix("pipeline.")}
+        for row in outer["pretrained_backbones"]
+    ]
+    rows.append({"part": "pipeline", "name": model.entry.name})
+    rows[-1] |= {"license": model.entry.license} if model.entry.license else {}
+    return InitialWeights(ref, model.state_dict(), rows, list(_find_training_only(node)))
+
+
+def _find_training_only(node: Mapping[str, Any], prefix: str = "") -> Iterator[str]:
+    yield from (prefix + key for key in training_only_arguments(resolve(node["type"], "model")))
+    for key, value in node.items():
+        if is_component(value):
+            yield from _find_training_only(value, f"{prefix}{key}.")
