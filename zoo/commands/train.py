@@ -4,7 +4,8 @@ CONFIG is the name of a shipped config, a .py or .yaml file, or a run's
 config.json. Shipped configs are named METHOD_DATA: imm_puppets trains IMM on
 generated figures, and factorized_video trains on your video.
 `keypoint-zoo list "*"` shows the models that they train, whose names have
-hyphens instead.
+hyphens instead. A recipe such as named_rodent_v2 trains its networks in folders
+beside the work dir, and joins them there.
 
 Before you ask for a paper's dataset, try its config with --rehearse. It trains
 the model at its full size for 200 steps, on generated people or on your own
@@ -22,6 +23,7 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 from pathlib import Path
+from typing import Any
 
 from zoo.cli.output import CFG_OPTIONS, DEVICE_OPTION, LAUNCHER_OPTION, CommandResult, notice
 
@@ -69,6 +71,7 @@ def run(
     """Run the command."""
     from registry.config.loader import load_config
     from registry.config.options import parse_options
+    from registry.config.sections import is_recipe
     from registry.errors import ConfigError
 
     if data and rehearse is not None:
@@ -80,6 +83,7 @@ def run(
     from registry.training.runner import Interrupted, train_and_evaluate
     from registry.training.work_dir import default_work_dir, resume_command
     from zoo.models.installed import install_hint
+    from zoo.training.initial_weights import initial_weights
     from zoo.training.rehearsal import ITERATIONS, describe_speed, rehearsal_config
 
     folder, init_root = Path(work_dir or default_work_dir(config)), None
@@ -87,9 +91,12 @@ def run(
         cfg = rehearsal_config(cfg, rehearse or None, options.get("train.iterations", ITERATIONS))
         # Its short first stages stay inside its folder, so that no real run starts from them.
         folder = init_root = folder if work_dir else folder.with_name(f"{folder.name}_rehearsal")
+    how: dict[str, Any] = {"resume": resume, "launcher": launcher, "device": device}
     try:
+        if is_recipe(cfg) and "data" in cfg:
+            return _run_recipe(cfg, folder, how)
         job = train_and_evaluate(
-            cfg, folder, resume=resume, launcher=launcher, device=device, init_root=init_root
+            cfg, folder, **how, init_root=init_root, find_weights=initial_weights
         )
     except Interrupted as stop:
         flags = [*(["--data", data] if data else []), *(["--amp"] if amp else [])]
@@ -108,3 +115,16 @@ def run(
     elif lines:  # only the first of several processes has a summary
         lines += install_hint(cfg, config, folder)
     return CommandResult({"work_dir": folder, "results": job.rows}, lines)
+
+
+def _run_recipe(cfg: dict[str, Any], folder: Path, how: dict[str, Any]) -> CommandResult:
+    from mmengine.dist import get_rank
+
+    from registry.data.out_of_distribution import predict_command
+    from registry.evaluation.results_table import summarize_results
+    from zoo.training.recipe_training import train_recipe
+
+    rows = train_recipe(cfg, folder, **how)
+    lines = [f"{folder}: its parts are joined and calibrated", "", *summarize_results(rows)]
+    lines += ["", "next:", f"  {predict_command(folder, None)}"]
+    return CommandResult({"work_dir": folder, "results": rows}, [] if get_rank() else lines)

@@ -1,12 +1,10 @@
-"""Put trained networks together as a ``pipelines/ensemble``, and save it as a finished run."""
+"""Choose the parts of the model of ``fit`` from its trained runs, and save it."""
 
 from __future__ import annotations
 
 import copy
-import json
-import shutil
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -20,10 +18,8 @@ from components.ops.stats.calibration import UNCALIBRATED
 from components.pipelines.ensemble import Ensemble
 from registry.build import build
 from registry.config.loader import load_config
-from registry.data import out_of_distribution
 from registry.data.loader import evenly_spaced
 from registry.io import checkpoint
-from registry.io.atomic import atomic_write
 from registry.io.locks import exclusive_lock
 from registry.runtime.device import select_device
 from registry.runtime.memory_format import to_channels_last
@@ -34,11 +30,10 @@ from zoo.fewshot.head_training import HEAD_FILE, build_feature_encoder, load_hea
 from zoo.fewshot.label_table import normalize
 from zoo.fewshot.plan import Run, Runs
 from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, TRAINED_PARTS
+from zoo.training.assembly import assemble_run
 
 NUM_BATCH_NORM_FRAMES = 24
-RUN_LOGS = ("log.txt", "scalars.jsonl", "curve.png", "training.png")
 FIRST_FEATURE_WEIGHT, FIRST_MODEL_LOCK = 0.75, ".first_model.claim"
-ASSEMBLED_KEY = "assembled"  # marks a checkpoint as written by `fit`, and not trained since
 
 
 @dataclass(frozen=True)
@@ -140,25 +135,9 @@ class Assembler:
             if node := plan.recipe.model.get("tracker"):
                 cfg["model"]["tracker"] = node
                 model.tracker = build(node, "model.tracker", "trackers")
-        weights = {f"pipeline.{key}": value for key, value in model.state_dict().items()}
-        unreliable = {"score"}  # the network's own, not the calibrated one
         if choice.feature_weight:
             cfg["image_size"] = cfg["data"]["train"]["image_size"] = 2 * plan.store.image_size
-            unreliable |= {"detail", "landmark_spread"}
-        text = json.dumps(cfg, indent=2)
-        folder.mkdir(parents=True, exist_ok=True)
-        state = {**checkpoint.load(stage / "last.pth"), "config": text, "model": weights}
-        (folder / "metrics.json").unlink(missing_ok=True)
-        with atomic_write(folder / "config.json") as temporary:  # both are replaced at one moment
-            temporary.write_text(text + "\n", encoding="utf-8")
-            checkpoint.save(_adapt_training_state(state, model), folder / "last.pth")
-        for name in RUN_LOGS:
-            if (stage / name).is_file():
-                with atomic_write(folder / name) as temporary:
-                    shutil.copyfile(stage / name, temporary)
-        if usual := out_of_distribution.load_ood_detector(stage / "usual.json"):
-            quantiles = {k: v for k, v in usual.quantiles.items() if k not in unreliable}
-            out_of_distribution.save_ood_detector(replace(usual, quantiles=quantiles), folder)
+        assemble_run(model, cfg, stage, folder)
 
     def _model_section(self, choice: EnsembleConfig, num_heads: int) -> dict[str, Any]:
         """Return the config of the model without detector and tracker."""
@@ -196,19 +175,6 @@ class Assembler:
             load_head(encoder, index, state)
         loaded: nn.Module = encoder
         return loaded
-
-
-def _adapt_training_state(state: dict[str, Any], model: nn.Module) -> dict[str, Any]:
-    """Extend the pixel network's state to the whole model, so that ``train --resume`` takes it."""
-    [group] = state["optimizer"]["param_groups"]
-    # The encoder's parameters come first, and keep their moments.
-    num_trained = sum(parameter.requires_grad for parameter in model.parameters())
-    optimizer = {**state["optimizer"], "param_groups": [{**group, "params": [*range(num_trained)]}]}
-    weights = state["model"]
-    names = [f"pipeline.{name}" for name, _ in model.named_buffers()]
-    buffers = {name: weights[name] for name in names if name in weights}
-    ranks = [{**state["ranks"][0], "buffers": buffers}]
-    return {**state, "optimizer": optimizer, "ranks": ranks, "ema": None, ASSEMBLED_KEY: True}
 
 
 def _labelled_batch(plan: Runs) -> tuple[torch.Tensor, torch.Tensor]:

@@ -17,12 +17,12 @@ from registry.evaluation.evaluator import write_metrics
 from registry.runtime.progress import write_line
 from zoo._compat.fit_outputs import ReleasedFitFields
 from zoo.fewshot import cross_validation as cv
-from zoo.fewshot.assembly import RUN_LOGS
 from zoo.fewshot.label_table import Array, normalize, single_poses
 from zoo.fewshot.linear_probe import LinearProbe
 from zoo.fewshot.schedule import StageScores
 from zoo.models.load import load
 from zoo.models.model import Model
+from zoo.training.assembly import RUN_LOGS
 
 NUM_EXTRA_FRAMES = 10  # for the forecast of the error with more labels
 ALTERNATIVES = ("small", "large")  # models beside the result

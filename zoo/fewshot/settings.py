@@ -18,13 +18,13 @@ from registry.io.downloads import MissingWeightsError
 from registry.runtime import shell
 from registry.runtime.progress import write_line
 from registry.training.resume_checks import config_difference
-from zoo.fewshot.assembly import ASSEMBLED_KEY
 from zoo.fewshot.detection.decision import DETECTOR_FILE, other_labels_error
 from zoo.fewshot.detection.held_out import BOXES_FILE
 from zoo.fewshot.head_training import HEAD_FILE, build_feature_encoder
 from zoo.fewshot.label_table import LABELS_FILE, digest_labels
 from zoo.fewshot.recipe import DETECTOR, FEATURES, PIXELS, Recipe, load_recipe
 from zoo.fewshot.stage_folders import PSEUDO_LABELS_FILE, TRIALS_DIR
+from zoo.training.assembly import ASSEMBLED_KEY
 
 SETTINGS_FILE = Path(TRIALS_DIR, "settings.json")
 # Files in the folder of the trials which show that a part's training is beyond change.

@@ -145,6 +145,8 @@ def _describe_training(cfg: Mapping[str, Any]) -> str:
     root = f" ({data['root']})" if "root" in data else ""
     train = cfg["train"]
     init_configs = ", ".join(dict.fromkeys((train.get("init") or {}).values()))
+    if "iterations" not in train:  # a recipe
+        return f"{cfg['model']['type']}, assembled from {init_configs}."
     init = f", starting from {init_configs}" if init_configs else ""
     return (
         f"{cfg['model']['type']}, trained on {data['type']}{root} for {train['iterations']} "

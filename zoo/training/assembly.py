@@ -1,0 +1,65 @@
+"""Write trained networks as one finished run of a ``pipelines/ensemble``."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from torch import nn
+
+from components.pipelines.ensemble import Ensemble
+from registry.config.sections import is_recipe
+from registry.data import out_of_distribution
+from registry.io import checkpoint
+from registry.io.atomic import atomic_write
+
+RUN_LOGS = ("log.txt", "scalars.jsonl", "curve.png", "training.png")
+ASSEMBLED_KEY = "assembled"  # marks a checkpoint as written here, and not trained since
+
+
+def assemble_run(model: Ensemble, cfg: Mapping[str, Any], pixel_run: Path, folder: Path) -> None:
+    """Write a run whose history is that of its network on the pixels; any scores are removed.
+
+    Args:
+        model: with the trained weights of all its parts, on the CPU.
+        cfg: the resolved config that builds it.
+        pixel_run: the folder in which its ``encoder`` was trained.
+        folder: of the run.
+    """
+    text, trained = json.dumps(cfg, indent=2), checkpoint.load(pixel_run / "last.pth")
+    weights = {f"pipeline.{key}": value for key, value in model.state_dict().items()}
+    state = {"iteration": trained["iteration"], "config": text, "model": weights}
+    if not is_recipe(cfg):
+        state = _adapt_training_state(trained | state, model)
+    folder.mkdir(parents=True, exist_ok=True)
+    (folder / "metrics.json").unlink(missing_ok=True)
+    for name in RUN_LOGS:
+        if (pixel_run / name).is_file():
+            with atomic_write(folder / name) as temporary:
+                shutil.copyfile(pixel_run / name, temporary)
+    if usual := out_of_distribution.load_ood_detector(pixel_run / "usual.json"):
+        unreliable = {"score"}  # the network's own, not the calibrated one
+        if model.feature_weight:  # its images have twice the side
+            unreliable |= {"detail", "landmark_spread"}
+        quantiles = {k: v for k, v in usual.quantiles.items() if k not in unreliable}
+        out_of_distribution.save_ood_detector(replace(usual, quantiles=quantiles), folder)
+    with atomic_write(folder / "config.json") as temporary:  # both are replaced at one moment
+        temporary.write_text(text + "\n", encoding="utf-8")
+        checkpoint.save(state, folder / "last.pth")
+
+
+def _adapt_training_state(state: dict[str, Any], model: nn.Module) -> dict[str, Any]:
+    """Extend the pixel network's state to the whole model, so that ``train --resume`` takes it."""
+    [group] = state["optimizer"]["param_groups"]
+    # The encoder's parameters come first, and keep their moments.
+    num_trained = sum(parameter.requires_grad for parameter in model.parameters())
+    optimizer = {**state["optimizer"], "param_groups": [{**group, "params": [*range(num_trained)]}]}
+    weights = state["model"]
+    names = [f"pipeline.{name}" for name, _ in model.named_buffers()]
+    buffers = {name: weights[name] for name in names if name in weights}
+    ranks = [{**state["ranks"][0], "buffers": buffers}]
+    return {**state, "optimizer": optimizer, "ranks": ranks, "ema": None, ASSEMBLED_KEY: True}

@@ -1,0 +1,164 @@
+"""Train a recipe that has data: its parts by their configs, and then its calibration."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from copy import deepcopy
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import torch
+from mmengine.dist import get_rank
+
+from components.data.formats.coco import read_coco
+from components.data.media.images import read_image
+from components.ops.stats.calibration import TOLERANCE, UNCALIBRATED, fit_calibration
+from components.pipelines.ensemble import Ensemble
+from registry.build import build_model
+from registry.config import init_from
+from registry.config.loader import load_config
+from registry.config.sections import parse_section
+from registry.data.loader import LazyDatasets, collate, to_batch
+from registry.errors import ConfigError
+from registry.evaluation.evaluator import applicable_metrics, build_metrics, evaluate, write_metrics
+from registry.io import provenance
+from registry.runtime.device import select_device
+from registry.thresholds import THRESHOLDS_KEY
+from registry.training.initial_weights import load_initial_weights
+from registry.training.preflight import check_inputs
+from registry.training.resume_checks import untrained_init_configs
+from registry.training.runner import train, training_context
+from registry.training.work_dir import find_resume_checkpoint, load_pipeline
+from zoo.inference.chain.detection import TopDown
+from zoo.inference.chain.loop import Chain
+from zoo.inference.chain.pose import PoseEstimator
+from zoo.models.load import load
+from zoo.recordings.frame import Frame
+from zoo.training.assembly import assemble_run
+from zoo.training.initial_weights import initial_weights
+from zoo.training.presence import calibrate_presence
+
+BATCH_SIZE = 16
+
+
+def train_recipe(
+    recipe: Mapping[str, Any] | str | Path,
+    work_dir: Path,
+    *,
+    resume: str | None = None,
+    launcher: str = "none",
+    device: str | None = None,
+) -> list[dict[str, Any]]:
+    """Train the parts of a recipe beside ``work_dir``, and write their ensemble there as a run.
+
+    The arguments are as for :func:`registry.training.runner.train`.
+
+    Returns:
+        The rows of its ``metrics.json``; none in the further processes of a distributed run.
+
+    Raises:
+        ConfigError: the recipe, the config of a part or their data are wrong.
+        Interrupted: Ctrl-C; ``resume="auto"`` goes on.
+    """
+    cfg = load_config(recipe)
+    pixels = init_from.split_reference(cfg["train"]["init"].get("encoder", ""))[0]
+    if cfg["model"]["type"] != "pipelines/ensemble" or pixels not in cfg.get("origins", {}):
+        raise ConfigError(
+            "train: a config with only train.init is a recipe, which needs a pipelines/ensemble "
+            "and a config in train.init.encoder. For any other model, add train.iterations."
+        )
+    if resume not in (None, "auto"):
+        raise ConfigError("--resume: each part of a recipe has its own checkpoint. Name none.")
+    with training_context(work_dir, launcher, device):
+        provenance.check_owner(work_dir, "train", "--work-dir")
+        # The record says from what the run was calibrated, which its config.json no longer does.
+        is_finished = find_resume_checkpoint(work_dir, resume) and cfg in (
+            provenance.read_record(work_dir).get("recipe"),
+            load_config(work_dir / "config.json"),
+        )
+        if not is_finished:
+            _check_recipe(cfg, work_dir)
+            for _, folder, part in untrained_init_configs(cfg, work_dir):
+                train(part, folder, resume="auto", launcher=launcher, find_weights=initial_weights)
+        if get_rank() != 0:
+            return []
+        if not is_finished:
+            provenance.update_record(work_dir, command="train", recipe=None)
+            _assemble(deepcopy(cfg), work_dir.parent / pixels, work_dir)
+            provenance.update_record(work_dir, recipe=cfg)
+        return _score(work_dir)
+
+
+def _check_recipe(cfg: Mapping[str, Any], work_dir: Path) -> None:
+    """Find the mistakes of a recipe before its parts are trained, which takes hours."""
+    if (work_dir / "last.pth").is_file() and "recipe" not in provenance.read_record(work_dir):
+        raise ConfigError(f"{work_dir} holds a run of another config. Give another --work-dir.")
+    try:
+        check_inputs(cfg, work_dir, resuming=False, find_weights=initial_weights)
+        crops = LazyDatasets(parse_section(cfg, "data"))("train")
+        if crops is None or not crops.keypoint_names:
+            raise ConfigError("data.train: a recipe needs labelled crops to calibrate its scores.")
+        if cfg.get("presence_frames"):
+            read_coco(Path(cfg["presence_frames"]))
+    except (ConfigError, OSError) as error:
+        if cfg.get("data_command") and isinstance(error.__cause__ or error, FileNotFoundError):
+            advice = f"The data of this config are written by: {cfg['data_command']}"
+            raise ConfigError(f"{error}\n{advice}") from error
+        raise
+    build_model(cfg, to_fill=True)
+
+
+def _assemble(cfg: dict[str, Any], pixel_run: Path, work_dir: Path) -> None:
+    """Write the run of a recipe whose parts are trained, with all that is calibrated in it."""
+    model = build_model(cfg)
+    cfg, _ = load_initial_weights(model, cfg, work_dir.parent, initial_weights)
+    crops = LazyDatasets(parse_section(cfg, "data"))("train")
+    cfg["keypoint_names"] = list(cfg.get("keypoint_names") or crops.keypoint_names)
+    cfg["model"]["calibration"] = _calibrate_scores(model.eval().to(select_device()), crops)
+    assemble_run(model.cpu(), cfg, pixel_run, work_dir)
+    if file := cfg.get("presence_frames"):
+        presence = {"min_presence": _calibrate_presence(work_dir, Path(file))}
+        cfg["model"][THRESHOLDS_KEY] = (cfg["model"].get(THRESHOLDS_KEY) or {}) | presence
+        assemble_run(model, cfg, pixel_run, work_dir)
+
+
+def _calibrate_scores(model: Ensemble, crops: Any) -> list[float]:
+    """Return the ``calibration`` of a model from a dataset that it has not learned."""
+    model.calibration, rng, masses, errors = UNCALIBRATED, np.random.default_rng(0), [], []
+    for start in range(0, len(crops), BATCH_SIZE):
+        items = [crops.sample(index, rng) for index in range(len(crops))[start:][:BATCH_SIZE]]
+        batch: Any = to_batch(collate(items), select_device())
+        found: Any = model.predict(batch.target).landmarks
+        masses.append(found.score)
+        errors.append((found.xy - batch.keypoints).norm(dim=-1))
+    error = torch.cat(errors)
+    is_right = torch.where(error.isnan(), error, (error < TOLERANCE).float())
+    return [round(value, 3) for value in fit_calibration(torch.cat(masses), is_right).tolist()]
+
+
+def _calibrate_presence(run: Path, file: Path) -> float:
+    """Return ``min_presence`` from the frames of a COCO file, of which some have no box."""
+    model, labels = load(run, device=str(select_device())), read_coco(file)
+    detection, groups = TopDown.of_model(model, 1), list(labels.rows_by_frame())
+    if labels.boxes is None or len({not len(rows) for rows in groups}) < 2:
+        raise ConfigError(f"presence_frames: '{file}' needs frames with a box, and some without.")
+    zooms = labels.boxes[:, 2:].max(axis=1) / model.instance_detector.crop_sides[1]
+    scores: tuple[list[float], list[float]] = ([], [])
+    for name, rows in zip(labels.frames, groups):
+        zoom = zooms[rows][0] if len(rows) else zooms.mean()
+        chain = Chain(detection, PoseEstimator(model), zoom=float(zoom))
+        [found] = chain.step([Frame(read_image(file.parent / name))]).estimates
+        scores[not len(rows)].append(found.scores.max(initial=0.01))
+    return calibrate_presence(*map(np.array, scores))
+
+
+def _score(run: Path) -> list[dict[str, Any]]:
+    cfg, file = load_config(run / "config.json"), run / "metrics.json"
+    datasets = LazyDatasets(parse_section(cfg, "data"))
+    is_due = cfg.get("evaluate") and not file.is_file()
+    if is_due and applicable_metrics(build_metrics(cfg), datasets)[0]:
+        write_metrics(evaluate(load_pipeline(cfg, run / "last.pth"), cfg, "last", datasets), file)
+        provenance.record_scores(run)
+    return list(json.loads(file.read_bytes())) if file.is_file() else []
