@@ -16,6 +16,7 @@ import pytest
 import torch
 from PIL import Image
 
+import zoo
 from components.data.figure_rendering.skeleton import read_skeleton
 from components.data.sources.native_datasets import SPLITS
 from components.data.store.writer import prepare
@@ -23,6 +24,7 @@ from components.readers.video import Video
 from registry import load_config
 from registry.build import build, build_model, check_arguments, resolve, without_pretrained
 from registry.config.inheritance import ConfigFile
+from registry.config.sections import is_recipe
 from registry.contract import Batch
 from registry.data.loader import SeededDataset, collate
 from registry.evaluation.evaluator import evaluate
@@ -33,7 +35,6 @@ from tests.support.cases import for_each
 from tests.support.paths import ROOT
 from tests.support.readers import deeplabcut, ibug_300w
 from zoo.catalog import index
-from zoo.fewshot.recipe import RECIPE
 
 CONFIGS = sorted((ROOT / "configs").glob("*.py"))
 WIDTHS = ("width", "critic_width", "image_critic_width", "motion_width", "regressor_width")
@@ -63,11 +64,14 @@ QUICK = {
     "pipelines/pose_autoencoder": "keypointgan_puppets_regressor",
     "pipelines/reconstruction": "keypointgan_puppets",
 }
+# Recipes have no step, and the later stages of their parts only have other data and rates.
+NO_OWN_STEP = re.compile(r"named_(ensemble|rodent|person).*|.*_(labeller|mixed|hard|v2)")
 TRAINED = [
     pytest.param(path, id=path.stem, marks=() if path.stem in QUICK.values() else pytest.mark.slow)
     for path in CONFIGS
-    if path.stem != RECIPE
+    if not NO_OWN_STEP.fullmatch(path.stem)
 ]
+PARTS_OF_BUNDLED = ("rodent_", "person_")  # here they learn from the sets of own_data
 
 
 def nodes(cfg, place=""):
@@ -179,6 +183,8 @@ def data(prepared, release, tmp_path_factory):
 
     def one(path):
         text = text_with_bases(path)
+        if path.stem.startswith(PARTS_OF_BUNDLED):
+            text = '"data/labelled "data/instances'
         for name in sorted(set(re.findall(r'"data/(\w+)', text)) - {"vox_flow"}):
             target = root / "data" / name
             if target.exists():
@@ -213,7 +219,12 @@ def small(path):
     if "pipelines/motion_transfer" in text or "/embedding" in text:  # halved again and again
         numbers = numbers | {"image_size": min(128, load_config(path)["image_size"])}
     numbers = numbers | {"context": 2, "num_figures": 4}  # frames before a forecast
+    if is_part := path.stem.startswith(PARTS_OF_BUNDLED):
+        numbers = numbers | {"flip_pairs": ((1, 2),)}
     cfg = load_config(path, {key: value for key, value in numbers.items() if key in names})
+    if is_part:
+        own = {"root": "data/labelled", "annotations": "data/instances/instances.json"}
+        cfg["data"]["train"] |= {key: own[key] for key in own if key in cfg["data"]["train"]}
     clips = "length" in (cfg["data"].get("test") or {})
     for _, node in nodes(cfg["data"]):
         if node["type"] == "datasets/puppets":
@@ -319,6 +330,10 @@ def check_saved_json_is_the_same_config(cfg, file):
 def check_what_it_starts_from_fits(cfg):
     for part, origin in cfg["train"].get("init", {}).items():
         name, _, source = origin.partition(":")
+        if name not in cfg.get("origins", {}):
+            stored = zoo.info(name).config["architecture"]["args"][source or part]
+            assert stored["type"] == cfg["model"][part]["type"]
+            continue
         first = config(name)
         if part != "teacher":  # whose landmarks a prior may name afterwards
             assert first["data"].get("prior") == cfg.get("data", {}).get("prior")
@@ -326,7 +341,8 @@ def check_what_it_starts_from_fits(cfg):
             assert first["model"] == (cfg["model"] if part == "pipeline" else cfg["model"][part])
         else:
             own = reduce(getitem, part.split("."), cfg["model"])
-            assert first["model"][source or part] == own
+            # this one only tells `predict` how to search
+            assert first["model"][source or part] == {k: own[k] for k in own if k != "any_size"}
             drawn = [model.get("rasterizer") for model in (first["model"], cfg["model"])]
             # an encoder reads images, not drawings
             assert drawn[0] == drawn[1] or None in drawn or part == "encoder"
@@ -339,7 +355,7 @@ def test_every_config_is_literal_and_consistent(path, tmp_path):
     check_types_exist_and_take_their_arguments(cfg)
     check_saved_json_is_the_same_config(cfg, tmp_path / f"{path.stem}.json")
     check_what_it_starts_from_fits(cfg)
-    if path.stem != RECIPE:  # it has no data, and only `fit` runs it
+    if not is_recipe(cfg):  # its parts have their own sizes
         check_one_number_changes_every_image_size(path)
         assert cfg["model"]["type"] in QUICK, "name a config of this pipeline in QUICK"
 

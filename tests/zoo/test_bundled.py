@@ -51,7 +51,9 @@ def test_each_says_how_it_was_made_and_how_good_it_is(name):
     reported = zoo.info(name)
     training = reported.config["training"]
     assert {"dataset", "steps", "seed", "hardware", "config", "commit"} <= set(training)
-    cfg = load_config(reported.entry.config, training.get("overrides"))
+    cfg = load_config(
+        reported.entry.config.with_name(training["config"]), training.get("overrides")
+    )
     last = training["selection"] == "last"  # else the best on the validation set
     # this config has been shortened since the commit that the card names
     iterations = 2400 if name == "keypointgan-puppets" else cfg["train"]["iterations"]

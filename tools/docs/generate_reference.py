@@ -349,6 +349,7 @@ def _model_section(entry: zoo.Entry, config: dict[str, Any]) -> Iterator[str]:
     if overview.get_crop_scale(config):
         inputs += ", cropped around the subject, so `predict` needs `--crop`"
     run = {key: training.get(key) for key in ("config", "steps", "seed", "hardware")}
+    run |= {"config": entry.config.name} if entry.config else {}  # the one that trains it today
     commands = dict.fromkeys(result["command"] for result in entry.results)
     facts = {
         "Finds": finds,

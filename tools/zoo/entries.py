@@ -10,14 +10,15 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from named_training import fit_entry
+from named_training import NOTES_FILE, fit_entry
 from people_home import train_people_home
 from person_training import make_person
-from rodent_training import make_rodent
-from rodent_v2_training import make_rodent_v2
+from rodent_data import describe_rodent, write_rodent_data
+from rodent_v2_data import describe_rodent_v2, write_rodent_v2_data
 
 from registry.training.runner import train_and_evaluate
 from zoo.catalog.index import find_entry
+from zoo.training.recipe_training import train_recipe
 
 
 def train_config(name: str) -> Path:
@@ -25,6 +26,16 @@ def train_config(name: str) -> Path:
     config = find_entry(name).config
     assert config is not None
     return train_and_evaluate(config, Path("runs", config.stem), resume="auto").work_dir
+
+
+def train_ensemble(write: Callable[[], None], describe: Callable[[Path], str], name: str) -> Path:
+    """Write the data of an entry's recipe, train or resume it, and score it in other labs."""
+    if not (mark := Path("data", f"{name}.written")).is_file():  # it would draw all crops again
+        write()
+        mark.touch()
+    train_recipe(config := name.replace("-", "_"), run := Path("runs", config), resume="auto")
+    (run / NOTES_FILE).write_text(describe(run), encoding="utf-8")
+    return run
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -271,7 +282,7 @@ ENTRIES = {
             "Ears and the tip of a faint tail, which are less exact than snout and tail base. On a "
             "black mouse, the ears' points may lie in front of the ears.",
         ),
-        train=make_rodent,
+        train=partial(train_ensemble, write_rodent_data, describe_rodent),
     ),
     "named-rodent-v2": BundledEntry(
         recording="rodents_v2",
@@ -296,7 +307,7 @@ ENTRIES = {
             "Views from the side or from below, pups, and animals in a huddle.",
             "Ears and the tip of a faint tail, which are less exact than snout and tail base.",
         ),
-        train=make_rodent_v2,
+        train=partial(train_ensemble, write_rodent_v2_data, describe_rodent_v2),
     ),
     # Made by `keypoint-zoo fit`.
     "named-bees": BundledEntry(

@@ -164,7 +164,8 @@ def _find_training_config(
         for row in index.all_entries().values()
         if row.config is not None
     }
-    config_file = entry.config or configs.get(str(training.get("config")))
+    configs |= {entry.config.name: entry.config} if entry.config else {}
+    config_file = configs.get(str(training.get("config")), entry.config)  # its overrides fit that
     if config_file is None:
         raise ConfigError(
             f"{ref} does not name a shipped config. Give the config that it was trained with: "
