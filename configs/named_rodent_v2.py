@@ -8,7 +8,7 @@ python tools/zoo/make_entry.py named-rodent-v2 RECORDINGS
 
 _base_ = "named_rodent.py"
 
-data_command = "python tools/zoo/rodent_v2_data.py"
+data_command = "python tools/zoo/rodent_data.py"
 presence_frames = "data/rodents_v2/presence/instances.json"
 
 model = dict(

@@ -10,11 +10,11 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+import rodent_data
+import rodent_scores
 from named_training import NOTES_FILE, fit_entry
 from people_home import train_people_home
 from person_training import make_person
-from rodent_data import describe_rodent, write_rodent_data
-from rodent_v2_data import describe_rodent_v2, write_rodent_v2_data
 
 from registry.training.runner import train_and_evaluate
 from zoo.catalog.index import find_entry
@@ -28,13 +28,17 @@ def train_config(name: str) -> Path:
     return train_and_evaluate(config, Path("runs", config.stem), resume="auto").work_dir
 
 
-def train_ensemble(write: Callable[[], None], describe: Callable[[Path], str], name: str) -> Path:
+def train_ensemble(
+    write: Callable[[], None], describe: Callable[[Path, Path], str] | None, name: str
+) -> Path:
     """Write the data of an entry's recipe, train or resume it, and score it in other labs."""
     if not (mark := Path("data", f"{name}.written")).is_file():  # it would draw all crops again
         write()
         mark.touch()
     train_recipe(config := name.replace("-", "_"), run := Path("runs", config), resume="auto")
-    (run / NOTES_FILE).write_text(describe(run), encoding="utf-8")
+    if describe:
+        notes = describe(Path("data", ENTRIES[name].recording), run)
+        (run / NOTES_FILE).write_text(notes, encoding="utf-8")
     return run
 
 
@@ -282,7 +286,7 @@ ENTRIES = {
             "Ears and the tip of a faint tail, which are less exact than snout and tail base. On a "
             "black mouse, the ears' points may lie in front of the ears.",
         ),
-        train=partial(train_ensemble, write_rodent_data, describe_rodent),
+        train=partial(train_ensemble, rodent_data.write_rodent_data, rodent_scores.describe),
     ),
     "named-rodent-v2": BundledEntry(
         recording="rodents_v2",
@@ -307,7 +311,7 @@ ENTRIES = {
             "Views from the side or from below, pups, and animals in a huddle.",
             "Ears and the tip of a faint tail, which are less exact than snout and tail base.",
         ),
-        train=partial(train_ensemble, write_rodent_v2_data, describe_rodent_v2),
+        train=partial(train_ensemble, rodent_data.write_rodent_v2_data, rodent_scores.describe),
     ),
     # Made by `keypoint-zoo fit`.
     "named-bees": BundledEntry(

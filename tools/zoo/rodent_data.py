@@ -1,55 +1,52 @@
-"""The data of ``named_rodent``: generated rodents, and real mice that a first model labels."""
+"""Write the data of the configs named_rodent and named_rodent_v2.
+
+    python tools/zoo/rodent_data.py [--limit N]
+
+This writes data/rodents_v2: generated rodents among the apparatus of labs, and real mice that
+named-rodent labels. These are left out unless make_entry.py has copied their recordings there.
+"""
 
 from __future__ import annotations
 
+import argparse
+import csv
 import shutil
+from collections import defaultdict
 from functools import partial
 from pathlib import Path
 
-from rodent_cutouts import label_video, real_background, real_crop, real_frame
-from rodent_scores import score
-from rodent_sets import (
-    NUM_CROPS,
-    generate_background,
-    generate_crop,
-    generate_frame,
-    write_crops,
-    write_frames,
-    write_held_out,
-)
+import numpy as np
+import rodent_sets as sets
+from recordings import Array
+from rodent_cutouts import complete_labels, label_video, real_background, real_crop, real_frame
+from rodent_sets import Draw, generate_background, generate_crop, generate_frame
 
 import zoo
 from zoo.training.recipe_training import train_recipe
 
-DATA, NUM_FRAMES = Path("data/rodents"), 8000
+DATA, DATA_V2 = Path("data/rodents"), Path("data/rodents_v2")
+NUM_CROPS, NUM_FRAMES = 30_000, 8000  # generated for the labeller
+# Of XMWell's recordings. The animal of the two others, 2_D1 and 2_D3, serves to make choices.
+RECORDINGS = ("1_D1", "1_D3", "3_D1", "3_D3", "4_D3", "5_D3", "7_D1", "7_D3", "8_D1", "9_D1")
 
 
 def write_rodent_data() -> None:
-    """Write the sets, or the parts that are still missing."""
-    write_held_out(DATA, generate_crop)
-    write_crops(
-        DATA / "generated_crops",
-        generated=(generate_crop, range(NUM_CROPS)),
-        backgrounds=(generate_background, range(2000)),
-    )
-    write_frames(DATA / "generated_frames", generated=(generate_frame, range(NUM_FRAMES)))
+    """Write the sets of ``named_rodent``, or the parts that are still missing."""
+    _write_held_out(DATA, generate_crop)
+    crops, frames = DATA / "generated_crops", DATA / "generated_frames"
+    empty = generate_background, range(2000)
+    sets.write_crops(crops, generated=(generate_crop, range(NUM_CROPS)), backgrounds=empty)
+    sets.write_frames(frames, generated=(generate_frame, range(NUM_FRAMES)))
     train_recipe("rodent_labeller", labeller := Path("runs/rodent_labeller"), resume="auto")
-    for name in ("crops", "frames"):  # copies, since the labeller's data must stay as they are
-        if not (DATA / name).exists():
-            copy = DATA / f"{name}.partial"
-            shutil.copytree(DATA / f"generated_{name}", copy, dirs_exist_ok=True).rename(
-                DATA / name
-            )
-    _add_real_mice(zoo.load(labeller))
-
-
-def _add_real_mice(model: zoo.Model) -> None:
-    """Add real mice with the labels of a model to both sets, and more generated rodents."""
+    for first, mixed in ((crops, DATA / "crops"), (frames, DATA / "frames")):
+        if not mixed.exists():  # a copy, since the labeller's data must stay as they are
+            shutil.copytree(first, mixed.with_suffix(".partial"), dirs_exist_ok=True).rename(mixed)
+    model = zoo.load(labeller)
     recordings = [
         label_video(model, DATA / "arena.mp4", 1, stop=7500),
         label_video(model, DATA / "cage.mp4", 2),
     ]
-    write_frames(
+    sets.write_frames(
         DATA / "frames",
         more=(generate_frame, range(NUM_FRAMES, NUM_FRAMES + 5000)),
         # the detector tends to take a hood for a whole animal
@@ -59,7 +56,7 @@ def _add_real_mice(model: zoo.Model) -> None:
         ),
         real=(partial(real_frame, recordings), range(3000)),
     )
-    write_crops(
+    sets.write_crops(
         DATA / "crops",
         more=(generate_crop, range(4 * NUM_CROPS, 4 * NUM_CROPS + 8000)),
         hooded=(partial(generate_crop, coat="hooded"), range(5 * NUM_CROPS, 5 * NUM_CROPS + 2000)),
@@ -68,20 +65,76 @@ def _add_real_mice(model: zoo.Model) -> None:
     )
 
 
-def describe_rodent(run: Path) -> str:
-    """Return what the card says of a run's scores in another lab."""
-    return (
-        "**It is tested in another lab**, on the 58 labelled frames of DeepLabCut's mouse in an "
-        f"open field, which it never learned from. {describe_score(run, DATA)} The place of the "
-        "ears' points was chosen after looking at these frames."
+def write_rodent_v2_data(limit: int | None = None) -> None:
+    """Write the same for ``named_rodent_v2``, with at most ``limit`` images in each part."""
+
+    def part(draw: Draw, number: int, count: int) -> tuple[Draw, range]:
+        start = (10 + number) * 100_000  # no other part, and no set of the first model, has these
+        return draw, range(start, start + count)[:limit]
+
+    rig_crop, rig, empty = (
+        partial(draw, apparatus=True)
+        for draw in (generate_crop, generate_frame, sets.generate_empty_frame)
+    )
+    _write_held_out(DATA_V2, rig_crop, limit)
+    sets.write_frames(DATA_V2 / "presence", rigs=part(rig, 7, 300), empty=part(empty, 7, 300))
+    sets.write_frames(
+        DATA_V2 / "frames",
+        plain=part(generate_frame, 0, 2500),
+        rigs=part(rig, 1, 8000),
+        empty=part(empty, 2, 1200),
+    )
+    sets.write_crops(
+        DATA_V2 / "crops",
+        plain=part(generate_crop, 0, 3000),
+        rigs=part(rig_crop, 1, 13_000),
+        black=part(partial(rig_crop, coat="black"), 8, 9000),  # as in most labs
+        bedding=part(partial(rig_crop, floor="bedding", coat="black"), 2, 5000),
+        backgrounds=part(partial(generate_background, apparatus=True), 3, 2500),
+    )
+    if not (DATA_V2 / "arena.mp4").is_file():
+        print(f"{DATA_V2} has no recordings, so the sets have no real mice.")
+        return
+    model = zoo.load("named-rodent")
+    videos = [
+        label_video(model, DATA_V2 / "arena.mp4", 1, stop=7500, faces={}),  # no ears show
+        label_video(model, DATA_V2 / "cage.mp4", 2, faces=_read_faces(DATA_V2 / "cage.csv")),
+    ]
+    # Each of the three labs gets a third of the examples.
+    lab = [complete_labels(model, DATA_V2 / "xmwell", name) for name in RECORDINGS]
+    real = [*videos * len(lab), *lab]
+    sets.write_frames(
+        DATA_V2 / "frames",
+        real=part(partial(real_frame, real), 3, 1000),
+        real_rigs=part(partial(real_frame, real, has_rig=True), 4, 3000),
+    )
+    sets.write_crops(
+        DATA_V2 / "crops",
+        real=part(partial(real_crop, real), 4, 3000),
+        real_rigs=part(partial(real_crop, real, has_rig=True), 5, 9000),
+        real_backgrounds=part(partial(real_background, real), 6, 1000),
     )
 
 
-def describe_score(run: Path, data: Path) -> str:
-    """Return a sentence with the scores of a run in DeepLabCut's open field."""
-    scores = score(zoo.load(run), data / "open_field")
-    listed = ", ".join(f"{value:.2f} {variant}" for variant, value in scores.items())
-    return (
-        "The share of snouts, ears and tail bases within a tenth of the body's length is "
-        f"{listed} (`tools/zoo/rodent_scores.py`)."
-    )
+def _write_held_out(data: Path, draw: Draw, limit: int | None = None) -> None:
+    """Write the crops that calibrate a model and those that score it, at most ``limit`` of each."""
+    for name, part, count in (("calibration", 1, 320), ("fit", 2, 500), ("test", 3, 500)):
+        numbers = range(part * NUM_CROPS, part * NUM_CROPS + count)
+        sets.write_crops(data / name, generated=(draw, numbers[:limit]))
+
+
+def _read_faces(file: Path) -> dict[int, Array]:
+    """Return the snouts and ears (N, 3, 2) of each frame in the Talmo Lab's table."""
+    faces = defaultdict(list)
+    with file.open(encoding="utf-8", newline="") as stream:
+        for row in csv.DictReader(stream):
+            cells = [row[f"{name}_{axis}"] for name in ("nose", "earL", "earR") for axis in "xy"]
+            if all(cells):
+                faces[int(Path(row["file"]).name)].append(np.array(cells, float).reshape(3, 2))
+    return {number: np.stack(each) for number, each in faces.items()}
+
+
+if __name__ == "__main__":
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--limit", metavar="N", type=int, help="images of each kind, for a trial")
+    write_rodent_v2_data(parser.parse_args().limit)

@@ -83,6 +83,19 @@ def score_presence(model: zoo.Model, clips: int, apparatus: bool) -> dict[str, f
     return {"false": round(float(false), 4), "missed": round(float(missed), 4)}
 
 
+def describe(data: Path, run: Path) -> str:
+    """Return what the card says of a run's scores; ``data`` has the folder open_field."""
+    scores = score(zoo.load(run), data / "open_field")
+    listed = ", ".join(f"{value:.2f} {variant}" for variant, value in scores.items())
+    return (
+        "**It is tested in another lab**, on the 58 labelled frames of DeepLabCut's mouse in an "
+        "open field, which it never learned from. The share of snouts, ears and tail bases within "
+        f"a tenth of the body's length is {listed} (`tools/zoo/rodent_scores.py`). The place of "
+        "the ears' points was chosen after looking at these frames. The manual's page "
+        '"Rodents in other labs" adds pairs on bedding, and a mouse with a microscope.'
+    )
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter

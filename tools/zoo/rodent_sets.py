@@ -17,7 +17,6 @@ from components.data.rodents.scenes import Scene
 SUBJECT = generated_sets.Subject("rodents", KEYPOINT_NAMES, EDGES, ((1, 2),))
 TRUNK = KEYPOINT_NAMES.index("trunk")
 CROP_SIDE = 2.4  # body lengths: around the trunk, it holds all but the longest straight tails
-NUM_CROPS = 30_000  # generated for the first model; the held-out ones have later numbers
 CROP_SIZE, FRAME_SIZE = 128, 160  # pixels
 # Ranges of the body's length in pixels. A detector's crops are never exactly CROP_SIDE wide.
 LENGTH_IN_CROP, LENGTH_IN_FRAME = (44.0, 68.0), (18.0, 42.0)
@@ -77,13 +76,6 @@ def write_crops(out: Path, **parts: tuple[Draw, range]) -> None:
 
     crops = {name: (partial(crop, draw), indices) for name, (draw, indices) in parts.items()}
     generated_sets.write_crops(out, SUBJECT, CROP_SIZE, **crops)
-
-
-def write_held_out(data: Path, draw: Draw, limit: int | None = None) -> None:
-    """Write the crops that calibrate a model and those that score it, at most ``limit`` of each."""
-    for name, part, count in (("calibration", 1, 320), ("fit", 2, 500), ("test", 3, 500)):
-        numbers = range(part * NUM_CROPS, part * NUM_CROPS + count)
-        write_crops(data / name, generated=(draw, numbers[:limit]))
 
 
 def write_frames(out: Path, **parts: tuple[Draw, range]) -> None:
