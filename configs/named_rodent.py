@@ -9,6 +9,7 @@ data_command = "python tools/zoo/make_entry.py named-rodent RECORDINGS --work ."
 presence_frames = None  # a COCO file with some empty frames, which calibrates min_presence
 typical_side = 2.4 * 72  # of a crop in a user's frame
 input_side = 2.4 * 24  # the same in the detector's input
+keypoint_names = ()  # by default, those of data.train
 flip_pairs = ((1, 2),)
 
 model = dict(

@@ -13,6 +13,7 @@ presence_frames = "data/rodents_v2/presence/instances.json"
 
 model = dict(
     predict_thresholds=dict(  # see registry/thresholds.py
+        min_presence=0.37,  # presence_frames calibrate it anew
         clear_keypoint_score=0.85,
         scenery_tolerance=8.0,
         # These make a video several times as fast.

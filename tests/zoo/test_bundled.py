@@ -54,6 +54,8 @@ def test_each_says_how_it_was_made_and_how_good_it_is(name):
     cfg = load_config(
         reported.entry.config.with_name(training["config"]), training.get("overrides")
     )
+    if "iterations" not in cfg["train"]:  # a recipe has the steps of its network on the pixels
+        cfg["train"] = cfg["origins"][cfg["train"]["init"]["encoder"]]["train"]
     last = training["selection"] == "last"  # else the best on the validation set
     # this config has been shortened since the commit that the card names
     iterations = 2400 if name == "keypointgan-puppets" else cfg["train"]["iterations"]

@@ -77,3 +77,5 @@ def test_named_rodent_v2_cut_short_trains_to_a_model_that_predicts(tmp_path, mon
         ("encoder", "named-rodent"),
         ("instance_detector", "named-rodent"),
     ]
+    rebuilt = load_config("named_rodent_v2", training["overrides"])  # as `evaluate` does
+    assert rebuilt["model"] == load_config(run / "config.json")["model"]
