@@ -130,7 +130,7 @@ def check_consistent_options(
         ConfigError: they differ.
     """
     nodes = (original, cfg, init_original, init_cfg)
-    old, new, init_old, init_new = (dict(_flatten(node)) for node in nodes)
+    old, new, init_old, init_new = (dict(flatten(node)) for node in nodes)
     for key in {**old, **new}:
         for init_key in _map_key(key, original, name, init_original):
             value, init_value = new.get(key), init_new.get(init_key)
@@ -179,7 +179,7 @@ def _map_key(key: str, cfg: Mapping[str, Any], name: str, init_cfg: Mapping[str,
 
 
 def _get_value(cfg: Mapping[str, Any], key: str) -> Any:
-    return dict(_flatten(cfg)).get(key)
+    return dict(flatten(cfg)).get(key)
 
 
 def _enclosing_component(cfg: Mapping[str, Any], key: str) -> tuple[str, str] | None:
@@ -199,9 +199,10 @@ def _enclosing_component(cfg: Mapping[str, Any], key: str) -> tuple[str, str] | 
     return component
 
 
-def _flatten(node: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
+def flatten(node: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
+    """Yield the dotted key and the value of everything in a config that is no dict."""
     for key, value in node.items():
         if isinstance(value, Mapping):
-            yield from _flatten(value, f"{prefix}{key}.")
+            yield from flatten(value, f"{prefix}{key}.")
         else:
             yield f"{prefix}{key}", value

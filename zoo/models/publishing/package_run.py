@@ -8,7 +8,7 @@ import math
 import re
 import shlex
 import subprocess
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timezone
 from pathlib import Path
@@ -19,7 +19,7 @@ from PIL import Image
 from torch import nn
 
 from registry.build import resolve
-from registry.config.init_from import init_sources
+from registry.config.init_from import flatten, init_sources
 from registry.config.loader import load_config
 from registry.data import out_of_distribution
 from registry.docstrings import get_docstring
@@ -284,8 +284,8 @@ def _find_overrides(cfg: Mapping[str, Any], config: Path) -> dict[str, Any]:
     """Return the differences from the entry's config, as options that lead to this config."""
     base = {k: v for k, v in load_config(config).items() if not isinstance(v, dict)}
     variables = {key: cfg[key] for key, value in base.items() if cfg.get(key, value) != value}
-    expected = dict(_flatten(load_config(config, variables)))
-    actual = dict(_flatten(cfg))
+    expected = dict(flatten(load_config(config, variables)))
+    actual = dict(flatten(cfg))
     keys = [
         key
         for key in {**expected, **actual}  # options of init configs follow from the others
@@ -305,14 +305,6 @@ def _find_overrides(cfg: Mapping[str, Any], config: Path) -> dict[str, Any]:
 def _is_new_part(key: str, expected: Mapping[str, Any]) -> bool:
     parent = key[: key.rfind(".") + 1]
     return not any(other.startswith(parent) for other in expected)
-
-
-def _flatten(node: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
-    for key, value in node.items():
-        if isinstance(value, Mapping):
-            yield from _flatten(value, f"{prefix}{key}.")
-        else:
-            yield f"{prefix}{key}", value
 
 
 def _redact_paths(value: Any) -> Any:
