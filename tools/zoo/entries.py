@@ -10,12 +10,12 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
+import person_data
+import person_scores
 import rodent_data
 import rodent_scores
 from named_training import NOTES_FILE, fit_entry
 from people_home import train_people_home
-from person_training import make_person
-from person_v2_training import make_person_v2
 
 from registry.training.runner import train_and_evaluate
 from zoo.catalog.index import find_entry
@@ -266,7 +266,7 @@ ENTRIES = {
             "People of very different sizes in one recording. It chooses one size, and finds those "
             "of half to twice that size.",
         ),
-        train=make_person,
+        train=partial(train_ensemble, person_data.write_person_data, person_scores.describe),
     ),
     "named-person-v2": BundledEntry(
         recording="mocap",
@@ -302,7 +302,7 @@ ENTRIES = {
             "People of very different sizes in one recording. It chooses one size, and finds those "
             "of half to twice that size.",
         ),
-        train=make_person_v2,
+        train=partial(train_ensemble, person_data.write_person_v2_data, None),
     ),
     "named-rodent": BundledEntry(
         recording="rodents",

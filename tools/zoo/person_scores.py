@@ -119,6 +119,26 @@ def score_appearances(model: zoo.Model, poses: Path) -> dict[str, float]:
     return scores
 
 
+def describe(data: Path, run: Path) -> str:
+    """Return what the card says of a run's scores; ``data`` has lsp, jhmdb and poses.npz."""
+    model = zoo.load(run)
+    groups = score_appearances(model, data / "poses.npz")
+    paragraphs = [
+        "**It is tested on real people**, in whole images (`tools/zoo/person_scores.py`). The "
+        "score is PCK: the share of joints within a fifth of the torso, with left and right the "
+        f"person's own. It is {score_photographs(model, data / 'lsp')} % on the first 500 test "
+        f"photographs of Leeds Sports Pose, and {score_clips(model, data / 'jhmdb')} % on 29 clips "
+        "of JHMDB, which were model-labelled by MediaPipe. It has learned from neither set. Its "
+        "settings were chosen on other images of both.",
+        f"**Skin tones and clothing.** These are the scores on {NUM_FIGURES} generated figures, "
+        "with the same poses and backdrops in each row. They cannot show how fair it is to real "
+        "people, on whom that was not measured. DINOv2 and ResNet-18 bring the biases of their own "
+        "training images.",
+        "| figures | PCK |\n|---|--:|\n" + "\n".join(f"| {k} | {v} |" for k, v in groups.items()),
+    ]
+    return "\n\n".join(paragraphs)
+
+
 def _per_cent(correct: Array) -> float:
     return round(100 * float(correct.mean()), 1)
 
