@@ -49,6 +49,7 @@ API_OBJECTS = (
     "zoo.models.export.ExportResult",
     "zoo.models.info.ModelInfo",
     "zoo.models.pull.PullResult",
+    "registry.training.initial_weights.InitialWeights",
     "zoo.hub.upload.PushResult",
     "zoo.models.verify.VerifyResult",
     "zoo.models.preprocess.Preprocess",
