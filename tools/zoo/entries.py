@@ -10,15 +10,16 @@ from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
-from named_training import fit_entry
+import person_data
+import person_scores
+import rodent_data
+import rodent_scores
+from named_training import NOTES_FILE, fit_entry
 from people_home import train_people_home
-from person_training import make_person
-from person_v2_training import make_person_v2
-from rodent_training import make_rodent
-from rodent_v2_training import make_rodent_v2
 
 from registry.training.runner import train_and_evaluate
 from zoo.catalog.index import find_entry
+from zoo.training.recipe_training import train_recipe
 
 
 def train_config(name: str) -> Path:
@@ -26,6 +27,20 @@ def train_config(name: str) -> Path:
     config = find_entry(name).config
     assert config is not None
     return train_and_evaluate(config, Path("runs", config.stem), resume="auto").work_dir
+
+
+def train_ensemble(
+    write: Callable[[], None], describe: Callable[[Path, Path], str] | None, name: str
+) -> Path:
+    """Write the data of an entry's recipe, train or resume it, and score it in other labs."""
+    if not (mark := Path("data", f"{name}.written")).is_file():  # it would draw all crops again
+        write()
+        mark.touch()
+    train_recipe(config := name.replace("-", "_"), run := Path("runs", config), resume="auto")
+    if describe:
+        notes = describe(Path("data", ENTRIES[name].recording), run)
+        (run / NOTES_FILE).write_text(notes, encoding="utf-8")
+    return run
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -251,7 +266,7 @@ ENTRIES = {
             "People of very different sizes in one recording. It chooses one size, and finds those "
             "of half to twice that size.",
         ),
-        train=make_person,
+        train=partial(train_ensemble, person_data.write_person_data, person_scores.describe),
     ),
     "named-person-v2": BundledEntry(
         recording="mocap",
@@ -287,7 +302,7 @@ ENTRIES = {
             "People of very different sizes in one recording. It chooses one size, and finds those "
             "of half to twice that size.",
         ),
-        train=make_person_v2,
+        train=partial(train_ensemble, person_data.write_person_v2_data, None),
     ),
     "named-rodent": BundledEntry(
         recording="rodents",
@@ -309,7 +324,7 @@ ENTRIES = {
             "Ears and the tip of a faint tail, which are less exact than snout and tail base. On a "
             "black mouse, the ears' points may lie in front of the ears.",
         ),
-        train=make_rodent,
+        train=partial(train_ensemble, rodent_data.write_rodent_data, rodent_scores.describe),
     ),
     "named-rodent-v2": BundledEntry(
         recording="rodents_v2",
@@ -334,7 +349,7 @@ ENTRIES = {
             "Views from the side or from below, pups, and animals in a huddle.",
             "Ears and the tip of a faint tail, which are less exact than snout and tail base.",
         ),
-        train=make_rodent_v2,
+        train=partial(train_ensemble, rodent_data.write_rodent_v2_data, rodent_scores.describe),
     ),
     # Made by `keypoint-zoo fit`.
     "named-bees": BundledEntry(

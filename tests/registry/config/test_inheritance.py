@@ -8,6 +8,7 @@ import yaml
 from mmengine import Config
 
 from registry import ConfigError, load_config
+from registry._compat.configs import translate_config
 from registry.config.files import find_configs_with
 from registry.config.options import parse_options
 from registry.config.sections import parse_section
@@ -41,7 +42,7 @@ def test_a_variant_is_one_level_deep_and_reads_alike_in_mmengine():
     assert VARIANTS
     for path in VARIANTS:
         cfg = {key: value for key, value in load_config(path).items() if key != "origins"}
-        assert cfg == as_mmengine_reads(path), path
+        assert cfg == translate_config(as_mmengine_reads(path)), path  # without empty new arguments
         assert not any(f'_base_ = "{other.name}"' in path.read_text() for other in VARIANTS)
 
 
