@@ -77,7 +77,7 @@ def read_config(source: Path | Mapping[str, Any], variables: dict[str, Any]) -> 
 
 
 def _is_note(key: Any, value: Any) -> bool:
-    """Return whether an item is a dict but no section, and ``json`` can save it, however loosely."""
+    """Return whether an item is a dict but no section, which ``json`` can save, if loosely."""
     try:
         check_json_types({key: json.loads(json.dumps(value), parse_constant=str)})
     except (TypeError, ValueError, RecursionError):
