@@ -259,10 +259,8 @@ def test_init_from_a_part_that_is_not_there(tmp_path):
 
 def test_init_from_a_run_that_is_not_there(tmp_path):
     cfg = {**CFG, "train": {**CFG["train"], "init": {"bottleneck": "other"}}}
-    assert error_of(ConfigError, Job, cfg, tmp_path / "run") == (
-        f"there is no checkpoint '{tmp_path}/other/last.pth'. Train first: keypoint-zoo train "
-        "CONFIG "
-        f"--work-dir {tmp_path}/other"
+    assert error_of(ConfigError, Job, cfg, tmp_path / "run").startswith(
+        f"train.init: there is no checkpoint '{tmp_path}/other/last.pth'. Give a config, a run"
     )
 
 
