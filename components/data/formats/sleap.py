@@ -453,8 +453,10 @@ def write_slp(path: Path, labels: Labels) -> None:
         for instance in template[0].instances:
             instance.track = None
     sleap_io.save_slp(template, str(path), verbose=False)
+    tables = _slp_tables(points, labels.tracked)
+    del points  # the tables hold a copy, and a long recording has gigabytes of them
     with h5py.File(path, "r+") as file:
-        for name, columns in _slp_tables(points, labels.tracked).items():
+        for name, columns in tables.items():
             num_rows = len(next(iter(columns.values())))
             rows = np.repeat(file[name][:1], num_rows)  # other columns are as in the template
             for column, values in columns.items():
