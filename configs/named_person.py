@@ -6,16 +6,18 @@ Expects data/mocap, which data_command writes before it trains this config.
 """
 
 data_command = "python tools/zoo/make_entry.py named-person RECORDINGS --work ."
+num_landmarks = 14
+rotation = 20  # degrees, of the crops on which the small network learns
 keypoint_names = ()  # by default, those of data.train
 flip_pairs = ((3, 2), (4, 1), (5, 0), (9, 8), (10, 7), (11, 6))
 
 model = dict(
     type="pipelines/ensemble",
-    encoder=dict(type="encoders/pretrained_unet", num_landmarks=14),
+    encoder=dict(type="encoders/pretrained_unet", num_landmarks=num_landmarks),
     feature_encoder=dict(
         type="encoders/fusion",
         backbone=dict(type="encoders/pretrained", layers=(5, 8, 11)),
-        num_landmarks=14,
+        num_landmarks=num_landmarks,
         attention_layers=2,
     ),
     feature_weight=0.75,

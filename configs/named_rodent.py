@@ -9,12 +9,14 @@ data_command = "python tools/zoo/make_entry.py named-rodent RECORDINGS --work ."
 presence_frames = None  # a COCO file with some empty frames, which calibrates min_presence
 typical_side = 2.4 * 72  # of a crop in a user's frame
 input_side = 2.4 * 24  # the same in the detector's input
+num_landmarks = 10
+rotation = 180  # degrees, of the crops on which the keypoints are learned
 keypoint_names = ()  # by default, those of data.train
 flip_pairs = ((1, 2),)
 
 model = dict(
     type="pipelines/ensemble",
-    encoder=dict(type="encoders/light_unet", num_landmarks=10, width=16, levels=4),
+    encoder=dict(type="encoders/light_unet", num_landmarks=num_landmarks, width=16, levels=4),
     bottleneck=dict(type="bottlenecks/peak"),
     tta_rotations=4,
     instance_detector=dict(

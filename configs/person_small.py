@@ -6,6 +6,7 @@ Expects data/mocap/crops, from python tools/zoo/make_entry.py named-person RECOR
 
 image_size = 128
 num_landmarks = 14
+rotation = 20  # degrees
 flip_pairs = ((3, 2), (4, 1), (5, 0), (9, 8), (10, 7), (11, 6))
 
 model = dict(
@@ -30,7 +31,7 @@ data = dict(
         dict(type="transforms/flip_pair", time=False, flip_pairs=flip_pairs),
         dict(
             type="transforms/tps_pair",
-            driving_warp=dict(type="warps/similarity", rotation=20, scale=0.1, shift=0.05),
+            driving_warp=dict(type="warps/similarity", rotation=rotation, scale=0.1, shift=0.05),
         ),
         dict(
             type="transforms/lighting",

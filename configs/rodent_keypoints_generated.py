@@ -7,6 +7,7 @@ Expects data/rodents/generated_crops, from python tools/zoo/make_entry.py named-
 
 image_size = 128
 num_landmarks = 10
+rotation = 180  # degrees
 flip_pairs = ((1, 2),)
 
 model = dict(
@@ -33,7 +34,7 @@ data = dict(
         dict(type="transforms/flip_pair", time=False, flip_pairs=flip_pairs),
         dict(
             type="transforms/tps_pair",
-            driving_warp=dict(type="warps/similarity", rotation=180, scale=0.12, shift=0.03),
+            driving_warp=dict(type="warps/similarity", rotation=rotation, scale=0.12, shift=0.03),
         ),
         dict(
             type="transforms/lighting",

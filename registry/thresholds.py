@@ -124,7 +124,6 @@ class PredictThresholds:
 
     min_instance_score: float = 0.25
     min_expected_score: float = 0.15
-    min_relative_score: float = _added(0.0)
     high_instance_score: float = 0.6
     min_presence: float = _added(0.25)
     clear_keypoint_score: float = _added(1000.0)
@@ -179,6 +178,7 @@ class PredictThresholds:
     decode_frames_ahead: int = 32
 
     # A new field comes last, since programs may give the others by position.
+    min_relative_score: float = _added(0.0)
     flow_interval: int = _added(1)
     flow_side: int = _added(128)
     max_flow_error: float = _added(0.06)

@@ -75,3 +75,8 @@ def test_a_file_of_0_5_0_resumes_unless_a_threshold_that_it_omits_was_changed(
     row = np.r_[1, np.full(2 + 3 * model.keypoints["count"], np.nan)].astype("<f4")
     (file := tmp_path / "unfinished").write_bytes(header + row.tobytes())
     assert count_resumed(model, recording, file) == resumes
+
+
+def test_the_thresholds_of_0_5_0_keep_their_positions():
+    names = [item.name for item in fields(PredictThresholds)]
+    assert names.index("decode_frames_ahead") == 48  # the last one of that release
