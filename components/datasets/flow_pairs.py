@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
+import torch
 from numpy.typing import NDArray
 
 from components.data.motion.optical_flow import (
@@ -16,8 +17,9 @@ from components.data.motion.optical_flow import (
     downsample_flow,
     partner_frame,
 )
-from registry.protocols import ClipDataset
+from registry.protocols import ClipDataset, FlowEstimator
 from registry.roles import DATASETS
+from registry.type_aliases import Array
 
 
 @DATASETS.register_module("datasets/flow_pairs")
@@ -33,7 +35,8 @@ class FlowPairs:
         gaps: distances of source and target in frames; each item draws one that fits its clip.
         flow: "exact" reads it from `frame_dataset`; "dis" estimates it on demand (dense inverse
             search, about 1 ms for 64 x 64 pixels, 9 ms for 256 x 256); a folder is read as
-            filled by `keypoint-zoo prepare flow`.
+            filled by `keypoint-zoo prepare flow`. A part such as motions/dis_flow also estimates it
+            on demand; that one resolves finer motion than "dis".
         stride: side in pixels of the squares over which flow is averaged.
 
     Raises:
@@ -47,7 +50,7 @@ class FlowPairs:
         *,
         frame_dataset: ClipDataset,
         gaps: tuple[int, ...] = (1, 2, 4),
-        flow: str = "exact",
+        flow: str | FlowEstimator = "exact",
         stride: int = 1,
     ) -> None:
         self.frame_dataset, self.gaps, self.stride = frame_dataset, tuple(gaps), stride
@@ -77,7 +80,7 @@ class FlowPairs:
         self.description = cache_description(counts, self.gaps, first_image, stride)
         self._flow = flow
         self._cache: FlowCache | None = None
-        if flow not in ("exact", "dis"):
+        if isinstance(flow, (str, Path)) and flow not in ("exact", "dis"):
             self._cache = FlowCache(Path(flow), self.description)
         self.keypoint_names = frame_dataset.keypoint_names
         self.edges, self.flip_pairs = frame_dataset.edges, frame_dataset.flip_pairs
@@ -123,6 +126,8 @@ class FlowPairs:
             flow = self._cache.read(clip, t, gap)
         elif self._flow == "dis":
             flow = downsample_flow(dis_flow(target, source), self.stride)
+        elif callable(self._flow):
+            flow = downsample_flow(_estimate(self._flow, target, source), self.stride)
         else:
             dataset: Any = self.frame_dataset  # has flow(): the constructor checked
             flow = downsample_flow(dataset.flow(target_index, source_index), self.stride)
@@ -133,3 +138,10 @@ class FlowPairs:
             "size": self.frame_dataset.size(target_index),
             "name": f"{name}/{t:06d}",
         }
+
+
+def _estimate(estimator: FlowEstimator, target: Array, source: Array) -> Array:
+    """Return the flow (H, W, 2) between two images (H, W, 3) uint8."""
+    pair = torch.from_numpy(np.stack((target, source))).movedim(-1, 1) / 255
+    with torch.no_grad():
+        return estimator(pair[:1], pair[1:])[0].movedim(0, -1).contiguous().numpy()

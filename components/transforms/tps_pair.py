@@ -7,6 +7,7 @@ from typing import Any
 
 from torch import Tensor
 
+from components.ops.grid import plane
 from components.ops.tps import Spline
 from components.ops.warp import warp
 from registry.contract import Batch, need
@@ -17,6 +18,8 @@ from registry.roles import TRANSFORMS
 @TRANSFORMS.register_module("transforms/tps_pair")
 class TpsPair:
     """Warp driving (with all that belongs to it) and source, each with its own spline.
+
+    The flow between them follows both warps, unless these are chained; it is then dropped.
 
     Args:
         source_warp: sampler of the source's splines; None warps it like the driving image, so
@@ -44,9 +47,10 @@ class TpsPair:
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
         image = need(batch, "driving", "the training dataset (data.train)")
         source = need(batch, "source", "the training dataset (data.train)")
-        spline = None
+        spline = driving_spline = None
+        flow = batch.flow
         if self.driving_warp is not None:
-            spline = self.driving_warp(seeds, 1, image.device)
+            spline = driving_spline = self.driving_warp(seeds, 1, image.device)
             batch = warp_driving(batch, spline)
         if self.chained:
             source = batch.driving
@@ -61,7 +65,19 @@ class TpsPair:
         scene = batch.source_scene
         if scene is not None and not self.chained:
             scene = warp(scene, spline.grid(*image.shape[-2:]), padding="border")
-        return replace(batch, source=warped_source, source_scene=scene, flow=None)
+        if flow is not None:
+            flow = None if self.chained else _warp_flow(flow, driving_spline, spline)
+        return replace(batch, source=warped_source, source_scene=scene, flow=flow)
+
+
+def _warp_flow(flow: Tensor, driving: Spline | None, source: Spline) -> Tensor:
+    """Return the flow (B, 2, h, w) between two images after each has been warped."""
+    pixels = grid = plane(*flow.shape[-2:], like=flow)
+    if driving is not None:
+        grid = driving.grid(*flow.shape[-2:])
+        flow = warp(flow, grid, padding="border")
+    ends = grid + flow.movedim(1, -1)
+    return (source.invert(ends.flatten(1, 2)).view_as(ends) - pixels).movedim(-1, 1)
 
 
 def warp_driving(batch: Batch, spline: Spline) -> Batch:

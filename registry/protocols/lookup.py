@@ -22,6 +22,7 @@ from registry.protocols.networks import (
     Critic,
     Decoder,
     Encoder,
+    FlowEstimator,
     FramePredictor,
     HeatmapPrior,
     MotionDecoder,
@@ -42,7 +43,7 @@ PROTOCOLS: dict[str, tuple[type, ...]] = {
     "rasterizers": (Rasterizer,),
     "decoders": (Decoder, MotionDecoder),
     "compositors": (Compositor,),
-    "motions": (MotionNetwork, BackgroundMotion),
+    "motions": (MotionNetwork, BackgroundMotion, FlowEstimator),
     "losses": (Loss,),
     "priors": (Prior, HeatmapPrior, ShapePrior),
     "critics": (Critic,),
@@ -65,7 +66,7 @@ def role_defaults(role: str) -> dict[str, Any]:
     for protocol in reversed(PROTOCOLS[role]):  # the first one has priority
         for base in reversed(protocol.__mro__):
             if base is Network:
-                defaults |= {"example": None, "fetches_weights": False}
+                defaults |= {"example": None, "fetches_weights": False, "differentiable": True}
             elif base.__module__.startswith(f"{__package__}."):
                 members = {k: v for k, v in vars(base).items() if not k.startswith("_")}
                 defaults |= {k: v for k, v in members.items() if not _is_abstract(v)}

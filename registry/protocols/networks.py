@@ -30,10 +30,13 @@ class Network(Protocol):
             :class:`registry.testing.example_inputs.Example` and returns the positional arguments.
         fetches_weights: whether it downloads pretrained weights. It then has an argument
             ``weights``, and ``weights="random"`` builds it without them.
+        differentiable: whether gradients pass through it; if not, :func:`registry.check` asks for
+            none.
     """
 
     example: ClassVar[Any] = None
     fetches_weights: ClassVar[bool] = False
+    differentiable: ClassVar[bool] = True
 
     def parameters(self, recurse: bool = True) -> Iterator[nn.Parameter]:
         """See ``nn.Module``."""
@@ -202,6 +205,14 @@ class BackgroundMotion(Network, Protocol):
     @abstractmethod
     def __call__(self, source: Tensor, driving: Tensor) -> Tensor:
         """(B, 3, H, W) twice -> affine map (B, 2, 3) from driving to source."""
+
+
+class FlowEstimator(Network, Protocol):
+    """Estimates the optical flow between two images; registered under ``motions``."""
+
+    @abstractmethod
+    def __call__(self, driving: Tensor, source: Tensor) -> Tensor:
+        """(B, 3, H, W) twice -> displacements (B, 2, H, W) from driving to source, normalized."""
 
 
 class Critic(Network, Protocol):

@@ -29,7 +29,8 @@ class Renders(Protocol):
             video that ``animate`` follows. The function that it returns gets all frames in order,
             so it can remember earlier ones. ``source`` is (1, 3, H, W); ``initial`` is the frame
             (1, 3, S, S) that has the source's pose, or None if the poses are to be copied. By
-            default, the landmarks of ``predict`` move relative to those of ``initial``.
+            default, the landmarks of ``predict`` move relative to those of ``initial``. A pipeline
+            with both this method and a ``working_size`` gets the frames at their own size.
     """
 
     working_size: int | None = None

@@ -80,7 +80,8 @@ def _is_set(output: Any, name: str) -> bool:
 def _is_motion(output: Any, example: Example, component: Any) -> bool:
     if protocol_mismatch(type(component), BackgroundMotion):
         return _is_instance_with_fills(Motion)(output, example, component)
-    return isinstance(output, Tensor) and output.shape[1:] == (2, 3)
+    shapes = (2, 3), (2, example.height, example.width)  # of an affine map, and of optical flow
+    return isinstance(output, Tensor) and output.shape[1:] in shapes
 
 
 def _is_prior_output(output: Any, example: Example, component: Any) -> bool:
@@ -98,7 +99,7 @@ NETWORK_OUTPUTS: dict[str, _OutputSpec] = {
     ),
     "rasterizers": _OutputSpec("a (B, C, H, W) drawing", _is_map),
     "decoders": _OutputSpec("(B, 3, H, W) images", _is_image),
-    "motions": _OutputSpec("Motion with what 'fills' names, or (B, 2, 3) maps", _is_motion),
+    "motions": _OutputSpec("Motion with what 'fills' names, (B, 2, 3) maps or flow", _is_motion),
     "compositors": _OutputSpec("(B, 3, H, W) images and Layers", _is_composite),
     "critics": _OutputSpec("Judgement with what 'fills' names", _is_instance_with_fills(Judgement)),
     "priors": _OutputSpec("CriticScores, logits (B, K, h, w) or points", _is_prior_output),
@@ -145,8 +146,9 @@ def check_network(node: Mapping[str, Any], role: str) -> None:
             _check_motion_decoder(network.eval(), *inputs)
             network.train()
     require(tensors_equal(original, inputs), f"{name}: forward changes its inputs in place")
-    with check_step(name, "backward"):
-        _check_gradients(name, network, inputs, run)
+    if getattr(network, "differentiable", True):
+        with check_step(name, "backward"):
+            _check_gradients(name, network, inputs, run)
     with check_step(name, "saving and loading"), torch.no_grad():
         file = io.BytesIO()
         torch.save(network.state_dict(), file)

@@ -1,0 +1,70 @@
+"""Optical flow without weights: OpenCV's dense inverse search."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import cv2
+import numpy as np
+import torch
+from torch import Tensor, nn
+from torchvision.transforms.v2.functional import rgb_to_grayscale
+
+from components.ops.flow import to_contract
+from registry.roles import MOTIONS
+
+if TYPE_CHECKING:
+    from registry.testing.example_inputs import Example
+
+
+@MOTIONS.register_module("motions/dis_flow")
+class DisFlow(nn.Module):
+    """Dense inverse search (Kroeger et al., 2016), down to the images' own resolution.
+
+    It runs on the CPU wherever the images are, and passes no gradient.
+
+    Args:
+        patch_size: side in pixels of the patches that it matches.
+        patch_stride: their distance in pixels.
+        smoothness: the weight of the smoothness term in the variational refinement.
+        iterations: of that refinement, at each scale.
+
+    Shapes:
+        driving (B, 3, H, W), source (B, 3, H, W) -> (B, 2, H, W)
+    Range:
+        images [0, 1]; displacements from driving to source, in normalized coordinates
+    Source: none
+    """
+
+    differentiable = False
+
+    def __init__(
+        self,
+        *,
+        patch_size: int = 8,
+        patch_stride: int = 4,
+        smoothness: float = 20.0,
+        iterations: int = 2,
+    ) -> None:
+        super().__init__()
+        self.patch_size, self.patch_stride = patch_size, patch_stride
+        self.smoothness, self.iterations = smoothness, iterations
+
+    def forward(self, driving: Tensor, source: Tensor) -> Tensor:
+        # Any: the stub asks for an initial flow, which may be None
+        estimator: Any = cv2.DISOpticalFlow.create(cv2.DISOPTICAL_FLOW_PRESET_MEDIUM)
+        estimator.setFinestScale(0)
+        estimator.setPatchSize(self.patch_size)
+        estimator.setPatchStride(self.patch_stride)
+        estimator.setVariationalRefinementAlpha(self.smoothness)
+        estimator.setVariationalRefinementIterations(self.iterations)
+        first, second = (
+            rgb_to_grayscale(images.detach())[:, 0].mul(255).round().clamp(0, 255).byte().cpu()
+            for images in (driving, source)
+        )
+        pairs = zip(first.contiguous().numpy(), second.contiguous().numpy(), strict=True)
+        flow = np.stack([estimator.calc(*pair, None) for pair in pairs])
+        return to_contract(torch.from_numpy(flow).to(driving).movedim(-1, 1))
+
+    def example(self, make: Example) -> tuple[Tensor, ...]:
+        return make.image(), make.image()
