@@ -9,6 +9,7 @@ _base_ = "named_person.py"
 data_command = "python tools/zoo/make_entry.py named-person-v2 RECORDINGS --work ."
 
 model = dict(
+    feature_weight=1.0,  # the network on the pixels adds time, and on real people no accuracy
     predict_thresholds=dict(
         # The detector scores real people lower than its predecessor does, but clutter far lower.
         min_expected_score=0.12,
@@ -20,7 +21,8 @@ model = dict(
         measured_zoom_ratio=0.8,  # too small a zoom finds many parts of a person
         flow_interval=8,
         zoom_frame_interval=32,
-    )
+        clear_zoom_score=0.68,
+    ),
 )
 data = dict(
     train=dict(root="data/mocap/v2_calibration"),

@@ -48,7 +48,8 @@ class PredictThresholds:
         min_instance_score: a detection with a lower score is no animal.
         min_expected_score: the same, while fewer than the given number of animals are found.
         min_relative_score: a detection below ``high_instance_score`` also needs this share of the
-            best score in its frame. That spares a slow network the crops of clutter.
+            best score in its frame, both before and after its pose has been rated. That spares a
+            slow network the crops of clutter.
         high_instance_score: a detection with this score certainly is an animal.
         min_presence: an instance with a lower score is faint. It counts only if it continues a
             clear one in a video, or touches one in an image, whatever number of animals is given.
@@ -96,6 +97,8 @@ class PredictThresholds:
         larger_zooms: the same for the largest.
         zoom_frame_interval: the zooms are tried on six frames of a video, but on at most one in so
             many. That spares a slow network most of the search in a short clip.
+        clear_zoom_score: if the frames have this score without a zoom, ``zooms`` are not tried. A
+            detector for any size then only measures the zoom on its crops.
         same_crop_distance: crops of two zooms count as one if their centres and their sides differ
             by less. That spares passes of a slow network.
         max_worse_zooms: ``zooms`` are tried from the largest on. Once one is good enough, the
@@ -184,6 +187,7 @@ class PredictThresholds:
     max_flow_error: float = _added(0.06)
     max_flow_misses: float = _added(0.3)
     zoom_frame_interval: int = _added(1)
+    clear_zoom_score: float = _added(1000.0)
 
     def __post_init__(self) -> None:
         for item in fields(self):

@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+import cv2
 import numpy as np
 import pytest
 
@@ -121,3 +122,29 @@ def test_a_short_clip_gives_fewer_frames_to_the_search_for_a_zoom(interval, coun
     model.predict_thresholds = replace(model.predict_thresholds, zoom_frame_interval=interval)
     Predictor(model).make_chain(LENGTH, is_video=True, sample=lambda n: asked.append(n) or [])
     assert asked == [count]
+
+
+def test_between_two_keyframes_only_their_individuals_are_tried(seen):
+    """The animal leaps, so frames 4, 2 and 3 are seen too; a paler blob is there only in those."""
+    track = wiggle()[:9]
+    track[3:] += (10, 40)
+    frames = film(track)
+    for frame in frames[1:8]:
+        cv2.circle(frame, (105, 20), 7, (0, 200, 0), -1)
+    xy = zoo.predict(make_model(), frames, fps=25, flow_interval=8).xy
+    np.testing.assert_allclose(xy, track[:, None], atol=2)
+    assert sum(seen) == 5
+
+
+@pytest.mark.parametrize(("threshold", "is_searched"), [(1000.0, True), (0.1, False)])
+def test_no_other_zoom_is_tried_on_a_clip_that_is_clear_without(
+    threshold, is_searched, monkeypatch
+):
+    model, zooms = make_model(min_mean_score=0.1), set()
+    model.predict_thresholds = replace(model.predict_thresholds, clear_zoom_score=threshold)
+    detector, find = model.instance_detector, model.instance_detector.find_instances
+    detector.any_size = True
+    monkeypatch.setattr(detector, "find_instances", lambda *a: zooms.add(a[2]) or find(*a))
+    xy = zoo.predict(model, film(wiggle())[:2], fps=25).xy
+    np.testing.assert_allclose(xy[:, 0], wiggle()[:2], atol=2)
+    assert (max(zooms) > 1.5) == is_searched

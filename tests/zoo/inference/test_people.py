@@ -90,3 +90,12 @@ def test_a_person_who_is_cut_off_needs_no_labels(height, needs_labels, capsys):
     frame[..., 2] = 0  # the hips are not found, whether or not they are in the frame
     zoo.predict(make_person(min_mean_score=0.5), frame)
     assert ("needs labels:" in capsys.readouterr().err) == needs_labels
+
+
+def test_an_unclear_pose_beside_a_clear_one_is_dropped():
+    peaks = np.zeros((3, 2, 1, 3))
+    peaks[..., 0], peaks[..., 2] = [[[0]], [[50]], [[100]]], [[[0.8]], [[0.4]], [[0.15]]]
+    limits = PredictThresholds(min_instance_score=0.1, min_relative_score=0.6)
+    stage = TopDown(make_model().instance_detector, 48, None, 0.5, limits)
+    kept = stage.select(Estimates.of_frame(np.array([0.4, 0.3, 0.3]), np.full(3, 48.0), peaks))
+    assert kept.xy[:, 0, 0].tolist() == [0, 50]

@@ -147,10 +147,7 @@ class TopDown:
 
     def shortlist(self, detections: Detections) -> Detections:
         """Return the clear detections, and faint ones as far as the given number needs them."""
-        limits, scores = self.thresholds, detections.scores
-        best = float(scores.max(initial=0))
-        relative = min(limits.min_relative_score * best, limits.high_instance_score)
-        count = int(((scores >= limits.min_instance_score) & (scores >= relative)).sum())
+        count = int((detections.scores >= self._min_score(detections.scores)).sum())
         if (limit := self.num_individuals) is not None:
             if count > limit and len(known := self._near_expected(detections[:count])) == limit:
                 return known
@@ -158,6 +155,12 @@ class TopDown:
             has_spare = limit > 1 or self.detector.any_size
             count = max(min(count, limit + has_spare), self.given_count or 0)
         return detections[:count]
+
+    def _min_score(self, scores: Array) -> float:
+        """Return the score that an instance needs in a frame whose instances have these (M,)."""
+        limits = self.thresholds
+        relative = limits.min_relative_score * float(scores.max(initial=0))
+        return max(min(relative, limits.high_instance_score), limits.min_instance_score)
 
     def _near_expected(self, detections: Detections) -> Detections:
         if self.expected is None:
@@ -201,7 +204,7 @@ class TopDown:
         is_duplicate = self.lies_on if self.detector.resolves_contacts else self._is_near
         for index in np.argsort(-scores * bonus, kind="stable"):
             is_new = not (kept and is_duplicate(xy[index], xy[kept], candidates.sides[index]))
-            if is_new and (self.given_count or scores[index] >= self.thresholds.min_instance_score):
+            if is_new and (self.given_count or scores[index] >= self._min_score(scores)):
                 kept.append(index)
         return np.array(kept[: self.num_individuals], int)
 

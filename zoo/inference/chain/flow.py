@@ -15,6 +15,7 @@ import numpy as np
 from components.data.media.resize import fit_image, resize_by_halving, to_normalized, to_pixels
 from components.data.motion.point_tracking import track_points
 from registry.assignment import match
+from registry.instances import Detections
 from registry.thresholds import PredictThresholds
 from zoo.inference.chain.estimates import Estimates
 from zoo.recordings.frame import Array, Frame
@@ -55,6 +56,21 @@ def carry_poses(
     sides = np.linspace(first.sides, last.sides[partners], len(frames), dtype=np.float32)
     orders = enumerate(np.argsort(-scores, kind="stable")[1:-1], 1)
     return [Estimates.of_frame(scores[t, i], sides[t, i], peaks[t, i]) for t, i in orders]
+
+
+def near_poses(detections: Detections, ends: Sequence[Estimates] | None) -> Detections:
+    """Return the best detection of a frame, and the nearest to each instance of its keyframes.
+
+    ``ends`` are the instances of those two frames; with None, all detections are returned.
+    """
+    if ends is None or not len(detections):
+        return detections
+    rows = [0]
+    for found in ends:
+        middles = (found.xy.min(axis=1) + found.xy.max(axis=1)) / 2
+        distances = np.linalg.norm(middles[:, None] - detections.centers, axis=-1)
+        rows += match(np.nan_to_num(distances / found.sides[:, None], nan=np.inf), 1.0)[1].tolist()
+    return detections[np.unique(rows)]
 
 
 def _carry(

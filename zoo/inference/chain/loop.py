@@ -17,7 +17,7 @@ from zoo.inference.chain.appearance import describe
 from zoo.inference.chain.backend import thread_map
 from zoo.inference.chain.detection import Detection, TopDown
 from zoo.inference.chain.estimates import Estimates
-from zoo.inference.chain.flow import carry_poses
+from zoo.inference.chain.flow import carry_poses, near_poses
 from zoo.inference.chain.following import Follower
 from zoo.inference.chain.keyframes import bisect_frames, detect_in_keyframes, find_missed_frames
 from zoo.inference.chain.pose import ForwardPass, PoseEstimator
@@ -131,14 +131,21 @@ class Chain:
             pairs = zip(frames, detection.detect(frames, self.zoom))
             frames = [crop for pair in pairs for crop in detection.crop(*pair)]
 
+        ends: dict[int, tuple[Estimates, Estimates]] = {}  # by frame, its last two keyframes
+
         def compute(indices: list[int]) -> list[_Seen]:
             chosen = [frames[t] for t in indices]
-            step = self._estimate(chosen, detection.detect(chosen, self.zoom))
+            detections = detection.detect(chosen, self.zoom)
+            if detection.is_top_down:  # whatever the keyframes around a frame lack is not tried
+                detections = [near_poses(*pair) for pair in zip(detections, map(ends.get, indices))]
+            step = self._estimate(chosen, detections)
             passes.append(step.first_pass)
             return list(zip(self._look_again(chosen, step).estimates, step.detections))
 
         def fill(first: int, last: int, one: _Seen, other: _Seen) -> list[_Seen] | None:
             between = carry_poses(frames[first : last + 1], one[0], other[0], thresholds)
+            if between is None:
+                ends.update(dict.fromkeys(range(first + 1, last), (one[0], other[0])))
             return None if between is None else [(each, one[1]) for each in between]
 
         seen, _ = bisect_frames(compute, fill, len(frames), self.flow_interval)

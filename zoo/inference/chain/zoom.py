@@ -67,7 +67,8 @@ def choose_zoom(detection: TopDown, pose: PoseEstimator, frames: Sequence[Frame]
         best_score, zoom = max(map(rate, near_zooms), default=(0.0, 1.0))
         return zoom if best_score > needed else 1.0
     min_score = thresholds.min_zoom_score_ratio * expected
-    best_score, zoom = _search(scorer, thresholds, unzoomed, expected)
+    is_clear = unzoomed >= thresholds.clear_zoom_score
+    best_score, zoom = (0.0, 1.0) if is_clear else _search(scorer, thresholds, unzoomed, expected)
     gain = 1 if any_size else thresholds.min_zoom_gain
     if best_score <= max(gain * unzoomed, min_score):
         best_score, zoom = unzoomed, 1.0
