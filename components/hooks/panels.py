@@ -56,5 +56,6 @@ class Panels(Hook):  # type: ignore[misc]
         predictions = pipeline.infer(batch)
         pipeline.train(was_training)
         panel = draw_panel(batch, predictions, pipeline.limbs(), pipeline.blank)
-        write_png(self.job.work_dir / "panels" / f"{iteration:07d}.png", panel)
+        file = self.job.work_dir / "panels" / f"{iteration:07d}.png"
+        write_png(file, panel, synthetic=predictions.render is not None)
         self.job.dashboards.add_image("panel", panel, iteration)

@@ -92,7 +92,8 @@ class Summary(Hook):  # type: ignore[misc]
             return {}
         file = "training_frames.gif" if name == "train" else "held_out.gif"
         frames = progress_bar(draw_dataset_frames(job, name), f"drawing {file}")
-        write_gif(job.work_dir / file, frames, fps=12)
+        draws = not {"render", "frames"}.isdisjoint(job.module.pipeline.infers)
+        write_gif(job.work_dir / file, frames, fps=12, synthetic=draws)
         files = {file: f"landmarks on frames of data.{name}"}
         if (image := draw_test_errors(job)) is not None:
             write_png(job.work_dir / "keypoints.png", image)

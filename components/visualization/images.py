@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import io
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import cv2
 import numpy as np
+from PIL import Image
 
+from components.data.media.synthetic import png_metadata
 from registry.io.atomic import atomic_write
 
 if TYPE_CHECKING:  # preparing data needs no torch
@@ -58,9 +61,17 @@ def add_border(image: Tensor, scale: int, *, new: bool = False, aspect: float = 
     return cv2.copyMakeBorder(enlarge(image, scale, aspect), *border, value=BORDER_COLOURS[new])
 
 
-def write_png(path: Path, image: np.ndarray) -> None:
-    """Write (H, W, 3) uint8 RGB, atomically."""
+def encode_png(image: np.ndarray, *, synthetic: bool = False) -> bytes:
+    """Return the PNG of (H, W, 3) uint8 RGB; if ``synthetic``, it says that a model drew it."""
+    if not synthetic:
+        return cv2.imencode(".png", cv2.cvtColor(image, cv2.COLOR_RGB2BGR))[1].tobytes()
+    buffer = io.BytesIO()
+    Image.fromarray(image).save(buffer, "PNG", pnginfo=png_metadata(), compress_level=1)
+    return buffer.getvalue()
+
+
+def write_png(path: Path, image: np.ndarray, *, synthetic: bool = False) -> None:
+    """Write what :func:`encode_png` returns, atomically."""
     with atomic_write(path) as temporary:
         # not imwrite, which does not report a full disk
-        pixels = cv2.imencode(".png", cv2.cvtColor(image, cv2.COLOR_RGB2BGR))[1]
-        temporary.write_bytes(pixels.tobytes())
+        temporary.write_bytes(encode_png(image, synthetic=synthetic))

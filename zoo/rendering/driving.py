@@ -18,6 +18,7 @@ from zoo.recordings.recording import is_single_image
 from zoo.rendering.display_aspect import Image
 
 PLAYBACK_FPS = 25.0  # of a video that is made from images, which have no frame rate
+QUANTIZER = 17  # of H.264; the encoder's own choice would blur teeth and eyelids
 SILENT_SUFFIXES = (".gif", ".tif", ".tiff")
 
 
@@ -67,9 +68,9 @@ def write_clip(
     sound: Path | None = None,
     times: NDArray[np.float64] | None = None,
 ) -> None:
-    """Write a GIF, which has no sound, or a video; see ``write_video``."""
+    """Write a model's frames as a GIF, which has no sound, or as a video; see ``write_video``."""
     with claim_file(out):
         if out.suffix.lower() == ".gif":
-            write_gif(out, frames, fps, times=times)
+            write_gif(out, frames, fps, times=times, synthetic=True)
         else:
-            write_video(out, frames, fps, sound=sound, times=times)
+            write_video(out, frames, fps, sound, times=times, quantizer=QUANTIZER, synthetic=True)

@@ -10,7 +10,6 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
-import cv2
 import numpy as np
 import torch
 
@@ -18,7 +17,7 @@ from components.data.media.resize import to_normalized, to_pixels
 from components.data.media.skipped_files import report_all_but_images
 from components.data.media.video import iter_frames
 from components.steps.rendering import as_renders, find_poses
-from components.visualization.images import to_uint8, write_png
+from components.visualization.images import encode_png, to_uint8, write_png
 from registry._compat.signatures import accepts_old_names
 from registry.contract import Landmarks, Outputs, need
 from registry.errors import ConfigError
@@ -164,7 +163,7 @@ class Editor:
                 raise ValueError(f"there is no frame {appearance}.")
             with take_turns(self.model):
                 image = to_uint8(self.reconstruct(number, xy, appearance=appearance, layer=layer))
-        return cv2.imencode(".png", resize(image, size)[..., ::-1])[1].tobytes()
+        return encode_png(resize(image, size), synthetic=route == "redraw")
 
 
 @accepts_old_names
@@ -200,7 +199,8 @@ def edit(
             raise ValueError(f"--move: landmarks are 0 to {len(pixels) - 1}, not {landmark}.")
         pixels[landmark] += offset
     with claim_file(Path(out), inputs=[image]):
-        write_png(Path(out), editor.draw(0, to_normalized(pixels, affine), layer=layer))
+        drawn = editor.draw(0, to_normalized(pixels, affine), layer=layer)
+        write_png(Path(out), drawn, synthetic=True)
     landmarks: list[list[float]] = pixels.tolist()
     return landmarks
 
@@ -248,5 +248,5 @@ def swap(
         cells = [make_cell(editor.draw(pose, appearance=appearance)) for pose in indices]
         rows.append(np.hstack([originals[appearance], *cells]))
     with claim_file(Path(out), inputs=images):
-        write_png(Path(out), np.vstack(rows))
+        write_png(Path(out), np.vstack(rows), synthetic=True)
     return len(indices)

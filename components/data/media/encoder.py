@@ -33,6 +33,7 @@ def encode_h264(
     pixel_aspect_ratio: float,
     times: Iterable[float] | None = None,
     quantizer: int | None = None,
+    comment: str | None = None,
 ) -> None:
     """Write frames (H, W, 3) into the container that the suffix names; see `write_video`.
 
@@ -47,6 +48,8 @@ def encode_h264(
             tracks = [_encode_video(stream, frames, times)]
         except ValueError as error:
             raise OSError(f"cannot write H.264 into a '{path.suffix}' file. Use .mp4.") from error
+        if comment is not None:
+            output.metadata["comment"] = comment
         if sound is not None:
             with open_container(Path(sound)) as source:
                 indices = [stream.index for stream in source.streams.audio if stream.codec_context]

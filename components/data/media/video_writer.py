@@ -13,6 +13,7 @@ from numpy.typing import NDArray
 from PIL import GifImagePlugin, Image
 
 from components.data.media.images import Frame
+from components.data.media.synthetic import NOTE
 from registry.io.atomic import atomic_write
 
 Times = Sequence[float] | NDArray[np.float64]
@@ -29,6 +30,7 @@ def write_video(
     pixel_aspect_ratio: float = 1.0,
     times: Times | None = None,
     quantizer: int | None = None,
+    synthetic: bool = False,
 ) -> None:
     """Write RGB frames as H.264, which browsers, phones and presentation software can play.
 
@@ -44,6 +46,7 @@ def write_video(
         times: the seconds at which the frames are shown, one each, if their rate varies.
         quantizer: x264's ``qp`` for all frames, from 0 (lossless) to 51. With None, the encoder
             chooses one for each frame, which takes longer.
+        synthetic: say in the file's comment that a model drew the frames.
 
     Raises:
         ValueError: there are no frames, or they differ in size.
@@ -54,16 +57,23 @@ def write_video(
 
     from components.data.media.encoder import encode_h264
 
-    frames = _check_frames(path, frames)
+    frames, comment = _check_frames(path, frames), NOTE if synthetic else None
     with atomic_write(path) as temporary:
         try:
-            encode_h264(temporary, frames, fps, sound, pixel_aspect_ratio, times, quantizer)
+            encode_h264(
+                temporary, frames, fps, sound, pixel_aspect_ratio, times, quantizer, comment
+            )
         except FFmpegError as error:
             raise OSError(f"cannot write '{path}': {error.strerror}") from error
 
 
 def write_gif(
-    path: str | os.PathLike[str], frames: Iterable[Frame], fps: float, *, times: Times | None = None
+    path: str | os.PathLike[str],
+    frames: Iterable[Frame],
+    fps: float,
+    *,
+    times: Times | None = None,
+    synthetic: bool = False,
 ) -> None:
     """Write RGB frames as a GIF that loops forever; the arguments are those of `write_video`.
 
@@ -76,7 +86,8 @@ def write_gif(
         for index, frame in enumerate(frames):
             image = _quantize(frame)
             if index == 0:
-                file.writelines(GifImagePlugin.getheader(image, info={"loop": 0})[0])
+                info = {"loop": 0, "comment": NOTE if synthetic else None}
+                file.writelines(GifImagePlugin.getheader(image, info=info)[0])
             # in 1/100 s; rounding the end times, not the durations, avoids drift
             start, end = (round(_centiseconds(n, fps, times)) for n in (index, index + 1))
             options: dict[str, Any] = {"include_color_table": True}

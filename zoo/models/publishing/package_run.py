@@ -18,6 +18,7 @@ import torch
 from PIL import Image
 from torch import nn
 
+from components.data.media.synthetic import NOTE, png_metadata
 from registry.build import resolve
 from registry.config.init_from import flatten, init_sources
 from registry.config.loader import load_config
@@ -123,7 +124,7 @@ def package_run(
     dataset = entry.dataset if entry is not None else ""
     test_data = _describe_dataset(cfg, "test", overrides, dataset)
     train_data = _describe_dataset(
-        cfg, "train" if cfg["data"].get("train") else "prior", overrides, dataset
+        cfg, "train" if cfg.get("data", {}).get("train") else "prior", overrides, dataset
     )
     command = _evaluate_command(f"hf:{repo_id}" if repo_id else name, config, overrides)
     common_fields = {
@@ -219,7 +220,7 @@ def _get_metric_and_data(
     source = row.get("of")
     if source is None:
         return cfg["evaluate"]["metrics"][row["protocol"]], test_data
-    test_cfg = cfg["data"].get("test") or {}
+    test_cfg = cfg.get("data", {}).get("test") or {}
     test_cfg = test_cfg.get("frame_dataset", test_cfg)
     dataset_type, split = source["data"]["type"], source["data"].get("split")
     if (test_cfg.get("type"), test_cfg.get("split")) == (dataset_type, split):
@@ -322,7 +323,7 @@ def _describe_dataset(
     cfg: Mapping[str, Any], section: str, overrides: Mapping[str, Any] | None, dataset: str
 ) -> dict[str, Any]:
     """Return name and split of a dataset: the entry's name, unless its type is overridden."""
-    node = cfg["data"].get(section) or {}
+    node = cfg.get("data", {}).get(section) or {}
     frames = node.get("frame_dataset", node)
     overridden = any(
         f"data.{section}.{key}" in (overrides or {}) for key in ("type", "frame_dataset.type")
@@ -360,7 +361,8 @@ def _make_preview(
     work_dir: Path, preview: str | Path | None, cfg: Mapping[str, Any]
 ) -> dict[str, bytes]:
     """Return the card's preview image, file name -> PNG."""
-    test = cfg["data"].get("test") or cfg["data"].get("train") or {}
+    data = cfg.get("data", {})
+    test = data.get("test") or data.get("train") or {}
     candidates: list[str | Path] = [preview] if preview is not None else []
     if preview is None and test.get("frame_dataset", test).get("type") in SYNTHETIC_DATASETS:
         if (work_dir / "held_out.gif").is_file():
@@ -377,6 +379,7 @@ def _stack_frames(animation: Path, count: int = 3) -> Image.Image:
     with Image.open(animation) as gif:
         length = getattr(gif, "n_frames", 1)
         strip = Image.new("RGB", (gif.width, gif.height * count))
+        strip.info["Comment"] = gif.info.get("comment", b"").decode()
         for row in range(count):
             gif.seek(row * (length - 1) // max(count - 1, 1))
             strip.paste(gif.convert("RGB"), (0, row * gif.height))
@@ -384,10 +387,11 @@ def _stack_frames(animation: Path, count: int = 3) -> Image.Image:
 
 
 def _encode_png(image: Image.Image) -> bytes:
-    """Return a PNG, shrunk to at most ``MAX_PREVIEW_BYTES`` bytes."""
+    """Return a PNG, shrunk to at most ``MAX_PREVIEW_BYTES`` bytes; a synthetic one stays marked."""
+    metadata = png_metadata() if image.info.get("Comment") == NOTE else None
     while True:
         buffer = io.BytesIO()
-        image.quantize(256).save(buffer, "PNG", optimize=True)
+        image.quantize(256).save(buffer, "PNG", optimize=True, pnginfo=metadata)
         if len(buffer.getvalue()) <= MAX_PREVIEW_BYTES:
             return buffer.getvalue()
         image = image.resize((image.width * 4 // 5, image.height * 4 // 5), Image.Resampling.BOX)

@@ -6,6 +6,7 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from zoo.catalog.overview import TASK_VERBS
 from zoo.formatting import format_number
 from zoo.models.publishing.model_card.markdown import (
     escape,
@@ -127,6 +128,11 @@ def render_limits(config: Mapping[str, Any], results: Sequence[Mapping[str, Any]
         "Every image gets all landmarks, even if it shows something else."
         + _render_training_statistics(config)
     )
+    if config["task"] in TASK_VERBS:
+        lines.append(
+            "What it draws never happened, and the files that the commands write say so in their "
+            "metadata. Use pictures and clips of people only with their consent."
+        )
     return "\n".join(f"- {line}" for line in lines if line)
 
 
