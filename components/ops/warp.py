@@ -16,8 +16,9 @@ def warp(
     grid: Tensor,
     padding: Literal["zeros", "border", "reflection"] = "zeros",
     align_corners: bool = False,
+    mode: Literal["bilinear", "bicubic"] = "bilinear",
 ) -> Tensor:
-    """Sample ``image`` bilinearly where ``grid`` points.
+    """Sample ``image`` where ``grid`` points.
 
     Args:
         image: (B, C, H, W).
@@ -25,6 +26,7 @@ def warp(
         padding: how to fill positions outside the image.
         align_corners: False is the library's convention; True is for parity with code made before
             torch 1.3.
+        mode: ``bicubic`` keeps an image sharp between its pixels, but may overshoot its range.
 
     Shapes:
         -> (B, C, h, w)
@@ -34,7 +36,7 @@ def warp(
     warped = F.grid_sample(
         float_image,
         grid.to(float_image.dtype),
-        mode="bilinear",
+        mode=mode,
         padding_mode=padding,
         align_corners=align_corners,
     )

@@ -72,7 +72,7 @@ class TpsPair:
 
 def _warp_flow(flow: Tensor, driving: Spline | None, source: Spline) -> Tensor:
     """Return the flow (B, 2, h, w) between two images after each has been warped."""
-    pixels = grid = plane(*flow.shape[-2:], like=flow)
+    pixels = grid = plane(flow.shape[-2], flow.shape[-1], like=flow)
     if driving is not None:
         grid = driving.grid(*flow.shape[-2:])
         flow = warp(flow, grid, padding="border")

@@ -24,7 +24,13 @@ from registry.contract import (
     as_encoding,
     as_judgement,
 )
-from registry.protocols import BackgroundMotion, HeatmapPrior, MotionDecoder, ShapePrior
+from registry.protocols import (
+    BackgroundMotion,
+    FlowEstimator,
+    HeatmapPrior,
+    MotionDecoder,
+    ShapePrior,
+)
 from registry.runtime.device import fast_bfloat16
 from registry.testing.assertions import (
     check_step,
@@ -78,7 +84,7 @@ def _is_set(output: Any, name: str) -> bool:
 
 
 def _is_motion(output: Any, example: Example, component: Any) -> bool:
-    if protocol_mismatch(type(component), BackgroundMotion):
+    if all(protocol_mismatch(type(component), kind) for kind in (BackgroundMotion, FlowEstimator)):
         return _is_instance_with_fills(Motion)(output, example, component)
     shapes = (2, 3), (2, example.height, example.width)  # of an affine map, and of optical flow
     return isinstance(output, Tensor) and output.shape[1:] in shapes

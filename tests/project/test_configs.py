@@ -67,7 +67,9 @@ QUICK = {
 # Each adds metrics that need large networks to a config that is trained here.
 RESCORED = {"fomm_taichi_akd_aed": "fomm_taichi", "savp_bair_fvd": "savp_bair"}
 # Recipes have no step, and the later stages of their parts only have other data and rates.
-NO_OWN_STEP = re.compile(r"named_(ensemble|rodent|person).*|.*_(labeller|mixed|hard|v2)")
+NO_OWN_STEP = re.compile(
+    r"flow_portraits|named_(ensemble|rodent|person).*|.*_(labeller|mixed|hard|v2)"
+)
 TRAINED = [
     pytest.param(path, id=path.stem, marks=() if path.stem in QUICK.values() else pytest.mark.slow)
     for path in CONFIGS

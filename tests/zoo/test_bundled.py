@@ -14,6 +14,7 @@ from tests.support.tiny.bundled_scores import EXPECTED, FROM_FIT, PEOPLE_HOME, W
 from zoo.catalog.index import all_entries
 
 NAMES = [entry.name for entry in all_entries().values() if entry.folder is not None]
+TRAINED = [name for name in NAMES if name != "flow-portraits"]  # it needs a face; see its own tests
 SIZE = 256  # of the photographs below; the models see less
 
 
@@ -46,7 +47,7 @@ def test_each_computes_what_it_did_when_it_was_trained(name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize("name", TRAINED)
 def test_each_says_how_it_was_made_and_how_good_it_is(name):
     reported = zoo.info(name)
     training = reported.config["training"]
@@ -91,7 +92,7 @@ def test_a_model_of_a_recording_beats_its_baselines_and_credits_its_data(name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize("name", TRAINED)
 def test_landmarks_of_an_enlarged_photo_are_the_enlarged_landmarks(name, photos):
     model = zoo.load(name)
     side = (model.preprocess.image_size,) * 2
@@ -105,7 +106,7 @@ def test_landmarks_of_an_enlarged_photo_are_the_enlarged_landmarks(name, photos)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize("name", TRAINED)
 def test_what_a_model_sees_turns_over_with_the_photo(name, photos):
     model = zoo.load(name)
     preprocessed = model.preprocess(photos)
@@ -143,7 +144,7 @@ def test_landmarks_keep_their_place_when_the_photo_is_turned_over(name, photos):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize("name", TRAINED)
 def test_names_folders_and_the_default_precision(name, photos):
     model = zoo.load(name)
     again = zoo.load(Path(all_entries()[name].folder))

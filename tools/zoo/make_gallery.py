@@ -21,6 +21,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 import torch
+from make_portraits import animate_drawing
 from PIL import Image, ImageDraw, ImageFont
 from previews import (
     GREY,
@@ -49,6 +50,7 @@ ROOT = Path(__file__).resolve().parents[2]
 PREVIEWS = ROOT / "docs/results/previews"
 INDEX = PREVIEWS / "index.json"  # by name: the caption of a picture, and the digest of the weights
 GENERATORS = {"rodents": Rodents, "figures": Figures, "puppets": Puppets}
+FACES = "drawn faces"
 RODENT_LOOKS = (("black", "plain"), ("white", "dark"), ("brown", "bedding"))  # coat and floor
 NUM_FRAMES, TRAIL_FRAMES, FRAME_MS = 24, 8, 110
 WIDTH = 720  # of a picture, in pixels
@@ -73,6 +75,7 @@ class Source(NamedTuple):
 # By the name of an entry, or else by its dataset. A path is below --recordings, and the frames are
 # from the test part.
 SOURCES = {
+    "flow-portraits": Source(FACES),
     "named-mouse": Source("rodents"),
     "factorized-people-home": Source("figures", has_limbs=False),
     "people_home": Source("figures"),
@@ -99,7 +102,7 @@ def choose_source(model: zoo.Model, recordings: Path | None) -> Source:
     """
     listed = SOURCES.get(model.entry.name) or SOURCES.get(model.entry.dataset)
     source = listed or Source(model.entry.dataset)
-    if source.name in GENERATORS:
+    if source.name in (*GENERATORS, FACES):
         return source
     if listed:
         if recordings is None:
@@ -223,6 +226,17 @@ def show_renders(model: zoo.Model, generator: str) -> Picture:
     return Picture(join([[*titled(column, title)] for title, column in panels.items()]), caption)
 
 
+def show_portrait(model: zoo.Model) -> Picture:
+    """Draw a portrait that a clip animates."""
+    columns = zip(
+        ("picture", "driving clip", "result"), animate_drawing(model, WIDTH // 3, NUM_FRAMES)
+    )
+    frames = join([[*titled([*map(Image.fromarray, each)], title)] for title, each in columns])
+    return Picture(
+        frames, "A drawn portrait takes over the lips, eyelids and head of a drawn clip."
+    )
+
+
 def show_video_points(model: zoo.Model, source: Source) -> Picture:
     """Draw the points in a video on a blank ground, beside a plot of their x over time."""
     is_named = model.keypoints["semantics"] == "annotated"
@@ -296,6 +310,8 @@ def join(columns: Sequence[Sequence[Image.Image]]) -> list[Image.Image]:
 @torch.no_grad()
 def draw_picture(model: zoo.Model, source: Source) -> Picture:
     """Return the picture that suits a model and its source."""
+    if source.name == FACES:
+        return show_portrait(model)
     if source.name not in GENERATORS:
         return (show_image_points if Path(source.name).is_dir() else show_video_points)(
             model, source

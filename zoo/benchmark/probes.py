@@ -15,7 +15,7 @@ from typing import Any
 import cv2
 import numpy as np
 
-CLIP_SIZE = (640, 480)
+CLIP_SIZE, FACE_SIZE = (640, 480), 256
 NUM_LATENCY_FRAMES = 300
 
 
@@ -41,6 +41,14 @@ def write_clip(path: str, num_frames: str) -> None:
         return cv2.cvtColor(cv2.GaussianBlur(frame, (0, 0), 1.2), cv2.COLOR_GRAY2RGB)
 
     write_video(path, map(draw, range(int(num_frames))), 30)
+
+
+def write_face_clip(path: str, num_frames: str) -> None:
+    """Write a video of a drawn face that speaks, blinks and sways."""
+    from components.data.generated.face_drawing import iter_talking_face
+    from components.data.media.video_writer import write_video
+
+    write_video(path, iter_talking_face(FACE_SIZE, int(num_frames)), 25)
 
 
 def write_first_frame(video: str, path: str) -> list[int]:
@@ -93,6 +101,13 @@ def few_label_model(ref: str, substitute: str = "") -> dict[str, Any]:
         zoo.save(build(cfg["model"]).eval(), substitute, name="untrained", license="mit", cfg=cfg)
         return {"ref": substitute, "detector": False}
     return {"ref": ref, "detector": model.instance_detector is not None}
+
+
+def model_task(ref: str) -> str:
+    """Return the task of a model."""
+    import zoo
+
+    return zoo.load(ref).task
 
 
 def latency(ref: str, video: str) -> dict[str, float]:

@@ -24,7 +24,9 @@ PROBES = Path(__file__).resolve().with_name("probes.py")
 FIRST_CONFIG = "keypointgan_puppets"  # that of the README's first command
 WHOLE_FRAME_MODEL = "named-treadmill"
 FEW_LABEL_MODEL = "named-mouse"
-NUM_CLIP_FRAMES = 1000
+ANIMATES = "motion-transfer"  # the task of a model for animate
+ANIMATION_MODEL = "fomm-treadmill-warp"  # it needs no download
+NUM_CLIP_FRAMES, NUM_FACE_FRAMES = 1000, 250
 NUM_WARM_UP_STEPS, NUM_STEPS = 3, 10
 
 
@@ -48,7 +50,8 @@ def measure_commands(
         video: a file, or a folder of videos that each command takes together; None for a
             generated clip. The size, the single image and the latency are those of the first.
         model: a few-label model, as for ``zoo.load``; None for ``FEW_LABEL_MODEL``. Two references
-            with a comma between them are those for this code and for the baseline.
+            with a comma between them are those for this code and for the baseline. For a
+            model that animates, only ``animate`` is timed, by default on a drawn face.
         baseline: the folder of another checkout or release.
         progress: is told what runs next.
         num_individuals: is passed to ``predict`` for that model.
@@ -86,7 +89,11 @@ def measure_commands(
     with tempfile.TemporaryDirectory() as folder:
         progress("preparing")
         clip, image = Path(video or Path(folder, "clip.mp4")).absolute(), Path(folder, "frame.png")
-        if video is None:
+        animates = model != FEW_LABEL_MODEL and _probe(current, "model_task", refs[0]) == ANIMATES
+        only_model = only_model or animates
+        if video is None and animates:
+            _probe(current, "write_face_clip", clip, str(NUM_FACE_FRAMES))
+        elif video is None:
             _probe(current, "write_clip", clip, str(NUM_CLIP_FRAMES))
         files = _list_videos(clip) or [clip]
         width, height = _probe(current, "write_first_frame", files[0], image)
@@ -100,6 +107,12 @@ def measure_commands(
             # this also fills the caches of bytecode and files, so that no round is needed for that
             substitute = Path(folder, "untrained") if name == "baseline" else ""
             ref = refs[-1 if name == "baseline" else 0]
+            if animates or not only_model:
+                animator = ref if animates else ANIMATION_MODEL
+                run = partial(_time_animation, checkout, animator, image, files[0])
+                commands.setdefault("animate", {})[name] = run
+            if animates:
+                continue
             few_label = _probe(checkout, "few_label_model", ref, substitute)
             if few_label["ref"] != ref:
                 notes.append(
@@ -138,12 +151,17 @@ def measure_commands(
         }
         results = {key: run_in_turns(group, rounds, progress) for key, group in groups.items()}
     notes += [
-        f"Few labels and latency: {model}.",
+        f"{'Animation' if animates else 'Few labels and latency'}: {model}.",
         "Commands include their start-up; memory is that of their largest process.",
     ]
+    if "animate" in commands:
+        notes.append(
+            "The video animates its own first frame. That row's rates are those after the first "
+            "frame: the time for a clip of one frame is subtracted."
+        )
     if not only_model:
         notes += [
-            f"Whole frames and the image: {WHOLE_FRAME_MODEL}.",
+            f"Whole frames and the image: {WHOLE_FRAME_MODEL}. Animation: {ANIMATION_MODEL}.",
             f"Training is extrapolated from {NUM_STEPS} steps of the config and of each that it "
             "trains first, without start-up, data loading and evaluation.",
         ]
@@ -208,6 +226,22 @@ def _time(checkout: Checkout, frames: int, *words: str | Path) -> Figures:
         figures["frames_per_second"] = frames / seconds
         figures["frames_per_processor_second"] = frames / processor
     return figures
+
+
+def _time_animation(checkout: Checkout, ref: str, image: Path, video: Path) -> Figures:
+    """Time ``animate``; its rates leave out what a clip of one frame takes."""
+    one, whole = (
+        _time(checkout, 0, "-m", "zoo", "animate", ref, image, driving, "--out", "out.mp4")
+        for driving in (image, video)
+    )
+    later_frames = _probe(checkout, "decode", video) - 1
+    for rate, key in (
+        ("frames_per_second", "seconds"),
+        ("frames_per_processor_second", "processor"),
+    ):
+        if whole[key] > one[key]:  # a very short clip is lost in the noise
+            whole[rate] = later_frames / (whole[key] - one[key])
+    return whole
 
 
 def _time_training(checkout: Checkout, steps: Mapping[str, int]) -> Figures:

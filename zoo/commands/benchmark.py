@@ -9,9 +9,9 @@ files, videos).
 
 `benchmark commands` is not part of `all`, and takes minutes. It times whole
 commands in fresh processes: prepare and predict on a video beside decoding
-alone, predict of one image, steps of keypointgan_puppets, and the latency of
-zoo.LivePredictor. With --baseline, another checkout runs in turns with it,
-and with --peer another program.
+alone, predict of one image, animate, steps of keypointgan_puppets, and the
+latency of zoo.LivePredictor. With --baseline, another checkout runs in turns
+with it, and with --peer another program.
 
 `benchmark serve CONFIG` trains a config step by step on request, so that
 another program can be timed alternately with it. It reads the lines info, time
@@ -104,8 +104,8 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--model",
         metavar="REF",
-        help="for commands: a model from `fit`, or REF,REF with that of the baseline; default: "
-        "named-mouse",
+        help="for commands: a model from `fit` or one that animates, or REF,REF with that of the "
+        "baseline; default: named-mouse",
     )
     parser.add_argument(
         "--individuals", type=int, metavar="N", help="for commands: passed on for that model"

@@ -93,6 +93,8 @@ def run(
         folder = init_root = folder if work_dir else folder.with_name(f"{folder.name}_rehearsal")
     how: dict[str, Any] = {"resume": resume, "launcher": launcher, "device": device}
     try:
+        if is_recipe(cfg) and not cfg["train"]["init"] and "data" not in cfg:
+            return _join_parts(cfg, folder)
         if is_recipe(cfg) and "data" in cfg:
             return _run_recipe(cfg, folder, how)
         job = train_and_evaluate(
@@ -115,6 +117,14 @@ def run(
     elif lines:  # only the first of several processes has a summary
         lines += install_hint(cfg, config, folder)
     return CommandResult({"work_dir": folder, "results": job.rows}, lines)
+
+
+def _join_parts(cfg: dict[str, Any], folder: Path) -> CommandResult:
+    from zoo.training.recipe_training import join_frozen_parts
+
+    join_frozen_parts(cfg, folder)
+    line = f"{folder}: its parts need no training, and are joined. Give this folder as the model."
+    return CommandResult({"work_dir": folder, "results": []}, [line])
 
 
 def _run_recipe(cfg: dict[str, Any], folder: Path, how: dict[str, Any]) -> CommandResult:

@@ -16,6 +16,7 @@ from registry.contract import Batch
 from zoo.package.safetensors_io import Buffer, read_header, read_tensors
 
 TOLERANCE = 1e-3  # other CPUs and thread counts round differently
+MIN_FLOPS = 100  # with fewer, the model has passed over the blank image on which they are counted
 MAX_SAMPLES = 1024  # evenly spaced values stored per stage
 
 
@@ -38,6 +39,7 @@ def compute_golden(
         with FlopCounterMode(display=False) as counter:
             probe_landmarks(model, image_size)
         flops = int(counter.get_total_flops())
+        flops = flops if flops >= MIN_FLOPS else None
     golden = {**{f"input.{k}": v for k, v in inputs.items()}, **outputs}
     if image_size is not None and preprocess.get("crop") is None and "poses" not in inputs:
         photo = next(iter(inputs.values())).flatten(0, -4)[0, :, :21, :29].permute(1, 2, 0)

@@ -14,6 +14,7 @@ from torch import Tensor
 
 from components.data.media.images import read_image
 from components.data.media.resize import fit_image
+from components.ops.confidence import MIN_SCORE
 from components.steps.relative_motion import pose_distance
 from components.steps.rendering import as_renders, start_animation
 from registry.contract import Outputs
@@ -99,14 +100,15 @@ def animate(
     windows = SubjectWindows(driving, video.fps, crop_scale) if crop else None
     canvas = windows.find(picture) if windows and box is None else drawing.canvas(picture)
 
-    pairs, initial, start = _iter_seen(model, video, windows), None, None
+    own_size = renders.driver is not None and renders.working_size is not None
+    pairs, initial, start = _iter_seen(model, video, windows, own_size), None, None
     if best_frame:
         seen = track_progress((each for _, each in pairs), video.expected_length, "comparing poses")
         source_image = fit_image(canvas.region, model.preprocess.image_size)[0]
         start, initial = nearest_frame(model, source_image, seen, batch_size)
     elif not absolute:
         start, initial = 0, next(pairs)[1]
-    pairs = _iter_seen(model, video, windows)
+    pairs = _iter_seen(model, video, windows, own_size)
     outputs = iter_outputs(renders, drawing, canvas, pairs, initial, batch_size, adapt_scale)
     whole, num_written = Drawing(model, ref), 0  # the box is the source's alone
     first = whole.canvas(next(iter(video))) if side_by_side else None
@@ -130,11 +132,15 @@ def animate(
 
 
 def _iter_seen(
-    model: Any, video: DrivingVideo, windows: SubjectWindows | None
+    model: Any, video: DrivingVideo, windows: SubjectWindows | None, own_size: bool
 ) -> Iterator[tuple[Image, Image]]:
     """Yield each driving frame, and what the model sees of it."""
+    size = None
     for number, frame in enumerate(video):
-        if windows is None:
+        if own_size and windows is None:
+            size = size or (frame.shape[1], frame.shape[0])  # the images of a folder may differ
+            yield frame, resize(frame, size)
+        elif windows is None:
             yield frame, model.preprocess.fitted(frame)[0]
         else:
             yield frame, windows.cut(number, frame, model.preprocess.image_size)
@@ -179,7 +185,10 @@ def nearest_frame(
     best: tuple[float, int, Image] | None = None  # distance, index, frame
     offset = 0
     for batch, images in iter_batches(frames, batch_size, device):
-        distances = pose_distance(model.predict(images).landmarks, source_landmarks)
+        landmarks = model.predict(images).landmarks
+        distances = pose_distance(landmarks, source_landmarks)
+        if landmarks.score is not None:  # a frame in which nothing was found has no pose
+            distances[(landmarks.score <= MIN_SCORE).all(dim=1)] = torch.inf
         row = int(distances.argmin())
         distance = float(distances[row])
         if best is None or distance < best[0]:
@@ -214,7 +223,8 @@ def iter_outputs(
     source = drawing.to_tensor([canvas.region])
     start = None if initial is None else drawing.to_tensor([initial])
     draw = start_animation(model, source, start, adapt_scale)
-    batch_size = min(batch_size, max(MAX_BATCH_PIXELS // source[0, 0].numel(), 1))
+    num_pixels = max(image[0, 0].numel() for image in (source, start) if image is not None)
+    batch_size = min(batch_size, max(MAX_BATCH_PIXELS // num_pixels, 1))
     frames = iter(frames)
     while batch := list(islice(frames, batch_size)):
         outputs = draw(drawing.to_tensor([seen for _, seen in batch]))

@@ -1,4 +1,4 @@
-"""Write trained networks as one finished run of a ``pipelines/ensemble``."""
+"""Write networks that are already trained as one finished run."""
 
 from __future__ import annotations
 
@@ -47,8 +47,13 @@ def assemble_run(model: Ensemble, cfg: Mapping[str, Any], pixel_run: Path, folde
             unreliable |= {"detail", "landmark_spread"}
         quantiles = {k: v for k, v in usual.quantiles.items() if k not in unreliable}
         out_of_distribution.save_ood_detector(replace(usual, quantiles=quantiles), folder)
+    write_run(state, folder)
+
+
+def write_run(state: dict[str, Any], folder: Path) -> None:
+    """Write a checkpoint as ``last.pth``, and the config that it holds as ``config.json``."""
     with atomic_write(folder / "config.json") as temporary:  # both are replaced at one moment
-        temporary.write_text(text + "\n", encoding="utf-8")
+        temporary.write_text(state["config"] + "\n", encoding="utf-8")
         checkpoint.save(state, folder / "last.pth")
 
 

@@ -23,7 +23,7 @@ from registry.config.sections import parse_section
 from registry.data.loader import LazyDatasets, collate, to_batch
 from registry.errors import ConfigError
 from registry.evaluation.evaluator import applicable_metrics, build_metrics, evaluate, write_metrics
-from registry.io import provenance
+from registry.io import checkpoint, provenance
 from registry.runtime.device import select_device
 from registry.thresholds import THRESHOLDS_KEY
 from registry.training.initial_weights import load_initial_weights
@@ -36,7 +36,7 @@ from zoo.inference.chain.loop import Chain
 from zoo.inference.chain.pose import PoseEstimator
 from zoo.models.load import load
 from zoo.recordings.frame import Frame
-from zoo.training.assembly import assemble_run
+from zoo.training.assembly import assemble_run, write_run
 from zoo.training.initial_weights import initial_weights
 from zoo.training.presence import calibrate_presence
 
@@ -89,6 +89,29 @@ def train_recipe(
             _assemble(deepcopy(cfg), work_dir.parent / pixels, work_dir)
             provenance.update_record(work_dir, recipe=cfg)
         return _score(work_dir)
+
+
+def join_frozen_parts(cfg: Mapping[str, Any], work_dir: Path) -> None:
+    """Write the run of a config with an empty ``train.init``, whose parts need no training.
+
+    Raises:
+        ConfigError: a part has parameters to train, or the folder holds a run that was trained.
+    """
+    model = build_model(cfg)
+    if untrained := [name for name, value in model.named_parameters() if value.requires_grad]:
+        raise ConfigError(
+            f"train: this config trains nothing, so model.{untrained[0]} would stay as it was "
+            "initialised. Use parts that are pretrained and frozen, or add train.iterations."
+        )
+    with training_context(work_dir, "none", "cpu"):
+        provenance.check_owner(work_dir, "train", "--work-dir")
+        if (work_dir / "last.pth").is_file() and checkpoint.load(work_dir / "last.pth")[
+            "iteration"
+        ]:
+            raise ConfigError(f"{work_dir} holds a run of another config. Give another --work-dir.")
+        provenance.update_record(work_dir, command="train")
+        weights = {f"pipeline.{key}": value for key, value in model.state_dict().items()}
+        write_run({"iteration": 0, "config": json.dumps(cfg, indent=2), "model": weights}, work_dir)
 
 
 def _check_recipe(cfg: Mapping[str, Any], work_dir: Path) -> None:

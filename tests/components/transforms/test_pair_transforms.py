@@ -7,9 +7,12 @@ import pytest
 import torch
 
 from components.data.formats.mirror_symmetry import flip_pairs_from_names, infer_flip_pairs
+from components.ops.grid import plane
+from components.ops.warp import warp
 from components.transforms.color_jitter import ColorJitter
 from components.transforms.flip_pair import FlipPair
 from components.transforms.tps_pair import TpsPair
+from components.warps.similarity import Similarity
 from components.warps.zoom import Zoom
 from registry.contract import Batch
 from registry.data.loader import to_batch
@@ -261,3 +264,17 @@ def test_an_image_that_is_its_own_pair_is_changed_once(transform):
     assert torch.equal(found.driving, copied.driving)
     assert torch.equal(found.source, copied.source)
     assert torch.equal(found.target, copied.target)
+
+
+@pytest.mark.parametrize("own_source_warp", [False, True])
+def test_the_flow_still_leads_from_the_driving_image_to_the_source(own_source_warp):
+    """The images show each point's coordinates in the source, so equal colours are one point."""
+    coordinates = torch.cat((plane(32, 48), torch.zeros(32, 48, 1)), dim=-1).movedim(-1, 0)
+    source = coordinates.expand(4, -1, -1, -1)
+    flow = 0.1 * source[:, :2].flip(1) + 0.05
+    driving = source + torch.nn.functional.pad(flow, (0, 0, 0, 0, 0, 1))
+    warps = {"driving_warp": Similarity(rotation=40, scale=0.2)}
+    warps |= {"source_warp": Similarity()} if own_source_warp else {}
+    after = TpsPair(**warps)(Batch(source=source, driving=driving, flow=flow), torch.arange(4))
+    moved = warp(after.source, plane(32, 48) + after.flow.movedim(1, -1))
+    torch.testing.assert_close(moved[..., 11:21, 17:31], after.driving[..., 11:21, 17:31])

@@ -59,6 +59,8 @@ EXAMPLES = {
     "bottlenecks/separable": {},
     "bottlenecks/skeleton_regressor": dict(encoder=LOGITS),
     "compositors/add": dict(stem_width=2, background_widths=(4, 4, 4)),
+    "compositors/inpaint": {},
+    "motions/dis_flow": {},
     "motions/background": dict(encoder=dict(type="encoders/resnet", width=2, in_channels=6)),
     "motions/dense_motion": dict(num_landmarks=3, width=4, max_width=8, depth=2, dropout=0.3),
     "compositors/opacity": dict(num_landmarks=3, width=4),
@@ -243,6 +245,12 @@ EXAMPLES = {
     ),
     "pipelines/frozen_features": dict(
         encoder=dict(type="encoders/fusion", **FUSION), bottleneck=dict(type="bottlenecks/peak")
+    ),
+    "pipelines/portrait": dict(
+        encoder=dict(type="encoders/pretrained", **BACKBONE),
+        flow=dict(type="motions/dis_flow"),
+        compositor=dict(type="compositors/inpaint"),
+        min_score=2.0,  # a search among random features would take long, and find nothing
     ),
     "pipelines/instance_detection": dict(detector=dict(type="detectors/centernet", **CENTERNET)),
     "pipelines/feature_reconstruction": dict(

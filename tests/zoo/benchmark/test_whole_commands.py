@@ -45,7 +45,7 @@ def test_the_real_commands_run_and_fill_the_tables(tmp_path, monkeypatch, capsys
     document = json.loads((tmp_path / "b.json").read_text())
     assert document["video"] == {"name": "generated", "frames": 12, "width": 640, "height": 480}
     rates = [row["current"].get("frames_per_second") for row in document["commands"].values()]
-    assert rates == [24] * 6 + [None]
+    assert rates == [24, None] + [24] * 5 + [None]  # animate takes no longer than for one frame
     cfg = load_config("keypointgan_puppets")
     configs = {"keypointgan_puppets": cfg, **cfg.get("origins", {})}
     total = sum(config["train"]["iterations"] * steps[name] for name, config in configs.items())
@@ -90,7 +90,7 @@ def test_a_peer_and_a_baseline_with_its_own_model_take_turns_with_the_model(monk
     peer = f'other="{sys.executable}" track --input {{video}}'
     options = ["--model", "new,old", "--baseline", str(ROOT), "--individuals", "2", "--peer", peer]
     assert main(["benchmark", "commands", "--only-model", "--rounds", "2", *options]) == 0
-    clip, timed = calls[0][1][2], calls[5:]
+    clip, timed = calls[1][1][2], calls[6:]
     assert timed[:6] == timed[6:]
     assert [words[3] for _, words in timed[1:5]] == ["new", "old"] * 2
     assert timed[1][1][4:8] == [clip, "--individuals", "2", "--no-video"]
@@ -113,8 +113,19 @@ def test_a_folder_of_videos_is_timed_as_one_input(tmp_path, monkeypatch):
         (tmp_path / name).touch()
     options = ["--only-model", "--rounds", "1", "--model", "new", "--video", str(tmp_path)]
     assert main(["benchmark", "commands", *options]) == 0
-    assert calls[1][1:] == ["decode", str(tmp_path / "a.mp4"), str(tmp_path / "b.avi")]
+    assert calls[2][1:] == ["decode", str(tmp_path / "a.mp4"), str(tmp_path / "b.avi")]
     assert calls[-1][2:5] == ["predict", "new", str(tmp_path)]
+
+
+def test_animation_is_timed_without_its_first_frame(monkeypatch, capsys):
+    def record(checkout, *words, stdin=""):
+        replies = {"model_task": "motion-transfer", "write_first_frame": [64, 48], "decode": 101}
+        seconds = 14.0 if "animate" in words and str(words[5]).endswith(".mp4") else 10.0
+        return Finished(json.dumps(replies.get(words[1])), seconds, seconds, 100)
+
+    monkeypatch.setattr(Checkout, "run", record)
+    assert main(["benchmark", "commands", "--rounds", "1", "--model", "flow-portraits"]) == 0
+    assert "animate 25 25 14.0 s" in " ".join(capsys.readouterr().out.split())
 
 
 def test_an_unknown_model_is_replaced_only_on_request(tmp_path):

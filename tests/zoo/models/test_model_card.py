@@ -240,7 +240,7 @@ def test_origins_are_never_mixed():
 
 def test_without_results_the_card_says_so():
     text = render(table=evaluation())
-    assert "Nothing has been measured yet." in text
+    assert "This package stores no scores." in text
     assert not {"model-index", "metrics"} & set(front(text))
 
 

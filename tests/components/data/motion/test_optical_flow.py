@@ -727,3 +727,14 @@ def test_the_small_ones_differ_in_losses_alone(form):
     first, other = (load_config(f"fomm_puppets_{name}") for name in ("flow", form))
     assert first.pop("losses") != other.pop("losses")
     assert first == other
+
+
+def test_a_registered_part_estimates_the_flow_of_the_pairs():
+    puppets = {"type": "datasets/puppets", "clips": 1, "frames_per_clip": 8, "image_size": 128}
+    node = {"type": "datasets/flow_pairs", "frame_dataset": puppets, "gaps": (1,)}
+    exact, found = (
+        registry.build(node | {"flow": flow}).sample(4, np.random.default_rng(0))["flow"]
+        for flow in ("exact", {"type": "motions/dis_flow"})
+    )
+    moves = np.abs(exact).sum(axis=-1) > 0
+    assert np.abs(found - exact)[moves].mean() < 0.5 * np.abs(exact)[moves].mean()

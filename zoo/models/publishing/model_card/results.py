@@ -29,7 +29,7 @@ def render_results(results: Sequence[Mapping[str, Any]]) -> str:
             header += [escape(name.replace("_", " ")) for name in baselines] + ["crop"]
             table = render_table(header, [_result_cells(row, baselines) for row in rows])
             sections.append(f"### {title}\n\n{table}\n\n{_render_protocols(rows)}")
-    return "\n\n".join(sections) or "Nothing has been measured yet."
+    return "\n\n".join(sections) or "This package stores no scores."
 
 
 def _result_cells(row: Mapping[str, Any], baselines: Sequence[str]) -> list[str]:

@@ -19,7 +19,7 @@ from zoo.models.publishing.model_card.markdown import (
 )
 from zoo.package.backbones import get_references
 
-USAGE_EXAMPLES = {
+USAGE_EXAMPLES = {  # by task, or by pipeline if the task's example does not fit it
     "keypoint-detection": """\
 image = np.zeros((120, 160, 3), np.uint8)  # yours: RGB, any size; or a list of images, or a path
 tracks = zoo.predict(model, image)
@@ -46,15 +46,25 @@ found.centers, found.sides, found.scores  # of a square crop around each animal,
 drawn = model.rasterizer(Landmarks(xy=torch.zeros(1, {count}, 2)))  # yours: (x, y) in [-1, 1]
 model.bottleneck(drawn).xy  # read back from the drawing: (1, {count}, 2)
 """,
+    "pipelines/portrait": """\
+picture = draw_face(256, skin=(120, 80, 60))  # yours: RGB, any size
+frames = [draw_face(256, mouth=t / 4) for t in range(5)]  # yours: a clip of someone who speaks
+source, driving = model.preprocess(picture).images[0], model.preprocess(frames).images
+model.transfer(source, driving)  # (5, 3, 256, 256) in [0, 1]; tensors may have any size
+""",
 }
 USAGE_IMPORTS = {
-    "pose-regression": "import torch\n\nimport zoo\nfrom registry.contract import Landmarks"
+    "pipelines/portrait": (
+        "import zoo\nfrom components.data.generated.face_drawing import draw_face"
+    ),
+    "pose-regression": "import torch\n\nimport zoo\nfrom registry.contract import Landmarks",
 }
 
 
 def render_usage(config: Mapping[str, Any], reference: str) -> str:
     """Return an example that loads ``reference``, and what else the model needs."""
     task, num_frames = config["task"], max(2, config["preprocess"]["frames"])
+    task = kind if (kind := config["architecture"]["type"]) in USAGE_EXAMPLES else task
     quoted = json.dumps(single_line(reference), ensure_ascii=False)
     code = USAGE_EXAMPLES.get(task, "").format(
         frames=num_frames, count=config["keypoints"]["count"]

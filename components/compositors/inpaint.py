@@ -1,0 +1,54 @@
+"""Alpha-blend the foreground over the source, whose subject is filled in from around it."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import torch
+from torch import Tensor, nn
+from torch.nn import functional as F
+
+from components.ops.image.inpaint import push_pull
+from components.ops.image.rescale import shrink
+from registry.contract import Layers
+from registry.roles import COMPOSITORS
+
+if TYPE_CHECKING:
+    from registry.testing.example_inputs import Example
+
+MAX_FILL_SIZE = 128  # pixels; the fill is smooth, so more would only cost time
+
+
+@COMPOSITORS.register_module("compositors/inpaint")
+class Inpaint(nn.Module):
+    """x = m x_fg + (1 - m) x_bg, where x_bg is the source without its subject; it has no weights.
+
+    The subject is wherever the source's drawn maps are, so these should cover it. The hole gets the
+    colours around it but no texture, which suits a subject that uncovers only a strip of it.
+
+    Shapes:
+        foreground (B, 4, H, W), drawn, source (B or 1, 3, H, W), source_drawn (B or 1, C, h, w)
+        -> image (B, 3, H, W), Layers
+    Range:
+        images, mask and drawn maps [0, 1]
+    Source: none
+    """
+
+    fills = ("mask",)
+    in_channels = 4
+
+    def forward(
+        self, foreground: Tensor, drawn: Tensor, source: Tensor, source_drawn: Tensor
+    ) -> tuple[Tensor, Layers]:
+        colours, mask = foreground.split((3, 1), dim=1)
+        hole = source_drawn.amax(dim=1, keepdim=True).clamp(0, 1).to(source)
+        side = min(*hole.shape[-2:], MAX_FILL_SIZE)
+        fill = push_pull(shrink(source, side), 1 - shrink(hole, side))
+        fill, hole = (F.interpolate(x, source.shape[-2:], mode="bilinear") for x in (fill, hole))
+        background = torch.lerp(source, fill, hole).to(colours).expand_as(colours)
+        image = torch.lerp(background, colours, mask)
+        return image, Layers(foreground=colours, background=background, mask=mask)
+
+    def example(self, make: Example) -> tuple[Any, ...]:
+        foreground = torch.cat((make.image(), make.uniform(1, make.height, make.width)), dim=1)
+        return foreground, make.maps(stride=2), make.image(), make.maps(stride=2)
