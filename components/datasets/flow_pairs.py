@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-import torch
 from numpy.typing import NDArray
 
 from components.data.motion.optical_flow import (
@@ -19,7 +18,6 @@ from components.data.motion.optical_flow import (
 )
 from registry.protocols import ClipDataset, FlowEstimator
 from registry.roles import DATASETS
-from registry.type_aliases import Array
 
 
 @DATASETS.register_module("datasets/flow_pairs")
@@ -127,7 +125,9 @@ class FlowPairs:
         elif self._flow == "dis":
             flow = downsample_flow(dis_flow(target, source), self.stride)
         elif callable(self._flow):
-            flow = downsample_flow(_estimate(self._flow, target, source), self.stride)
+            from components.ops.flow import estimate_flow  # lazy: this imports torch
+
+            flow = downsample_flow(estimate_flow(self._flow, target, source), self.stride)
         else:
             dataset: Any = self.frame_dataset  # has flow(): the constructor checked
             flow = downsample_flow(dataset.flow(target_index, source_index), self.stride)
@@ -138,10 +138,3 @@ class FlowPairs:
             "size": self.frame_dataset.size(target_index),
             "name": f"{name}/{t:06d}",
         }
-
-
-def _estimate(estimator: FlowEstimator, target: Array, source: Array) -> Array:
-    """Return the flow (H, W, 2) between two images (H, W, 3) uint8."""
-    pair = torch.from_numpy(np.stack((target, source))).movedim(-1, 1) / 255
-    with torch.no_grad():
-        return estimator(pair[:1], pair[1:])[0].movedim(0, -1).contiguous().numpy()

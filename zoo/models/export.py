@@ -130,6 +130,11 @@ def export(
         raise ExportError(f"there is no part '{part}'.{did_you_mean(part, PART_METHODS)}")
     if not hasattr(model, method):
         raise ExportError(f"{type(model).__name__} has no {part}: it lacks a method {method}().")
+    if not getattr(model, "differentiable", True):  # a trace would keep the example's choices
+        raise ExportError(
+            f"{type(model).__name__} searches each image step by step, which an exported graph "
+            "cannot hold. Use it from Python."
+        )
     size = _get_image_size(model, images)
     test_images = _generate_images(size) if images is None else images.detach().float().cpu()
     generator = torch.Generator().manual_seed(0)

@@ -302,6 +302,7 @@ def test_a_row_says_what_its_config_says(path):
         "ensemble": "keypoint-detection",
         "instance_detection": "object-detection",
         "motion_transfer": "motion-transfer",
+        "portrait": "motion-transfer",
         "forecast": "forecasting",
         "next_frames": "forecasting",
         "pose_autoencoder": "pose-regression",
