@@ -125,7 +125,7 @@ class FlowPairs:
         elif self._flow == "dis":
             flow = downsample_flow(dis_flow(target, source), self.stride)
         elif callable(self._flow):
-            from components.ops.flow import estimate_flow  # lazy: this imports torch
+            from components.steps.array_flow import estimate_flow  # lazy: this imports torch
 
             flow = downsample_flow(estimate_flow(self._flow, target, source), self.stride)
         else:

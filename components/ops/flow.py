@@ -12,8 +12,6 @@ from torch import Tensor
 from components.ops.backend.transfer import upload
 from components.ops.gaussians import circular, mahalanobis
 from components.ops.grid import at_least_float32
-from registry.protocols import FlowEstimator
-from registry.type_aliases import Array
 
 
 def to_contract(flow: Tensor) -> Tensor:
@@ -51,14 +49,3 @@ def sample(flow: Tensor, xy: Tensor, variance: float) -> Tensor:
     window = windows(xy, variance, *flow.shape[-2:])
     # no matrix product: autocast would run it in bfloat16
     return (window[:, :, None] * flow[:, None]).sum(dim=(-2, -1))
-
-
-@torch.no_grad()
-def estimate_flow(estimator: FlowEstimator, target: Array, source: Array) -> Array:
-    """Apply an estimator to two arrays.
-
-    Shapes:
-        (H, W, 3) uint8 RGB twice -> (H, W, 2)
-    """
-    first, second = (torch.tensor(each).movedim(-1, 0)[None] / 255 for each in (target, source))
-    return estimator(first, second)[0].movedim(0, -1).contiguous().numpy()

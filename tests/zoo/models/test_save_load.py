@@ -32,7 +32,7 @@ SMALL = ("keypointgan", "factorized", "fomm", "monkeynet", "imm", "lorenz", "for
 SMALL += ("zhang", "thewlis", "svg")
 SAVED = [f"{name}_puppets" for name in SMALL] + ["keypointgan_puppets_regressor", "ridge"]
 SAVED += ["discovery_frames", "distilled_frames", "ensemble", "named_features", "instance_detector"]
-SAVED += ["finetuning"]
+SAVED += ["finetuning", "flow_portraits"]
 
 
 def config(name):
@@ -52,6 +52,9 @@ def config(name):
         head = cfg["model"].get("teacher", cfg["model"])["encoder"]
         head["encoder"] |= {"name": "test_vit", "layers": [0, 1], "input_size": 256}
         return {**cfg, "origins": {}}
+    if name == "flow_portraits":  # it finds no face with these features, and so is quick
+        encoder = {"type": "encoders/pretrained", **BACKBONE}
+        return load_config(name, {"image_size": 64, "model.encoder": encoder, "model.min_score": 2})
     if name == "instance_detector":
         return load_config(name, {"image_size": 64})
     if name == "finetuning":  # keypoint-zoo fit derives it
