@@ -48,7 +48,6 @@ model = dict(
 )
 losses = dict(
     pixel=dict(type="losses/pixel", pooling=(1, 4)),
-    # More weight draws the landmarks to the rigid parts of the face.
     equivariance=dict(type="losses/equivariance_points", weight=0.03),
     flow=dict(type="losses/flow_agreement", weight=0.2, variance=0.03),
 )

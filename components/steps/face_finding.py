@@ -16,7 +16,7 @@ from torch import Tensor
 from torch.nn import functional as F
 
 from components.data.generated.face_drawing import FACE_POINTS, draw_face
-from components.ops.grid import at_least_float32, plane
+from components.ops.grid import at_least_float32, axis, plane
 from components.ops.image import windows
 from components.ops.warp import warp
 from components.steps.feature_matching import fit_map, search
@@ -110,7 +110,7 @@ class FaceFinder:
         # Features also tell their place in the image, which favours a window around all of it.
         views = [(view, features)]
         across, down = (
-            torch.linspace(-reach, reach, 1 + math.ceil(2 * reach)).tolist()
+            (reach * axis(1 + math.ceil(2 * reach), "corners")).tolist()
             for reach in (1 / view.diagonal() - 0.5).clamp_min(0).tolist()
         )
         for x, y in product(across, down) if max(image.shape[-2:]) > VIEW_SIZE else ():

@@ -8,6 +8,7 @@ from torch.nn import functional as F
 from torchvision.transforms.v2.functional import gaussian_blur
 
 from components.ops.grid import plane
+from components.ops.image.foreground_mask import dilate
 from components.ops.image.inpaint import push_pull
 from components.ops.image.windows import cut, ellipse
 
@@ -43,20 +44,14 @@ def head_mask(picture: Tensor, head: Tensor, features: Tensor) -> Tensor:
 
     # Near the outline, a pixel belongs to the side whose nearby colour it has.
     reach, inside = size // len(x), (rough > 0.5).to(image)
-    sure, possible = 1 - grow(1 - inside, 2 * reach), grow(inside, reach)
+    sure, possible = 1 - dilate(1 - inside, 2 * reach), dilate(inside, reach)
     sure = torch.maximum(sure, _core(plane(size, size, like=image)))
     person, other = push_pull(image, sure), push_pull(image, 1 - possible)
     contrast = (person - other).square().sum(dim=1, keepdim=True)
     along = ((image - other) * (person - other)).sum(dim=1, keepdim=True)
     alpha = ((along + MIN_CONTRAST**2 * rough) / (contrast + MIN_CONTRAST**2)).clamp(0, 1)
     alpha = gaussian_blur(torch.maximum(alpha * possible, sure), [5, 5])
-    return grow((alpha > 0.25).to(image), max(size // 100, 1))
-
-
-def grow(mask: Tensor, pixels: int) -> Tensor:
-    """Return a mask (B, 1, H, W) that reaches so many pixels further in each direction."""
-    across = F.max_pool2d(mask, (1, 2 * pixels + 1), 1, (0, pixels))
-    return F.max_pool2d(across, (2 * pixels + 1, 1), 1, (pixels, 0))
+    return dilate((alpha > 0.25).to(image), max(size // 100, 1))
 
 
 def _core(places: Tensor) -> Tensor:

@@ -8,9 +8,9 @@ from torch.nn import functional as F
 
 from components.ops.grid import plane
 from components.ops.image import windows
+from components.ops.image.foreground_mask import dilate
 from components.ops.warp import warp
 from components.steps.face_finding import FACE_WINDOW, face_window
-from components.steps.head_mask import grow
 from registry.protocols import Compositor
 
 REACH = 1.3  # in the head window: nothing moves beyond this, and the head moves freely up to 1
@@ -34,7 +34,7 @@ class HeadWarper:
         places = windows.apply(windows.invert(head), pixels[box])
         self._hole = warp(mask, places[None], padding="border")
         # It is opaque all over the hole, so that a head at rest gives the picture itself.
-        self._opacity = F.avg_pool2d(grow(mask, 2), 3, 1, 1, count_include_pad=False)
+        self._opacity = F.avg_pool2d(dilate(mask, 2), 3, 1, 1, count_include_pad=False)
         self._freedom = windows.smoothstep((NECK[1] - places[..., 1:]) / (NECK[1] - NECK[0]))
         outside = places.abs().amax(dim=-1, keepdim=True)
         self._freedom *= windows.smoothstep((REACH - outside) / (REACH - 1))
