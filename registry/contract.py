@@ -210,7 +210,8 @@ class Batch:
     states: Tensor | None = tensor(
         "B T K S",
         "landmarks of a clip, S values each: 5 for mean and Cholesky factor (l11, l21, l22) of "
-        "the covariance; or 6 for mean and affine map (or covariance) row by row.",
+        "the covariance; or 6 for these and the score, or for mean and affine map (or covariance) "
+        "row by row.",
         FROM_FORECAST,
     )
     poses: Tensor | None = tensor(
@@ -397,6 +398,7 @@ class Motion:
     opacities: Tensor | None = tensor(
         "B L h w", "logit of the opacity of each layer.", "motions/layered"
     )
+    extra: Mapping[str, Tensor] = extras("anything else that a motion passes to its decoder.")
 
     def __post_init__(self) -> None:
         _check_shapes(self)

@@ -8,7 +8,8 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.ops.image.inpaint import push_pull
+from components.ops.image.foreground_mask import dilate
+from components.ops.image.inpaint import borrow_grain, push_pull
 from components.ops.image.rescale import shrink
 from registry.contract import Layers
 from registry.roles import COMPOSITORS
@@ -24,7 +25,13 @@ class Inpaint(nn.Module):
     """x = m x_fg + (1 - m) x_bg, where x_bg is the source without its subject; it has no weights.
 
     The subject is wherever the source's drawn maps are, so these should cover it. The hole gets the
-    colours around it but no texture, which suits a subject that uncovers only a strip of it.
+    colours around it but no shapes, which suits a plain background, or a subject that uncovers only
+    a strip of it.
+
+    Args:
+        margin: pixels of the drawn maps by which the hole is widened. If it is positive, faint
+            values also count as a hole, so that no outline of the subject stays behind.
+        texture: outside of training, give the hole the grain of the image to its left and right.
 
     Shapes:
         foreground (B, 4, H, W), drawn, source (B or 1, 3, H, W), source_drawn (B or 1, C, h, w)
@@ -37,14 +44,24 @@ class Inpaint(nn.Module):
     fills = ("mask",)
     in_channels = 4
 
+    def __init__(self, *, margin: int = 0, texture: bool = False) -> None:
+        super().__init__()
+        self.margin, self.texture = margin, texture
+
     def forward(
         self, foreground: Tensor, drawn: Tensor, source: Tensor, source_drawn: Tensor
     ) -> tuple[Tensor, Layers]:
         colours, mask = foreground.split((3, 1), dim=1)
         hole = source_drawn.amax(dim=1, keepdim=True).clamp(0, 1).to(source)
+        unknown = hole
+        if self.margin:  # a camera's sharpening leaves a halo, which must not colour the fill
+            hole = dilate((4 * hole.detach() - 0.3).clamp(0, 1), self.margin)
+            unknown = dilate(hole, 1)
         side = min(*hole.shape[-2:], MAX_FILL_SIZE)
-        fill = push_pull(shrink(source, side), 1 - shrink(hole, side))
+        fill = push_pull(shrink(source, side), 1 - shrink(unknown, side))
         fill, hole = (F.interpolate(x, source.shape[-2:], mode="bilinear") for x in (fill, hole))
+        if self.texture and not self.training:
+            fill = fill + borrow_grain(source, 1 - unknown)
         background = torch.lerp(source, fill, hole).to(colours).expand_as(colours)
         image = torch.lerp(background, colours, mask)
         return image, Layers(foreground=colours, background=background, mask=mask)

@@ -56,6 +56,8 @@ def compute_states(
     model_fingerprint: str,
     device: torch.device,
     cache: RunCache,
+    mirror: bool = False,
+    tempo: float = 0.0,
 ) -> StateClips:
     """Return the states of all frames of a dataset: from ``cache``, or newly predicted.
 
@@ -65,17 +67,21 @@ def compute_states(
         model_fingerprint: :func:`fingerprint` of ``predict``; part of the cache key.
         device: device on which ``predict`` runs.
         cache: cache of the run.
+        mirror: add a mirrored copy of each clip.
+        tempo: see ``StateClips``.
     """
     clip_lengths = [(name, len(frames)) for name, frames in clips.clips]
+    clip_lengths += [(f"{name} mirrored", length) for name, length in clip_lengths if mirror]
     file = cache.folder / "states.safetensors"
     data_fingerprint = hashlib.sha256(f"{cache.source} {clip_lengths}".encode()).hexdigest()
     key = f"{model_fingerprint} {data_fingerprint}"
     states = load_states(file, key)
     if states is None:
-        indices = [index for _, frames in clips.clips for index in frames]
+        indices = [2 * index for _, frames in clips.clips for index in frames]
+        indices += [index + 1 for index in indices if mirror]
         states = predict_items(_SingleFrames(clips.frame_dataset), indices, predict, device, cache)
         save_states(file, states, key)
-    return StateClips(states, clip_lengths, clips.length)
+    return StateClips(states, clip_lengths, clips.length, tempo)
 
 
 def predict_items(
@@ -100,10 +106,11 @@ def predict_items(
 
 
 class _SingleFrames:
-    """The frames of a dataset as single images instead of pairs."""
+    """The frames of a dataset as single images instead of pairs, each followed by its mirror."""
 
     def __init__(self, frame_dataset: Any) -> None:
         self.frame_dataset = frame_dataset
 
     def sample(self, index: int, rng: Any) -> dict[str, Any]:
-        return {"target": self.frame_dataset.image(index)}
+        image = self.frame_dataset.image(index // 2)
+        return {"target": image[:, ::-1].copy() if index % 2 else image}

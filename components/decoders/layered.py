@@ -11,7 +11,7 @@ from components.layers.networks.light_unet import LightUNet
 from components.ops.freedom import freedom
 from components.ops.grid import at_least_float32, plane
 from components.ops.image.rescale import enlarge, shrink
-from components.ops.warp import warp
+from components.ops.warp import warp, warp_at_own_size
 from registry.contract import Motion, need
 from registry.roles import DECODERS
 
@@ -106,7 +106,8 @@ class Layered(nn.Module):
         free = freedom(grids - plane(self.map_size, self.map_size, like=grids))
         for depth, layer in enumerate(layers):
             shift, matte = layer.split((2, 4), dim=1)
-            moved = _move(source, grids[:, depth] + SHIFT_SCALE * free * shift.movedim(1, -1))
+            grid = grids[:, depth] + SHIFT_SCALE * free * shift.movedim(1, -1)
+            moved = warp_at_own_size(source, grid)
             if depth == 0:
                 image = moved
                 if fill.shape[1]:
@@ -124,7 +125,7 @@ class Layered(nn.Module):
         Shapes:
             (B, C, i, j), Motion -> (B, C, i, j)
         """
-        return _move(source, motion.grid)
+        return warp_at_own_size(source, motion.grid)
 
     def example(self, make: Example) -> tuple[Any, ...]:
         size = (self.map_size, self.map_size)
@@ -134,15 +135,6 @@ class Layered(nn.Module):
             opacities=make.uniform(self.layers, *size, low=-1),
             drawn=make.uniform(make.landmarks, *size),
         )
-
-
-def _move(image: Tensor, grid: Tensor) -> Tensor:
-    """Warp an image (B, C, H, W) by a grid (B, h, w, 2) of any size."""
-    (height, width), (rows, columns) = image.shape[2:], grid.shape[1:3]
-    # enlarge displacements: absolute coordinates would be clamped at the border
-    shifts = enlarge((grid - plane(rows, columns, like=grid)).movedim(-1, 1), (height, width))
-    coords = plane(height, width, like=shifts).movedim(-1, 0).contiguous()
-    return warp(at_least_float32(image), (shifts + coords).movedim(1, -1), padding="border")
 
 
 def _opacity(matte: Tensor, colours: Tensor, logit: Tensor | float = 0.0) -> Tensor:

@@ -1,7 +1,8 @@
 """Landmark states: a point and its shape as a flat vector.
 
 ``cholesky``: mean (x, y) and the lower Cholesky factor (l11, l21, l22) of the covariance;
-``covariance`` and ``affine``: mean and that matrix, row by row; ``points``: the mean alone.
+``scored``: these five and the score, for landmarks that can be absent; ``covariance`` and
+``affine``: mean and that matrix, row by row; ``points``: the mean alone.
 
 Legend: B batch, T time, K landmarks, S state dimensions.
 """
@@ -17,23 +18,36 @@ from components.ops.backend.transfer import upload
 from components.ops.gaussians import positive_definite
 from components.ops.grid import at_least_float32
 
-StateType = Literal["cholesky", "covariance", "affine", "points"]
-STATE_DIMS: dict[StateType, int] = {"cholesky": 5, "covariance": 6, "affine": 6, "points": 2}
+StateType = Literal["cholesky", "covariance", "affine", "points", "scored"]
+STATE_DIMS: dict[StateType, int] = {
+    "cholesky": 5,
+    "covariance": 6,
+    "affine": 6,
+    "points": 2,
+    "scored": 6,
+}
 MIN_EIGENVALUE = 1e-6  # of a covariance, as in ops/gaussians.positive_definite
+MIN_SCORED_VARIANCE = 1e-4  # a thinner ellipse would fall between the pixels of its map
 MIN_DETERMINANT = 1e-2  # of a predicted affine map
 
 
-def to_states(xy: Tensor, matrix: Tensor | None, kind: StateType = "cholesky") -> Tensor:
+def to_states(
+    xy: Tensor, matrix: Tensor | None, kind: StateType = "cholesky", score: Tensor | None = None
+) -> Tensor:
     """Return points and their covariances (or affine maps) as states.
 
     Shapes:
-        xy (..., 2), matrix (..., 2, 2), None for points alone -> (..., S)
+        xy (..., 2), matrix (..., 2, 2), None for points alone, score (...), 1 if None
+        -> (..., S)
     Source: factorized sec D; monkeynet sec 3.5
     Differs: Cholesky factors use the closed form, which also works for nearly singular matrices
     """
     if matrix is None:
         return at_least_float32(xy)
     xy, matrix = at_least_float32(xy), at_least_float32(matrix)
+    if kind == "scored":
+        score = torch.ones_like(xy[..., 0]) if score is None else score
+        return torch.cat((to_states(xy, matrix), score[..., None].to(xy)), dim=-1)
     if kind != "cholesky":
         return torch.cat((xy, matrix.flatten(-2)), dim=-1)
     l11 = matrix[..., 0, 0].clamp_min(MIN_EIGENVALUE).sqrt()
@@ -55,6 +69,10 @@ def from_states(states: Tensor, kind: StateType = "cholesky") -> tuple[Tensor, T
     states = at_least_float32(states)
     if kind == "points":
         return states, None
+    if kind == "scored":
+        xy, cov = from_states(states[..., :5])
+        assert cov is not None
+        return xy, positive_definite(cov, MIN_SCORED_VARIANCE)
     if kind != "cholesky":
         matrix = states[..., 2:].unflatten(-1, (2, 2))
         if kind == "covariance":

@@ -8,7 +8,8 @@ from torch import Tensor
 from torch.nn import functional as F
 
 from components.ops.backend.memory_format import match_memory_format
-from components.ops.grid import at_least_float32
+from components.ops.grid import at_least_float32, plane
+from components.ops.image.rescale import enlarge
 
 
 def warp(
@@ -43,3 +44,18 @@ def warp(
     warped = warped.to(image.dtype)
     # only feature maps, not RGB images, keep the memory format
     return match_memory_format(warped, image) if image.shape[1] > 3 else warped
+
+
+def warp_at_own_size(
+    image: Tensor, grid: Tensor, mode: Literal["bilinear", "bicubic"] = "bilinear"
+) -> Tensor:
+    """Warp an image by a grid of any size, repeating its border.
+
+    Shapes:
+        (B, C, H, W), (B, h, w, 2) -> (B, C, H, W) in at least float32
+    """
+    (height, width), (rows, columns) = image.shape[2:], grid.shape[1:3]
+    # enlarge displacements: absolute coordinates would be clamped at the border
+    shifts = enlarge((grid - plane(rows, columns, like=grid)).movedim(-1, 1), (height, width))
+    coords = plane(height, width, like=shifts).movedim(-1, 0).contiguous()
+    return warp(at_least_float32(image), (shifts + coords).movedim(1, -1), "border", mode=mode)

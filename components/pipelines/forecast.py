@@ -10,11 +10,14 @@ from torch import Tensor, nn
 
 from components.data.landmark_cache import compute_states, fingerprint
 from components.data.landmark_sequences import StateClips
+from components.ops.image.rescale import enlarge
+from components.ops.image.revealed import reveal_background
 from components.ops.landmark_states import constant_velocity, from_states, to_states
-from components.steps.rendering import as_renders
+from components.ops.regions import FOREGROUND
+from components.steps.rendering import RenderingMixin, as_renders, find_poses
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.data.loader import RunCache
-from registry.protocols import Pipeline, Predictor
+from registry.protocols import Pipeline, Predictor, Renders
 from registry.roles import PIPELINES
 
 if TYPE_CHECKING:
@@ -23,14 +26,17 @@ if TYPE_CHECKING:
 # state type -> (required field of Landmarks, its name in errors, bottlenecks that provide it)
 STATE_MATRICES = {
     "cholesky": ("cov", "covariances", "bottlenecks/gaussian or bottlenecks/monkeynet"),
+    "scored": ("cov", "covariances", "bottlenecks/regions"),
     "covariance": ("cov", "covariances", "bottlenecks/gaussian or bottlenecks/monkeynet"),
     "affine": ("affine", "affine maps", "bottlenecks/affine"),
 }
 
 
 @PIPELINES.register_module("pipelines/forecast")
-class Forecast(nn.Module):
+class Forecast(RenderingMixin, nn.Module):
     """Landmark states of the context frames -> predictor -> future states -> rendered frames.
+
+    It also draws an image in other poses, as its image pipeline does.
 
     Args:
         image_pipeline: trained and frozen; detects landmarks in images and renders an image in
@@ -40,6 +46,11 @@ class Forecast(nn.Module):
         train_context: number of ground-truth states that the predictor receives in training.
         steps: number of further states that it predicts from its own predictions in training.
         context: number of context frames at inference; None for ``train_context``.
+        mirror: also train on the mirrored clips.
+        tempo: largest logarithm of the factor by which a clip is played faster or slower in
+            training. It needs ``scored`` states.
+        context_background: take the background behind the subject from the context frames that
+            show it. That needs ``bottlenecks/regions``, a compositor and a still camera.
 
     Attributes:
         working_size: that of the image pipeline. Unless it is None, frames may have any size, and
@@ -60,8 +71,20 @@ class Forecast(nn.Module):
         train_context: int = 10,
         steps: int = 10,
         context: int | None = None,
+        mirror: bool = False,
+        tempo: float = 0.0,
+        context_background: bool = False,
     ) -> None:
         super().__init__()
+        if tempo and predictor.state != "scored":
+            raise ValueError("tempo needs scored states, as predictors/relative_lstm has.")
+        self.layer_names = tuple(getattr(image_pipeline, "layer_names", ()))
+        if context_background and "background" not in self.layer_names:
+            raise ValueError(
+                "context_background needs an image_pipeline with a compositor and a working_size. "
+                "Set it to False."
+            )
+        self.mirror, self.tempo, self.context_background = mirror, tempo, context_background
         self.image_pipeline = image_pipeline.requires_grad_(False).eval()
         self.predictor = predictor
         self.train_context, self.steps = train_context, steps
@@ -119,7 +142,7 @@ class Forecast(nn.Module):
                     f"pipelines/forecast: the image_pipeline's landmarks have no {label}; its "
                     f"bottleneck must be {bottlenecks}."
                 )
-            states.append(to_states(landmarks.xy, matrix, self.predictor.state))
+            states.append(to_states(landmarks.xy, matrix, self.predictor.state, landmarks.score))
         return torch.stack(states, dim=1)
 
     @torch.no_grad()
@@ -130,27 +153,54 @@ class Forecast(nn.Module):
             (B, 3, H, W), (B, T, K, S) -> (B, T, 3, H, W) in [0, 1]
         Source: factorized sec D
         """
-        return torch.stack(list(self._iter_renders(last, states)), dim=1)
+        return torch.stack(list(self._iter_renders(last[:, None], states)), dim=1)
 
     @torch.no_grad()
     def iter_forecast(self, frames: Tensor, steps: int, last: Tensor) -> Iterator[Tensor]:
         """Yield the frames of ``forecast`` one by one, drawn from the last frame at any size.
 
+        With ``context_background``, the context frames should have that size too.
+
         Shapes:
             (B, T, 3, S, S), steps, (B, 3, H, W) -> steps of (B, 3, H, W)
         """
-        yield from self._iter_renders(last, self.predictor(self.read(frames), steps)[:, -steps:])
+        states = self.predictor(self.read(frames), steps)[:, -steps:]
+        earlier = frames[:, :-1] if self.context_background else frames[:, :0]
+        if earlier.shape[-2:] != last.shape[-2:]:
+            earlier = enlarge(earlier, last.shape[-2:]).to(last)
+        yield from self._iter_renders(torch.cat((earlier, last[:, None]), dim=1), states)
 
-    def _iter_renders(self, last: Tensor, states: Tensor) -> Iterator[Tensor]:
-        if (model := as_renders(self.image_pipeline)) is None:
-            raise ValueError("pipelines/forecast: its image_pipeline has no renderer.")
-        render = model.renderer(last)
+    def _iter_renders(self, frames: Tensor, states: Tensor) -> Iterator[Tensor]:
+        """Yield the last of the frames (B, T, 3, H, W) in each of the states (B, steps, K, S)."""
+        render, kind, background = self.renderer(frames[:, -1]), self.predictor.state, None
         for state in states.unbind(dim=1):
-            xy, matrix = from_states(state, self.predictor.state)
-            matrix_field: dict[str, Any] = {}
+            xy, matrix = from_states(state, kind)
+            fields: dict[str, Any] = (
+                {"score": state[..., 5].clamp(0, 1)} if kind == "scored" else {}
+            )
             if matrix is not None:
-                matrix_field[STATE_MATRICES[self.predictor.state][0]] = matrix
-            yield need(render(Landmarks(xy=xy, **matrix_field)), "render").clamp(0, 1)
+                fields[STATE_MATRICES[kind][0]] = matrix
+            outputs = render(Landmarks(xy=xy, **fields))
+            if not self.context_background:
+                yield need(outputs, "render").clamp(0, 1)
+                continue
+            layers = need(outputs, "layers")
+            if background is None:
+                poses = (find_poses(self.image_pipeline, images) for images in frames.unbind(dim=1))
+                masks = [need(pose, f"extra.{FOREGROUND}", "bottlenecks/regions") for pose in poses]
+                background = reveal_background(frames, torch.stack(masks, dim=1), layers.background)
+            yield torch.lerp(background, layers.foreground, layers.mask).clamp(0, 1)
+
+    def renderer(self, source: Tensor) -> Callable[[Landmarks], Outputs]:
+        """Return the image pipeline's function that draws images (B, 3, H, W) in given poses.
+
+        Raises:
+            ValueError: the image pipeline does not draw.
+        """
+        model: Renders | None = as_renders(self.image_pipeline)
+        if model is None:
+            raise ValueError("pipelines/forecast: its image_pipeline has no renderer.")
+        return model.renderer(source)
 
     @torch.no_grad()
     def forecast(self, frames: Tensor, steps: int) -> Tensor:
@@ -160,7 +210,7 @@ class Forecast(nn.Module):
             (B, T, 3, H, W) in [0, 1] -> (B, steps, 3, H, W)
         Source: factorized sec 4.3
         """
-        return self.render(frames[:, -1], self.predictor(self.read(frames), steps)[:, -steps:])
+        return torch.stack(list(self.iter_forecast(frames, steps, frames[:, -1])), dim=1)
 
     def limbs(self) -> list[tuple[int, int]]:
         """Return the limbs of the image pipeline."""
@@ -199,23 +249,23 @@ class Forecast(nn.Module):
 
     def copy_last(self, batch: Batch) -> Outputs:
         """Predict no motion: repeat the last context frame and its state."""
-        last_frame, states, steps = self._split_clip(batch)
+        frames, states, steps = self._split_clip(batch)
         repeated = states[:, self.context - 1 : self.context].expand(-1, steps, -1, -1)
-        frames = last_frame[:, None].expand(-1, steps, -1, -1, -1)
+        frames = frames[:, -1:].expand(-1, steps, -1, -1, -1)
         return Outputs(states=repeated, true_states=states[:, self.context :], frames=frames)
 
     @torch.no_grad()
     def _rollout(self, batch: Batch, predictor: Callable[[Tensor, int], Tensor]) -> Outputs:
-        last_frame, states, steps = self._split_clip(batch)
+        frames, states, steps = self._split_clip(batch)
         predicted = predictor(states[:, : self.context], steps)[:, -steps:]
         return Outputs(
             states=predicted,
             true_states=states[:, self.context :],
-            frames=self.render(last_frame, predicted),
+            frames=torch.stack(list(self._iter_renders(frames, predicted)), dim=1),
         )
 
     def _split_clip(self, batch: Batch) -> tuple[Tensor, Tensor, int]:
-        """Return the last context frame, the states of all frames, and the prediction horizon."""
+        """Return the context frames, the states of all frames, and the prediction horizon."""
         frames = need(batch, "frames", "a dataset of clips (data.test)")
         steps = frames.shape[1] - self.context
         if steps < 1:
@@ -223,7 +273,7 @@ class Forecast(nn.Module):
                 f"pipelines/forecast: nothing is left to predict in clips of {frames.shape[1]} "
                 f"frames, of which {self.context} are given. Increase data.test.length."
             )
-        return frames[:, self.context - 1], self.read(frames), steps
+        return frames[:, : self.context], self.read(frames), steps
 
     def prepare(self, dataset: Any, cache: RunCache) -> StateClips:
         """Return the states of all frames of a dataset, so that training needs no images.
@@ -238,4 +288,4 @@ class Forecast(nn.Module):
         def read(images: Tensor) -> Tensor:
             return self.read(images[:, None])[:, 0]
 
-        return compute_states(dataset, read, cache_key, device, cache)
+        return compute_states(dataset, read, cache_key, device, cache, self.mirror, self.tempo)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from abc import abstractmethod
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 if TYPE_CHECKING:  # registering a dataset must not import torch
@@ -53,9 +53,12 @@ class ImageDataset(Dataset, Protocol):
 
     Attributes:
         random_target: whether the target depends on ``rng`` as well as on the index.
+        prepare: optional method of ``data.train``, called once before the first step with the
+            :class:`registry.data.loader.RunCache`, for what takes long to compute.
     """
 
     random_target: bool = False
+    prepare: Callable[[Any], None] | None = None
 
     @abstractmethod
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
@@ -115,7 +118,7 @@ class Transform(Protocol):
 
     Attributes:
         copies: factor by which the batch grows.
-        fills: fields of Batch that it adds.
+        fills: fields of Batch, or keys of its ``extra``, that it adds.
     """
 
     copies: int = 1

@@ -140,9 +140,9 @@ def check_transform(transform: Any, name: str) -> None:
         in_range = -1e-4 <= float(image.min()) <= float(image.max()) <= 1 + 1e-4
         same_shape = image.shape == (copies * BATCH_SIZE, *getattr(batch, field).shape[1:])
         require(in_range and same_shape, f"{name}: '{field}' must keep its shape and range [0, 1]")
-    cleared: dict[str, Any] = dict.fromkeys(transform.fills)
+    cleared: dict[str, Any] = {field: None for field in transform.fills if hasattr(batch, field)}
     refilled = transform(replace(batch, **cleared), seeds)
-    missing = [field for field in transform.fills if getattr(refilled, field) is None]
+    missing = [f for f in transform.fills if getattr(refilled, f, refilled.extra.get(f)) is None]
     require(not missing, f"{name}: 'fills' names {', '.join(missing)}, but it does not fill that")
     _check_seeded(results, copies, name)
 

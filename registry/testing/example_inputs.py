@@ -23,7 +23,7 @@ from registry.contract import (
 )
 
 BATCH_SIZE = 3
-STATE_SIZES = {"covariance": 6, "affine": 6, "points": 2}  # values per landmark; 5 otherwise
+STATE_SIZES = {"covariance": 6, "affine": 6, "points": 2, "scored": 6}  # per landmark; else 5
 
 
 @dataclass(frozen=True, slots=True)

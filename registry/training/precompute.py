@@ -40,6 +40,8 @@ def prepare_training_data(job: Job, rank: int, world_size: int) -> None:
     )
     for turn in range(min(world_size, 2)):  # the first process writes the file, the others read it
         if turn == min(rank, 1):
+            if (prepare := getattr(job.datasets("train"), "prepare", None)) is not None:
+                prepare(cache)
             job.datasets.replace("train", pipeline.prepare(job.datasets("train"), cache))
         if world_size > 1:
             dist.barrier()

@@ -235,6 +235,8 @@ def small(path):
             node |= (
                 {"clips": 2} if clips else {"clips": 2, "frames_per_clip": 8, "pair_range": None}
             )
+        if node["type"] == "encoders/pretrained":
+            node |= {"name": "test_vit", "weights": "random", "layers": [0, 1]}
         if "sample_window" in node:  # the sequences written here are short
             node["sample_window"] = [min(3, distance) for distance in node["sample_window"]]
         if "flow" in node:

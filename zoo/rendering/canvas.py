@@ -22,7 +22,7 @@ from components.visualization.images import BORDER_WIDTH, to_uint8
 from registry.contract import Layers, Outputs, need
 from registry.errors import ConfigError
 from zoo.models.preprocess import Preprocess
-from zoo.rendering.display_aspect import Image, display_size
+from zoo.rendering.display_aspect import Image, display_size, resize
 
 LAYERS = ("mask", "foreground", "background")
 FEATHER = 0.04  # of a window's side: over this distance a render fades into the picture around it
@@ -82,7 +82,12 @@ class Drawing:
 
     def forecast(self, context: Sequence[Image], canvas: Canvas, steps: int) -> Iterable[Tensor]:
         """Return the renders (3, h, w) that follow some frames, the last of which is the canvas."""
-        frames = self.to_tensor([self.preprocess.fitted(frame)[0] for frame in context])[None]
+        if getattr(self._model, "context_background", False):
+            size = canvas.region_size  # the images of a folder may differ
+            seen = [resize(self.canvas(frame).region, size) for frame in context]
+        else:
+            seen = [self.preprocess.fitted(frame)[0] for frame in context]
+        frames = self.to_tensor(seen)[None]
         if not self._any_size:
             return list(self._model.forecast(frames, steps)[0])
         last = self.to_tensor([canvas.region])  # one at a time, since they may be large

@@ -39,3 +39,17 @@ def dilate(maps: Tensor, radius: int) -> Tensor:
         rows = F.max_pool1d(maps.flatten(0, -2), 2 * radius + 1, stride=1, padding=radius)
         maps = rows.view(maps.shape).transpose(-1, -2)
     return maps
+
+
+def subject_mask(image: Tensor, background: Tensor) -> Tensor:
+    """Return :func:`foreground_mask` without specks and gaps, allowing for a change of exposure.
+
+    Shapes:
+        (B, 3, H, W), (B, 3, H, W) -> (B, 1, H, W)
+    """
+    differences = (image - background)[..., ::8, ::8].flatten(2).sort().values
+    exposure = differences[..., differences.shape[-1] // 2, None, None]
+    mask = foreground_mask(image, background + exposure, low=0.04, high=0.1)
+    density = F.avg_pool2d(F.avg_pool2d(mask, (1, 7), 1, (0, 3)), (7, 1), 1, (3, 0))
+    mask = mask * dilate((density > 0.45).to(mask), 4)
+    return -dilate(-dilate(mask, 1), 1)

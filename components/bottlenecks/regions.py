@@ -1,0 +1,55 @@
+"""A bottleneck that divides the subject into regions, and describes each by an ellipse."""
+
+from __future__ import annotations
+
+import math
+
+import torch
+from torch import Tensor, nn
+
+from components.ops.gaussians import MAX_EXPONENT, circular, moments
+from components.ops.grid import at_least_float32
+from components.ops.regions import FOREGROUND, FOREGROUND_LOGIT, LOG_SHARES
+from registry.contract import Landmarks
+from registry.roles import BOTTLENECKS
+
+FIRST_LOGIT = -2.0  # of the foreground, where all maps are 0
+FAINT = 0.05  # a lower probability counts as 0, or the whole background would widen the ellipses
+PIXEL_VARIANCE = 0.15  # in squared pixels of the maps; no ellipse is thinner
+MIN_SCORE = 1e-6
+
+
+@BOTTLENECKS.register_module("bottlenecks/regions")
+class Regions(nn.Module):
+    """Assign each pixel to a landmark or to the background, and take the moments of each region.
+
+    Unlike a softmax over the image, this lets a landmark be absent, as when the subject has half
+    entered. Its score is then near 0. Otherwise the score rises with the share of the ellipse that
+    the region fills, to about 0.9.
+
+    Shapes:
+        maps (B, K, h, w) of logits -> Landmarks with xy, cov, score and prob (B, K, h, w), and in
+        ``extra`` the subject's mask ``foreground`` (B, 1, h, w)
+    Source: factorized sec 3
+    Differs: the softmax runs over landmarks, and the mask comes from the image instead of the pose
+    """
+
+    fills = ("cov", "prob", "score")
+
+    def forward(self, maps: Tensor) -> Landmarks:
+        maps = at_least_float32(maps).contiguous()
+        total = maps.logsumexp(dim=1, keepdim=True)
+        log_shares = (maps - total).clamp(min=-MAX_EXPONENT / 2)
+        logit = total + (FIRST_LOGIT - math.log(maps.shape[1]))
+        foreground = (logit.sigmoid() - FAINT).clamp(min=0) / (1 - FAINT)
+        regions = log_shares.exp() * foreground + 1e-9
+        pixels = regions.sum(dim=(2, 3))
+        prob = regions / pixels[..., None, None]
+        xy, cov = moments(prob)
+        pixel_area = 4 / (maps.shape[2] * maps.shape[3])
+        cov = cov + circular(xy, PIXEL_VARIANCE * pixel_area)
+        determinant = cov[..., 0, 0] * cov[..., 1, 1] - cov[..., 0, 1].square()
+        ellipse_area = 4 * math.pi * determinant.clamp(min=1e-10).sqrt()
+        score = torch.tanh(1.5 * pixels * pixel_area / ellipse_area).clamp(min=MIN_SCORE)
+        extra = {FOREGROUND: foreground, FOREGROUND_LOGIT: logit, LOG_SHARES: log_shares}
+        return Landmarks(xy=xy, cov=cov, score=score, prob=prob, extra=extra)

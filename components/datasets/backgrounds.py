@@ -1,0 +1,110 @@
+"""Pairs of frames with the background of their clip, from which the subject is removed."""
+
+from __future__ import annotations
+
+import hashlib
+from typing import TYPE_CHECKING, Any
+
+import numpy as np
+
+from registry.errors import ConfigError
+from registry.protocols import ClipDataset, Encoder
+from registry.roles import DATASETS
+from registry.type_aliases import Array
+
+if TYPE_CHECKING:
+    from registry.data.loader import RunCache
+
+NEAR_GAP, NEAR_SHARE = 3, 0.25  # so that a model also learns to leave an image as it is
+PREVIEW_FILE, NUM_PREVIEWS = "backgrounds.png", 12
+
+
+@DATASETS.register_module("datasets/backgrounds")
+class Backgrounds:
+    """Each frame as target, another of its clip as source, and the scene without the subject.
+
+    The camera must stand still. Unlike ``scene=True`` of ``datasets/frames``, this also removes a
+    subject that stays in one place, since it is found in pretrained features. A run stores the
+    backgrounds in its folder, and shows some in ``backgrounds.png``. Until a run has called
+    ``prepare``, as in ``check-data``, they are only the medians of the clips.
+
+    Args:
+        frame_dataset: any dataset with `clip_ranges()`, `image(number)` and `size(number)`.
+        encoder: returns the features as its maps, such as ``encoders/pretrained``.
+        max_gap: largest distance of source and target, in frames.
+
+    Raises:
+        ConfigError: the frames show no subject.
+    """
+
+    keypoint_names = edges = flip_pairs = ()
+
+    def __init__(self, *, frame_dataset: ClipDataset, encoder: Encoder, max_gap: int = 20) -> None:
+        if max_gap < 1:
+            raise ValueError(f"datasets/backgrounds: max_gap={max_gap} must be 1 or more frames.")
+        self.frame_dataset, self.encoder, self.max_gap = frame_dataset, encoder.eval(), max_gap
+        self.clips, self.source_files = frame_dataset.clip_ranges(), frame_dataset.source_files
+        self._ends = np.cumsum([len(frames) for _, frames in self.clips])
+        self._backgrounds: Array | None = None
+
+    def __len__(self) -> int:
+        return int(self._ends[-1])
+
+    def keypoints(self, index: int) -> None:
+        """Return None: the pairs are not annotated."""
+
+    def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
+        """Return frame `index` of all clips; `rng` draws its source, and another background.
+
+        Shapes: target, source, scene, source_scene, backdrop (S, S, 3) uint8 RGB; size (2,)
+            float32, width and height in original pixels; name "<clip>/<frame>".
+        """
+        clip = int(self._ends.searchsorted(index, side="right"))
+        name, frames = self.clips[clip]
+        t = index - int(self._ends[clip]) + len(frames)
+        limit = min(NEAR_GAP, self.max_gap) if rng.random() < NEAR_SHARE else self.max_gap
+        source_t = np.clip(t + rng.choice((-1, 1)) * rng.integers(1, limit + 1), 0, len(frames) - 1)
+        scene = self._background(clip)
+        return {
+            "target": self.frame_dataset.image(frames[t]),
+            "source": self.frame_dataset.image(frames[source_t]),
+            "scene": scene,
+            "source_scene": scene,
+            "backdrop": self._background(int(rng.integers(len(self.clips)))),
+            "size": self.frame_dataset.size(frames[t]),
+            "name": f"{name}/{t:06d}",
+        }
+
+    def _background(self, clip: int) -> Array:
+        if self._backgrounds is not None:
+            return np.asarray(self._backgrounds[clip])
+        frames = self.clips[clip][1]
+        images = [self.frame_dataset.image(i) for i in frames[:: max(len(frames) // 5, 1)]]
+        return np.asarray(np.median(images, axis=0).astype(np.uint8))
+
+    def prepare(self, cache: RunCache) -> None:
+        """Estimate the backgrounds before the first step, or read those that the run has stored."""
+        # lazy: these import torch
+        from components.data.landmark_cache import load_states, save_states
+        from components.steps.clean_backgrounds import estimate_backgrounds
+        from components.visualization.images import write_png
+
+        firsts = np.stack([self.frame_dataset.image(frames[0]) for _, frames in self.clips])
+        key = hashlib.sha256(f"{cache.source} {self._ends}".encode() + firsts.tobytes()).hexdigest()
+        file = cache.folder / "backgrounds.safetensors"
+        self._backgrounds = load_states(file, key)
+        if self._backgrounds is None:
+            try:
+                self._backgrounds = estimate_backgrounds(
+                    self.frame_dataset, self.encoder, cache.say
+                )
+            except ValueError as error:
+                raise ConfigError(
+                    f"data.train: {error}. Use clips with some background around the subject."
+                ) from error
+            save_states(file, self._backgrounds, key)
+            shown = np.unique(np.linspace(0, len(self.clips) - 1, NUM_PREVIEWS).astype(int))
+            middles = [self.clips[i][1][len(self.clips[i][1]) // 2] for i in shown]
+            rows = [self.frame_dataset.image(i) for i in middles], self._backgrounds[shown]
+            write_png(cache.folder / PREVIEW_FILE, np.vstack([np.hstack(list(r)) for r in rows]))
+            cache.say(f"check that {cache.folder / PREVIEW_FILE} shows nobody in its lower row", 1)

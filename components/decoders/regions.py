@@ -1,0 +1,120 @@
+"""A decoder that draws the subject and its mask from the ellipses of its regions, at any size."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import torch
+from torch import Tensor, nn
+
+from components.layers.networks.light_unet import LightUNet
+from components.ops.freedom import freedom
+from components.ops.grid import at_least_float32, plane
+from components.ops.image.rescale import enlarge, shrink
+from components.ops.warp import warp, warp_at_own_size
+from registry.contract import Motion, need
+from registry.roles import DECODERS
+
+if TYPE_CHECKING:
+    from registry.testing.example_inputs import Example
+
+SHIFT_SCALE = 0.05  # of its corrections to the motions, in an image that is 2 wide
+FLOW_GAIN = 16.0  # brings the motions that the network sees to about 1
+MIN_DENSITY = 0.005  # where the drawn landmarks add up to less, the mask fades to 0
+
+
+@DECODERS.register_module("decoders/regions")
+class Regions(nn.Module):
+    """Choose, for each pixel, between two warped copies of the source and a painted colour.
+
+    A small U-Net sees the drawn landmarks and both copies. It corrects the motions, weighs the
+    three candidates, and draws the mask. Paint fills what the source does not show, such as the
+    half of a person that has not entered yet. It is as coarse as the maps; the copies are sharp.
+
+    Args:
+        num_landmarks: K.
+        width: channels of the finest level.
+        levels: downsampling steps; the side of the maps is a multiple of 2^levels.
+        opacity: return the mask as a fourth channel, for a compositor. If False, the result is
+            laid over the source, so the decoder must also paint over the subject's old place.
+
+    Shapes:
+        source (B, 3, H, W) of any size, Motion of ``motions/regions`` -> (B, 4 or 3, H, W)
+    Range:
+        about [0, 1]
+    Source: factorized sec 3
+    Differs: one network gives foreground and mask, and it moves pixels instead of decoding vectors
+    """
+
+    any_size = True
+
+    def __init__(
+        self, *, num_landmarks: int, width: int = 16, levels: int = 3, opacity: bool = True
+    ) -> None:
+        super().__init__()
+        self.out_channels = 4 if opacity else 3
+        self.net = LightUNet(inputs=num_landmarks + 19, width=width, outputs=10, levels=levels)
+        with torch.no_grad():
+            self.net.head.weight.mul_(0.1)
+
+    def forward(self, source: Tensor, motion: Motion) -> Tensor:
+        return self.decode(source, motion)
+
+    def encode(self, source: Tensor) -> Tensor:
+        """Return the source itself."""
+        return source
+
+    def decode(self, features: Tensor, motion: Motion) -> Tensor:
+        """Return the image, at the size of the source.
+
+        Shapes:
+            (B, 3, H, W), Motion -> (B, 4 or 3, H, W)
+        """
+        source, grids, drawn = features, need(motion, "grids"), need(motion, "drawn")
+        masks, colours = (
+            need(motion, f"extra.{k}", "motions/regions") for k in ("masks", "colours")
+        )
+        size, density = drawn.shape[-1], drawn.sum(dim=1, keepdim=True)
+        small = shrink(source, size)
+        copies = [warp(small, grid, padding="border") for grid in grids.detach().unbind(dim=1)]
+        flows = (grids.detach() - plane(size, size, like=grids)).movedim(-1, 2)
+        inputs = (
+            2 * drawn,
+            density,
+            2 * torch.cat((*copies, small, colours), dim=1) - 1,
+            masks,
+            (FLOW_GAIN * (flows[:, 0] - flows[:, 1])).clamp(-2, 2),
+            (FLOW_GAIN * flows[:, 1].norm(dim=1, keepdim=True)).tanh(),
+        )
+        maps = self.net(torch.cat(inputs, dim=1).contiguous(memory_format=torch.channels_last))[0]
+        shifts, choice, paint = at_least_float32(maps).contiguous().split((4, 3, 3), dim=1)
+
+        shifts = SHIFT_SCALE * freedom(flows * density.detach()[:, None].clamp(max=1)) * shifts
+        mode: Any = "bilinear" if self.training else "bicubic"  # which is sharper, but slower
+        by_region, by_body = (
+            warp_at_own_size(source, grid + shift.movedim(1, -1), mode)
+            for grid, shift in zip(grids.unbind(dim=1), shifts.split(2, dim=1))
+        )
+        # before training, the mask is the union of the ellipses
+        logits = torch.cat((3 * choice[:, :1] + 4 * (density - 0.6), 2 * choice[:, 1:]), dim=1)
+        mask, body_share, paint_share = enlarge(logits, source.shape[-2:]).sigmoid().split(1, dim=1)
+        painted = enlarge(colours + 0.3 * paint, source.shape[-2:])
+        image = torch.lerp(torch.lerp(by_region, by_body, body_share), painted, paint_share)
+        if self.out_channels == 3:
+            return torch.lerp(source.to(image), image, mask)
+        is_near = enlarge((density.detach() / MIN_DENSITY).clamp(max=1), source.shape[-2:])
+        return torch.cat((image, mask * is_near), dim=1)
+
+    def deform(self, source: Tensor, motion: Motion) -> Tensor:
+        """Return an image or a map, warped by the motion of the regions.
+
+        Shapes:
+            (B, C, i, j), Motion -> (B, C, i, j)
+        """
+        return warp_at_own_size(source, motion.grid)
+
+    def example(self, make: Example) -> tuple[Any, ...]:
+        grids = 0.9 * make.uniform(2, 16, 16, 2, low=-1)
+        extra = {"masks": make.uniform(3, 16, 16), "colours": make.uniform(3, 16, 16)}
+        drawn = make.uniform(make.landmarks, 16, 16)
+        return make.image(), Motion(grid=grids[:, 0], grids=grids, drawn=drawn, extra=extra)

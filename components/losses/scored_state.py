@@ -1,0 +1,62 @@
+"""Distance of predicted landmarks from those true ones that are present."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from torch import Tensor, nn
+
+from components.ops.grid import at_least_float32
+from components.ops.regions import weighted_median
+from registry.contract import Batch, Outputs, need
+from registry.roles import LOSSES
+
+if TYPE_CHECKING:
+    from registry.testing.example_inputs import Example
+
+SCORE_WEIGHT = 0.05
+
+
+@LOSSES.register_module("losses/scored_state")
+class ScoredState(nn.Module):
+    """Absolute error of ``scored`` states, weighted by the square of the true score.
+
+    Nothing is asked of a landmark that has left the image, so a predictor learns to carry on.
+
+    Args:
+        steps: the last so many steps count; those of ``pipelines/forecast``.
+        pose: weight of the error of the ellipses and of the points relative to the body. Without
+            it, the uncertain place of a walker would hide the motion of the legs.
+
+    Shapes:
+        outputs.states, outputs.true_states (B, T, K, 6) -> scalar
+    Source: none
+    """
+
+    reads = ("states", "true_states")
+
+    def __init__(self, *, steps: int = 20, pose: float = 2.0) -> None:
+        super().__init__()
+        self.steps, self.pose = steps, pose
+
+    def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
+        predicted, target = (
+            at_least_float32(need(outputs, name, "pipelines/forecast")[:, -self.steps :])
+            for name in self.reads
+        )
+        # a subject that appears only after the context cannot be predicted
+        is_expected = predicted[..., 5:].detach().amax(dim=(1, 2), keepdim=True) > 0.1
+        weights = target[..., 5:].square() * is_expected
+        points, factor, score = (predicted - target).split((2, 3, 1), dim=-1)
+        errors = (
+            (points, 1.0),
+            (points - weighted_median(points, weights), self.pose),
+            (factor, self.pose),
+            (score, SCORE_WEIGHT),
+        )
+        terms = [weight * (weights * error.abs()).sum() for error, weight in errors]
+        return sum(terms[1:], terms[0]) / (weights.sum() + 1e-3)
+
+    def example(self, make: Example) -> tuple[Any, ...]:
+        states = [make.uniform(3, make.landmarks, 6) for _ in self.reads]
+        return Outputs(states=states[0], true_states=states[1]), make.batch()

@@ -1,0 +1,117 @@
+"""An LSTM that continues the landmarks' motion, wherever the subject is and however large."""
+
+from __future__ import annotations
+
+import torch
+from torch import Tensor, nn
+from torch.nn import functional as F
+
+from components.layers import recurrent
+from components.ops.backend.transfer import constant
+from components.ops.grid import at_least_float32
+from components.ops.landmark_states import StateType
+from components.ops.regions import weighted_mean, weighted_median
+from registry.roles import PREDICTORS
+
+# Lengths are in units of the subject's size: the root mean square distance from its centre.
+USUAL_SIZE = 0.4  # in an image that is 2 wide; assumed if nobody is seen
+USUAL_SHAPE = (0.08, 0.0, 0.15, 0.8)  # Cholesky factor and score of a landmark that is not seen
+BORDER = 0.05  # of the image; a landmark this close to a side may be cut by it
+RESTLESS = 0.15  # a landmark that has moved this far in the context is free to move on
+TRAVELLING = 0.02  # per frame; a slower body is held in its place
+
+
+@PREDICTORS.register_module("predictors/relative_lstm")
+class RelativeLstm(nn.Module):
+    """Read poses and velocities relative to the body, then predict its path and the poses along it.
+
+    One LSTM reads the context, and a second unrolls the future without feedback, so errors do not
+    add up. What has not moved in the context stays nearly where it is. Landmarks that are absent,
+    as when the subject enters from the left or right, are filled in.
+
+    Args:
+        num_landmarks: K.
+        width: channels of both LSTMs.
+        horizon: steps that are predicted at once, as in training. For more, it reads its own
+            predictions.
+        dropout: probability of dropping a channel before and after the LSTMs.
+
+    Shapes:
+        ``scored`` states (B, T, K, 6), steps -> (B, T - 1 + steps, K, 6), for the times 2 ... T +
+        steps. Only the last ``steps`` are predictions; the others repeat the state before them.
+    Source: factorized sec D
+    Differs: the paper's LSTM reads absolute positions, and feeds each prediction back
+    """
+
+    state: StateType = "scored"
+
+    def __init__(
+        self, *, num_landmarks: int, width: int = 160, horizon: int = 20, dropout: float = 0.1
+    ) -> None:
+        super().__init__()
+        if horizon < 1:
+            raise ValueError(f"horizon={horizon} must be at least 1.")
+        self.horizon, self.dropout = horizon, nn.Dropout(dropout)
+        self.embed = nn.Linear(9 * num_landmarks + 4, width)
+        self.reader = recurrent.LSTM(width, width, batch_first=True)
+        self.writer = recurrent.LSTM(width, width, batch_first=True)
+        self.head = nn.Linear(width, 7 * num_landmarks + 4)
+        with torch.no_grad():
+            self.head.weight.mul_(0.1)
+            self.head.bias.zero_()
+
+    def forward(self, states: Tensor, steps: int) -> Tensor:
+        context = at_least_float32(states)
+        results, shift = [context[:, :-1]], torch.zeros_like(context[:, :1, :1])
+        for done in range(0, steps, self.horizon):
+            if done:  # its own predictions are whole, so no side of the image may seem to cut them
+                middle = F.pad(context[:, -1:, :, :2].mean(dim=2, keepdim=True), (0, 4))
+                context, shift = context - middle, shift + middle
+            with torch.autocast(states.device.type, enabled=False):
+                future = self._predict(context, min(self.horizon, steps - done))
+            results.append(future + shift)
+            context = torch.cat((context, future), dim=1)[:, -states.shape[1] :]
+        return torch.cat(results, dim=1)
+
+    def _predict(self, states: Tensor, steps: int) -> Tensor:
+        xy, factor, score = states.split((2, 3, 1), dim=-1)
+        seen = (4 * score).clamp(0, 1)
+        centre = weighted_mean(xy, seen.square())
+        spread = torch.cat((xy - centre, factor), dim=-1).square().sum(dim=-1, keepdim=True)
+        totals = [(seen.square() * x).sum(dim=(1, 2), keepdim=True) for x in (spread, 1)]
+        size = ((totals[0] + 0.05 * USUAL_SIZE**2) / (totals[1] + 0.05)).sqrt()
+        pose, factor, origin = (xy - centre) / size, factor / size, centre[:, -1:]
+
+        tracked = seen * F.pad(seen[:, :-1], (0, 0, 0, 0, 1, 0))
+        velocity = tracked * torch.diff(xy, dim=1, prepend=xy[:, :1]) / size
+        body_velocity = weighted_median(velocity, tracked)
+        x = xy[..., :1]
+        cut = seen * x.sign() * ((x.abs() - 1) / BORDER).clamp(-30, 0).exp()
+        parts = (seen * pose * constant([3.0, 1.0], pose), 5 * seen * factor, seen, cut)
+        parts += (15 * (velocity - tracked * body_velocity),)  # type: ignore[assignment]
+        body = (10 * body_velocity, seen.mean(dim=2, keepdim=True) * (centre - origin) / size)
+        inputs = torch.cat([torch.cat(each, dim=-1).flatten(2) for each in (parts, body)], dim=-1)
+        summary, memory = self.reader(self.dropout(F.gelu(self.embed(inputs))))
+        hidden = self.writer(summary[:, -1:].expand(-1, steps, -1).contiguous(), memory)[0]
+        outputs = self.head(self.dropout(hidden))[:, :, None]
+
+        # the path continues the speed of the landmarks that no side cuts
+        whole = (tracked * (1 - cut.abs()).square()).transpose(1, 2)
+        speeds = weighted_mean(velocity.transpose(1, 2), whole)[:, None, :, 0]
+        speed = weighted_median(speeds, whole.sum(dim=2)[:, None])
+        missing = 1 - seen.mean(dim=2, keepdim=True)
+        travels = (speed.norm(dim=-1, keepdim=True) / TRAVELLING + 2 * missing[:, -1:]).tanh()
+        path = (travels * (0.1 * outputs[..., :2] + speed * (1 + outputs[..., 2:4]))).cumsum(dim=1)
+
+        moved = (seen * (xy - xy[:, -1:]).norm(dim=-1, keepdim=True)).amax(dim=1, keepdim=True)
+        entering = missing[:, :1] * cut[:, -1:].abs().amax(dim=2, keepdim=True)
+        is_new = 1 - seen[:, -2:][:, :1]
+        free = (moved / size / RESTLESS + is_new + 3 * entering).tanh()
+        changes, forget = outputs[:, :, 0, 4:].unflatten(-1, (-1, 7)).split((6, 1), dim=-1)
+        keep = seen[:, -1:] * (1 - free * (3 * forget - 1).sigmoid())
+        usual = constant([0.0, 0.0, *USUAL_SHAPE], pose)
+        future = usual + keep * (torch.cat((pose, factor, score), dim=-1)[:, -1:] - usual)
+        future = future + free * changes * constant([0.3, 0.3, 0.1, 0.1, 0.1, 0.2], pose)
+        pose, factor, score = future.split((2, 3, 1), dim=-1)
+        is_there = seen[:, -1:].amax(dim=2, keepdim=True)
+        return torch.cat((origin + size * (path + pose), size * factor, is_there * score), dim=-1)

@@ -1,0 +1,40 @@
+"""The outline of the subject, as one map."""
+
+from __future__ import annotations
+
+from torch import Tensor, nn
+
+from components.ops.gaussians import circular, draw_gaussians
+from components.ops.regions import FOREGROUND
+from registry.contract import Landmarks
+from registry.roles import RASTERIZERS
+
+
+@RASTERIZERS.register_module("rasterizers/silhouette")
+class Silhouette(nn.Module):
+    """Return the mask that ``bottlenecks/regions`` has found, or else the union of the Gaussians.
+
+    Args:
+        map_size: side of the map in which the Gaussians are drawn.
+        variance: variance of landmarks without a covariance, in every direction.
+
+    Shapes:
+        Landmarks -> (B, 1, h, w)
+    Range:
+        [0, 1]
+    Source: none
+    """
+
+    def __init__(self, *, map_size: int = 64, variance: float = 0.01) -> None:
+        super().__init__()
+        self.map_size, self.variance = map_size, variance
+
+    def forward(self, landmarks: Landmarks) -> Tensor:
+        if FOREGROUND in landmarks.extra:
+            return landmarks.extra[FOREGROUND]
+        xy, size = landmarks.xy, self.map_size
+        cov = circular(xy, self.variance) if landmarks.cov is None else landmarks.cov
+        drawn = draw_gaussians(xy, 4 * cov, size, size, "exponential")
+        if landmarks.score is not None:
+            drawn = drawn * landmarks.score[..., None, None]
+        return drawn.sum(dim=1, keepdim=True).clamp(max=1)

@@ -1,0 +1,142 @@
+"""Cut the subject out of a pair of frames, and vary its place, size, colours and background."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import torch
+from torch import Tensor
+
+from components.ops.grid import axis
+from components.ops.image.foreground_mask import subject_mask
+from components.ops.image.rescale import enlarge
+from components.ops.per_item_random import ItemRandom
+from components.ops.regions import silhouette_coordinates
+from components.ops.warp import warp
+from registry.contract import Batch, need
+from registry.roles import TRANSFORMS
+
+MAX_SHIFT = (0.5, 0.15)  # sideways and upwards, in an image that is 2 wide
+STRETCH = 0.15  # largest logarithm of the change of the aspect ratio
+LEAVE = (0.3, 0.1)  # probability that a pasted source, and a pasted target, is cut by a side
+MIN_BORDER_PIXELS = 3  # of a subject that the left or right side of its frame cuts
+
+
+@TRANSFORMS.register_module("transforms/cut_and_paste")
+class CutAndPaste:
+    """Find the subject by background subtraction, and move both frames by the same random map.
+
+    A pasted subject also gets other colours and the background of another clip, and may be pushed
+    half out of the image. Thus a few individuals in a few scenes stand for many.
+
+    Args:
+        paste: probability that the subject is pasted onto another background.
+        scale: largest logarithm of the change of size.
+        flip: mirror half of the pairs.
+        tint: largest relative change of each colour channel, in a third of the pasted layers.
+
+    Shapes:
+        Batch of ``datasets/backgrounds``, seeds (B,) -> Batch with ``extra.cutouts``
+        (B, 2, 4, H, W). For source and target, that holds the mask, the mask again if the whole
+        subject is known and else 0, and the x and y of ``silhouette_coordinates``.
+    Source: none
+    """
+
+    fills = ("cutouts",)
+
+    def __init__(
+        self, *, paste: float = 0.6, scale: float = 0.25, flip: bool = True, tint: float = 0.25
+    ) -> None:
+        self.paste, self.scale, self.flip, self.tint = paste, scale, flip, tint
+
+    def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
+        provider = "datasets/backgrounds (data.train)"
+        images = torch.cat((need(batch, "source"), need(batch, "target"))).contiguous()
+        scenes = torch.cat([need(batch, name, provider) for name in ("source_scene", "scene")])
+        random = ItemRandom(seeds, 41, images.device)
+        is_pasted = _twice(random.uniform(0, 1) < self.paste)
+        mask = subject_mask(images, scenes.contiguous())
+        is_whole = mask[..., :1].sum(dim=(1, 2, 3)) + mask[..., -1:].sum(dim=(1, 2, 3))
+        is_whole = is_whole < MIN_BORDER_PIXELS
+        grid, is_mirrored = self._draw_grid(random, mask, is_whole, is_pasted)
+        layers = torch.cat((images, mask, silhouette_coordinates(mask)), dim=1)
+        images, mask, x, y = warp(layers, grid, padding="border").split((3, 1, 1, 1), dim=1)
+        x = torch.where(is_mirrored, 1 - x, x)
+
+        backdrop = batch.extra.get("backdrop")
+        backdrop = need(batch, "scene") if backdrop is None else backdrop.movedim(-1, 1) / 255
+        backdrop = _twice(self._vary_backdrop(random, backdrop.to(images)))
+        pasted = torch.lerp(backdrop, self._recolour(random, images, y), mask)
+        images = torch.where(is_pasted[:, None, None, None], pasted, images)
+        gain, offset = (
+            random.uniform(-0.3, 0.4, 1, 1, 1).exp(),
+            random.uniform(-0.08, 0.08, 1, 1, 1),
+        )
+        source, target = (images * _twice(gain) + _twice(offset)).clamp(0, 1).chunk(2)
+        cutouts = torch.cat((mask, mask * is_whole[:, None, None, None], x, y), dim=1)
+        extra = {**batch.extra, "cutouts": torch.stack(cutouts.chunk(2), dim=1)}
+        return replace(
+            batch, source=source, driving=target, target=target, scene=None, source_scene=None,
+            extra=extra,
+        )  # fmt: skip
+
+    def _draw_grid(
+        self, random: ItemRandom, mask: Tensor, is_whole: Tensor, is_pasted: Tensor
+    ) -> tuple[Tensor, Tensor]:
+        """Return the sampling grids (2 B, H, W, 2), and which are mirrored (2 B, 1, 1, 1)."""
+        x, y = axis(mask.shape[-1], like=mask), axis(mask.shape[-2], like=mask)[:, None]
+        centre = (mask * x).sum(dim=(1, 2, 3)) / (mask.sum(dim=(1, 2, 3)) + 1e-6)
+        height = _twice(random.uniform(-0.8 * self.scale, 1.2 * self.scale).exp())
+        width = height * _twice(random.uniform(-STRETCH, STRETCH).exp())
+        direction = _twice(torch.where(random.uniform(0, 1) < 0.5 * self.flip, -1.0, 1.0))
+        left, top = (_twice(random.uniform(-limit, limit)) for limit in MAX_SHIFT)
+
+        # a subject that its frame has cut must stay at the border, or the cut would show
+        side = _twice((centre * ~is_whole).unflatten(0, (2, -1)).sum(dim=0).sign())
+        width = torch.where(side != 0, width.clamp(max=1), width)
+        left = torch.where(side != 0, side * (1 - width), left)
+        leaves = torch.cat([random.uniform(0, 1) < chance for chance in LEAVE])
+        place = torch.cat(
+            [random.uniform(-1, 1).sign() * random.uniform(0.85, 1.15) for _ in LEAVE]
+        )
+        left = torch.where(leaves & is_pasted & is_whole, centre - width * place, left)
+        return _grid(x, y, direction * width, height, left, top), direction[:, None, None, None] < 0
+
+    def _vary_backdrop(self, random: ItemRandom, backdrop: Tensor) -> Tensor:
+        """Return backgrounds (B, 3, H, W) that are moved, shaded and tinted."""
+        height, width = backdrop.shape[-2:]
+        x, y = axis(width, like=backdrop), axis(height, like=backdrop)[:, None]
+        size, direction = random.uniform(-0.35, 0.15).exp(), random.uniform(-1, 1).sign()
+        left, top = random.uniform(-0.4, 0.4), random.uniform(-0.4, 0.4)
+        moved = warp(backdrop, _grid(x, y, direction * size, size, left, top), "reflection")
+        shade = random.normal(1, 3, 3) * random.uniform(0, 0.08, 1, 1, 1)
+        shade = shade + random.uniform(-0.12, 0.12, 1, 1, 1)
+        return (moved + enlarge(shade, (height, width))) * self._draw_tint(random)
+
+    def _recolour(self, random: ItemRandom, images: Tensor, y: Tensor) -> Tensor:
+        """Change the subject's contrast, and lighten its upper and lower part independently."""
+        gain = random.uniform(-0.4, 0.4, 1, 1, 1).exp() * self._draw_tint(random)
+        upper, lower = (
+            _twice(
+                random.uniform(-1.2, 0.7, 1, 1, 1).clamp(min=0).square() * self._draw_tint(random)
+            )
+            for _ in range(2)
+        )
+        is_lower = (30 * (y - _twice(random.uniform(0.1, 0.8, 1, 1, 1)))).sigmoid()
+        return (images * _twice(gain) + torch.lerp(upper.to(y), lower.to(y), is_lower)).clamp(0, 1)
+
+    def _draw_tint(self, random: ItemRandom) -> Tensor:
+        is_tinted = random.uniform(0, 1, 1, 1, 1) < 1 / 3
+        return 1 + is_tinted * random.uniform(-self.tint, self.tint, 3, 1, 1)
+
+
+def _twice(values: Tensor) -> Tensor:
+    """Return the values of the pairs for their sources, and again for their targets."""
+    return torch.cat((values, values))
+
+
+def _grid(x: Tensor, y: Tensor, width: Tensor, height: Tensor, left: Tensor, top: Tensor) -> Tensor:
+    """Return the grids (B, H, W, 2) of x (W,) and y (H, 1), scaled and shifted by numbers (B,)."""
+    across = x * width[:, None, None] + left[:, None, None]
+    down = y * height[:, None, None] + top[:, None, None]
+    return torch.stack(torch.broadcast_tensors(across, down), dim=-1)
