@@ -24,8 +24,11 @@ model = dict(
     type="pipelines/motion_transfer",
     working_size=image_size,
     joint=True,
-    encoder=dict(type="encoders/light_unet", num_landmarks=num_landmarks, width=width, levels=4),
-    bottleneck=dict(type="bottlenecks/regions"),
+    # the last map is the shadow's
+    encoder=dict(
+        type="encoders/light_unet", num_landmarks=num_landmarks + 1, width=width, levels=4
+    ),
+    bottleneck=dict(type="bottlenecks/regions", shadow=True),
     motion=dict(type="motions/regions"),
     decoder=dict(type="decoders/regions", num_landmarks=num_landmarks, width=width),
     rasterizer=dict(type="rasterizers/silhouette"),
@@ -44,16 +47,16 @@ data = dict(
     ),
     test=dict(type="datasets/frames", root="data/other_video", image_size=image_size, pair="first"),
     optional=("test",),
-    transforms=[dict(type="transforms/cut_and_paste")],
+    transforms=[dict(type="transforms/cut_and_paste", shadow=0.3)],
 )
 train = dict(
-    iterations=2800,
+    iterations=2600,
     batch_size=8,
     lr=2e-3,
     muon=3.0,
     betas=(0.9, 0.99),
     clip=1.0,
-    lr_factors=((0, 0.05), (20, 1.0), (1100, 1.0), (2800, 0.02)),
+    lr_factors=((0, 0.05), (20, 1.0), (1040, 1.0), (2600, 0.02)),
     panels_every=500,
     checkpoint_every=500,
 )

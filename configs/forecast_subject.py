@@ -10,7 +10,8 @@ Hardware: one CPU core for 30 minutes, with the image model.
 Text differs: see factorized_subject.py. The LSTM sees poses and velocities relative to the body,
 and predicts 20 frames at once; it learns from mirrored, scaled, shifted and retimed landmarks. The
 background comes from all 10 frames.
-Without the factorization, add model.context_background=False to the options that are given there.
+Without the factorization: --cfg-options model.context_background=False
+model.image_pipeline.compositor=None model.image_pipeline.decoder.opacity=False
 """
 
 image_size = 128
@@ -26,9 +27,9 @@ model = dict(
         working_size=image_size,
         joint=True,
         encoder=dict(
-            type="encoders/light_unet", num_landmarks=num_landmarks, width=width, levels=4
+            type="encoders/light_unet", num_landmarks=num_landmarks + 1, width=width, levels=4
         ),
-        bottleneck=dict(type="bottlenecks/regions"),
+        bottleneck=dict(type="bottlenecks/regions", shadow=True),
         motion=dict(type="motions/regions"),
         decoder=dict(type="decoders/regions", num_landmarks=num_landmarks, width=width),
         rasterizer=dict(type="rasterizers/silhouette"),

@@ -9,7 +9,7 @@ from torch import Tensor, nn
 
 from components.ops.gaussians import MAX_EXPONENT, circular, moments
 from components.ops.grid import at_least_float32
-from components.ops.regions import FOREGROUND, FOREGROUND_LOGIT, LOG_SHARES
+from components.ops.regions import FOREGROUND, FOREGROUND_LOGIT, LOG_SHARES, SHADOW_LOGIT
 from registry.contract import Landmarks
 from registry.roles import BOTTLENECKS
 
@@ -27,6 +27,10 @@ class Regions(nn.Module):
     entered. Its score is then near 0. Otherwise the score rises with the share of the ellipse that
     the region fills, to about 0.9.
 
+    Args:
+        shadow: the encoder has one map more, which marks the subject's shadow. That belongs to no
+            landmark, but moves with the body.
+
     Shapes:
         maps (B, K, h, w) of logits -> Landmarks with xy, cov, score and prob (B, K, h, w), and in
         ``extra`` the subject's mask ``foreground`` (B, 1, h, w)
@@ -36,8 +40,14 @@ class Regions(nn.Module):
 
     fills = ("cov", "prob", "score")
 
+    def __init__(self, *, shadow: bool = False) -> None:
+        super().__init__()
+        self.shadow = shadow
+
     def forward(self, maps: Tensor) -> Landmarks:
-        maps = at_least_float32(maps).contiguous()
+        maps, extra = at_least_float32(maps).contiguous(), {}
+        if self.shadow:
+            maps, extra[SHADOW_LOGIT] = maps[:, :-1], maps[:, -1:] + 2 * FIRST_LOGIT
         total = maps.logsumexp(dim=1, keepdim=True)
         log_shares = (maps - total).clamp(min=-MAX_EXPONENT / 2)
         logit = total + (FIRST_LOGIT - math.log(maps.shape[1]))
@@ -51,5 +61,5 @@ class Regions(nn.Module):
         determinant = cov[..., 0, 0] * cov[..., 1, 1] - cov[..., 0, 1].square()
         ellipse_area = 4 * math.pi * determinant.clamp(min=1e-10).sqrt()
         score = torch.tanh(1.5 * pixels * pixel_area / ellipse_area).clamp(min=MIN_SCORE)
-        extra = {FOREGROUND: foreground, FOREGROUND_LOGIT: logit, LOG_SHARES: log_shares}
+        extra |= {FOREGROUND: foreground, FOREGROUND_LOGIT: logit, LOG_SHARES: log_shares}
         return Landmarks(xy=xy, cov=cov, score=score, prob=prob, extra=extra)

@@ -100,10 +100,16 @@ class Regions(nn.Module):
         mask, body_share, paint_share = enlarge(logits, source.shape[-2:]).sigmoid().split(1, dim=1)
         painted = enlarge(colours + 0.3 * paint, source.shape[-2:])
         image = torch.lerp(torch.lerp(by_region, by_body, body_share), painted, paint_share)
+        if self.out_channels == 4:
+            mask = mask * enlarge((density.detach() / MIN_DENSITY).clamp(max=1), source.shape[-2:])
+        if (shadow := motion.extra.get("shadow")) is not None:
+            below = (1 - mask) * enlarge(shadow, source.shape[-2:])
+            mask = mask + below
+            moved = warp_at_own_size(source, grids[:, 1].detach(), mode)
+            image = torch.lerp(image, moved, below / (mask + 1e-6))
         if self.out_channels == 3:
             return torch.lerp(source.to(image), image, mask)
-        is_near = enlarge((density.detach() / MIN_DENSITY).clamp(max=1), source.shape[-2:])
-        return torch.cat((image, mask * is_near), dim=1)
+        return torch.cat((image, mask), dim=1)
 
     def deform(self, source: Tensor, motion: Motion) -> Tensor:
         """Return an image or a map, warped by the motion of the regions.

@@ -12,7 +12,7 @@ from torch.nn import functional as F
 from components.layers.warmup import Warmup
 from components.ops.grid import at_least_float32
 from components.ops.image.rescale import shrink
-from components.ops.regions import FOREGROUND_LOGIT, LOG_SHARES, grid_cells
+from components.ops.regions import FOREGROUND_LOGIT, LOG_SHARES, SHADOW_LOGIT, grid_cells
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
 
@@ -33,7 +33,7 @@ class Regions(nn.Module):
 
     Args:
         columns: columns of that grid; the number of landmarks is a multiple of it.
-        segmentation: weight of the cross-entropy of the encoder's mask, in both images.
+        segmentation: weight of the cross-entropy of the encoder's masks, in both images.
         cover: weight of the error of the mask that the decoder draws, if there is one.
         compactness: weight of the mean log-area of the ellipses, less the entropy of their sizes.
         layout: first weight of the cross-entropy between regions and cells.
@@ -74,12 +74,15 @@ class Regions(nn.Module):
                 f"losses/regions: {log_shares.shape[1]} landmarks do not fill columns="
                 f"{self.columns}. Make num_landmarks a multiple of it."
             )
-        cutouts = need(batch, "extra.cutouts", "transforms/cut_and_paste")
+        cutouts = need(batch, "extra.cutouts", "transforms/cut_and_paste").detach()
         small = shrink(torch.cat(cutouts.unbind(dim=1)), logit.shape[-1])
-        mask, is_placed, coordinates = small.split((1, 1, 2), dim=1)
+        mask, is_placed, coordinates, shadow = small.split((1, 1, 2, 1), dim=1)
 
         weight = 1 + (MISS_WEIGHT - 1) * mask
         total = self.segmentation * F.binary_cross_entropy_with_logits(logit, mask, weight)
+        if SHADOW_LOGIT in poses[0].extra:
+            logit = torch.cat([pose.extra[SHADOW_LOGIT] for pose in poses])
+            total = total + self.segmentation * F.binary_cross_entropy_with_logits(logit, shadow)
         cells = grid_cells(coordinates, rows, self.columns)
         disorder = -((cells * log_shares).sum(dim=1, keepdim=True) * is_placed).sum()
         layout = self.layout * (1 - self.fading()).clamp(min=FINAL_LAYOUT)
@@ -102,4 +105,4 @@ class Regions(nn.Module):
             return replace(make.points(), extra=extra)
 
         outputs = Outputs(landmarks=make_pose(), source_landmarks=make_pose())
-        return outputs, Batch(extra={"cutouts": make.uniform(2, 4, 16, 16)})
+        return outputs, Batch(extra={"cutouts": make.uniform(2, 5, 16, 16)})

@@ -11,8 +11,9 @@ from torch import Tensor, nn
 from components.ops.affine import inverse, product
 from components.ops.gaussians import circular, mahalanobis
 from components.ops.grid import at_least_float32, plane
+from components.ops.image.foreground_mask import dilate
 from components.ops.image.rescale import shrink
-from components.ops.regions import FOREGROUND, weighted_mean, weighted_median
+from components.ops.regions import FOREGROUND, find_shadow, weighted_mean, weighted_median
 from components.ops.warp import warp
 from registry.contract import Landmarks, Motion, need
 from registry.roles import MOTIONS
@@ -36,8 +37,9 @@ class Regions(nn.Module):
     Shapes:
         source (B, 3, H, W), Landmarks of driving, Landmarks of source from ``bottlenecks/regions``
         -> Motion with grids (B, 2, h, w, 2), drawn (B, K, h, w) and, in ``extra``, ``masks``
-        (B, 3, h, w), the source's mask under both motions and unmoved, and ``colours``
-        (B, 3, h, w), the mean colour of each region at its new place
+        (B, 3, h, w), the source's mask under both motions and unmoved, ``colours``
+        (B, 3, h, w), the mean colour of each region at its new place, and ``shadow``
+        (B, 1, h, w), the mask of the source's shadow under the translation
     Source: none; the affine maps are those of mraa sec 3
     """
 
@@ -72,11 +74,12 @@ class Regions(nn.Module):
         flow = (slope.unflatten(1, (2, 2)) * coords.movedim(-1, 0)).sum(dim=2) + offset
         grids = torch.stack((coords + flow.movedim(1, -1), coords + body[:, None]), dim=1)
         masks = warp(mask, grids.detach().flatten(1, 2)).unflatten(2, (2, size))[:, 0]
+        shadow = warp(dilate(find_shadow(origin.extra), 1), grids[:, 1].detach())
         return Motion(
             grid=grids[:, 0],
             grids=grids,
             drawn=score[..., None] * (-distance.clamp(max=15)).exp(),
-            extra={"masks": torch.cat((masks, mask), dim=1), "colours": colours},
+            extra={"masks": torch.cat((masks, mask), dim=1), "colours": colours, "shadow": shadow},
         )
 
     def example(self, make: Example) -> tuple[Any, ...]:

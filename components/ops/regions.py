@@ -5,6 +5,8 @@ Legend: B batch, K landmarks, h w size of the maps.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 import torch
 from torch import Tensor
 from torch.nn import functional as F
@@ -14,7 +16,15 @@ from components.ops.grid import axis
 # keys in the ``extra`` of Landmarks
 FOREGROUND = "foreground"  # (B, 1, h, w), the probability that a pixel shows the subject
 FOREGROUND_LOGIT = "foreground_logit"  # the same, before faint responses are removed
+SHADOW_LOGIT = "shadow_logit"  # (B, 1, h, w), of the subject's shadow; optional
 LOG_SHARES = "log_shares"  # (B, K, h, w), log-probability of each region, given the subject
+
+
+def find_shadow(extra: Mapping[str, Tensor]) -> Tensor:
+    """Return the mask (B, 1, h, w) of the shadow, from the ``extra`` of Landmarks; 0 if unknown."""
+    if SHADOW_LOGIT not in extra:
+        return torch.zeros_like(extra[FOREGROUND])
+    return (4 * extra[SHADOW_LOGIT].detach().sigmoid() - 1).clamp(0, 1)
 
 
 def silhouette_coordinates(mask: Tensor) -> Tensor:

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
+import torch
 from torch import Tensor, nn
 
 from components.ops.gaussians import circular, draw_gaussians
-from components.ops.regions import FOREGROUND
+from components.ops.regions import FOREGROUND, find_shadow
 from registry.contract import Landmarks
 from registry.roles import RASTERIZERS
 
 
 @RASTERIZERS.register_module("rasterizers/silhouette")
 class Silhouette(nn.Module):
-    """Return the mask that ``bottlenecks/regions`` has found, or else the union of the Gaussians.
+    """Return subject and shadow as ``bottlenecks/regions`` found them, or else the Gaussians.
 
     Args:
         map_size: side of the map in which the Gaussians are drawn.
@@ -31,7 +32,7 @@ class Silhouette(nn.Module):
 
     def forward(self, landmarks: Landmarks) -> Tensor:
         if FOREGROUND in landmarks.extra:
-            return landmarks.extra[FOREGROUND]
+            return torch.maximum(landmarks.extra[FOREGROUND], find_shadow(landmarks.extra))
         xy, size = landmarks.xy, self.map_size
         cov = circular(xy, self.variance) if landmarks.cov is None else landmarks.cov
         drawn = draw_gaussians(xy, 4 * cov, size, size, "exponential")

@@ -9,7 +9,7 @@ from torch import Tensor
 
 from components.ops.grid import axis
 from components.ops.image.foreground_mask import subject_mask
-from components.ops.image.rescale import enlarge
+from components.ops.image.rescale import enlarge, shrink
 from components.ops.per_item_random import ItemRandom
 from components.ops.regions import silhouette_coordinates
 from components.ops.warp import warp
@@ -19,6 +19,7 @@ from registry.roles import TRANSFORMS
 MAX_SHIFT = (0.5, 0.15)  # sideways and upwards, in an image that is 2 wide
 STRETCH = 0.15  # largest logarithm of the change of the aspect ratio
 LEAVE = (0.3, 0.1)  # probability that a pasted source, and a pasted target, is cut by a side
+MAX_BRIGHTNESS = 0.88  # the mean of an image
 MIN_BORDER_PIXELS = 3  # of a subject that the left or right side of its frame cuts
 
 
@@ -33,21 +34,30 @@ class CutAndPaste:
         paste: probability that the subject is pasted onto another background.
         scale: largest logarithm of the change of size.
         flip: mirror half of the pairs.
+        shadow: probability that the subject casts a long shadow, as under a low sun.
         tint: largest relative change of each colour channel, in a third of the pasted layers.
 
     Shapes:
         Batch of ``datasets/backgrounds``, seeds (B,) -> Batch with ``extra.cutouts``
-        (B, 2, 4, H, W). For source and target, that holds the mask, the mask again if the whole
-        subject is known and else 0, and the x and y of ``silhouette_coordinates``.
+        (B, 2, 5, H, W). For source and target, that holds the mask, the mask again if the whole
+        subject is known and else 0, the x and y of ``silhouette_coordinates``, and the mask of the
+        added shadow.
     Source: none
     """
 
     fills = ("cutouts",)
 
     def __init__(
-        self, *, paste: float = 0.6, scale: float = 0.25, flip: bool = True, tint: float = 0.25
+        self,
+        *,
+        paste: float = 0.6,
+        scale: float = 0.25,
+        flip: bool = True,
+        shadow: float = 0.0,
+        tint: float = 0.25,
     ) -> None:
         self.paste, self.scale, self.flip, self.tint = paste, scale, flip, tint
+        self.shadow = shadow
 
     def __call__(self, batch: Batch, seeds: Tensor) -> Batch:
         provider = "datasets/backgrounds (data.train)"
@@ -59,6 +69,7 @@ class CutAndPaste:
         is_whole = mask[..., :1].sum(dim=(1, 2, 3)) + mask[..., -1:].sum(dim=(1, 2, 3))
         is_whole = is_whole < MIN_BORDER_PIXELS
         grid, is_mirrored = self._draw_grid(random, mask, is_whole, is_pasted)
+        shadow = self._cast_shadow(random, mask, grid)
         layers = torch.cat((images, mask, silhouette_coordinates(mask)), dim=1)
         images, mask, x, y = warp(layers, grid, padding="border").split((3, 1, 1, 1), dim=1)
         x = torch.where(is_mirrored, 1 - x, x)
@@ -68,12 +79,14 @@ class CutAndPaste:
         backdrop = _twice(self._vary_backdrop(random, backdrop.to(images)))
         pasted = torch.lerp(backdrop, self._recolour(random, images, y), mask)
         images = torch.where(is_pasted[:, None, None, None], pasted, images)
-        gain, offset = (
-            random.uniform(-0.3, 0.4, 1, 1, 1).exp(),
-            random.uniform(-0.08, 0.08, 1, 1, 1),
-        )
+        shadow = shadow * (1 - mask)
+        images = images * (1 - shadow * _twice(random.uniform(0.25, 0.85, 1, 1, 1)))
+        offset, log_gain = random.uniform(-0.08, 0.08, 1, 1, 1), random.uniform(-0.3, 0.6, 1, 1, 1)
+        # no brighter than a camera would allow
+        limit = MAX_BRIGHTNESS / (images.chunk(2)[0].mean(dim=(1, 2, 3), keepdim=True) + 1e-3)
+        gain = torch.minimum(log_gain.exp(), limit)
         source, target = (images * _twice(gain) + _twice(offset)).clamp(0, 1).chunk(2)
-        cutouts = torch.cat((mask, mask * is_whole[:, None, None, None], x, y), dim=1)
+        cutouts = torch.cat((mask, mask * is_whole[:, None, None, None], x, y, shadow), dim=1)
         extra = {**batch.extra, "cutouts": torch.stack(cutouts.chunk(2), dim=1)}
         return replace(
             batch, source=source, driving=target, target=target, scene=None, source_scene=None,
@@ -102,15 +115,28 @@ class CutAndPaste:
         left = torch.where(leaves & is_pasted & is_whole, centre - width * place, left)
         return _grid(x, y, direction * width, height, left, top), direction[:, None, None, None] < 0
 
+    def _cast_shadow(self, random: ItemRandom, mask: Tensor, grid: Tensor) -> Tensor:
+        """Return the masks (2 B, 1, H, W) laid on the ground, where ``grid`` samples them."""
+        y = axis(mask.shape[-2], like=mask)
+        ground = torch.where(mask[:, 0].amax(dim=2) > 0.5, y, -1).amax(dim=1)[:, None, None] - 0.04
+        slant = _twice(random.uniform(-1, 1, 1, 1).sign() * random.uniform(0.4, 1.2, 1, 1))
+        rise = random.uniform(-0.1, 0.4, 1, 1)
+        height = (ground - grid[..., 1]) / _twice(rise + 0.12 * rise.sign())
+        shadow = warp(mask, torch.stack((grid[..., 0] - slant * height, ground - height), dim=-1))
+        is_cast = _twice(random.uniform(0, 1, 1, 1, 1) < self.shadow)
+        return is_cast * enlarge(shrink(shadow, shadow.shape[-1] // 2), shadow.shape[-2:])
+
     def _vary_backdrop(self, random: ItemRandom, backdrop: Tensor) -> Tensor:
-        """Return backgrounds (B, 3, H, W) that are moved, shaded and tinted."""
+        """Return backgrounds (B, 3, H, W) that are moved, roughened, shaded and tinted."""
         height, width = backdrop.shape[-2:]
         x, y = axis(width, like=backdrop), axis(height, like=backdrop)[:, None]
         size, direction = random.uniform(-0.35, 0.15).exp(), random.uniform(-1, 1).sign()
         left, top = random.uniform(-0.4, 0.4), random.uniform(-0.4, 0.4)
         moved = warp(backdrop, _grid(x, y, direction * size, size, left, top), "reflection")
         shade = random.normal(1, 3, 3) * random.uniform(0, 0.08, 1, 1, 1)
-        shade = shade + random.uniform(-0.12, 0.12, 1, 1, 1)
+        shade = shade + random.uniform(-0.2, 0.35, 1, 1, 1)
+        mean = moved.mean(dim=(2, 3), keepdim=True)
+        moved = torch.lerp(mean, moved, random.uniform(-0.3, 0.9, 1, 1, 1).exp())
         return (moved + enlarge(shade, (height, width))) * self._draw_tint(random)
 
     def _recolour(self, random: ItemRandom, images: Tensor, y: Tensor) -> Tensor:
@@ -118,7 +144,7 @@ class CutAndPaste:
         gain = random.uniform(-0.4, 0.4, 1, 1, 1).exp() * self._draw_tint(random)
         upper, lower = (
             _twice(
-                random.uniform(-1.2, 0.7, 1, 1, 1).clamp(min=0).square() * self._draw_tint(random)
+                random.uniform(-1.1, 0.85, 1, 1, 1).clamp(min=0).square() * self._draw_tint(random)
             )
             for _ in range(2)
         )

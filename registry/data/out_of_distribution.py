@@ -70,8 +70,9 @@ def image_statistics(pipeline: Any, images: Tensor) -> dict[str, Tensor]:
         "brightness": images.mean((1, 2, 3)),
         "contrast": images.std((1, 2, 3), correction=0),
         "detail": (horizontal + vertical.mean((1, 2, 3))) / 2,
-        "landmark_spread": landmarks.xy.float().var(1, correction=0).sum(-1).sqrt(),
     }
+    if landmarks.xy.shape[1]:  # a predictor of pixels has none
+        statistics["landmark_spread"] = landmarks.xy.float().var(1, correction=0).sum(-1).sqrt()
     if landmarks.score is not None:
         statistics["score"] = landmarks.score.float().mean(1)
     if outputs.render is not None:

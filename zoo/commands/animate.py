@@ -8,9 +8,10 @@ driving poses. The result keeps the image's aspect ratio and the driving
 video's timing; an .mp4 also keeps its sound.
 
 flow-portraits animates a face and needs no training. It and the models of the
-configs named *_warp move the image's own pixels, and render at its size. Only
-they take --crop and --box, and only some of them --layer. The result says in
-its metadata that it is synthetic. Animate people only with their consent.
+configs named *_warp or *_subject move the image's own pixels, and render at
+its size. Only they take --crop and --box, and only some of them --layer. The
+result says in its metadata that it is synthetic. Animate people only with
+their consent.
 """
 
 from __future__ import annotations

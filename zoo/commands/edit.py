@@ -5,8 +5,8 @@ by pixels of one image and write the result:
 
   keypoint-zoo edit factorized-puppets me.png --move 3:10,-4 --out moved.png
 
-Models of the configs named *_warp render at the image's size; only they take
---box.
+Models of the configs named *_warp or *_subject render at the image's size;
+only they take --box.
 """
 
 from __future__ import annotations

@@ -2,7 +2,8 @@
 
 The result is a grid: the poses above, the appearances on the left. For a whole
 video in another image's appearance: keypoint-zoo animate --absolute. Models of
-the configs named *_warp render each image at its size; only they take --box.
+the configs named *_warp or *_subject render each image at its size; only they
+take --box.
 """
 
 from __future__ import annotations

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from itertools import chain, islice
 from pathlib import Path
 
 import numpy as np
@@ -19,6 +20,7 @@ from zoo.rendering.display_aspect import Image
 
 PLAYBACK_FPS = 25.0  # of a video that is made from images, which have no frame rate
 QUANTIZER = 17  # of H.264; the encoder's own choice would blur teeth and eyelids
+SMALL_PIXELS, SMALL_QUANTIZER = 320 * 240, 10  # players enlarge such a video, with its artefacts
 SILENT_SUFFIXES = (".gif", ".tif", ".tiff")
 
 
@@ -73,4 +75,8 @@ def write_clip(
         if out.suffix.lower() == ".gif":
             write_gif(out, frames, fps, times=times, synthetic=True)
         else:
-            write_video(out, frames, fps, sound, times=times, quantizer=QUANTIZER, synthetic=True)
+            frames = iter(frames)
+            first = list(islice(frames, 1))
+            is_small = bool(first) and first[0][..., 0].size <= SMALL_PIXELS
+            quantizer, frames = SMALL_QUANTIZER if is_small else QUANTIZER, chain(first, frames)
+            write_video(out, frames, fps, sound, times=times, quantizer=quantizer, synthetic=True)

@@ -94,7 +94,7 @@ def test_a_region_that_the_source_lacks_follows_the_body_and_takes_its_colour():
 
 def test_the_loss_prefers_the_true_mask_with_its_cells_in_order():
     mask = scene(12, width=8)[1]
-    cutouts = torch.cat((mask, mask, silhouette_coordinates(mask)), dim=1)
+    cutouts = torch.cat((mask, mask, silhouette_coordinates(mask), 0 * mask), dim=1)
     batch = Batch(extra={"cutouts": torch.stack((cutouts, cutouts), dim=1)})
 
     def loss(*places, columns=2):
@@ -118,10 +118,24 @@ def test_a_pasted_subject_lies_under_its_mask_and_may_leave_the_image():
     for index, image in enumerate((pasted.source, pasted.target)):
         redness = image[:, 0] - image[:, 1]
         assert redness[masks[:, index] == 0].abs().max() < 1e-5
-        assert redness[masks[:, index] > 0.99].min() > 0.05
+        assert redness[masks[:, index] > 0.99].median() > 0.5
     assert 5 < (masks[:, 0, :, [0, -1]].amax(dim=(1, 2)) > 0.5).sum() < 30
     # also in a mirrored pair, the regions count from the left of the image
     assert (x.diff(dim=-1) > -1e-5).all()
+
+
+def test_a_cast_shadow_starts_at_the_feet_and_only_darkens_the_ground():
+    image, empty = scene(14)[0], torch.full((1, 3, 32, 32), GREY)
+    images = dict(source=image, target=image, scene=empty, source_scene=empty)
+    batch = Batch(**{name: value.expand(8, -1, -1, -1) for name, value in images.items()})
+    lit, shaded = (CutAndPaste(paste=0, shadow=p)(batch, torch.arange(8)) for p in (0, 1))
+    mask, shadow = (shaded.extra["cutouts"][:, 0, channel] for channel in (0, 4))
+    assert lit.extra["cutouts"][:, :, 4].max() == 0
+    assert (shaded.source < lit.source - 0.02)[:, 1][shadow > 0.3].all()
+    assert (shadow * mask.round()).max() <= 0.5
+    for own, cast in zip(mask > 0.5, shadow > 0.05):
+        feet = own.any(dim=1).nonzero().max()
+        assert (cast.any(dim=1).nonzero() - feet).abs().min() <= 2
 
 
 class Redness(nn.Module):
@@ -252,12 +266,14 @@ def test_only_landmarks_that_are_present_count_in_the_loss():
 
 
 class RedEncoder(nn.Module):
-    """Stands for a trained encoder: the upper and the lower half of what is red."""
+    """Stands for a trained encoder: two halves of what is red, and what is black."""
 
     def forward(self, images):
         is_red = nn.functional.avg_pool2d(images[:, :1] - images[:, 1:2], 2) > 0.4
         is_upper = torch.arange(16)[:, None] < 8
-        return torch.where(torch.cat((is_red & is_upper, is_red & ~is_upper), dim=1), 20.0, -20.0)
+        is_shadow = nn.functional.avg_pool2d(images[:, :1], 2) < 0.1
+        maps = torch.cat((is_red & is_upper, is_red & ~is_upper, is_shadow), dim=1)
+        return torch.where(maps, 20.0, -20.0)
 
 
 def test_a_forecast_moves_the_subject_over_the_seen_background_at_the_size_of_the_clip():
@@ -271,10 +287,12 @@ def test_a_forecast_moves_the_subject_over_the_seen_background_at_the_size_of_th
     clip = floor.repeat(8, 1, 1, 1)
     for t, frame in enumerate(clip):
         frame[:, 16:48, 6 + 12 * t : 18 + 12 * t] = torch.tensor(RED)[:, None, None]
+        frame[:, 52:60, 6 + 12 * t : 18 + 12 * t] = 0
     future = model.forecast(clip[None, :4], 3)[0]
     assert (future[2, 0] - future[2, 1])[24:40, 82:86].min() > 0.3  # where the bar is in frame 6
     assert (future[2, 0] - future[2, 1])[:, :60].max() < 0.01  # no ghost
     assert (future[2] - floor)[..., 48:54].abs().max() < 0.03  # the stripes behind the last bar
+    assert future[2, :, 54:58, 80:88].max() < 0.05  # the shadow has come along
     # the same model copies a pose
     copied = model.transfer(clip[3], clip[:1])[0]
     assert (copied[0] - copied[1])[24:40, 10:14].min() > 0.3

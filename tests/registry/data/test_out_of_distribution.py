@@ -63,6 +63,9 @@ def test_the_numbers_of_an_image_by_hand():
     assert _plain(image_statistics(Finding(), image)) == pytest.approx(expected, abs=1e-6)
     expected |= {"score": 0.4, "reconstruction_error": 0.1}
     assert _plain(image_statistics(Redrawing(), image)) == pytest.approx(expected, abs=1e-6)
+    nothing = Outputs(landmarks=Landmarks(xy=torch.zeros(1, 0, 2)))
+    of_pixels = SimpleNamespace(infers=(), predict=lambda images: nothing)
+    assert list(image_statistics(of_pixels, image)) == ["brightness", "contrast", "detail"]
     assert _plain(
         image_statistics(SimpleNamespace(image_pipeline=Redrawing()), image)
     ) == pytest.approx(expected, abs=1e-6)
