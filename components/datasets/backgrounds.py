@@ -88,6 +88,7 @@ class Backgrounds:
         from components.data.landmark_cache import load_states, save_states
         from components.steps.clean_backgrounds import estimate_backgrounds
         from components.visualization.images import write_png
+        from registry.data.loader import evenly_spaced
 
         firsts = np.stack([self.frame_dataset.image(frames[0]) for _, frames in self.clips])
         key = hashlib.sha256(f"{cache.source} {self._ends}".encode() + firsts.tobytes()).hexdigest()
@@ -103,7 +104,7 @@ class Backgrounds:
                     f"data.train: {error}. Use clips with some background around the subject."
                 ) from error
             save_states(file, self._backgrounds, key)
-            shown = np.unique(np.linspace(0, len(self.clips) - 1, NUM_PREVIEWS).astype(int))
+            shown = evenly_spaced(len(self.clips), NUM_PREVIEWS)
             middles = [self.clips[i][1][len(self.clips[i][1]) // 2] for i in shown]
             rows = [self.frame_dataset.image(i) for i in middles], self._backgrounds[shown]
             write_png(cache.folder / PREVIEW_FILE, np.vstack([np.hstack(list(r)) for r in rows]))
