@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 
 import torch
 from torch import Tensor, nn
@@ -32,6 +32,8 @@ class Inpaint(nn.Module):
         margin: pixels of the drawn maps by which the hole is widened. If it is positive, faint
             values also count as a hole, so that no outline of the subject stays behind.
         texture: outside of training, give the hole the grain of the image to its left and right.
+        hole: in ``pipelines/reconstruction``, ``foreground`` removes what the encoder takes for the
+            subject, instead of what the drawn maps cover.
 
     Shapes:
         foreground (B, 4, H, W), drawn, source (B or 1, 3, H, W), source_drawn (B or 1, C, h, w)
@@ -44,9 +46,15 @@ class Inpaint(nn.Module):
     fills = ("mask",)
     in_channels = 4
 
-    def __init__(self, *, margin: int = 0, texture: bool = False) -> None:
+    def __init__(
+        self,
+        *,
+        margin: int = 0,
+        texture: bool = False,
+        hole: Literal["drawn", "foreground"] = "drawn",
+    ) -> None:
         super().__init__()
-        self.margin, self.texture = margin, texture
+        self.margin, self.texture, self.hole = margin, texture, hole
 
     def forward(
         self, foreground: Tensor, drawn: Tensor, source: Tensor, source_drawn: Tensor

@@ -24,14 +24,14 @@ BATCH_SIZE = 16  # larger batches would fragment CPU memory
 
 
 def save_states(path: Path, states: Array, fingerprint: str) -> None:
-    """Write states (F, K, S) atomically, with the `fingerprint` of what they came from."""
+    """Write states (F, K, S) or another array atomically, with its source's `fingerprint`."""
     with atomic_write(path) as temporary:
         # not save_file, which writes to a temporary file of its own
         temporary.write_bytes(save({"states": states}, {"fingerprint": fingerprint}))
 
 
 def load_states(path: Path, fingerprint: str) -> Array | None:
-    """Return the states (F, K, S) in a file; None if it is missing, damaged or stale."""
+    """Return the array of ``save_states``; None if the file is missing, damaged or stale."""
     try:
         with safe_open(path, framework="numpy") as file:
             if (file.metadata() or {}).get("fingerprint") != fingerprint:

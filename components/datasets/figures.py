@@ -24,7 +24,7 @@ from registry.roles import DATASETS
 from registry.type_aliases import Array
 
 NAME = "datasets/figures"
-FIGURE_SIZES = {"crop": (0.6, 0.88), "frame": (0.2, 0.8)}  # by view, in sides of the image
+FIGURE_SIZES = {"crop": (0.6, 0.88), "frame": (0.2, 0.8), "studio": (0.6, 0.88)}  # in image sides
 CACHED_CLIPS = 4  # each holds the surfaces of its figures, of some megabytes
 MAX_FIGURES = 32
 
@@ -59,7 +59,8 @@ class Figures(GeneratedClips):
             array, as ``{"left_knee": "Knie_L"}`` or ``["left_knee:Knie_L"]``. A left name also
             gives the right one.
         backgrounds: images whose enlarged parts are put behind the figures; None for drawn ones.
-        view: "crop" is centred on the first figure; in "frame", figures are anywhere.
+        view: "crop" is centred on the first figure; in "frame", figures are anywhere. "studio"
+            is a crop by a level camera that always looks from about `azimuth`, past no things.
         figure_size: range of the extent of the first figure's keypoints, in sides of the image;
             None for (0.6, 0.88) in crops and (0.2, 0.8) in frames.
         figures: the least and the most figures in a scene.
@@ -68,6 +69,9 @@ class Figures(GeneratedClips):
         label_hidden: a sample marks all keypoints within the image as visible, so that a model
             learns to infer the hidden ones.
         seed: seed of all random choices.
+        limits: for joints of the skeleton's file, other limits than it gives, in the same form.
+        framed: the joints that a crop is centred on and `figure_size` measures; by default, the
+            keypoints.
     """
 
     _name = NAME
@@ -92,6 +96,8 @@ class Figures(GeneratedClips):
         lying: float = 0.0,
         label_hidden: bool = False,
         seed: int = 0,
+        limits: Mapping[str, Any] | None = None,
+        framed: Sequence[str] = (),
     ) -> None:
         super().__init__(split, image_size, clips, frames_per_clip, seed)
         check_choices(NAME, view=(view, tuple(FIGURE_SIZES)))
@@ -101,7 +107,7 @@ class Figures(GeneratedClips):
         check_range(NAME, "figure_size", figure_size, 0.02, 2)
         check_range(NAME, "lying", (lying, lying), 0, 1)
         check_range(NAME, "figures", figures, 1, MAX_FIGURES)
-        species = read_skeleton(skeleton)
+        species = read_skeleton(skeleton, limits)
         files = [] if poses is None else list_pose_files(poses)
         by_file = read_pose_files(files, species, up_axis, joint_names) if files else []
         recorded = np.concatenate(by_file) if files else None
@@ -110,17 +116,21 @@ class Figures(GeneratedClips):
             for name in keypoints or [""]:
                 check_choices(NAME, keypoints=(name, species.names))
             species = replace(species, keypoints=tuple(map(species.names.index, keypoints)))
+        for name in framed:
+            check_choices(NAME, framed=(name, species.names))
         self._setting = Setting(
             species,
             recorded,
             None if backgrounds is None else self._random_photo,
             (image_size, image_size),
             frames_per_clip,
-            view == "crop",
+            view != "frame",
             figure_size,
             figures,
             azimuth,
             lying,
+            view == "studio",
+            tuple(map(species.names.index, framed)),
         )
         self.backgrounds, self.label_hidden = backgrounds, label_hidden
         self.keypoint_names = species.keypoint_names

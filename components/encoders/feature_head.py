@@ -10,6 +10,7 @@ from torch.nn import functional as F
 
 from components.layers.blocks import conv_norm_relu
 from components.layers.conv import Conv2d
+from components.ops.grid import axis
 from components.ops.stats.patch_features import (
     foreground_classifier,
     part_prototypes,
@@ -40,6 +41,9 @@ class FeatureHead(nn.Module):
         features: D, the number of principal components that are kept.
         width: channels of the hidden layer.
         dropout: probability of dropping a component in training.
+        sides: if positive, the landmarks start in pairs with the same features, and this is the
+            initial slope, in logits per half width, that pulls one to each side of the image.
+            Otherwise a landmark of an upright, symmetric subject may settle between its two hands.
 
     Shapes:
         (B, 3, H, W) -> Encoding with maps (B, K, h, w), features (B, D, h, w), foreground
@@ -63,8 +67,11 @@ class FeatureHead(nn.Module):
         features: int = 128,
         width: int = 64,
         dropout: float = 0.2,
+        sides: float = 0.0,
     ) -> None:
         super().__init__()
+        if sides < 0 or (sides and num_landmarks % 2):
+            raise ValueError("sides must be 0, or positive with an even num_landmarks.")
         channels = encoder.out_channels
         if channels is None or channels < features:
             raise ValueError(
@@ -81,12 +88,18 @@ class FeatureHead(nn.Module):
         self.linear = nn.Conv2d(features, num_landmarks, 1)
         self.hidden = nn.Sequential(*conv_norm_relu(features, width, kernel=1))
         self.last = Conv2d(width, num_landmarks, 3, padding=1)
+        self.slopes = None
+        if sides:
+            slopes = torch.tensor((sides, -sides)).repeat(num_landmarks // 2)
+            self.slopes = nn.Parameter(slopes[:, None, None])
 
     def forward(self, image: Tensor) -> Encoding:
         projected = F.linear(self._patches(image), self.weight, self.bias).movedim(-1, 1)
         features, foreground = projected[:, :-1], projected[:, -1:].sigmoid()
         x = self.dropout(features.contiguous(memory_format=torch.channels_last))
         maps = self.linear(x) + self.last(self.hidden(x)) + (foreground + MIN_FOREGROUND).log()
+        if self.slopes is not None:
+            maps = maps + self.slopes * axis(maps.shape[-1], like=maps)
         return Encoding(maps=maps, features=features, foreground=foreground)
 
     def _patches(self, image: Tensor) -> Tensor:
@@ -94,7 +107,12 @@ class FeatureHead(nn.Module):
         return maps.movedim(1, -1)
 
     @torch.no_grad()
-    def learn_images(self, batches: Iterable[Tensor], mean_pose: Tensor | None = None) -> None:
+    def learn_images(
+        self,
+        batches: Iterable[Tensor],
+        mean_pose: Tensor | None = None,
+        num_heatmaps: int | None = None,
+    ) -> None:
         """Fit foreground and projection, and start each landmark at a cluster of features.
 
         A head that is already fitted, such as that of a resumed run, stays as it is.
@@ -102,6 +120,7 @@ class FeatureHead(nn.Module):
         Args:
             batches: images (B, 3, H, W); about a hundred in all are enough.
             mean_pose: (K, 2); landmark k then starts at the mean feature at its point k instead.
+            num_heatmaps: only this many of the maps are those of landmarks; the rest start near 0.
 
         Raises:
             ValueError: the images show no object.
@@ -121,11 +140,16 @@ class FeatureHead(nn.Module):
         weights = mask[..., None] / mask.sum(dim=(1, 2)).clamp_min(1)[:, None, None, None]
         centred = features - (weights * features).sum(dim=(1, 2), keepdim=True)
         if mean_pose is None:
-            prototypes = part_prototypes(centred[mask], self.linear.out_channels)
+            num_heatmaps = self.linear.out_channels if num_heatmaps is None else num_heatmaps
+            copies = 1 if self.slopes is None else 2
+            prototypes = part_prototypes(centred[mask], max(num_heatmaps // copies, 1))
+            prototypes = prototypes.repeat_interleave(copies, dim=0)[:num_heatmaps]
         else:
             mean_map = (centred * mask[..., None]).mean(dim=0).movedim(-1, 0)[None]
             at_points = warp(mean_map, mean_pose.to(mean_map)[None, None], "border")
             prototypes = F.normalize(at_points[0, :, 0].T, dim=-1)
-        self.linear.weight.copy_(PROTOTYPE_SCALE / count**0.5 * prototypes[..., None, None])
+        self.linear.weight.zero_()
+        self.linear.bias[len(prototypes) :] = 0  # type: ignore[index]
+        self.linear.weight[: len(prototypes), :, 0, 0] = PROTOTYPE_SCALE / count**0.5 * prototypes
         self.last.weight.mul_(0.1)
         self.fitted.fill_(True)

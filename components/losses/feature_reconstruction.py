@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+import torch
 from torch import Tensor, nn
+from torch.nn import functional as F
 
-from components.ops.grid import at_least_float32
+from components.ops.grid import at_least_float32, plane
+from components.ops.regions import weighted_median
+from components.steps.decode_features import SOURCE_FEATURES
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
+
+MIN_MOTION = 0.2  # against the body, in an image that is 2 wide; more than a diagonal patch
 
 
 @LOSSES.register_module("losses/feature_reconstruction")
@@ -19,6 +25,8 @@ class FeatureReconstruction(nn.Module):
     Args:
         weight: loss weight.
         background: weight of a background patch; above 0, landmarks also outline the object.
+        moving: further weight of a patch that has moved against the body since the source. It draws
+            landmarks to small parts that move, such as hands, and needs a ``feature_decoder``.
 
     Shapes:
         outputs.decoded_features, outputs.features (B, D, h, w), outputs.foreground (B, 1, h, w)
@@ -26,15 +34,39 @@ class FeatureReconstruction(nn.Module):
     Source: none
     """
 
-    reads = ("decoded_features", "features", "foreground")
+    reads: tuple[str, ...] = ("decoded_features", "features", "foreground")
 
-    def __init__(self, *, weight: float = 1.0, background: float = 0.1) -> None:
+    def __init__(
+        self, *, weight: float = 1.0, background: float = 0.1, moving: float = 0.0
+    ) -> None:
         super().__init__()
-        self.weight, self.background = weight, background
+        self.weight, self.background, self.moving = weight, background, moving
+        if moving:
+            self.reads += (f"extra.{SOURCE_FEATURES}",)
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
-        decoded, target, foreground = (at_least_float32(need(outputs, name)) for name in self.reads)
+        decoded, target, foreground, *source = (
+            at_least_float32(need(outputs, name)) for name in self.reads
+        )
         error = (decoded - target).square().mean(dim=1, keepdim=True)
         weights = foreground + self.background * (1 - foreground)
+        if source:
+            weights = weights * (1 + self.moving * find_moving(target, source[0], foreground))
         per_image = (weights * error).sum(dim=(2, 3)) / weights.sum(dim=(2, 3)).clamp_min(1e-6)
         return self.weight * per_image.mean()
+
+
+@torch.no_grad()
+def find_moving(features: Tensor, source: Tensor, foreground: Tensor) -> Tensor:
+    """Return the foreground whose most similar patch in the source lies elsewhere on the body.
+
+    The median displacement of the foreground counts as that of the body.
+
+    Shapes:
+        (B, D, h, w), (B, D, h, w), (B, 1, h, w) -> (B, 1, h, w) from 0 to 1
+    """
+    ours, theirs = (F.normalize(x, dim=1).flatten(2) for x in (features, source))
+    positions = plane(features.shape[2], features.shape[3], like=features).flatten(0, 1)
+    flow = positions[(ours.mT @ theirs).argmax(dim=2)] - positions
+    body = weighted_median(flow, foreground.flatten(1)[..., None] + 1e-6)
+    return foreground * ((flow - body).norm(dim=2) > MIN_MOTION).view_as(foreground)

@@ -15,6 +15,7 @@ from components.metrics._base import (
     Normaliser,
     get_landmarks,
     item_names,
+    select_points,
     to_numpy,
 )
 from components.ops.flips import flip_order
@@ -61,6 +62,9 @@ class Regression(KeypointScore):
             mean of five draws among those where every keypoint is annotated.
         activities: name prefixes that group clips; the value is then the mean of the groups' means;
             these and the mean over frames are also reported.
+        penalty: weight of the squared coefficients in the fit (ridge regression), for landmarks
+            from -1 to 1; the papers have none.
+        keypoints: score only these, such as the wrists; None for all.
 
     Source: factorized sec 4.2; factorized sec A; factorized table 3; imm sec 4
     Differs: landmarks are kept in float32 (the official code dumps float16); directions below 1e-6
@@ -82,12 +86,17 @@ class Regression(KeypointScore):
         accuracy_scale: float = 1.0,
         labels: Sequence[int] = (),
         activities: Sequence[str] = (),
+        penalty: float = 0.0,
+        keypoints: Sequence[int] | None = None,
     ) -> None:
+        if penalty < 0:
+            raise ValueError(f"penalty={penalty} must be 0 or more.")
+        if flip_pairs and (penalty or keypoints is not None):
+            raise ValueError("flip_pairs cannot be combined with penalty or keypoints.")
         if origin not in ("center", "corner"):
             raise ValueError(f"origin={origin!r} must be 'center' or 'corner'.")
-        super().__init__(
-            normaliser, eyes, activities, radius_px=radius_px, accuracy_scale=accuracy_scale
-        )
+        super().__init__(normaliser, eyes, activities, None, keypoints, radius_px, accuracy_scale)
+        self.penalty = penalty
         self.shift = 1.0 if origin == "corner" else 0.0
         self.intercept, self.flip_pairs, self.labels = intercept, flip_pairs, labels
         self.fit_predictions: list[Array] = []
@@ -104,7 +113,7 @@ class Regression(KeypointScore):
 
     def matched(self) -> tuple[Array, Array]:
         """Return keypoints predicted with ridge and annotated ones (N, J, 2), for plotting."""
-        return self._predict(self._ridge()), np.concatenate(self.targets)
+        return self._predict(self._ridge()), super().matched()[1]
 
     def compute(self) -> dict[str, Any]:
         """Return metric, unit, value, interval, n, and further statistics under ``extra``."""
@@ -157,7 +166,8 @@ class Regression(KeypointScore):
                 f"keypoint {int(np.argmin(annotated))} is not annotated in any frame of data.fit, "
                 "so it cannot be fitted; give data.fit more frames."
             )
-        return fit_by_visibility(targets, sum(map(len, self.predictions)), predict)
+        points = fit_by_visibility(targets, sum(map(len, self.predictions)), predict)
+        return select_points(points, self.keypoints)
 
     def _least_squares(self, intercept: bool) -> Callable[[Array, Array], Array]:
         x, x_test = (
@@ -165,9 +175,14 @@ class Regression(KeypointScore):
             for batches in (self.fit_predictions, self.predictions)
         )
 
+        # a row for each penalised coefficient pulls it towards 0
+        num_penalised = x.shape[1] - intercept if self.penalty else 0
+        pulls = self.penalty**0.5 * np.eye(num_penalised, x.shape[1], dtype=x.dtype)
+
         def predict(rows: Array, y: Array) -> Array:
+            y = np.pad(y + self.shift, ((0, num_penalised), (0, 0)))
             # not a solve: unused landmarks may all collapse to one point
-            weights = np.linalg.lstsq(x[rows], y + self.shift, rcond=1e-6)[0]
+            weights = np.linalg.lstsq(np.concatenate((x[rows], pulls)), y, rcond=1e-6)[0]
             keypoints: Array = x_test @ weights - self.shift
             return keypoints
 

@@ -27,6 +27,11 @@ def find_shadow(extra: Mapping[str, Tensor]) -> Tensor:
     return (4 * extra[SHADOW_LOGIT].detach().sigmoid() - 1).clamp(0, 1)
 
 
+def find_silhouette(extra: Mapping[str, Tensor]) -> Tensor:
+    """Return the mask (B, 1, h, w) of subject and shadow, from the ``extra`` of Landmarks."""
+    return torch.maximum(extra[FOREGROUND], find_shadow(extra))
+
+
 def silhouette_coordinates(mask: Tensor) -> Tensor:
     """Map a silhouette to the unit square, such that equal areas stay equal.
 

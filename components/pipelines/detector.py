@@ -8,6 +8,8 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
+from components.encoders._on_backbone import on_backbone
+from components.steps.fit_encoder import fit_to_images
 from registry.contract import Batch, Outputs, as_encoding, need
 from registry.data.loader import evenly_spaced
 from registry.protocols import Bottleneck, Encoder
@@ -27,12 +29,22 @@ class Detector(nn.Module):
         bottleneck: maps these to landmarks.
         tta_rotations: number of 90-degree rotations of a (square) image over which ``predict``
             averages the maps; use 4 for a model trained with arbitrary rotations.
+        backbone: pretrained features, such as ``encoders/pretrained``. A small head on them then
+            replaces ``encoder``, and gives outputs of the same shapes.
 
     Source: thewlis sec 3
     """
 
-    def __init__(self, *, encoder: Encoder, bottleneck: Bottleneck, tta_rotations: int = 1) -> None:
+    def __init__(
+        self,
+        *,
+        encoder: Encoder,
+        bottleneck: Bottleneck,
+        tta_rotations: int = 1,
+        backbone: Encoder | None = None,
+    ) -> None:
         super().__init__()
+        encoder, self.fit_encoder = on_backbone(encoder, bottleneck, backbone), backbone is not None
         self.encoder, self.bottleneck, self.tta_rotations = encoder, bottleneck, tta_rotations
         landmark_fields = (f"landmarks.{name}" for name in bottleneck.fills)
         self.infers = frozenset({"landmarks", *landmark_fields})
@@ -55,7 +67,9 @@ class Detector(nn.Module):
         return cast(Tensor, need(as_encoding(self.encoder(images)), "maps"))
 
     def prepare(self, dataset: Any, cache: Any) -> Any:
-        """Pass the annotated poses of ``data.train`` to the bottleneck, if it has ``learn``."""
+        """Fit the head on a ``backbone``, and a bottleneck with ``learn``, to ``data.train``."""
+        if self.fit_encoder:
+            fit_to_images(self.encoder, dataset, cache)
         if self.bottleneck.learn is not None:
             rng = np.random.default_rng(0)
             items = [dataset.sample(i, rng) for i in evenly_spaced(len(dataset), MAX_POSES)]

@@ -7,9 +7,11 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
+from components.encoders._on_backbone import on_backbone
+from components.steps.decode_features import decode_features
 from components.steps.fit_encoder import fit_to_images
 from components.steps.select_limbs import select_limbs
-from registry.contract import Appearance, Batch, Landmarks, Outputs, as_encoding, need
+from registry.contract import Batch, Landmarks, Outputs, as_encoding, need
 from registry.data.loader import RunCache, evenly_spaced
 from registry.protocols import Bottleneck, Decoder, Encoder, Prior, Rasterizer
 from registry.roles import PIPELINES
@@ -34,6 +36,8 @@ class FeatureReconstruction(nn.Module):
             landmarks the meaning of the prior's keypoints. They start from its mean pose, so the
             prior must place its poses as the images do.
         prior_rasterizer: draws these skeletons.
+        backbone: pretrained features, such as ``encoders/pretrained``. A small head on them then
+            replaces ``encoder``, and gives outputs of the same shapes.
 
     Source: imm sec 3; keypointgan eq 5
     Differs: features instead of pixels, from one image instead of a pair; the critic sees the
@@ -49,8 +53,10 @@ class FeatureReconstruction(nn.Module):
         decoder: Decoder,
         prior: Prior | None = None,
         prior_rasterizer: Rasterizer | None = None,
+        backbone: Encoder | None = None,
     ) -> None:
         super().__init__()
+        encoder = on_backbone(encoder, bottleneck, backbone)
         if not {"features", "foreground"} <= set(encoder.fills):
             raise ValueError("the encoder needs features and a foreground: encoders/feature_head.")
         if prior is not None and prior_rasterizer is None:
@@ -71,14 +77,12 @@ class FeatureReconstruction(nn.Module):
         landmarks = self.bottleneck(need(encoding, "maps"))
         drawn = self.rasterizer(landmarks)
 
-        features, foreground = (need(encoding, key).detach() for key in ("features", "foreground"))
+        features = need(encoding, "features")
         if drawn.shape[-2:] != features.shape[-2:]:
             raise ValueError(
                 f"the rasterizer draws {drawn.shape[-1]} pixels, but the features have "
                 f"{features.shape[-1]}; set its map_size to that"
             )
-        area = foreground.sum(dim=(2, 3), keepdim=True).clamp_min(1e-6)
-        mean = (features * foreground).sum(dim=(2, 3), keepdim=True) / area
 
         pose_critic = None
         if self.prior is not None and self.prior_rasterizer is not None and batch.poses is not None:
@@ -90,10 +94,8 @@ class FeatureReconstruction(nn.Module):
             landmarks=landmarks,
             warped_landmarks=None if batch.warped is None else self._detect(batch.warped).landmarks,
             drawn=drawn,
-            foreground=foreground,
-            features=mean + foreground * (features - mean),
-            decoded_features=self.decoder(drawn, Appearance(image=mean)),
             pose_critic=pose_critic,
+            **decode_features(self.decoder, drawn, encoding, encoding),
         )
 
     def _detect(self, images: Tensor) -> Outputs:

@@ -13,7 +13,7 @@ from components.data.landmark_sequences import StateClips
 from components.ops.image.rescale import enlarge
 from components.ops.image.revealed import reveal_background
 from components.ops.landmark_states import constant_velocity, from_states, to_states
-from components.ops.regions import FOREGROUND, find_shadow
+from components.ops.regions import find_silhouette
 from components.steps.rendering import RenderingMixin, as_renders, find_poses
 from registry.contract import Batch, Landmarks, Outputs, need
 from registry.data.loader import RunCache
@@ -187,13 +187,9 @@ class Forecast(RenderingMixin, nn.Module):
             layers = need(outputs, "layers")
             if background is None:
                 poses = (find_poses(self.image_pipeline, images) for images in frames.unbind(dim=1))
-                masks = [self._draw_silhouette(pose) for pose in poses]
+                masks = [find_silhouette(pose.extra) for pose in poses]
                 background = reveal_background(frames, torch.stack(masks, dim=1), layers.background)
             yield torch.lerp(background, layers.foreground, layers.mask).clamp(0, 1)
-
-    def _draw_silhouette(self, pose: Landmarks) -> Tensor:
-        subject = need(pose, f"extra.{FOREGROUND}", "bottlenecks/regions")
-        return torch.maximum(subject, find_shadow(pose.extra))
 
     def renderer(self, source: Tensor) -> Callable[[Landmarks], Outputs]:
         """Return the image pipeline's function that draws images (B, 3, H, W) in given poses.

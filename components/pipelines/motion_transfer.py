@@ -9,11 +9,14 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
+from components.encoders._on_backbone import on_backbone
 from components.ops.image.rescale import shrink
+from components.steps.fit_encoder import fit_to_images
 from components.steps.gan_single_backward import critic_scores
 from components.steps.relative_motion import expand_batch, feature_pairs
 from components.steps.rendering import RenderingMixin
 from registry.contract import Batch, Landmarks, Layers, Motion, Outputs, as_encoding, need
+from registry.data.loader import RunCache
 from registry.protocols import (
     BackgroundMotion,
     Bottleneck,
@@ -56,6 +59,8 @@ class MotionTransfer(RenderingMixin, nn.Module):
         working_size: side to which images are reduced for landmarks and motion. All methods then
             take images of any size and shape, and render at the size of the source; this needs a
             decoder such as ``decoders/layered``. None works at the size of the images.
+        backbone: pretrained features, such as ``encoders/pretrained``. A small head on them then
+            replaces ``encoder``, and gives outputs of the same shapes.
 
     Source: fomm fig 2; monkeynet fig 2; lee fig 1
     """
@@ -77,6 +82,7 @@ class MotionTransfer(RenderingMixin, nn.Module):
         match_features: bool = False,
         compositor: Compositor | None = None,
         working_size: int | None = None,
+        backbone: Encoder | None = None,
     ) -> None:
         super().__init__()
         if working_size is not None and not decoder.any_size:
@@ -102,7 +108,8 @@ class MotionTransfer(RenderingMixin, nn.Module):
                 f"{type(motion).__name__} keeps its background still; remove 'background', or use "
                 "motions/dense_motion or motions/thin_plate."
             )
-        self.encoder = encoder
+        self.encoder = on_backbone(encoder, bottleneck, backbone)
+        self.fit_encoder = backbone is not None
         self.bottleneck = bottleneck
         self.motion = motion
         self.decoder = decoder
@@ -212,6 +219,16 @@ class MotionTransfer(RenderingMixin, nn.Module):
             return ()
         drawn = self.rasterizer(landmarks)
         return (drawn if self.through_critic else drawn.detach(),)
+
+    def prepare(self, dataset: Any, cache: RunCache) -> Any:
+        """Fit the head on a ``backbone`` to images of ``data.train``.
+
+        Raises:
+            ConfigError: they show no object.
+        """
+        if self.fit_encoder:
+            fit_to_images(self.encoder, dataset, cache)
+        return dataset
 
     def parameter_groups(self) -> dict[str, list[nn.Parameter]]:
         """Return the trained parameters, one group per network."""

@@ -13,10 +13,13 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
+from components.encoders._on_backbone import on_backbone
 from components.layers.image_pool import ImagePool
 from components.ops.backend.transfer import upload
 from components.ops.confidence import agreement
 from components.ops.flips import nearer_flip
+from components.ops.image.rescale import enlarge, shrink
+from components.steps.decode_features import FEATURE_FIELDS, SOURCE_FEATURES, decode_features
 from components.steps.fit_encoder import fit_to_images
 from components.steps.gan_single_backward import critic_scores, frozen_call
 from components.steps.relative_motion import expand_batch, swap_halves
@@ -76,6 +79,10 @@ class Reconstruction(RenderingMixin, nn.Module):
         symmetric_pairs: training batches come from ``transforms/both_ways``: their second half is
             the first with source and driving image exchanged, so every image is encoded once.
         fit_encoder: fit ``encoders/feature_head`` to training images before the first step.
+        backbone: pretrained features, such as ``encoders/pretrained``. A small head on them then
+            replaces ``encoder``, and gives outputs of the same shapes.
+        feature_decoder: in training, also decodes the pretrained features of the driving image from
+            its landmarks, for ``losses/feature_reconstruction``; needs ``encoders/feature_head``.
 
     Source: keypointgan eq 1; keypointgan eq 3; keypointgan eq 6; keypointgan fig 2
     Source: factorized fig 1
@@ -103,10 +110,19 @@ class Reconstruction(RenderingMixin, nn.Module):
         flip_pairs: Sequence[Sequence[int]] = (),
         symmetric_pairs: bool = False,
         fit_encoder: bool = False,
+        backbone: Encoder | None = None,
+        feature_decoder: Decoder | None = None,
     ) -> None:
         super().__init__()
+        encoder = on_backbone(encoder, bottleneck, backbone)
         if fit_encoder and not hasattr(encoder, "learn_images"):
             raise ValueError("fit_encoder needs an encoder to fit, such as encoders/feature_head.")
+        self.cuts_foreground = compositor is not None and compositor.hole == "foreground"
+        if (feature_decoder or self.cuts_foreground) and "foreground" not in encoder.fills:
+            raise ValueError(
+                "feature_decoder and a compositor with hole='foreground' need an encoder that "
+                "finds the foreground, such as encoders/feature_head."
+            )
         if decoder.out_channels != (3 if compositor is None else compositor.in_channels):
             raise ValueError(
                 f"the decoder gives {decoder.out_channels} channels, which does not fit the "
@@ -122,6 +138,7 @@ class Reconstruction(RenderingMixin, nn.Module):
         self.bottleneck = bottleneck
         self.rasterizer = rasterizer
         self.decoder = decoder
+        self.feature_decoder = feature_decoder
         self.appearance_encoder = appearance_encoder
         self.compositor = compositor
         self.prior = prior
@@ -142,7 +159,7 @@ class Reconstruction(RenderingMixin, nn.Module):
         self.reference_bottleneck = reference_bottleneck
         self.flip_pairs = [tuple(pair) for pair in flip_pairs]
         self.symmetric_pairs = symmetric_pairs
-        self.fit_encoder = fit_encoder
+        self.fit_encoder = fit_encoder or backbone is not None
         self.blank = rasterizer.blank
         self.layer_names = tuple(compositor.fills) if compositor else ()
         self.uses_prior = (
@@ -171,6 +188,8 @@ class Reconstruction(RenderingMixin, nn.Module):
             yield "source_landmarks"
         if self.appearance_encoder is not None:
             yield "appearance"
+        if self.feature_decoder is not None:
+            yield from (*FEATURE_FIELDS, f"extra.{SOURCE_FEATURES}")
         if self.scene_critic is not None:
             yield "scene_critic"
         if self.compositor is not None:
@@ -209,6 +228,12 @@ class Reconstruction(RenderingMixin, nn.Module):
             "render": render,
             "layers": layers,
         }
+        if self.feature_decoder is not None:
+            encoded = (source_pose or self._encode_pose(source)).encoding
+            features = need(encoded, "features").detach()
+            drawn = shrink(pose.drawn, features.shape[-1])
+            outputs |= decode_features(self.feature_decoder, drawn, pose.encoding, encoded)
+            outputs["extra"] = {SOURCE_FEATURES: features}
         if batch.warped is not None:
             outputs["warped_landmarks"] = self._encode_pose(batch.warped).landmarks
         if self.image_critic is not None:
@@ -282,10 +307,13 @@ class Reconstruction(RenderingMixin, nn.Module):
         foreground = self.decoder(drawn, appearance)
         if self.compositor is None:
             return foreground, None
-        return self.compositor(foreground, drawn, source, need(source_pose, "drawn"))
+        hole = need(source_pose, "drawn")
+        if self.cuts_foreground:
+            hole = enlarge(need(need(source_pose, "encoding"), "foreground"), hole.shape[-2:])
+        return self.compositor(foreground, drawn, source, hole)
 
     def prepare(self, dataset: Any, cache: RunCache) -> Any:
-        """Pass images of ``data.train`` to the encoder, if ``fit_encoder`` is set.
+        """Pass images of ``data.train`` to the encoder, with ``fit_encoder`` or a ``backbone``.
 
         Raises:
             ConfigError: they show no object.

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import torch
 from torch import Tensor, nn
 
 from components.ops.gaussians import circular, draw_gaussians
-from components.ops.regions import FOREGROUND, find_shadow
+from components.ops.regions import FOREGROUND, find_silhouette
 from registry.contract import Landmarks
 from registry.roles import RASTERIZERS
 
@@ -32,7 +31,7 @@ class Silhouette(nn.Module):
 
     def forward(self, landmarks: Landmarks) -> Tensor:
         if FOREGROUND in landmarks.extra:
-            return torch.maximum(landmarks.extra[FOREGROUND], find_shadow(landmarks.extra))
+            return find_silhouette(landmarks.extra)
         xy, size = landmarks.xy, self.map_size
         cov = circular(xy, self.variance) if landmarks.cov is None else landmarks.cov
         drawn = draw_gaussians(xy, 4 * cov, size, size, "exponential")

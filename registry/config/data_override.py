@@ -22,7 +22,8 @@ The file may be the config of another method (``--data keypointgan_h36m``). The 
   one.
 - ``train`` and ``prior`` are used only by methods that learn from them; a file for evaluation
   needs neither.
-- Configs that ``train.init`` names are trained on the same data and are not scored.
+- Configs that ``train.init`` names are trained on the same data and are not scored. One that
+  learns from labels keeps its own data unless the file sets ``data.annotated``.
 """
 
 from __future__ import annotations
@@ -79,6 +80,8 @@ def replace_data(
         is_init_config: whether ``train.init`` names this config.
     """
     method_data = cfg.get("data", {})
+    if is_init_config and method_data.get("annotated") and not data_cfg["data"].get("annotated"):
+        return deepcopy(dict(cfg))
     new_data = {
         key: _nest_dataset(method_data.get(key), value, key)
         for key, value in data_cfg["data"].items()

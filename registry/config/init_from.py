@@ -85,6 +85,14 @@ def init_config_names(cfg: Mapping[str, Any]) -> list[str]:
     return [n for n in names if PLAIN_NAME.fullmatch(n) and not n.endswith(CHECKPOINT_SUFFIX)]
 
 
+def drop_replaced_encoder(cfg: dict[str, Any], options: Mapping[str, Any]) -> None:
+    """Remove the config's initial weights for an encoder that ``model.backbone`` replaces."""
+    if options.get("model.backbone") and not any(key.startswith("train.init") for key in options):
+        for part in list(_get_init_mapping(cfg)):
+            if part.partition(".")[0] == "encoder":
+                del cfg["train"]["init"][part]
+
+
 def shared_options(
     options: Mapping[str, Any], cfg: Mapping[str, Any], name: str, init_cfg: Mapping[str, Any]
 ) -> dict[str, Any]:

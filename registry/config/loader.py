@@ -154,6 +154,7 @@ def _resolve_config(
     cfg, options = _apply_options(deepcopy(before), options)
     check_changed_types(inherited, cfg, describe_source(source))
     _drop_removed_parts(cfg)
+    init_from.drop_replaced_encoder(cfg, options)
     _require_overridden_datasets(cfg, options)
     named = [key for key in RUNNER_KEYS if any(option.startswith(key) for option in options)]
     if files or named:  # a saved run opens whatever these keys hold; training checks them

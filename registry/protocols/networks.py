@@ -170,10 +170,13 @@ class Compositor(Network, Protocol):
     Attributes:
         fills: fields of Layers that it returns besides foreground and background.
         in_channels: of the foreground: 3, or 4 with an opacity.
+        hole: what ``pipelines/reconstruction`` passes as ``source_drawn``: the source's ``drawn``
+            landmarks, or its encoder's ``foreground``.
     """
 
     fills: tuple[str, ...] = ()
     in_channels: int = 3
+    hole: str = "drawn"
 
     @abstractmethod
     def __call__(

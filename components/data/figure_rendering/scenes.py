@@ -26,6 +26,7 @@ USUAL_VIEW_SHARE = (
     0.55  # of the figures are seen from about `azimuth`, and the others from any side
 )
 TUMBLING_SHARE = 0.08  # of the figures are at any angle, also upside down
+STUDIO_ANGLES = (10, 4, 2)  # standard deviations of yaw, pitch and roll there, in degrees
 THING_SHARE, PADDED_SHARE = 0.35, 0.4  # of the scenes have a thing; of the crops have padding
 
 
@@ -52,6 +53,8 @@ class Setting:
     figures: tuple[int, int]
     azimuth: float
     lying: float = 0.0
+    is_studio: bool = False
+    framed: tuple[int, ...] = ()  # joints; none for the keypoints
 
 
 class _Actor(NamedTuple):
@@ -66,7 +69,10 @@ class Scene:
 
     def __init__(self, seed: tuple[int, ...], setting: Setting) -> None:
         self._seed, self._setting, rng = seed, setting, np.random.default_rng((*seed, 0))
-        self._actors = list[_Actor]()
+        self._actors, self._framed = (
+            list[_Actor](),
+            list(setting.framed or setting.skeleton.keypoints),
+        )
         for _ in range(rng.integers(setting.figures[0], setting.figures[1] + 1)):
             self._actors.append(self._random_actor(rng))
 
@@ -88,12 +94,13 @@ class Scene:
             layers.identities.copy(),
             self.points(frame),
         )
-        if rng.random() < THING_SHARE and placed:
+        if rng.random() < THING_SHARE and placed and not setting.is_studio:
             joint, offset = rng.integers(len(skeleton.names)), unit * rng.normal(0, 0.05, 2)
             at = placed[0].joints[joint, :2] + offset
             identities[draw_thing(image, at, unit, int(rng.integers(2**32)))] = 0
         image = record(_random_camera(rng), image, self._rng(3, frame))
-        if rng.random() < PADDED_SHARE and setting.is_crop and setting.frames == 1 and placed:
+        is_photograph = setting.is_crop and setting.frames == 1 and not setting.is_studio
+        if rng.random() < PADDED_SHARE and is_photograph and placed:
             _pad(image, identities, xy[0], unit * rng.uniform(0.06, 0.3, 2))
 
         columns, rows = np.moveaxis(np.rint(xy).astype(int), -1, 0)
@@ -139,11 +146,14 @@ class Scene:
         yaw = yaw if rng.random() < USUAL_VIEW_SHARE else rng.uniform(-180, 180)
         roll = rng.normal(0, 100 if rng.random() < TUMBLING_SHARE else 9)
         turn = Rotation.from_euler("yxz", (yaw, rng.normal(6, 11), roll), degrees=True)
+        if setting.is_studio:
+            angles = rng.normal((setting.azimuth, 0, 0), STUDIO_ANGLES)
+            turn = Rotation.from_euler("yxz", angles, degrees=True)
         if setting.lying and rng.random() < setting.lying:
             turn = _lie_down(rng)
         view, size = np.diag((1, -1, 1)) @ turn.as_matrix(), np.array(setting.size)
         shown = [forward_kinematics(skeleton, skeleton.rest, pose)[0] @ view.T for pose in poses]
-        extent = max(np.ptp(joints[list(skeleton.keypoints), :2], axis=0).max() for joints in shown)
+        extent = max(np.ptp(joints[self._framed, :2], axis=0).max() for joints in shown)
         if self._actors:  # beside the first one, and mostly behind it
             scale = self._actors[0].scale * log_uniform(rng, 0.55, 1.1)
             unit = self._actors[0].scale * skeleton.size
@@ -182,7 +192,7 @@ class Scene:
             rest = random_proportions(skeleton, self._rng(1, index))
             joints, rotations = forward_kinematics(skeleton, rest, pose)
             joints = actor.scale * joints @ actor.view.T
-            named = joints[list(skeleton.keypoints)]
+            named = joints[self._framed]
             joints += place - (named.min(axis=0) + named.max(axis=0)) / 2
             placed.append((joints, actor.view @ rotations))
         return placed

@@ -112,15 +112,22 @@ class Skeleton:
         return [] if parent < 0 else [parent, *self.ancestors(parent)]
 
 
-def read_skeleton(file: str = "person") -> Skeleton:
+def read_skeleton(file: str = "person", limits: Mapping[str, Any] | None = None) -> Skeleton:
     """Read a YAML file, or the one that is shipped as "person" or "horse".
+
+    ``limits`` replace those that the file gives for some of its joints.
 
     Raises:
         ConfigError: the file cannot be read, or an entry is wrong; the message names it.
     """
     path = SHIPPED.get(file) or Path(file)
     try:
-        return _parse(yaml.safe_load(path.read_bytes()))
+        skeleton = _parse(content := yaml.safe_load(path.read_bytes()))
+        for name, ranges in (limits or {}).items():
+            if name not in content["joints"]:
+                raise ValueError(f"limits names '{name}', which is none of the file's joints")
+            content["joints"][name]["limits"] = ranges
+        return _parse(content) if limits else skeleton
     except (OSError, ValueError, yaml.YAMLError) as error:
         problem = error.strerror if isinstance(error, OSError) else " ".join(str(error).split())
         hint = f"{SHIPPED['person']} is an example of a skeleton."

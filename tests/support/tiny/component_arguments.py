@@ -199,6 +199,7 @@ EXAMPLES = {
     "losses/flow_agreement": {},
     "losses/flow_points": {},
     "losses/flow_strength": {},
+    "losses/foreground_mask": {},
     "losses/frame_difference": dict(threshold=0.7),  # random images differ almost everywhere
     "losses/landmark_features": dict(weights="random", width=4, taps=("conv1_1", "conv2_1")),
     "losses/layers": {},

@@ -1,0 +1,36 @@
+"""Reconstruct an image's pretrained features from its drawn landmarks."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from torch import Tensor
+
+from registry.contract import Appearance, Encoding, need
+from registry.protocols import Decoder
+
+FEATURE_FIELDS = ("features", "decoded_features", "foreground")
+SOURCE_FEATURES = "source_features"  # in the extra of Outputs
+
+
+def decode_features(
+    decoder: Decoder, drawn: Tensor, encoding: Encoding, source: Encoding
+) -> dict[str, Any]:
+    """Return the ``FEATURE_FIELDS`` of Outputs; the appearance is the source's mean feature.
+
+    The background's features are replaced by that mean, so that landmarks have nothing to explain
+    there. Pretrained features say which part a patch shows, so the source may be the image itself.
+
+    Shapes:
+        drawn (B, K, h, w), two Encodings with features (B, D, h, w) and foreground (B, 1, h, w)
+    """
+    features, foreground, source_features, source_foreground = (
+        need(each, key).detach() for each in (encoding, source) for key in FEATURE_FIELDS[::2]
+    )
+    area = source_foreground.sum(dim=(2, 3), keepdim=True).clamp_min(1e-6)
+    mean = (source_features * source_foreground).sum(dim=(2, 3), keepdim=True) / area
+    return {
+        "features": mean + foreground * (features - mean),
+        "decoded_features": decoder(drawn, Appearance(image=mean)),
+        "foreground": foreground,
+    }
