@@ -69,7 +69,7 @@ class Figures(GeneratedClips):
         label_hidden: a sample marks all keypoints within the image as visible, so that a model
             learns to infer the hidden ones.
         seed: seed of all random choices.
-        limits: for joints of the skeleton's file, other limits than it gives, in the same form.
+        limits: pairs of a joint of the skeleton's file and other limits, in that file's form.
         framed: the joints that a crop is centred on and `figure_size` measures; by default, the
             keypoints.
     """
@@ -96,7 +96,7 @@ class Figures(GeneratedClips):
         lying: float = 0.0,
         label_hidden: bool = False,
         seed: int = 0,
-        limits: Mapping[str, Any] | None = None,
+        limits: Sequence[tuple[str, Sequence[Sequence[float]]]] = (),
         framed: Sequence[str] = (),
     ) -> None:
         super().__init__(split, image_size, clips, frames_per_clip, seed)
@@ -107,7 +107,7 @@ class Figures(GeneratedClips):
         check_range(NAME, "figure_size", figure_size, 0.02, 2)
         check_range(NAME, "lying", (lying, lying), 0, 1)
         check_range(NAME, "figures", figures, 1, MAX_FIGURES)
-        species = read_skeleton(skeleton, limits)
+        species = read_skeleton(skeleton, dict(limits))
         files = [] if poses is None else list_pose_files(poses)
         by_file = read_pose_files(files, species, up_axis, joint_names) if files else []
         recorded = np.concatenate(by_file) if files else None

@@ -12,6 +12,7 @@ from components.layers.blocks import conv_norm_relu
 from components.layers.conv import Conv2d
 from components.ops.grid import axis
 from components.ops.stats.patch_features import (
+    MIN_FOREGROUND,
     foreground_classifier,
     part_prototypes,
     principal_components,
@@ -21,7 +22,6 @@ from registry.contract import Encoding, as_encoding, need
 from registry.protocols import Encoder
 from registry.roles import ENCODERS
 
-MIN_FOREGROUND = 1e-3  # so that an image without the object still has landmarks
 PROTOTYPE_SCALE = 10.0  # initial logit of a patch of average length that equals a prototype
 
 

@@ -8,8 +8,8 @@ import numpy as np
 import torch
 from torch import Tensor, nn
 
-from components.encoders._on_backbone import on_backbone
 from components.steps.fit_encoder import fit_to_images
+from components.steps.on_backbone import on_backbone
 from registry.contract import Batch, Outputs, as_encoding, need
 from registry.data.loader import evenly_spaced
 from registry.protocols import Bottleneck, Encoder

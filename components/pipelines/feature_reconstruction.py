@@ -7,9 +7,9 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from components.encoders._on_backbone import on_backbone
 from components.steps.decode_features import decode_features
 from components.steps.fit_encoder import fit_to_images
+from components.steps.on_backbone import on_backbone
 from components.steps.select_limbs import select_limbs
 from registry.contract import Batch, Landmarks, Outputs, as_encoding, need
 from registry.data.loader import RunCache, evenly_spaced

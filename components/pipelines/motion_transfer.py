@@ -9,10 +9,10 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from components.encoders._on_backbone import on_backbone
 from components.ops.image.rescale import shrink
 from components.steps.fit_encoder import fit_to_images
 from components.steps.gan_single_backward import critic_scores
+from components.steps.on_backbone import on_backbone
 from components.steps.relative_motion import expand_batch, feature_pairs
 from components.steps.rendering import RenderingMixin
 from registry.contract import Batch, Landmarks, Layers, Motion, Outputs, as_encoding, need

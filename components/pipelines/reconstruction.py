@@ -13,7 +13,6 @@ from typing import Any
 import torch
 from torch import Tensor, nn
 
-from components.encoders._on_backbone import on_backbone
 from components.layers.image_pool import ImagePool
 from components.ops.backend.transfer import upload
 from components.ops.confidence import agreement
@@ -22,6 +21,7 @@ from components.ops.image.rescale import enlarge, shrink
 from components.steps.decode_features import FEATURE_FIELDS, SOURCE_FEATURES, decode_features
 from components.steps.fit_encoder import fit_to_images
 from components.steps.gan_single_backward import critic_scores, frozen_call
+from components.steps.on_backbone import on_backbone
 from components.steps.relative_motion import expand_batch, swap_halves
 from components.steps.rendering import RenderingMixin, landmark_driver
 from components.steps.select_limbs import select_limbs

@@ -10,6 +10,7 @@ from torch.nn import functional as F
 
 from components.ops.backend.float64 import to_float64
 
+MIN_FOREGROUND = 1e-3  # so that an image without the object still has landmarks
 NUM_BORDER_NEIGHBOURS = 5
 NUM_CLUSTER_ITERATIONS = 10
 FOREGROUND_MARGIN = 5.0  # logit of the mean foreground patch; that of the background is minus this

@@ -8,10 +8,10 @@ from torch import nn
 
 from components.bottlenecks.affine import Affine
 from components.datasets.figures import Figures
-from components.encoders._on_backbone import on_backbone
 from components.encoders.keypoint_hourglass import KeypointHourglass
 from components.losses.feature_reconstruction import find_moving
 from components.metrics.regression import Regression
+from components.steps.on_backbone import on_backbone
 from registry import load_config
 from registry.contract import Batch, Landmarks, Outputs
 
@@ -55,7 +55,7 @@ def test_a_penalised_regression_is_the_ridge_of_scikit_learn():
 
 
 def test_figures_of_a_studio_face_the_camera_and_keep_their_limits():
-    limits = dict.fromkeys(("pelvis", "spine", "skull"), ((0, 0),) * 3)
+    limits = [(joint, ((0, 0),) * 3) for joint in ("pelvis", "spine", "skull")]
     names = ("head_top", "pelvis", "left_shoulder", "right_shoulder")
     figures = Figures(view="studio", keypoints=names, framed=names[:2], limits=limits)
     head, pelvis, left, right = np.stack([figures.keypoints(i) for i in range(12)], axis=1)

@@ -9,7 +9,8 @@ import torch
 from torch import Tensor, nn
 from torch.nn import functional as F
 
-from components.encoders.feature_head import MIN_FOREGROUND, FeatureHead
+from components.ops.stats.patch_features import MIN_FOREGROUND
+from registry.build import resolve
 from registry.contract import Encoding, as_encoding, need
 from registry.protocols import Bottleneck, Encoder
 
@@ -64,7 +65,8 @@ class BackboneHead(nn.Module):
         self.out_channels = channels = maps.shape[1]
         self.num_heatmaps = num_landmarks if channels >= num_landmarks else 0
         width = min(NUM_FEATURES, backbone.out_channels or 0)
-        self.head = FeatureHead(encoder=backbone, num_landmarks=channels, features=width)
+        feature_head = resolve("encoders/feature_head", "model.backbone")
+        self.head = feature_head(encoder=backbone, num_landmarks=channels, features=width)
         self.register_buffer("offsets", maps.mean(dim=(0, 2, 3))[self.num_heatmaps :, None, None])
         self.fills = ("maps",) if features is None else ("maps", "features", "foreground")
         self.sides = {
