@@ -3,7 +3,7 @@
 Paper: Dundar, Shih et al., Unsupervised Disentanglement of Pose, Appearance and Background from
 Images and Videos, ECCV 2020; factorized_bbc.py has its own networks.
 Expects data/video: a folder of clips, each of one upright person who faces the camera and fills
-most of the frame; name another with --cfg-options data.train.root=PATH. The background may change.
+most of the frame; name another with --cfg-options data.train.root=PATH.
 For a score, labelled frames in data/labelled, as factorized_video.py says.
 It downloads DINOv2-small once (88 MB, Apache-2.0). Hardware: one CPU core for 25 minutes.
 Text differs: the pose encoder is a head on frozen DINOv2 features, whose landmarks start in pairs,

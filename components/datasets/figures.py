@@ -60,7 +60,7 @@ class Figures(GeneratedClips):
             gives the right one.
         backgrounds: images whose enlarged parts are put behind the figures; None for drawn ones.
         view: "crop" is centred on the first figure; in "frame", figures are anywhere. "studio"
-            is a crop by a level camera that always looks from about `azimuth`, past no things.
+            is a crop from a level camera near `azimuth`, and no object hides the figure.
         figure_size: range of the extent of the first figure's keypoints, in sides of the image;
             None for (0.6, 0.88) in crops and (0.2, 0.8) in frames.
         figures: the least and the most figures in a scene.
@@ -69,7 +69,7 @@ class Figures(GeneratedClips):
         label_hidden: a sample marks all keypoints within the image as visible, so that a model
             learns to infer the hidden ones.
         seed: seed of all random choices.
-        limits: pairs of a joint of the skeleton's file and other limits, in that file's form.
+        limits: (joint, limits) pairs that replace the joint limits of the skeleton's file.
         framed: the joints that a crop is centred on and `figure_size` measures; by default, the
             keypoints.
     """

@@ -28,7 +28,13 @@ def find_shadow(extra: Mapping[str, Tensor]) -> Tensor:
 
 
 def find_silhouette(extra: Mapping[str, Tensor]) -> Tensor:
-    """Return the mask (B, 1, h, w) of subject and shadow, from the ``extra`` of Landmarks."""
+    """Return the mask (B, 1, h, w) of subject and shadow, from the ``extra`` of Landmarks.
+
+    Raises:
+        ValueError: the landmarks do not come from ``bottlenecks/regions``.
+    """
+    if FOREGROUND not in extra:
+        raise ValueError("the landmarks have no mask of the subject. Use bottlenecks/regions.")
     return torch.maximum(extra[FOREGROUND], find_shadow(extra))
 
 

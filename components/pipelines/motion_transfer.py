@@ -96,6 +96,8 @@ class MotionTransfer(RenderingMixin, nn.Module):
                 "compositor: decoders/layered with opacity=True and compositors/opacity belong "
                 "together."
             )
+        if getattr(compositor, "hole", None) == "foreground":
+            raise ValueError("hole='foreground' works only in pipelines/reconstruction. Remove it.")
         if compositor is not None and rasterizer is None:
             raise ValueError("a compositor needs the drawn landmarks; set 'rasterizer'.")
         if image_critic is not None and image_critic.conditional != (rasterizer is not None):

@@ -117,7 +117,7 @@ class Reconstruction(RenderingMixin, nn.Module):
         encoder = on_backbone(encoder, bottleneck, backbone)
         if fit_encoder and not hasattr(encoder, "learn_images"):
             raise ValueError("fit_encoder needs an encoder to fit, such as encoders/feature_head.")
-        self.cuts_foreground = compositor is not None and compositor.hole == "foreground"
+        self.cuts_foreground = getattr(compositor, "hole", None) == "foreground"
         if (feature_decoder or self.cuts_foreground) and "foreground" not in encoder.fills:
             raise ValueError(
                 "feature_decoder and a compositor with hole='foreground' need an encoder that "

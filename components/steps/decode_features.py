@@ -24,9 +24,9 @@ def decode_features(
     Shapes:
         drawn (B, K, h, w), two Encodings with features (B, D, h, w) and foreground (B, 1, h, w)
     """
-    features, foreground, source_features, source_foreground = (
-        need(each, key).detach() for each in (encoding, source) for key in FEATURE_FIELDS[::2]
-    )
+    keys = ("features", "foreground")
+    features, foreground = (need(encoding, key).detach() for key in keys)
+    source_features, source_foreground = (need(source, key).detach() for key in keys)
     area = source_foreground.sum(dim=(2, 3), keepdim=True).clamp_min(1e-6)
     mean = (source_features * source_foreground).sum(dim=(2, 3), keepdim=True) / area
     return {

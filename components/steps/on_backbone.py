@@ -42,7 +42,7 @@ def on_backbone(encoder: Encoder, bottleneck: Bottleneck, backbone: Encoder | No
 
 
 class BackboneHead(nn.Module):
-    """``encoders/feature_head`` with as many maps and features, as large, as another encoder has.
+    """``encoders/feature_head`` whose outputs have the shapes of another encoder's.
 
     If there is a map for each landmark, these come first, and start at clusters of the features.
     Further maps, such as local affine maps, start near the means that the other encoder gave them.
@@ -69,7 +69,7 @@ class BackboneHead(nn.Module):
         self.head = feature_head(encoder=backbone, num_landmarks=channels, features=width)
         self.register_buffer("offsets", maps.mean(dim=(0, 2, 3))[self.num_heatmaps :, None, None])
         self.fills = ("maps",) if features is None else ("maps", "features", "foreground")
-        self.sides = {
+        self.output_sizes = {
             name: [need(probe, name).shape[-1] for probe in probes] for name in self.fills[:2]
         }
         self.features: nn.Module = nn.Identity()
@@ -89,7 +89,7 @@ class BackboneHead(nn.Module):
 
     def _resize(self, maps: Tensor, name: str, image: Tensor) -> Tensor:
         """Give maps the size of the other encoder's, which is linear in that of the image."""
-        (small, large), (first, second) = PROBE_SIDES, self.sides[name]
+        (small, large), (first, second) = PROBE_SIDES, self.output_sizes[name]
         size = [first + (second - first) * (s - small) // (large - small) for s in image.shape[-2:]]
         return F.interpolate(maps, size, mode="bilinear")
 

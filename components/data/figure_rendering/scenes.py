@@ -26,7 +26,7 @@ USUAL_VIEW_SHARE = (
     0.55  # of the figures are seen from about `azimuth`, and the others from any side
 )
 TUMBLING_SHARE = 0.08  # of the figures are at any angle, also upside down
-STUDIO_ANGLES = (10, 4, 2)  # standard deviations of yaw, pitch and roll there, in degrees
+STUDIO_ANGLES = (10, 4, 2)  # standard deviations of yaw, pitch and roll, in degrees
 THING_SHARE, PADDED_SHARE = 0.35, 0.4  # of the scenes have a thing; of the crops have padding
 
 
@@ -69,10 +69,8 @@ class Scene:
 
     def __init__(self, seed: tuple[int, ...], setting: Setting) -> None:
         self._seed, self._setting, rng = seed, setting, np.random.default_rng((*seed, 0))
-        self._actors, self._framed = (
-            list[_Actor](),
-            list(setting.framed or setting.skeleton.keypoints),
-        )
+        self._framed = list(setting.framed or setting.skeleton.keypoints)
+        self._actors = list[_Actor]()
         for _ in range(rng.integers(setting.figures[0], setting.figures[1] + 1)):
             self._actors.append(self._random_actor(rng))
 

@@ -12,8 +12,11 @@ from components.encoders.keypoint_hourglass import KeypointHourglass
 from components.losses.feature_reconstruction import find_moving
 from components.metrics.regression import Regression
 from components.steps.on_backbone import on_backbone
+from components.ops.regions import find_silhouette
 from registry import load_config
+from registry.build import build_model
 from registry.contract import Batch, Landmarks, Outputs
+from registry.errors import ConfigError
 
 
 def test_a_head_on_a_backbone_has_the_shapes_and_affine_maps_of_the_encoder_it_replaces():
@@ -35,6 +38,13 @@ def test_a_backbone_drops_the_initial_weights_of_the_encoder_and_labels_are_kept
     assert origin["data"]["train"]["type"] == "datasets/puppets"
     options = {"model.backbone": {"type": "encoders/pretrained"}}
     assert load_config("sanchez_puppets", options)["train"]["init"] == {}
+
+
+def test_a_mask_that_a_pipeline_cannot_give_is_an_error():
+    with pytest.raises(ConfigError, match="only in pipelines/reconstruction"):
+        build_model(load_config("factorized_subject", {"model.compositor.hole": "foreground"}))
+    with pytest.raises(ValueError, match="Use bottlenecks/regions"):
+        find_silhouette({})
 
 
 def test_only_the_part_that_moves_against_the_body_is_found():
