@@ -85,6 +85,23 @@ PEOPLE_HOME_FAILURES = (
 
 ENTRIES = {
     # Trained from a config, without labels.
+    "factorized-upper-body": BundledEntry(
+        recording="figures",
+        purpose="It finds 32 landmarks, a mask and the background of one person who faces the "
+        "camera and is seen from the waist up, as a signer is. The landmarks have no names; a "
+        "linear map from them to a few labelled joints gives these.\n\n"
+        "**It has never seen BBC Pose**, or any other real person, and is not the paper's model "
+        '`factorized-bbc`. The manual\'s page of results "Signers" scores it on real people. How '
+        "fair it is to people of different skin tones was not measured.",
+        split="It learned from 1,200 pairs of frames, without labels. For the score, a linear map "
+        "from its landmarks to seven joints is fitted on 300 other figures, and tested on 100.",
+        failures=(
+            "Whole bodies, several people, and views from the side or from behind. Give it a "
+            "square that reaches from above the head to the waist.",
+            "Crossed hands, whose landmarks can change sides, and fingers, which its figures lack.",
+            "Pictures: it draws a blurred figure, and fills the background with plain colours.",
+        ),
+    ),
     "factorized-treadmill": BundledEntry(
         recording="treadmill",
         purpose="It follows the paws and the tail of a walking mouse, seen from the side and, in a "

@@ -36,6 +36,7 @@ class Entry(NamedTuple):  # not a dataclass: that import would slow listing down
     origin: str = ""  # of weights that are installed, or in the user's Hub namespace
     scope: str = ""  # how far the weights carry: one of index_file.SCOPES, if stated
     unseen_results: tuple[dict[str, Any], ...] = ()  # on recordings of other labs
+    recipe_results: tuple[dict[str, Any], ...] = ()  # of its config, trained on real recordings
 
     def __repr__(self) -> str:
         """Return name, task, dataset and weights; ``_asdict()`` has all fields."""

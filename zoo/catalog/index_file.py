@@ -15,7 +15,8 @@ file, or on the Hub at ``repo_id``, ``commit`` and ``digest`` together; without 
 published. ``summary`` defaults to the first line of the config. ``download`` lists the addresses at
 which the authors offer a checkpoint for ``converter``. ``scope`` says how far the weights carry,
 and ``unseen_results`` has their scores on recordings of other labs, in the form of
-``paper_results``.
+``paper_results``. ``recipe_results`` has the scores of its config on real recordings: each also has
+an ``interval``, and the ``command`` that trains and scores it.
 """
 
 from __future__ import annotations
@@ -52,6 +53,7 @@ ROW_SCHEMA = {
     "download?": [TEXT],
     "scope?": TEXT,
     "unseen_results?": [PAPER_RESULT_SCHEMA],
+    "recipe_results?": [{**PAPER_RESULT_SCHEMA, "interval": [NUMBER], "command": TEXT}],
 }
 ALIAS_SCHEMA = {"to": TEXT, "until": TEXT}
 INDEX_SCHEMA = {
@@ -102,9 +104,8 @@ def _parse_entry(name: str, row: Mapping[str, Any], file: Path, provider: str) -
     if row.get("scope", SCOPES[0]) not in SCOPES:
         raise IntegrityError(f"{where}: scope {row['scope']!r} must be one of {', '.join(SCOPES)}.")
     attributes = {key: value for key, value in row.items() if key not in ("package", "config")}
-    attributes["paper_results"] = tuple(row.get("paper_results", ()))
-    attributes["unseen_results"] = tuple(row.get("unseen_results", ()))
-    attributes["download"] = tuple(row.get("download", ()))
+    for key in ("paper_results", "unseen_results", "recipe_results", "download"):
+        attributes[key] = tuple(row.get(key, ()))
     if "package" in row:
         relative_path = PurePosixPath(row["package"])
         if relative_path.is_absolute() or ".." in relative_path.parts or "\\" in row["package"]:

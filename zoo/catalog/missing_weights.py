@@ -10,6 +10,7 @@ DATASETS_OF_PEOPLE = (  # or the beginnings of their names
     *("bbc-pose", "deepfashion", "fashion", "human36m", "jhmdb", "kth", "lsp", "mocap"),
     *("mpi-inf-3dhp", "penn-action", "people", "puppets", "taichi"),
 )
+STAND_INS = {"bbc-pose": "factorized-upper-body"}  # datasets that cannot be had, and a model to use
 
 
 def convert_command(entry: Entry) -> str:
@@ -53,6 +54,10 @@ def no_weights_message(entry: Entry, searched: str = "") -> str:
     from registry.runtime import shell  # here, as importing registry loads mmengine
 
     name, options = entry.name, []
+    if stand_in := STAND_INS.get(entry.dataset):
+        options.append(
+            f"Use a model of such pictures, which has never seen that data: zoo.load('{stand_in}')"
+        )
     if entry.config is not None:
         overrides = [f"{key}={value}" for key, value in entry.options.items()]
         # a shipped config is given by name, that of a plugin by file
@@ -74,6 +79,6 @@ def no_weights_message(entry: Entry, searched: str = "") -> str:
     options.append(f"Take the untrained model: zoo.load('{name}', pretrained=False)")
     data_terms = f" Data: {entry.data_licence}." if entry.data_licence else ""
     headline = f"No weights of '{name}' are published or installed.{data_terms}"
-    if (nearest := find_nearest_with_weights(entry)) is not None:
+    if not stand_in and (nearest := find_nearest_with_weights(entry)) is not None:
         options.append(f"Use '{nearest.name}', the nearest model with weights. {nearest.summary}")
     return "\n".join([headline, *(f"  ({i}) {option}" for i, option in enumerate(options, 1))])

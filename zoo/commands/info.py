@@ -50,6 +50,9 @@ def run(ref: str, namespace: str | None = None) -> CommandResult:
             lines += ["", f"{title}:", *(f"  {line}" for line in rows)]
     if rows := format_table(_paper_rows(details.entry.unseen_results), indent=2):
         lines += ["", "Measured in other labs:", *(f"  {line}" for line in rows)]
+    if details.entry.recipe_results:
+        lines += ["", "Measured after training its config:"]
+        lines += _recipe_lines(details.entry.recipe_results)
     return CommandResult({**to_json(details), "results": results}, lines)
 
 
@@ -117,6 +120,15 @@ def _score_rows(results: Sequence[Mapping[str, Any]]) -> list[list[str]]:
         data = row["dataset"]
         rows.append([*cells, " ".join(filter(None, (data["name"], data["split"])))])
     return rows
+
+
+def _recipe_lines(results: Sequence[Mapping[str, Any]]) -> Iterator[str]:
+    """Yield each result with its interval, and below it the command that gives it."""
+    for row in results:
+        interval = " to ".join(map(format_number, row["interval"]))
+        yield f"  {row['dataset']}, {row['setting']}: {format_score(row)} ({interval})"
+        yield f"    {row['command']}"
+    yield f"  {results[0]['metric']}; the data and baselines are in {results[0]['source']}"
 
 
 def _paper_rows(results: Sequence[Mapping[str, Any]]) -> list[list[str]]:
