@@ -91,7 +91,7 @@ ENTRIES = {
         "camera and is seen from the waist up, as a signer is. The landmarks have no names; a "
         "linear map from them to a few labelled joints gives these.\n\n"
         "**It has never seen BBC Pose**, or any other real person, and is not the paper's model "
-        '`factorized-bbc`. The manual\'s page of results "Signers" scores it on real people. How '
+        "`factorized-bbc`. `keypoint-zoo info` and the manual give its score on real signers. How "
         "fair it is to people of different skin tones was not measured.",
         split="It learned from 1,200 pairs of frames, without labels. For the score, a linear map "
         "from its landmarks to seven joints is fitted on 300 other figures, and tested on 100.",
