@@ -45,21 +45,20 @@ plugins:
 
 nav:
   - Home: index.md
-  - Getting started: getting-started.md
+  - Installation: getting-started.md
   - Tutorials:
       - Track your animal: tutorials/track-your-animal.md
       - Discover and animate: tutorials/discover-and-animate.md
       - Build a method: tutorials/build-a-method.md
   - Guides:
-      - Mice and rats without labels: guides/rodents.md
-      - People from motion capture: guides/people.md
+      - People and rodents without labels: guides/people-and-rodents.md
       - Keypoints from a few labels: guides/keypoints-from-labels.md
       - Landmarks without labels: guides/own-video.md
       - Animation: guides/animation.md
       - Prediction: guides/predict.md
       - Arenas and analysis: guides/arenas.md
       - Datasets and labels: guides/data.md
-      - How fit works: guides/fit.md
+      - Train a published method: guides/training.md
       - Evaluation: guides/evaluation.md
       - Components and plugins: guides/components.md
       - Coming from mmpose: guides/mmpose.md
@@ -68,20 +67,20 @@ nav:
       - Troubleshooting: guides/troubleshooting.md
   - Results:
       - Bundled models: results/models.md
-      - Rodents in other labs: results/rodents.md
-      - People: results/people.md
+      - The papers' methods: results/papers.md
       - Keypoints from labels: results/few-labels.md
-      - Several animals: results/several-animals.md
-      - Accuracy without labels: results/accuracy.md
-      - Against the papers: results/papers.md
-      - Accuracy on puppets: results/puppets.md
-      - Animation and video prediction: results/animation.md
+      - Landmarks without labels: results/accuracy.md
+      - People and rodents: results/people-and-rodents.md
+      - Animation: results/animation.md
       - Speed and memory: results/speed.md
-      - Reliability: results/reliability.md
   - Reference:
       - Commands: reference/cli.md
+      - How fit works: reference/fit.md
+      - How predict works: reference/predict.md
+      - Reliability: reference/reliability.md
       - Python API: reference/api.md
       - Components: reference/components.md
+      - Writing components: reference/roles.md
       - Configs: reference/configs.md
       - Config options: reference/config-options.md
       - Recordings and label files: reference/inputs.md

@@ -2,7 +2,7 @@
 
 Paper: Dundar, Shih et al., Unsupervised Disentanglement of Pose, Appearance and Background from
 Images and Videos, ECCV 2020; it has no such row. No label is used in training, and no real image.
-It downloads DINOv2-small once (88 MB, Apache-2.0). Hardware: one CPU core for 40 minutes.
+It downloads DINOv2-small once (88 MB, Apache-2.0). Hardware: one CPU core for 45 minutes.
 This command trains it and publishes the entry:
 python tools/zoo/make_entry.py factorized-upper-body .
 """

@@ -2,7 +2,7 @@
 
 Paper: Siarohin et al., First Order Motion Model for Image Animation, NeurIPS 2019; fomm_mgif.py is
 its model. This one has more landmarks without affine maps, moves the source's own pixels in two
-layers, and has neither a perceptual loss nor a critic. docs/results/animation.md has its scores.
+layers, and has neither a perceptual loss nor a critic. docs/results/papers.md has its scores.
 Expects data/mgif: keypoint-zoo prepare mgif --raw DIR. The test clips are reconstructed from their
 first frames, and scored at image_size; keypoint-zoo animate renders them at their own size.
 Hardware: about 20 minutes on one CPU core with bfloat16.

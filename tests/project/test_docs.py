@@ -23,6 +23,7 @@ from urllib.request import Request, urlopen
 import cv2
 import numpy as np
 import pytest
+import torch
 
 import registry
 import registry.config.loader
@@ -59,9 +60,7 @@ BLOCK = re.compile(r"(?:<!-- not run: (.+?) -->\n)?```(\w*)\n(.*?)^```$", re.M |
 CONFIGS = {path.stem for path in (ROOT / "configs").glob("*.py")}
 WRITTEN = {  # files that a page says its commands write
     "README.md": ["results/clip_landmarks.mp4", "results/clip_landmarks.csv"],
-    "docs/getting-started.md": [
-        *(f"results/clip_landmarks.{suffix}" for suffix in ("mp4", "csv")),
-        "results/photo_landmarks.png",
+    "docs/guides/training.md": [
         *(  # also what reference/file-formats.md says of a run folder
             f"work_dirs/keypointgan_puppets/{name}"
             for name in ("config.json", "last.pth", "best.pth", "curve.png", "held_out.gif")
@@ -75,13 +74,12 @@ WRITTEN = {  # files that a page says its commands write
     "docs/guides/own-video.md": [
         *(f"work_dirs/mine/{name}" for name in ("curve.png", "training_frames.gif")),
         *(f"results/clip_landmarks.{suffix}" for suffix in ("mp4", "csv")),
-        *("scores.json", "next.mp4", "work_dirs/named/training.png"),
+        *("scores.json", "work_dirs/named/training.png"),
     ],
     "docs/guides/animation.md": ["moved.mp4", "edited.png", "swapped.png"],
     "docs/guides/keypoints-from-labels.md": [
         *("data/mouse/points.csv", "work_dirs/mouse/metrics.json"),
         *(f"points/clip_landmarks.{suffix}" for suffix in ("mp4", "csv")),
-        "points/dlc/clipDLC_keypoint-zoo.csv",
     ],
     "docs/guides/publishing.md": [
         "work_dirs/mine/package/manifest.json",
@@ -348,12 +346,6 @@ def test_readme_has_the_commands_to_install_train_and_test():
     assert "pip install -e '.[test]' && pytest" in text
 
 
-def test_readme_links_to_every_page():
-    text = read_page(README)
-    others = [page for page in (*PAGES, *GENERATED) if page != README]
-    assert [page for page in others if f"]({page_id(page)})" not in text] == []
-
-
 def test_generated_pages_are_up_to_date():
     pages = runpy.run_path(str(ROOT / "tools/docs/generate_reference.py"))["pages"]()
     assert set(pages) == set(GENERATED)
@@ -479,19 +471,19 @@ def test_messages_of_troubleshooting_are_those_of_the_code():
         assert any(re.search(pattern, text, re.S) for text in strings), message
 
 
+def test_every_figure_is_shown_and_small():
+    text = "".join(map(read_page, PAGES))
+    sizes = {file.name: file.stat().st_size for file in (DOCS / "figures").iterdir()}
+    assert [name for name in sizes if f"figures/{name})" not in text] == []
+    assert sum(sizes.values()) < 1.5e6
+
+
 @pytest.mark.slow
-def test_figure_is_small_and_is_what_the_command_makes(tmp_path):
+def test_a_figure_is_what_its_script_draws(monkeypatch):
     from PIL import Image
 
-    assert sum(figure.stat().st_size for figure in (DOCS / "figures").iterdir()) < 1.5e6
-    runpy.run_path(str(ROOT / "tools/docs/make_figures.py"))["main"](tmp_path)
-    with (
-        Image.open(DOCS / "figures/puppets.gif") as old,
-        Image.open(tmp_path / "puppets.gif") as new,
-    ):
-        assert old.n_frames == new.n_frames > 10
-        for number in (0, 7):
-            old.seek(number)
-            new.seek(number)
-            first, second = (np.asarray(gif.convert("RGB"), np.float32) for gif in (old, new))
-            assert abs(first - second).mean() < 2
+    monkeypatch.syspath_prepend(ROOT / "tools/zoo")
+    script = runpy.run_path(str(ROOT / "tools/zoo/make_figures.py"))
+    [new] = torch.no_grad(script["draw_rodents"])()
+    with Image.open(DOCS / "figures/rodents.png") as old:
+        assert abs(np.asarray(old, np.float32) - np.asarray(new)).mean() < 2

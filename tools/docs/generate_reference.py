@@ -282,7 +282,7 @@ def model_page(catalogue: Iterable[zoo.Entry]) -> Iterator[str]:
         "These trained models come with the library. To apply one, run "
         "`keypoint-zoo predict NAME clip.mp4 --out results`, or call `zoo.load(NAME)` in Python. "
         "The pictures illustrate what a model finds. To judge it, read its scores, which "
-        "[one table](#all-models) sums up at the end."
+        "stand below each picture."
     )
     yield f"## {FOR_USE}"
     yield _wrap(
@@ -298,14 +298,14 @@ def model_page(catalogue: Iterable[zoo.Entry]) -> Iterator[str]:
     yield _wrap(
         "**The remaining models are not meant for your recordings.** Each knows only generated "
         "data, or the recordings of one rig, and shows what a method can learn on a CPU. For your "
-        "own subject, [train a model](../getting-started.md)."
+        "own subject, [train a model](../index.md#which-use-is-yours)."
     )
     for title in titles[1:]:
         if groups[title]:
             yield f"## {title}"
         for entry, config in groups[title]:
             yield from _model_section(entry, config)
-    yield "## All models"
+    yield "## All examples"
     yield _wrap(
         "Each model is scored on its own test data, so the rows cannot be compared. A metric with "
         "↓ is better when lower, and one with ↑ when higher. The evaluation guide explains the "
@@ -313,7 +313,7 @@ def model_page(catalogue: Iterable[zoo.Entry]) -> Iterator[str]:
         "[configs](../reference/paper-index.md#shipped-configs) without weights."
     )
     rows = []
-    for entry, config in chain(*groups.values()):
+    for entry, config in chain(*(groups[title] for title in titles[1:])):
         scores = [
             (format_number(r["value"]), overview.describe_best_baseline(r), _metric(r))
             for r in entry.results
@@ -373,11 +373,9 @@ def _model_section(entry: zoo.Entry, config: dict[str, Any]) -> Iterator[str]:
     yield "\n".join(_wrap(line, "  ") for line in lines)
     if entry.results:
         yield _score_table(entry.results)
-    if unseen := entry.unseen_results:
-        sources = " and ".join(dict.fromkeys(f"`{row['source']}`" for row in unseen))
-        yield f"In other labs, according to {sources}:"
-        rows = [(r["dataset"], r["setting"], format_number(r["value"])) for r in unseen]
-        yield table(("recording", "frames", overview.describe_metric(unseen[0])), rows)
+    sources = [row["source"] for row in entry.unseen_results]
+    if pages := [Path(s).name for s in sources if s.startswith("docs/results/")]:
+        yield f"It is also [scored on real recordings]({pages[0]})."
     yield "</details>"
 
 

@@ -3,7 +3,7 @@
     python tools/docs/plot_forecasts.py SEEN FUTURE "forecast_subject=FOLDER" "SVG-LP=FOLDER" ...
 
 Videos of the same name belong together, and a forecast's last frames count. All are compared in
-grey, at the size of the true ones. It prints the table of docs/results/animation.md and writes its
+grey, at the size of the true ones. It prints the table of docs/results/papers.md and writes its
 figure. Needs matplotlib and scikit-image, and downloads timm's VGG16 (553 MB).
 """
 

@@ -14,7 +14,7 @@ from matplotlib.figure import Figure
 DOCS = Path(__file__).resolve().parents[2] / "docs"
 HEADER = "| data set | labels |"
 COLORS = {
-    "named_frames": "#0072b2",
+    "small network": "#0072b2",
     "plain U-Net": "#e69f00",
     "ridge on the blob": "#009e73",
     "ridge on pixels": "#cc79a7",
@@ -55,11 +55,11 @@ def plot(table: dict[str, list[Row]]) -> Figure:
         labels = [row["labels"][0] for row in rows]
         for method, color in COLORS.items():
             means = [row[method][0] for row in rows]
-            width = 2.5 if method == "named_frames" else 1
+            width = 2.5 if method == "small network" else 1
             axes.loglog(labels, means, ".-", color=color, linewidth=width, label=method)
         ranges = [row["range"] for row in rows]
         axes.vlines(
-            labels, list(map(min, ranges)), list(map(max, ranges)), color=COLORS["named_frames"]
+            labels, list(map(min, ranges)), list(map(max, ranges)), color=COLORS["small network"]
         )
         axes.set(title=name, xlabel="labelled frames")
         axes.set_xticks(labels, [f"{count:g}" for count in labels])

@@ -295,7 +295,8 @@ ENTRIES = {
         "and `keypoint-zoo fit --init named-person-v2` adapts it to your own labels.\n\n"
         "**It is not for** identifying or watching individuals, for medical measurements, or for "
         "anything on which a person's safety depends, such as detecting falls.\n\n"
-        '**It is tested on real people**: the manual\'s page of results "People" has its scores. '
+        '**It is tested on real people**: the manual\'s page of results "People and rodents" '
+        "has its scores. "
         "How fair it is to people of different skin tones was not measured. The card of "
         "`named-person`, from which it starts, scores that on generated figures.",
         split="It starts from `named-person`, and went on with about 2,100 generated crops and 650 "

@@ -23,6 +23,7 @@ import numpy as np
 import torch
 from make_portraits import animate_drawing
 from PIL import Image, ImageDraw, ImageFont
+from preview_clips import draw_person, draw_treadmill
 from previews import (
     GREY,
     GROUND,
@@ -31,6 +32,7 @@ from previews import (
     Panel,
     forecast_landmarks,
     side_by_side,
+    to_tensor,
 )
 from scipy.sparse.csgraph import minimum_spanning_tree
 
@@ -50,7 +52,7 @@ ROOT = Path(__file__).resolve().parents[2]
 PREVIEWS = ROOT / "docs/results/previews"
 INDEX = PREVIEWS / "index.json"  # by name: the caption of a picture, and the digest of the weights
 GENERATORS = {"rodents": Rodents, "figures": Figures, "puppets": Puppets}
-FACES = "drawn faces"
+FACES, GESTURES, TREADMILL = "drawn faces", "gesturing figures", "drawn treadmills"
 RODENT_LOOKS = (("black", "plain"), ("white", "dark"), ("brown", "bedding"))  # coat and floor
 NUM_FRAMES, TRAIL_FRAMES, FRAME_MS = 24, 8, 110
 WIDTH = 720  # of a picture, in pixels
@@ -60,6 +62,7 @@ MIN_SCORE = 0.5  # of a named point that is drawn without its frame; a hidden on
 MAX_STRETCH = 0.35  # of a guessed limb: the deviation of its length, relative to the mean
 TORSO = ("left_shoulder", "right_shoulder", "right_hip", "left_hip", "left_shoulder")
 GUESSED = "The model stores no skeleton, so lines were added between near points."
+DRAWN = "The clips are only sketches of its recording, which it renders better."
 HIDDEN = "The frames themselves are not shown."
 
 
@@ -76,6 +79,10 @@ class Source(NamedTuple):
 # from the test part.
 SOURCES = {
     "flow-portraits": Source(FACES),
+    "factorized-upper-body": Source(GESTURES),
+    "fomm-treadmill-flow": Source(TREADMILL),
+    "fomm-treadmill-warp": Source(TREADMILL),
+    "forecast-treadmill": Source(TREADMILL),
     "named-mouse": Source("rodents"),
     "factorized-people-home": Source("figures", has_limbs=False),
     "people_home": Source("figures"),
@@ -102,7 +109,7 @@ def choose_source(model: zoo.Model, recordings: Path | None) -> Source:
     """
     listed = SOURCES.get(model.entry.name) or SOURCES.get(model.entry.dataset)
     source = listed or Source(model.entry.dataset)
-    if source.name in (*GENERATORS, FACES):
+    if source.name in (*GENERATORS, FACES, GESTURES, TREADMILL):
         return source
     if listed:
         if recordings is None:
@@ -127,10 +134,11 @@ def generate_clip(generator: str, number: int, side: int, model: zoo.Model) -> A
             (7, number), (side, side), 3 * NUM_FRAMES, (length, length), (1, 1), follow, coat, floor
         )
         return np.stack([scene.render(3 * t).image for t in range(NUM_FRAMES)])
-    options: dict[str, Any] = {"figures": (1, 1)} if generator == "figures" else {}
-    clips = GENERATORS[generator](
-        split="test", image_size=side, frames_per_clip=NUM_FRAMES, **options
-    )
+    if generator == TREADMILL:
+        return draw_treadmill(number, side, NUM_FRAMES)
+    if generator in ("figures", GESTURES):
+        return draw_person(number, side, NUM_FRAMES, upper_body=generator == GESTURES)
+    clips = Puppets(split="test", image_size=side, frames_per_clip=NUM_FRAMES)
     return np.stack([clips.image((4 + number) * NUM_FRAMES + t) for t in range(NUM_FRAMES)])
 
 
@@ -202,7 +210,8 @@ def show_renders(model: zoo.Model, generator: str) -> Picture:
     """Draw what a model renders: another image in the poses of a clip, or the clip's future."""
     side = WIDTH // 4
     clips = [generate_clip(generator, number, side, model) for number in (0, 7)]
-    inputs = [model.preprocess(list(clip)).images for clip in clips]
+    any_size = model.working_size is not None
+    inputs = [to_tensor(c) if any_size else model.preprocess(list(c)).images for c in clips]
     if model.task == "forecasting":
         columns, seen = [], model.context
         for frames in inputs:
@@ -215,7 +224,7 @@ def show_renders(model: zoo.Model, generator: str) -> Picture:
     driving, source = inputs[0], inputs[1][:1].expand_as(inputs[0])
     images = [*map(Image.fromarray, clips[0])]
     panels = {"landmarks": draw_poses(images, find_poses(model, clips[0]), ())}
-    if getattr(model, "compositor", None) is not None:
+    if getattr(model, "compositor", None) is not None and not any_size:
         layers = model.compose(driving[:1].expand_as(driving), model.predict(driving).drawn).layers
         panels["mask"] = to_images(layers.mask.expand_as(driving), side)
     else:
@@ -223,6 +232,21 @@ def show_renders(model: zoo.Model, generator: str) -> Picture:
     panels["another image"] = to_images(source, side)
     panels["in that pose"] = to_images(model.transfer(source[0], driving), side)
     caption = "The model finds landmarks in a clip, and draws another image in their poses."
+    return Picture(join([[*titled(column, title)] for title, column in panels.items()]), caption)
+
+
+def show_layers(model: zoo.Model, generator: str) -> Picture:
+    """Draw the landmarks, the mask and the background that a model finds in a clip."""
+    clip = generate_clip(generator, 2, side := WIDTH // 4, model)
+    images, inputs = [*map(Image.fromarray, clip)], model.preprocess(list(clip)).images
+    layers = model.compose(inputs, model.predict(inputs).drawn).layers
+    panels = {
+        "clip": images,
+        "landmarks": draw_poses(images, find_poses(model, clip), ()),
+        "mask": to_images(layers.mask.expand_as(inputs), side),
+        "background": to_images(layers.background, side),
+    }
+    caption = "The model finds landmarks, a mask and the background in a generated clip."
     return Picture(join([[*titled(column, title)] for title, column in panels.items()]), caption)
 
 
@@ -312,6 +336,11 @@ def draw_picture(model: zoo.Model, source: Source) -> Picture:
     """Return the picture that suits a model and its source."""
     if source.name == FACES:
         return show_portrait(model)
+    if source.name == GESTURES:
+        return show_layers(model, source.name)
+    if source.name == TREADMILL:
+        frames, caption = show_renders(model, source.name)
+        return Picture(frames, f"{caption} {DRAWN}")
     if source.name not in GENERATORS:
         return (show_image_points if Path(source.name).is_dir() else show_video_points)(
             model, source

@@ -33,7 +33,7 @@ keypoint-zoo animate flow-portraits photo.jpg clip.mp4 --out speaking.mp4
 teeth and eyelids appear in the result. Do not present the result as a recording. The file says \
 in its metadata that it is synthetic, but a program that converts it may drop that note.
 
-The library's page "Animation and video prediction" has its scores. The picture above shows drawn \
+The library's page of results "Animation" has its scores. The picture above shows drawn \
 faces: the portrait, a frame of the clip, and the result.
 
 ### Where it fails

@@ -92,7 +92,7 @@ def describe(data: Path, run: Path) -> str:
         "open field, which it never learned from. The share of snouts, ears and tail bases within "
         f"a tenth of the body's length is {listed} (`tools/zoo/rodent_scores.py`). The place of "
         "the ears' points was chosen after looking at these frames. The manual's page "
-        '"Rodents in other labs" adds pairs on bedding, and a mouse with a microscope.'
+        '"People and rodents" adds pairs on bedding, and a mouse with a microscope.'
     )
 
 

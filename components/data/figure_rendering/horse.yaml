@@ -1,4 +1,4 @@
-# A standing horse. docs/guides/people.md explains the keys.
+# A standing horse. docs/reference/inputs.md explains the keys.
 # Metres and degrees; x points to the figure's left, y up and z forward.
 keypoints: [tail_base, left_stifle, left_hock, left_hind_hoof, right_hock, right_hind_hoof, withers,
             left_elbow, left_knee, left_fore_hoof, right_knee, right_fore_hoof, poll, nose,

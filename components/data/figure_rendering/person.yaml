@@ -1,4 +1,4 @@
-# An adult who stands with hanging arms. docs/guides/people.md explains the keys.
+# An adult who stands with hanging arms. docs/reference/inputs.md explains the keys.
 # Metres and degrees; x points to the figure's left, y up and z forward.
 keypoints: [right_ankle, right_knee, right_hip, left_hip, left_knee, left_ankle, right_wrist,
             right_elbow, right_shoulder, left_shoulder, left_elbow, left_wrist, neck, head_top]

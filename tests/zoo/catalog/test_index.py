@@ -593,13 +593,15 @@ def test_who_asks_for_weights_that_are_not_there_is_told_the_ways():
     assert no_weights_message(find_entry("factorized-bbc")).splitlines() == [
         "No weights of 'factorized-bbc' are published or installed. Data: BBC Pose cannot be "
         "redistributed; get it from its provider.",
-        "  (1) Train it: keypoint-zoo train factorized_bbc, then keypoint-zoo publish "
+        "  (1) Use a model of such pictures, which has never seen that data: "
+        "zoo.load('factorized-upper-body')",
+        "  (2) Train it: keypoint-zoo train factorized_bbc, then keypoint-zoo publish "
         "work_dirs/factorized_bbc --install factorized-bbc",
-        "  (2) Use your lab's hf:LAB/factorized-bbc: set KEYPOINT_ZOO_NAMESPACE=LAB",
-        "  (3) Take the untrained model: zoo.load('factorized-bbc', pretrained=False)",
-        "  (4) Use 'factorized-people-home', the nearest model with weights. "
-        + find_entry("factorized-people-home").summary,
+        "  (3) Use your lab's hf:LAB/factorized-bbc: set KEYPOINT_ZOO_NAMESPACE=LAB",
+        "  (4) Take the untrained model: zoo.load('factorized-bbc', pretrained=False)",
     ]
+    card = (find_entry("factorized-upper-body").folder / "README.md").read_text("utf-8")
+    assert "It has never seen BBC Pose" in card
     assert "'fomm-" in no_weights_message(find_entry("fomm-vox")).splitlines()[-1]
     released = no_weights_message(find_entry("fomm-vox")).splitlines()[2]
     assert "https://yadi.sk/d/lEw8uRm140L_eQ" in released

@@ -118,3 +118,14 @@ def test_a_new_model_gets_its_section_in_the_manual(add_entry):
     ):
         assert fact in text
     assert "fomm-vox" not in text
+
+
+def test_info_gives_the_row_of_a_method_in_the_manual_with_its_command(capsys):
+    page = (ROOT / "docs/results/papers.md").read_text("utf-8")
+    rows = re.findall(r"^\| [^|]+ \| `(\w+)` \| ([\d.]+) \(\d+\D\d+\) \|", page, re.M)
+    assert len(rows) > 10
+    for config, score in rows:
+        assert main(["info", config.replace("_", "-")]) == 0
+        text = capsys.readouterr().out
+        assert f"signers, its own encoder: {float(score):g} %" in text
+        assert f"keypoint-zoo compare {config} --data signers.py --minutes 10" in text

@@ -1,0 +1,178 @@
+"""Draw the pictures of the README and the guides, from generated clips that are not trained on.
+
+    python tools/zoo/make_figures.py [NAME ...] [--work DIR]
+
+The clips are fixed by their numbers, and no frame is left out. `swap` and `forecast` first train
+forecast_subject on other such clips, for half an hour on one core; --work keeps that run.
+"""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import numpy as np
+import torch
+from make_gallery import (
+    FRAME_MS,
+    NUM_FRAMES,
+    ROOT,
+    WEBP_OPTIONS,
+    draw_poses,
+    find_edges,
+    find_poses,
+    join,
+    titled,
+    to_images,
+)
+from make_portraits import animate_drawing
+from PIL import Image
+from preview_clips import draw_person
+from previews import Array, Panel, colour, side_by_side, to_tensor
+
+import registry
+import zoo
+from components.data.media.video_writer import write_video
+from components.data.rodents.body import KEYPOINT_NAMES
+from components.data.rodents.coats import COATS
+from components.data.rodents.scenes import Scene
+from components.datasets.figures import Figures
+
+SIDE = 176  # of a panel, in pixels
+TRUNK = KEYPOINT_NAMES.index("trunk")
+TRAINING_CLIPS = range(100, 145)
+Images = Sequence[Image.Image]
+
+
+def with_titles(panels: Mapping[str, Images]) -> Images:
+    """Return the frames of several animations side by side, each with its title."""
+    return join([[*titled(frames, title)] for title, frames in panels.items()])
+
+
+def with_points(name: str, clip: Array, has_limbs: bool = True) -> Images:
+    """Return a clip (T, H, W, 3) with the points that a bundled model finds."""
+    xy = find_poses(model := zoo.load(name), clip)
+    edges = find_edges(model, xy)[0] if has_limbs else ()
+    return draw_poses([*map(Image.fromarray, clip)], xy, edges)
+
+
+def draw_overview() -> Images:
+    """Return four jobs of the bundled models."""
+    arena = Scene((8, 2), (SIDE, SIDE), 3 * NUM_FRAMES, (56, 56), (1, 1), None, "black", "plain")
+    rodent = np.stack([arena.render(3 * t).image for t in range(NUM_FRAMES)])
+    signer = draw_person(1, SIDE, upper_body=True)
+    portrait = animate_drawing(zoo.load("flow-portraits"), SIDE, NUM_FRAMES)[-1]
+    return with_titles(
+        {
+            "people": with_points("named-person-v2", draw_person(0, SIDE)),
+            "animals": with_points("named-rodent-v2", rodent),
+            "landmarks without labels": with_points("factorized-upper-body", signer, False),
+            "an animated picture": [*map(Image.fromarray, portrait)],
+        }
+    )
+
+
+def draw_rodents() -> Images:
+    """Return a generated rodent of each coat, with the points that ``named-rodent-v2`` finds."""
+    model, panels = zoo.load("named-rodent-v2"), []
+    for number, coat in enumerate(COATS):
+        image = Scene((6, number), (124, 124), 1, (54, 56), (1, 1), [TRUNK], coat).render(0).image
+        panels.append(Panel(Image.fromarray(image)))
+        panels[-1].pose((model.predict(image).landmarks.xy.numpy() + 1) * 62 - 0.5, (), radius=3)
+    return [side_by_side([panel.finish() for panel in panels])]
+
+
+def draw_training_figures() -> Images:
+    """Return people and horses as ``datasets/figures`` draws them."""
+    people, horses = Figures(image_size=160), Figures(image_size=160, skeleton="horse", azimuth=70)
+    drawings = [*map(people.image, (3, 8, 9, 12)), *map(horses.image, (1, 10))]
+    return [Image.fromarray(np.hstack(drawings))]
+
+
+def draw_arenas(frames: int = 90) -> Images:
+    """Return four arenas in one frame, with the regions and the paths that ``predict`` finds."""
+    look = ((SIDE, SIDE), 2 * frames, (42, 46), (1, 1), None, "black", "plain")
+    scenes = [Scene((8, number), *look) for number in range(4)]
+    clip = np.stack([np.hstack([s.render(2 * t).image for s in scenes]) for t in range(frames)])
+    boxes = [(n * SIDE + 2, 2, (n + 1) * SIDE - 3, SIDE - 3) for n in range(len(scenes))]
+    with TemporaryDirectory() as folder:
+        regions = [
+            {"name": f"arena{n}", "polygon": [[x, y], [u, y], [u, v], [x, v]]}
+            for n, (x, y, u, v) in enumerate(boxes, 1)
+        ]
+        content = {"width": clip.shape[2], "height": SIDE, "regions": regions}
+        (file := Path(folder, "rig.yaml")).write_text(str(content), "utf-8")
+        xy = zoo.predict("named-rodent-v2", clip, regions=file, fps=15).xy
+    panel = Panel(Image.fromarray(clip[-1]))
+    for n, region in enumerate(regions):
+        corners = np.array(region["polygon"], float)
+        panel.line(np.concatenate([corners, corners[:1]]), colour(n, len(regions)), 2)
+        panel.line(xy[:, n, TRUNK], colour(n, len(regions)), 1.5)
+        panel.pose(xy[-1:, n], (), radius=2.5)
+    return [panel.finish()]
+
+
+def train_subject(work: Path) -> zoo.Model:
+    """Return forecast_subject, trained on people who exercise."""
+    (clips := work / "clips").mkdir(parents=True, exist_ok=True)
+    for number in TRAINING_CLIPS:
+        if not (file := clips / f"{number}.mp4").is_file():
+            write_video(file, np.tile(draw_person(number, 128), (3, 1, 1, 1)), 25)
+    cfg = registry.load_config("forecast_subject", {"data.train.frame_dataset.root": str(clips)})
+    with torch.enable_grad():
+        return zoo.load(registry.train(cfg, work / "forecast_subject", resume="auto").work_dir)
+
+
+def draw_swap(work: Path) -> Images:
+    """Return two people, and each of them in the other's pose."""
+    model = train_subject(work)
+    images = to_tensor([draw_person(0, SIDE)[5], draw_person(1, SIDE)[12]])
+    swapped = model.renderer(images)(model.predict(images.flip(0)).landmarks).render
+    titles = ("first", "second", "first in the second's pose", "second in the first's pose")
+    panels = to_images(torch.cat([images, swapped]), SIDE)
+    return with_titles({title: [panel] for title, panel in zip(titles, panels)})
+
+
+def draw_forecast(work: Path) -> Images:
+    """Return two clips, each beside its forecast."""
+    model, columns = train_subject(work), []
+    for number in (3, 4):
+        clip, seen = to_tensor(draw_person(number, SIDE, model.context + 20)), model.context
+        future = model.forecast(clip[None, :seen], len(clip) - seen)[0]
+        predicted = [*titled(to_images(clip[:seen], SIDE), "seen")]
+        predicted += titled(to_images(future, SIDE), "predicted")
+        columns += [[*titled(to_images(clip, SIDE), "true clip")], predicted]
+    return join(columns)
+
+
+@torch.no_grad()
+def main() -> None:
+    parser = argparse.ArgumentParser(
+        description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
+    )
+    parser.add_argument("names", metavar="NAME", nargs="*", help="a picture, without its suffix")
+    parser.add_argument("--work", metavar="DIR", type=Path, default="work_dirs/figures")
+    args = parser.parse_args()
+    pictures: dict[str, Callable[[], Images]] = {
+        "overview": draw_overview,
+        "rodents": draw_rodents,
+        "figures": draw_training_figures,
+        "arenas": draw_arenas,
+        "swap": partial(draw_swap, args.work),
+        "forecast": partial(draw_forecast, args.work),
+    }
+    if unknown := set(args.names) - set(pictures):
+        parser.error(f"no picture is named {min(unknown)}; choose from {', '.join(pictures)}")
+    for name in args.names or pictures:
+        first, *later = pictures[name]()
+        file = ROOT / "docs/figures" / f"{name}.{'webp' if later else 'png'}"
+        animation = {"save_all": True, "append_images": later, "duration": FRAME_MS}
+        first.save(file, **(animation | WEBP_OPTIONS if later else {"optimize": True}))
+        print(f"{file}: {file.stat().st_size / 1000:.0f} kB")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,111 @@
+"""Calm clips for the manual's pictures: dressed people who exercise, and a mouse on a treadmill.
+
+The generators of training data vary clothes, light and clutter as far as they can, which makes
+their images hard to read.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import cv2
+import numpy as np
+
+from components.data.figure_rendering.drawing import Light, Placed, rasterize, shade
+from components.data.figure_rendering.posing import forward_kinematics
+from components.data.figure_rendering.skeleton import Skeleton, read_skeleton
+from components.data.figure_rendering.surfaces import random_figure
+from registry.type_aliases import Array
+
+PERIOD = 24  # frames, so that a clip of this length loops
+SUPERSAMPLING = 2
+SHIRTS = ((200, 50, 45), (30, 110, 190), (30, 140, 90), (225, 150, 25), (120, 70, 160))
+TROUSERS = ((40, 50, 80), (55, 55, 60), (90, 70, 55))
+WALLS = ((214, 224, 232), (232, 226, 212), (216, 230, 218), (230, 218, 222))
+LIGHT = Light(
+    np.float32([0.3, -0.5, 0.81]), np.full(3, 0.5, np.float32), np.full(3, 0.65, np.float32)
+)
+# By the name of a left joint, the rotation vectors between which it swings, in degrees.
+EXERCISES = (
+    {"shoulder": ((0, 0, 15), (0, 0, 115)), "hip": ((0, 0, 2), (0, 0, 18))},
+    {
+        "shoulder": ((0, 0, 20), (0, 0, 85)),
+        "elbow": ((0, 0, 5), (0, 0, 70)),
+        "hip": ((0, 0, 8),) * 2,
+    },
+    {
+        "shoulder": ((0, 0, 75), (0, 0, 25)),
+        "hip": ((0, 0, 4), (-25, 0, 22)),
+        "knee": ((0, 0, 0), (45, 0, 0)),
+    },
+)
+GESTURE = {"shoulder": ((-15, -60, 12), (-35, 5, 28)), "elbow": ((-85, 0, 0), (-125, 0, 0))}
+
+
+def dress(number: int) -> Skeleton:
+    """Return a person with a plain shirt, long trousers and shoes."""
+    person = read_skeleton("person")
+    colours = {"shirt": SHIRTS, "trousers": TROUSERS, "shoes": ((35, 35, 38),)}
+    layers = []
+    for layer in person.layers:
+        if choices := colours.get(layer.name):
+            colour = np.array([choices[number % len(choices)]]) / 255
+            cut = layer.covers[-2:][:1]  # long sleeves and legs
+            layers.append(replace(layer, covers=cut, probability=1, patterned=0, colours=colour))
+        elif layer.probability > 0.9:
+            layers.append(replace(layer, probability=1))
+    return replace(person, layers=tuple(layers))
+
+
+def draw_person(number: int, side: int, frames: int = PERIOD, upper_body: bool = False) -> Array:
+    """Return a clip (frames, side, side, 3) uint8 of a person who exercises, or else gestures."""
+    person, size, rng = dress(number), SUPERSAMPLING * side, np.random.default_rng(number)
+    scale = size * (0.9 if upper_body else 0.43 * rng.uniform(0.93, 1))
+    figure = random_figure(person, 1.4 * scale, rng)  # with more points, so that it has no holes
+    backdrop = np.ones((size, size, 4), np.float32)
+    backdrop[..., :3] = np.divide(WALLS[number % len(WALLS)], 255)
+    backdrop *= np.linspace(1, 0.92, size, dtype=np.float32)[:, None, None]
+    if not upper_body:
+        backdrop[round(0.82 * size) :] *= 0.85
+    swings = GESTURE if upper_body else EXERCISES[number % len(EXERCISES)]
+    view, start, images = np.diag((1.0, -1, 1)), rng.uniform(0, 2 * np.pi), []
+    for t in range(frames):
+        pose = np.zeros((len(person.names), 3))
+        for hand, mirror, delay in ("left", (1, 1, 1), 0), ("right", (1, -1, -1), 2 * upper_body):
+            share = (1 - np.cos(2 * np.pi * t / PERIOD + start + delay)) / 2
+            for joint, (first, last) in swings.items():
+                angles = np.multiply(first, 1 - share) + np.multiply(last, share)
+                pose[person.names.index(f"{hand}_{joint}")] = np.radians(angles) * mirror
+        joints, rotations = forward_kinematics(person, person.rest, pose)
+        joints = scale * joints @ view
+        top = 0.85 * size if upper_body else 0.93 * size - joints[:, 1].max()
+        placed = Placed(figure, joints + np.array([size / 2, top, 0]), view @ rotations, scale)
+        image = shade(
+            rasterize([placed], (size, size)), backdrop.copy(), LIGHT, scale * person.size
+        )
+        images.append(cv2.resize(image[..., :3], (side, side), interpolation=cv2.INTER_AREA))
+    return (255 * np.clip(images, 0, 1)).round().astype(np.uint8)
+
+
+def draw_treadmill(number: int, side: int, frames: int = PERIOD) -> Array:
+    """Return a clip (frames, side, side, 3) uint8 of a walking mouse, from the side and below."""
+    images = []
+    for t in range(frames):
+        image = np.full((400, 400, 3), 12, np.uint8)
+        image[166:] = 26
+        cv2.ellipse(image, (215, 455), (335, 335), 0, 225, 315, (58,) * 3, 34)
+        image[166:] = 26
+        for y, shade_of_fur in (45, 48), (285, 52):
+            fur = (shade_of_fur,) * 3
+            cv2.line(image, (70, y + 10), (0, y + 40 + y // 12), (85,) * 3, 14)
+            cv2.ellipse(image, (175, y), (125, 48), -5, 0, 360, fur, -1)
+            cv2.ellipse(image, (325, y - 18), (68, 24), -5, 0, 360, fur, -1)
+        for x, y, delay in (120, 305, 0), (120, 235, 0.5), (260, 215, 0.05), (260, 305, 0.55):
+            angle = 2 * np.pi * (2 * t / PERIOD + delay + 0.37 * number)
+            paw, lift = round(x + 38 * np.sin(angle)), round(16 * max(np.cos(angle), 0))
+            cv2.line(image, (x, 72), (paw, 104 - lift), (150,) * 3, 11)
+            cv2.line(image, (paw, 104 - lift), (paw + 16, 104 - lift), (180,) * 3, 9)
+            cv2.ellipse(image, (paw + 6, y), (20, 9), 0, 0, 360, (150,) * 3, -1)
+        image = cv2.GaussianBlur(image, (0, 0), 1.5)
+        images.append(cv2.resize(image, (side, side), interpolation=cv2.INTER_AREA))
+    return np.stack(images)
