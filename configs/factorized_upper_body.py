@@ -24,23 +24,54 @@ limits = (
     ("left_shoulder", ((-75, 10), (-90, 20), (0, 50))),
     ("left_elbow", ((-165, -70), (0, 0), (0, 0))),
 )
-splits = (("train", "train", 1200, 21), ("fit", "prior", 300, 1), ("test", "test", 100, 1))
+framed = ("head_top", "pelvis")
+figure_size = (0.7, 0.95)
 
-data = {
-    name: dict(
+data = dict(
+    train=dict(
         _delete_=True,
         type="datasets/figures",
-        split=split,
-        clips=clips,
-        frames_per_clip=frames_per_clip,
+        split="train",
+        clips=1200,
+        frames_per_clip=21,
         image_size=image_size,
         keypoints=keypoints,
         label_hidden=True,
         view="studio",
-        framed=("head_top", "pelvis"),
-        figure_size=(0.7, 0.95),
+        framed=framed,
+        figure_size=figure_size,
         figures=(1, 1),
         limits=limits,
-    )
-    for name, split, clips, frames_per_clip in splits
-} | dict(optional=())
+    ),
+    fit=dict(
+        _delete_=True,
+        type="datasets/figures",
+        split="prior",
+        clips=300,
+        frames_per_clip=1,
+        image_size=image_size,
+        keypoints=keypoints,
+        label_hidden=True,
+        view="studio",
+        framed=framed,
+        figure_size=figure_size,
+        figures=(1, 1),
+        limits=limits,
+    ),
+    test=dict(
+        _delete_=True,
+        type="datasets/figures",
+        split="test",
+        clips=100,
+        frames_per_clip=1,
+        image_size=image_size,
+        keypoints=keypoints,
+        label_hidden=True,
+        view="studio",
+        framed=framed,
+        figure_size=figure_size,
+        figures=(1, 1),
+        limits=limits,
+    ),
+    optional=(),
+)
