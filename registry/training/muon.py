@@ -45,7 +45,8 @@ class Muon(torch.optim.Adam):
                     state |= {"step": torch.tensor(0.0), "momentum": torch.zeros_like(kernel)}
                 state["step"] += 1
                 update = grad.lerp(state["momentum"].lerp_(grad, 1 - beta), beta)
-                direction = orthogonalize(update.flatten(1)).view_as(kernel)
+                update = update.movedim(1, -1)  # as it lies in memory, which spares two copies
+                direction = orthogonalize(update.flatten(1)).view_as(update).movedim(-1, 1)
                 if skip is not None:
                     direction = direction.masked_fill(skip > 0, 0)
                 kernel.sub_(direction, alpha=self.factor * group["lr"])
