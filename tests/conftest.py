@@ -35,7 +35,11 @@ os.environ["KEYPOINT_ZOO_FEATURE_CACHE"] = str(Path(ZOO_HOME.name, ".features"))
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection():
-    """Spare the garbage collector the libraries and the tests, which stay until the end."""
+    """Spare the garbage collector the libraries and the tests, which stay until the end.
+
+    Bytecode is cached only until then: some tests limit the size of a file, and Python would leave
+    as much of it as it could write.
+    """
     gc.disable()
     try:
         return (yield)
@@ -45,6 +49,8 @@ def pytest_collection():
         atexit.register(gc.unfreeze)  # or extension modules report what was frozen as leaked
         gc.set_threshold(*gc.get_threshold()[:2], 200)  # full collections took 5 % of the time
         gc.enable()
+        sys.dont_write_bytecode = True
+        os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
 
 
 def pytest_runtest_setup():

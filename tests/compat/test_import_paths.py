@@ -91,6 +91,7 @@ def test_an_old_path_takes_old_keywords():
     assert list(spread(length=9, **{old: 3})) == [0, 4, 8]
 
 
+@pytest.mark.slow
 def test_star_imports_and_attribute_access_in_a_fresh_interpreter():
     code = (
         "import sys, zoo\n"
@@ -158,6 +159,7 @@ def test_no_old_component_or_argument_is_configured(syntax):
     assert used == []
 
 
+@pytest.mark.slow
 def test_no_text_names_an_old_module_command_or_flag():
     gone = [module for module in MOVED if not (ROOT / module.replace(".", "/")).is_dir()]
     patterns = [

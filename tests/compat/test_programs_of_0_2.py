@@ -26,6 +26,7 @@ def offline(tmp_path, monkeypatch):
     monkeypatch.setattr("huggingface_hub.constants.HF_HUB_OFFLINE", True)
 
 
+@pytest.mark.slow
 def test_each_name_of_check_keeps_its_counts(data, capsys):
     counts = {"clips": 1, "frames": 8, "labelled": 0, "expected": [0, 0]}
     for command, expected in (("check", [1, 8, 0, [0, 0]]), ("check-data", counts)):

@@ -64,6 +64,7 @@ def test_what_is_left_over_from_mmpose_is_kept_and_has_no_effect(tmp_path):
     assert_same_weights(tmp_path / "plain", tmp_path / "run")
 
 
+@pytest.mark.slow
 def test_a_run_goes_on_without_the_scheduler_and_the_average_that_it_never_had(tmp_path):
     file, run = write_config(tmp_path, text=TINY), tmp_path / "run"
     train(load_config(file), tmp_path / "plain")
@@ -78,6 +79,7 @@ def test_a_run_goes_on_without_the_scheduler_and_the_average_that_it_never_had(t
     assert_same_weights(tmp_path / "plain", run)
 
 
+@pytest.mark.slow
 def test_notes_in_a_loaded_config_are_saved_with_a_run_that_opens(tmp_path):
     cfg = load_config(write_config(tmp_path, text=TINY))
     cfg["notes"] = {"commit": "abc", "best": math.inf, 1: "first"}

@@ -29,6 +29,7 @@ def configs(name, **arguments):
     return [json.loads(json.dumps(load_config(ref, options))) for ref in (RELEASED[name], name)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", NAMES)
 def test_random_weights_give_the_released_loss(name):
     released, current = configs(name, weights="random")
@@ -87,6 +88,7 @@ def test_bkind_with_random_weights_has_the_released_loss():
     assert json.loads(json.dumps(current["losses"])) == released["losses"]
 
 
+@pytest.mark.slow
 def test_a_run_resumes_with_its_random_vgg(tmp_path, capsys):
     frames = np.random.default_rng(0).integers(0, 255, (6, 32, 32, 3), np.uint8)
     write_video(tmp_path / "clip.mp4", frames, fps=10)

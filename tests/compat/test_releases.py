@@ -25,12 +25,14 @@ from registry.build import resolve
 from registry.typecheck import check_arguments, get_arguments
 from tests.compat.freeze_release import FITS, images, landmarks, tracked_points
 from tests.support import processes
+from tests.support.cases import sweep
 
 pytestmark = pytest.mark.usefixtures("short_summaries")
 
 RELEASES = Path(__file__).parent / "releases"
 VERSIONS = sorted(folder.name for folder in RELEASES.iterdir())
 each_release = pytest.mark.parametrize("version", VERSIONS)
+mainly_last_release = pytest.mark.parametrize("version", sweep(VERSIONS, slow=VERSIONS[-1:]))
 
 
 @cache
@@ -51,7 +53,12 @@ def components_in(node):
 
 
 @pytest.mark.parametrize(
-    ("version", "run"), [(v, run) for v in VERSIONS for run in frozen(v)["landmarks"]]
+    ("version", "run"),
+    sweep(
+        [(version, run) for version in VERSIONS for run in frozen(version)["landmarks"]],
+        quick=[(VERSIONS[-1], "fomm")],
+        slow=[*((version, "fomm") for version in VERSIONS), ("0.5.0", "mmengine")],
+    ),
 )
 def test_a_run_opens_and_resumes(version, run, tmp_path, monkeypatch):
     expected = frozen(version)["landmarks"][run]
@@ -70,7 +77,7 @@ def test_a_run_opens_and_resumes(version, run, tmp_path, monkeypatch):
     assert abs(resumed - expected["resumed"]).max() < abs(resumed - expected["stored"]).max()
 
 
-@each_release
+@pytest.mark.parametrize("version", sweep(VERSIONS, quick=VERSIONS[-1:], slow=VERSIONS))
 def test_a_package_opens_verifies_and_can_be_saved_again(version, tmp_path):
     package, expected = RELEASES / version / "package", frozen(version)["landmarks"]["fomm"]
     model = zoo.load(package)
@@ -121,7 +128,7 @@ def test_a_moved_folder_of_fit_is_found_finished(project):
     assert_same_points(tracked_points("fitted"), project["points"])
 
 
-@each_release
+@mainly_last_release
 def test_configs_keep_their_names_variables_and_components(version):
     configs = json.loads(gzip.decompress((RELEASES / version / "configs.json.gz").read_bytes()))
     assert len(configs) >= 88
@@ -139,6 +146,7 @@ def test_configs_keep_their_names_variables_and_components(version):
                 check_arguments(resolve(node["type"], name), arguments, name, node["type"])
 
 
+@pytest.mark.slow
 @each_release
 def test_registered_names_take_their_arguments(version):
     for name, arguments in frozen(version)["registered"].items():
@@ -172,23 +180,22 @@ def test_entries_exist(version):
         assert isinstance(zoo.build(name), torch.nn.Module)
 
 
-@pytest.mark.slow
-def test_the_example_plugins_pass_their_own_tests(tmp_path):
-    for version in VERSIONS:
-        plugin = tmp_path / version
-        shutil.unpack_archive(RELEASES / version / "plugin.zip", plugin)
-        (metadata := plugin / "keypoint_zoo_example-0.1.0.dist-info").mkdir()
-        (metadata / "METADATA").write_text("Name: keypoint-zoo-example\nVersion: 0.1.0\n")
-        project = (plugin / "pyproject.toml").read_text().replace('"', "")
-        groups = re.findall(r"\[project\.entry-points\.(.+?\n)\n", project, re.S)
-        (metadata / "entry_points.txt").write_text("".join(f"[{group}" for group in groups))
-        paths = (plugin, Path(zoo.__file__).parents[1])
-        done = processes.run(
-            [sys.executable, "-m", "pytest", "-q", "tests", "-k", "not few_iterations"],
-            cwd=plugin,
-            env={**os.environ, "PYTHONPATH": os.pathsep.join(map(str, paths))},
-        )
-        assert done.returncode == 0, done.stdout[-3000:]
+@mainly_last_release
+def test_the_example_plugins_pass_their_own_tests(version, tmp_path):
+    plugin = tmp_path / version
+    shutil.unpack_archive(RELEASES / version / "plugin.zip", plugin)
+    (metadata := plugin / "keypoint_zoo_example-0.1.0.dist-info").mkdir()
+    (metadata / "METADATA").write_text("Name: keypoint-zoo-example\nVersion: 0.1.0\n")
+    project = (plugin / "pyproject.toml").read_text().replace('"', "")
+    groups = re.findall(r"\[project\.entry-points\.(.+?\n)\n", project, re.S)
+    (metadata / "entry_points.txt").write_text("".join(f"[{group}" for group in groups))
+    paths = (plugin, Path(zoo.__file__).parents[1])
+    done = processes.run(
+        [sys.executable, "-m", "pytest", "-q", "tests", "-k", "not few_iterations"],
+        cwd=plugin,
+        env={**os.environ, "PYTHONPATH": os.pathsep.join(map(str, paths))},
+    )
+    assert done.returncode == 0, done.stdout[-3000:]
 
 
 def test_a_config_with_a_checkpoint_stands_for_its_run(tmp_path):

@@ -54,6 +54,7 @@ def augmented(x, y, tested, penalty):
     return tested @ weights[:-1] + weights[-1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("rows", "columns"), [(24, 7), (15, 60)])
 @pytest.mark.parametrize("clips", [False, True])
 def test_ridge_against_fits_without_each_group(rows, columns, clips):

@@ -89,6 +89,7 @@ def test_the_file_registers_its_path_and_nothing_else(name):
     assert registered == {name}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
     [pytest.param(name, marks=pytest.mark.slow) if name in LARGE else name for name in NAMES],
@@ -354,6 +355,7 @@ def test_a_sound_part_passes(registered):
     assert repr(report) == f"{name}: ok, 6 checks: {', '.join(steps)}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cls", FAULTS, ids=lambda cls: cls.__name__)
 def test_each_fault_is_found_and_named(cls, registered):
     name = registered(cls)

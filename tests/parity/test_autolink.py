@@ -128,6 +128,7 @@ def gradients(pipeline: nn.Module) -> dict[str, Tensor]:
     return {name: parameter.grad for name, parameter in pipeline.named_parameters()}
 
 
+@pytest.mark.slow
 def test_a_training_pass(forward, monkeypatch):
     """Loss, gradients and batch statistics; in float64, so only the file's own noise is left."""
     pipeline = make(forward, 7).double().train()
@@ -147,6 +148,7 @@ def test_a_training_pass(forward, monkeypatch):
     assert check_rows(forward, "train/after_forward/", after) == 60
 
 
+@pytest.mark.slow
 def test_three_training_steps(monkeypatch):
     # here the official grid of the lines has the precision of the rest, float64
     precise = torch.linspace(-1, 1, 128, dtype=torch.float64)
@@ -254,6 +256,7 @@ def test_mask(operators, monkeypatch, cells, missing, size):
     operators.check(f"mask/block{cells}_missing{missing}_size{size}", kept)
 
 
+@pytest.mark.slow
 def test_every_tensor_is_read(request):
     names = ("forward", "operators", "published_width", "train")
     reason = "every line of a graph is equally thick"
@@ -265,6 +268,7 @@ def test_every_tensor_is_read(request):
     require_all_read(request, *(f"autolink_{name}" for name in names), unread=unread)
 
 
+@pytest.mark.slow
 def test_learned_edges_are_the_limbs_of_the_model_and_its_package(tmp_path):
     model = zoo.build("autolink-puppets")
     raw = model.rasterizer.raw

@@ -197,6 +197,7 @@ def gradients(golden: Golden, pipeline: nn.Module) -> dict[str, Tensor]:
     return by_official_name(golden, {name: p.grad for name, p in pipeline.named_parameters()})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("curriculum", [False, True])
 def test_a_training_pass(forward, curriculum):
     pipeline, batch = make(forward, 16).train(), pair(forward)
@@ -221,6 +222,7 @@ def test_a_training_pass(forward, curriculum):
     assert check_all(forward, f"{case}/after_forward", state) == 38
 
 
+@pytest.mark.slow
 def test_three_steps(monkeypatch):
     """The official optimiser, which our configs replace by Adam; the curriculum begins with 2."""
     golden = Golden("bkind_train")

@@ -164,6 +164,7 @@ def test_losses(forward):
     golden.check("loss/gan_discriminator_real", 2 * critic(replace(out, image_critic=real), batch))
 
 
+@pytest.mark.slow
 def test_a_training_pass(forward):
     """One power iteration per call: two of the block that both scales share."""
     golden, pipeline, batch = forward
@@ -351,6 +352,7 @@ def test_thin_plate_sampler():
     assert 1.99 < shift.abs().max() < 2.01
 
 
+@pytest.mark.slow
 def test_three_training_steps():
     """Three Adam steps in float64, within the stated tolerances.
 
@@ -408,6 +410,7 @@ COUNTS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("column", "k"), list(enumerate((10, 16, 30, 40))))
 def test_numbers_of_parameters(column, k):
     def part(name: str, **arguments: object) -> nn.Module:

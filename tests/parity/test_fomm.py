@@ -163,6 +163,7 @@ def official(pipeline: nn.Module, golden: Golden, network: str, values: State) -
     return dict(sorted(found.items()))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "align_corners", "prefix"),
     [

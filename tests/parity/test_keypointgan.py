@@ -134,6 +134,7 @@ def test_inner_feature_maps(forward):
             forward.check(f"perceptual_features/target_tap{i}", taps[i])
 
 
+@pytest.mark.slow
 def test_training_mode_uses_batch_statistics(forward):
     pipeline, _ = make(forward, 4)
     pipeline.train()
@@ -345,6 +346,7 @@ def three_steps(golden: Golden) -> dict[str, torch.Tensor]:
 OFFICIAL_GROUPS = {"generators": "generator", "discriminator": "prior", "regressor": "bottleneck"}
 
 
+@pytest.mark.slow
 def test_three_training_steps():
     """One backward pass and one optimizer give what the official three updates give."""
     golden = Golden("keypointgan_train")

@@ -12,12 +12,7 @@ import lpips
 import numpy as np
 import pytest
 import torch
-from skimage.metrics import peak_signal_noise_ratio, structural_similarity
-from sklearn.linear_model import Ridge
 from torch import Tensor, nn
-from torchmetrics.functional.image import peak_signal_noise_ratio as other_psnr
-from torchmetrics.functional.image import structural_similarity_index_measure as other_ssim
-from torchmetrics.functional.image.lpips import _LPIPS
 
 from components.layers.pretrained.lpips_alexnet import lpips_network
 from components.metrics.embedding_distance import EmbeddingDistance
@@ -59,6 +54,8 @@ def score(config: str, name: str, *parts: tuple, names=None, sizes=None) -> dict
 
 
 def regressed(x: np.ndarray, y: np.ndarray, tested: np.ndarray) -> np.ndarray:
+    from sklearn.linear_model import Ridge
+
     rows = [part.reshape(len(part), -1) for part in (x, y, tested)]
     model = Ridge(alpha=0, fit_intercept=False, solver="svd").fit(*rows[:2])
     return model.predict(rows[2]).reshape(len(tested), *y.shape[1:])
@@ -183,6 +180,8 @@ def test_fomm_s_pose_evaluation():
 
 
 def test_images_as_scikit_image_compares_them():
+    from skimage.metrics import peak_signal_noise_ratio, structural_similarity
+
     x = RNG.random((2, 3, 40, 57))
     y = np.clip(x + RNG.normal(0, 0.2, x.shape), 0, 1)
     settings = dict(gaussian_weights=True, sigma=1.5, use_sample_covariance=False, channel_axis=0)
@@ -196,9 +195,14 @@ def test_images_as_scikit_image_compares_them():
     )
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:The parameter 'pretrained':UserWarning")
 @pytest.mark.filterwarnings("ignore:Arguments other than a weight enum:UserWarning")
 def test_images_as_torchmetrics_and_lpips_compare_them():
+    from torchmetrics.functional.image import peak_signal_noise_ratio as other_psnr
+    from torchmetrics.functional.image import structural_similarity_index_measure as other_ssim
+    from torchmetrics.functional.image.lpips import _LPIPS
+
     x = torch.from_numpy(RNG.random((2, 3, 64, 72), dtype=np.float32))
     y = (x + 0.2 * torch.from_numpy(RNG.normal(size=x.shape).astype(np.float32))).clamp(0, 1)
     options = dict(data_range=1.0, reduction="none")

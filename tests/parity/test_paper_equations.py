@@ -68,6 +68,7 @@ def citations():
     return find_citations(ROOT)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("paper", EQUATIONS)
 def test_every_numbered_equation_leads_to_its_code(paper, citations):
     found = {(p.number, p.code.split()[-1]) for p in citations if p[:2] == (paper, "eq")}
@@ -143,6 +144,7 @@ def spade_block(inputs: int, outputs: int) -> int:
     return main + (shortcut if inputs != outputs else 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("config", "parts", "expected"),
     [
@@ -250,6 +252,7 @@ def test_the_forms_of_the_text_pass_the_tests_of_components(name, arguments):
     check(name, **arguments)
 
 
+@pytest.mark.slow
 def test_spectral_norm_is_on_every_convolution_of_the_texts_decoder_and_on_blocks_alone_in_code():
     def normalised(config):
         with torch.device("meta"):

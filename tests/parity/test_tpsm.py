@@ -249,6 +249,7 @@ def exact_axis(size: int, grid: str = "corners", like: Tensor | None = None) -> 
     return line if like is None else line.to(like.dtype)
 
 
+@pytest.mark.slow
 def test_three_steps_of_both_optimizers(monkeypatch):
     for module in (antialias, gaussians, grid, tps):
         monkeypatch.setattr(module, "axis", exact_axis)

@@ -31,7 +31,7 @@ from registry.evaluation.evaluator import evaluate
 from registry.roles import READERS
 from registry.training.job import Job
 from registry.training.step import ClippingOptimWrapper
-from tests.support.cases import for_each
+from tests.support.cases import for_each, sweep
 from tests.support.paths import ROOT
 from tests.support.readers import deeplabcut, ibug_300w
 from zoo.catalog import index
@@ -51,7 +51,8 @@ FACTORIZED = [*BASELINE, "compositor"]
 
 VGG = ("losses/perceptual", "losses/landmark_features", "losses/balanced_features")
 
-# The quick tier trains one config of each pipeline for a step; the slow tier trains the others.
+# The quick tier trains one config of each pipeline for a step. The slow tier adds those that
+# reach the other components, and the third tier trains the rest.
 QUICK = {
     "pipelines/detector": "hourglass_puppets",
     "pipelines/distillation": "distilled_frames",
@@ -71,11 +72,20 @@ NO_OWN_STEP = re.compile(
     r"flow_portraits|named_(ensemble|rodent|person).*|.*_(labeller|mixed|hard|v2)"
 )
 TRAINED = [
-    pytest.param(path, id=path.stem, marks=() if path.stem in QUICK.values() else pytest.mark.slow)
-    for path in CONFIGS
-    if not (NO_OWN_STEP.fullmatch(path.stem) or path.stem in RESCORED)
+    path.stem for path in CONFIGS if not (NO_OWN_STEP.fullmatch(path.stem) or path.stem in RESCORED)
 ]
 PARTS_OF_BUNDLED = ("rodent_", "person_")  # here they learn from the sets of own_data
+
+
+def with_other_components(names):
+    """Return few configs that, with the given ones, name each component of any trained config."""
+    texts = {name: (ROOT / f"configs/{name}.py").read_text("utf-8") for name in TRAINED}
+    types = {name: set(re.findall(r'type="(\w+/[\w/]+)"', text)) for name, text in texts.items()}
+    missing, chosen = set().union(*types.values()).difference(*map(types.get, names)), []
+    while missing:
+        chosen.append(max(types, key=lambda name: len(types[name] & missing)))
+        missing -= types[chosen[-1]]
+    return chosen
 
 
 def nodes(cfg, place=""):
@@ -355,8 +365,13 @@ def check_what_it_starts_from_fits(cfg):
 
 
 @for_each("path", CONFIGS)
-def test_every_config_is_literal_and_consistent(path, tmp_path):
+def test_every_config_is_literal(path):
     check_is_literal(path)
+
+
+@pytest.mark.slow
+@for_each("path", CONFIGS)
+def test_every_config_is_consistent(path, tmp_path):
     cfg = load_config(path)
     check_types_exist_and_take_their_arguments(cfg)
     check_saved_json_is_the_same_config(cfg, tmp_path / f"{path.stem}.json")
@@ -379,8 +394,11 @@ def test_a_rescored_config_only_adds_metrics(name, original):
     assert cfg["evaluate"]["metrics"].items() > expected["evaluate"]["metrics"].items()
 
 
-@pytest.mark.parametrize("path", TRAINED)
-def test_from_the_official_layout_to_one_step_and_one_evaluation(path, tmp_path, data, monkeypatch):
+@pytest.mark.parametrize(
+    "stem", sweep(TRAINED, quick=QUICK.values(), slow=with_other_components(QUICK.values()))
+)
+def test_from_the_official_layout_to_one_step_and_one_evaluation(stem, tmp_path, data, monkeypatch):
+    path = ROOT / f"configs/{stem}.py"
     monkeypatch.chdir(data(path))
     cfg = small(path)
     job = Job(cfg, tmp_path)
@@ -420,7 +438,7 @@ def test_from_the_official_layout_to_one_step_and_one_evaluation(path, tmp_path,
             assert row["value"] > 0 or zero
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @for_each(
     ("name", "parts", "expected"),
     [
@@ -482,6 +500,7 @@ def test_parameter_counts_of_the_published_sizes(name, parts, expected):
     assert sum(p.numel() for part in built for p in part.parameters()) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [64, 128, 256])
 def test_one_number_changes_the_resolution(size):
     pipeline = build_model(config("factorized_puppets", image_size=size))

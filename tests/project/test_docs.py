@@ -31,7 +31,7 @@ import zoo
 from components.data.media.video_writer import write_video
 from registry.config.options import parse_options
 from registry.io.provenance import digest_files
-from tests.support.cases import for_each
+from tests.support.cases import for_each, sweep
 from tests.support.hub_server import serve
 from tests.support.hub_state import ALICE
 from tests.support.paths import ROOT
@@ -283,13 +283,21 @@ def check_install(words: list[str]) -> None:
         assert {match[2], match[3]} - {None} <= EXTRAS
 
 
+# test_tutorials.py runs the tutorials
+WITH_BLOCKS = [p for p in PAGES if "```" in read_page(p) and p.parent.name != "tutorials"]
+LONG_PAGES = {  # they train several models
+    *(f"docs/guides/{name}.md" for name in ("keypoints-from-labels", "arenas", "publishing")),
+    *("docs/guides/evaluation.md", "docs/reference/fit.md"),
+}
+
+
 @pytest.mark.slow
 @posix_only
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")  # of the Hub's client, in its threads
 @pytest.mark.filterwarnings("ignore:.*unlike those that the model was trained on:UserWarning")
 @pytest.mark.parametrize(
-    "page",  # test_tutorials.py runs the tutorials
-    [page for page in PAGES if "```" in read_page(page) and page.parent.name != "tutorials"],
+    "page",
+    sweep(WITH_BLOCKS, slow=set(map(page_id, WITH_BLOCKS)) - LONG_PAGES, name=page_id),
     ids=page_id,
 )
 def test_every_block_of_a_page_runs(page, workspace, hub):
@@ -327,6 +335,7 @@ def anchors(page: Path) -> set[str]:
     return {slug.replace(" ", "-") for slug in slugs}
 
 
+@pytest.mark.slow
 @for_each("page", [*PAGES, *GENERATED, ROOT / "examples/plugin/README.md"])
 def test_links_lead_somewhere(page):
     for target in re.findall(r"\]\(([^)\s]+)\)", without_blocks(read_page(page))):
@@ -452,6 +461,7 @@ def test_commands_in_a_sentence_are_understood(page):
             _parsed(zoo_arguments(words))
 
 
+@pytest.mark.slow
 def test_messages_of_troubleshooting_are_those_of_the_code():
     """Every quoted message is made by the code; "..." stands for what is filled in."""
     strings = []

@@ -54,6 +54,7 @@ def test_all_layers_are_looked_at():
     assert len(FILES) > 60
 
 
+@pytest.mark.slow
 @for_each("file", FILES)
 def test_nothing_imports_to_the_right(file):
     own = LAYERS.index(file.split("/")[0])
@@ -87,6 +88,7 @@ ROWS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("package", ROWS)
 def test_rows_import_only_from_earlier_rows(package):
     rows, prefix = ROWS[package], package.split("/")
@@ -113,6 +115,7 @@ def test_loading_a_model_does_not_depend_on_publishing():
             assert not [m for m in imports(tree) if m.startswith("zoo.models.publishing")], file
 
 
+@pytest.mark.slow
 def test_components_of_one_role_do_not_import_another_role():
     # parts are put together by configs; what several need lies in these
     shared = {"ops", "layers", "steps", "data", "visualization", "baselines", "_compat"}
@@ -136,11 +139,13 @@ def test_ops_know_no_registry_and_no_layers():
             assert all(m.startswith(allowed) for m in modules), f"{file}: {modules}"
 
 
+@pytest.mark.slow
 def test_one_file_samples_images():
     samplers = {"grid_sample", "remap", "map_coordinates"}
     assert files_that(lambda tree: samplers & set(names(tree))) == {"components/ops/warp.py"}
 
 
+@pytest.mark.slow
 def test_torch_loads_weights_only():
     found = [
         (file, node)
@@ -154,6 +159,7 @@ def test_torch_loads_weights_only():
         assert options.get("weights_only") == "True", f"{file}:{node.lineno}"
 
 
+@pytest.mark.slow
 def test_no_code_is_read_from_data():
     banned = {"eval", "exec", "compile", "__import__"}
     modules = {"pickle", "cloudpickle", "dill", "marshal", "shelve"}
@@ -168,10 +174,12 @@ def test_no_code_is_read_from_data():
         ), file
 
 
+@pytest.mark.slow
 def test_only_tools_print():
     assert files_that(lambda tree: "print" in {name for name, _ in calls(tree)}) == set()
 
 
+@pytest.mark.slow
 def test_one_file_knows_the_runner_of_mmengine():
     def knows(tree):
         modules = (m for m in imports(tree) if not m.startswith("mmengine.runner.priority"))

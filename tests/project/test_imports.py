@@ -29,6 +29,7 @@ def modules_after(code, *, with_torch=False):
     return set(json.loads(result.stdout))
 
 
+@pytest.mark.slow
 def test_importing_the_sdk_and_listing_names_loads_no_torch():
     found = modules_after(
         "import registry\nassert 'encoders/stem' in registry.ENCODERS.names()\n"
@@ -87,6 +88,7 @@ def test_a_file_that_shadows_ours_is_named(name, kind, tmp_path):
     )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["components.py", "components/__init__.py"])
 def test_importing_the_registry_alone_names_a_file_that_shadows_components(name, tmp_path):
     file = tmp_path / name
@@ -172,6 +174,7 @@ def cycles(graph):
     }
 
 
+@pytest.mark.slow
 def test_no_files_import_each_other_in_a_circle():
     files = {}
     for package in PACKAGES:

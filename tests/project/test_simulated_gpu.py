@@ -29,6 +29,7 @@ from registry.io import checkpoint
 from registry.training.job import Job
 from registry.training.runner import train, train_and_evaluate, wrap_distributed
 from tests.project.test_configs import QUICK, data, small  # noqa: F401  data is a fixture
+from tests.support.cases import sweep
 from tests.support.paths import ROOT
 from tests.support.runs import read_losses, write_config
 from tests.support.simulated_gpu import Refused, SimulatedGpus, tensors
@@ -120,7 +121,10 @@ def small_config(name, **settings):
     return cfg
 
 
-@pytest.mark.parametrize(("amp", "device", "index"), [(True, None, 0), (False, "cuda:1", 1)])
+@pytest.mark.parametrize(
+    ("amp", "device", "index"),
+    sweep([(True, None, 0), (False, "cuda:1", 1)], slow=[(True, None, 0)]),
+)
 @pytest.mark.parametrize("name", CONFIGS)
 def test_a_training_step_never_waits_for_the_gpu(gpus, data, tmp_path, name, amp, device, index):  # noqa: F811
     folder, cfg = data(ROOT / f"configs/{name}.py"), small_config(name, iterations=9, amp=amp)
@@ -161,7 +165,7 @@ def train_config(patch, folder, cfg, work_dir):
     train_and_evaluate(cfg, work_dir, device="cuda:1")
 
 
-@pytest.mark.parametrize("name", CONFIGS)
+@pytest.mark.parametrize("name", sweep(CONFIGS, slow=["keypointgan_puppets"]))
 def test_a_whole_run_keeps_to_the_limits_of_mps(gpus, data, tmp_path, name):  # noqa: F811
     folder, cfg = data(ROOT / f"configs/{name}.py"), small_config(name)
     for section in ("fit", "test") if not cfg.get("evaluate") else ():
@@ -207,6 +211,7 @@ def diverge_in_fifth_step(patch, cfg, work_dir, in_gradient):
     return str(error.value), [each.numpy() for each in weights]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("options", "culprit"),
     [
@@ -298,6 +303,7 @@ def test_doctor_finds_that_the_gpu_agrees_with_the_cpu(gpus, tmp_path):
     on_second_gpu(gpus, tmp_path, "doctor", function=without_the_hub)
 
 
+@pytest.mark.exhaustive
 def test_compare_uses_both_gpus(gpus, tmp_path):
     words = ["compare", write_config(tmp_path), "--seeds", 2, "--minutes", 0.01, "--out", "out"]
     gpus.run(command, tmp_path, *words, gpus=2)
@@ -306,11 +312,13 @@ def test_compare_uses_both_gpus(gpus, tmp_path):
     assert all(f"parameters on {GPU_NAME}" in log for log in logs)
 
 
+@pytest.mark.exhaustive
 def test_fit_with_one_animal_and_a_backbone(gpus, inputs, tmp_path):
     on_second_gpu(gpus, inputs, "fit", "set", "--out", tmp_path / "run", *test_fit.TINY_ARGS)
     assert zoo.load(tmp_path / "run").keypoints["names"] == list(NAMES)
 
 
+@pytest.mark.exhaustive
 def test_fit_with_two_animals_and_their_prediction(gpus, tmp_path):
     test_detection.prepare(tmp_path, 2, "autocrop=false")
     options = [*test_fit.SMALL_ARGS, "model.feature_encoder=none"]

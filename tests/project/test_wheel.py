@@ -214,6 +214,7 @@ for command in sys.argv[1:]:
 """
 
 
+@pytest.mark.exhaustive
 def test_a_run_from_start_to_end_in_an_empty_folder(python, tmp_path, monkeypatch):
     for name in [name for name in os.environ if name.startswith(("PYTHON", "HF_"))]:
         monkeypatch.delenv(name)

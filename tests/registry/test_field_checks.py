@@ -44,6 +44,7 @@ def test_every_pair_of_slot_and_role_is_tried():
     assert len(SLOTS) > 400
 
 
+@pytest.mark.slow
 @for_each(("name", "key", "role"), SLOTS)
 def test_a_part_of_another_role_is_refused_with_its_place(name, key, role):
     wrong = ONE_OF[role]
@@ -177,6 +178,7 @@ WRONG_RUNS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", WRONG_RUNS)
 def test_a_run_whose_loss_lacks_its_part_never_starts(case, tmp_path):
     changes, text = WRONG_RUNS[case]
@@ -209,6 +211,7 @@ WRONG_METRICS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", WRONG_METRICS)
 def test_a_run_whose_metric_lacks_its_part_never_starts(case, tmp_path):
     name, text = WRONG_METRICS[case]

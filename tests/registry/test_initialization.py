@@ -123,6 +123,7 @@ def configure(project, kind, way):
     return load_config(project.file, {"model.encoder": encoder, **WAYS[way]})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["plain", "base"])
 @pytest.mark.parametrize("way", WAYS)
 def test_the_first_step_has_the_given_weights_and_initialises_the_rest(project, way, kind):
@@ -132,6 +133,7 @@ def test_the_first_step_has_the_given_weights_and_initialises_the_rest(project, 
     assert (project.first["pipeline.encoder.head.weight"] == 1).all()
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "way",
     ["init_cfg", *(pytest.param(w, marks=pytest.mark.slow) for w in ("weights", "train.init"))],
@@ -153,6 +155,7 @@ def test_a_finished_run_does_not_need_the_file_that_it_began_with(project, way, 
     assert zoo.load("run/package").encoder.head.weight.equal(zoo.load("run").encoder.head.weight)
 
 
+@pytest.mark.slow
 def test_a_loss_starts_from_a_checkpoint_of_mmengines_runner(project):
     hub, layer = MessageHub("of_a_run"), nn.Conv2d(3, 2, 1)
     hub.update_scalar("train/loss", 0.5)
@@ -178,6 +181,7 @@ def test_a_checkpoint_that_gives_nothing_is_an_error(project, file, message):
         build_initialized({"mine": node}, "losses", "losses")
 
 
+@pytest.mark.slow
 def test_a_3d_convolution_trains_and_a_view_is_explained(project):
     node = {"type": "encoders/acme/volume"}
     train(load_config(project.file, {"model.encoder": node}), "run")

@@ -66,6 +66,7 @@ def test_our_conventions_are_advice(caplog):
     assert "keyword-only" in caplog.text
 
 
+@pytest.mark.slow
 def test_its_run_and_its_package_give_the_same_points(job, tmp_path):
     images = torch.rand(2, 3, 32, 32, generator=torch.Generator().manual_seed(0))
     expected = job.evaluated().predict(images).landmarks.xy
@@ -82,11 +83,13 @@ def test_its_run_and_its_package_give_the_same_points(job, tmp_path):
         zoo.load(tmp_path / "package")
 
 
+@pytest.mark.slow
 def test_a_loaded_run_is_saved_without_its_config(job, tmp_path):
     zoo.save(model := zoo.load(tmp_path / "run"), tmp_path / "saved", name="plain", license="mit")
     torch.testing.assert_close(zoo.load(tmp_path / "saved").state_dict(), model.state_dict())
 
 
+@pytest.mark.slow
 def test_a_run_starts_from_another_and_says_if_it_resumes_at_another_rate(job, tmp_path):
     options = {"train.init": {"pipeline": "run"}, "train.lr": 1e-12}
     second = registry.train(registry.load_config(job.cfg, options), tmp_path / "second")
@@ -98,6 +101,7 @@ def test_a_run_starts_from_another_and_says_if_it_resumes_at_another_rate(job, t
     assert "the learning rate was 0.001 up to iteration 2, and is 0.5" in log
 
 
+@pytest.mark.slow
 def test_init_cfg_applies_and_a_loss_that_returns_a_dict_is_named(job, tmp_path, request):
     class Constant(BaseModule):
         def __init__(self):
@@ -120,6 +124,7 @@ def test_init_cfg_applies_and_a_loss_that_returns_a_dict_is_named(job, tmp_path,
         registry.train({**job.cfg, "losses": {"mine": {"type": "Terms"}}}, tmp_path / "terms")
 
 
+@pytest.mark.slow
 def test_a_checkpoint_imports_nothing(job, tmp_path):
     state = checkpoint.load(tmp_path / "run/last.pth")
     for extra in (

@@ -9,7 +9,7 @@ import pytest
 from tests.support.paths import ROOT
 
 pytestmark = [
-    pytest.mark.slow,
+    pytest.mark.exhaustive,
     pytest.mark.skipif(sys.platform != "linux", reason="the attacks fork and read /proc"),
 ]
 

@@ -131,6 +131,7 @@ class Training:
             assert_same_labels(saved_labels("set/points.csv"), self.in_pages)
 
 
+@pytest.mark.exhaustive
 def test_training(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     rng = random.Random(0)

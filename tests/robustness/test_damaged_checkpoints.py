@@ -141,6 +141,7 @@ def test_a_run_of_an_earlier_version_is_accepted_after_the_sums_of_its_zip_file(
         refused(small)
 
 
+@pytest.mark.slow
 def test_a_record_that_inflates_is_refused_before_it_does(small, tmp_path):
     """64 MB of zeros in a file of less than 1 MB."""
     for name, sealed in (("plain", False), ("sealed", True)):
@@ -293,7 +294,7 @@ def malformed(state):
             yield f"{place} = {shown}", changed(state, place, value)
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_150_malformed_checkpoints_load_or_are_refused(run, state, tmp_path, monkeypatch):
     """Nothing but ConfigError or ZooError; most are refused."""
     # the model is not the subject: evaluation ends when everything has been read

@@ -348,6 +348,7 @@ for write in (
 """
 
 
+@pytest.mark.slow
 @posix_only
 def test_a_file_that_cannot_be_written_in_full_is_not_kept(tmp_path):
     names = ["a.avi", "a.gif", "a.mp4", "a.png"]
@@ -487,7 +488,7 @@ Progress(every=1, folder=name + "run").log(name)
 """
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.skipif(sys.platform != "linux", reason="names are UTF-8 elsewhere")
 @pytest.mark.parametrize(("name", "locale"), [(b"\xff", "C.UTF-8"), ("é".encode(), "C")])
 def test_names_that_are_not_in_the_encoding_of_the_system(run, name, locale):

@@ -22,6 +22,7 @@ from components.data.media.video_writer import write_video
 from components.visualization.images import write_png
 from registry.errors import ConfigError
 from registry.io import checkpoint, locks
+from tests.support.cases import sweep
 from tests.support.official import checkpoints
 from tests.support.official.golden_file import Golden
 from tests.support.runs import THREE_POINTS
@@ -143,7 +144,7 @@ WRITERS = {
     "new-plugin": Writer("new-plugin acme --out out/a", changed="ignores"),
 }
 QUICK = ("predict", "leaderboard")
-ROWS = [pytest.param(name, marks=() if name in QUICK else pytest.mark.slow) for name in WRITERS]
+ROWS = sweep(WRITERS, quick=QUICK, slow=WRITERS.keys() - {"fit", "export"})
 # `annotate` saves from a browser and is tested below. `push` writes to the Hub, `doctor --fix`
 # only removes leftovers, and `benchmark --json FILE` is written as that of `evaluate` is.
 OTHERS = ("annotate", "push", "doctor", "benchmark")
@@ -371,6 +372,7 @@ def test_annotate_and_predict_take_turns(run):
         assert run("predict colours in/photos --out out")[0] == OK
 
 
+@pytest.mark.slow
 def test_formats_add_up_and_an_edited_one_is_named(run):
     words = "predict colours in/clip.mp4 --individuals 1 --out out"
     assert run(f"{words} --format tidy coco")[0] == OK
@@ -386,6 +388,7 @@ def test_formats_add_up_and_an_edited_one_is_named(run):
     assert re.search(r"removed, as outdated.*clip_landmarks\.mp4", said)
 
 
+@pytest.mark.slow
 def test_another_recording_of_the_same_name_does_not_cost_the_earlier_result(run):
     words = "predict colours {}/clip.mp4 --individuals 1 --no-video --out out"
     run(words.format("in"))
@@ -396,6 +399,7 @@ def test_another_recording_of_the_same_name_does_not_cost_the_earlier_result(run
     assert Path("out/clip_landmarks.csv").read_bytes() != table
 
 
+@pytest.mark.slow
 def test_inputs_with_clashing_names_all_get_results(run):
     for name in ("1.jpg", "1_png.png", "1.bmp", "x" * 250 + ".png"):
         shutil.copy("in/photos/1.png", f"in/photos/{name}")
@@ -412,6 +416,7 @@ def test_inputs_with_clashing_names_all_get_results(run):
     assert Path("in/photos_landmarks.csv").is_file()
 
 
+@pytest.mark.slow
 def test_a_repeated_pattern_skips_the_overlays_that_it_now_matches(run):
     for _ in range(2):
         videos = " ".join(map(str, Path("in").glob("clip*.mp4")))
@@ -421,6 +426,7 @@ def test_a_repeated_pattern_skips_the_overlays_that_it_now_matches(run):
     assert len(list(Path("in").glob("clip*.mp4"))) == 2
 
 
+@pytest.mark.slow
 def test_an_empty_file_or_a_folder_of_thumbnails_does_not_cost_the_others(run):
     Path("videos/nothing").mkdir(parents=True)
     Path("videos/a.mp4").touch()
@@ -453,7 +459,7 @@ def test_prepare_takes_a_recording_once_it_is_mended(run):
     assert "left out" not in said
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_a_comparison_drops_its_plots_and_a_run_its_later_panels(run):
     words = "compare in/tiny.py --minutes 0.0001 --out out --grid train.batch_size=2"
     assert run(f"{words},3,4")[0] == OK

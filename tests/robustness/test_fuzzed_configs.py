@@ -165,6 +165,7 @@ def nothing_written(tmp_path, monkeypatch):
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("names", "what", "examples"),
     [

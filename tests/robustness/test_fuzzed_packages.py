@@ -152,7 +152,7 @@ def one_line(text: str) -> None:
     assert len(text) < 3000
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @posix_only
 @pytest.mark.parametrize("kind", ["imm", "crossbreed", "fomm"])
 def test_an_altered_package_works_or_is_refused_in_one_line(kind, tmp_path, monkeypatch):

@@ -101,6 +101,7 @@ def test_a_push_killed_at_every_request(hub, client, tmp_path, worked):
     assert len(hub.requests("POST .*/commit/.* 200")) == 3 + len(asked)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("worked", [False, True])
 def test_a_pull_killed_at_every_request(hub, client, tmp_path, worked):
     """Offline the old one is served whole, as nothing else has arrived; the next pull is whole."""
@@ -121,6 +122,7 @@ def test_a_pull_killed_at_every_request(hub, client, tmp_path, worked):
         assert weight(online["path"]) == v
 
 
+@pytest.mark.exhaustive
 def test_a_push_killed_at_random(hub, client, tmp_path):
     """The head is one of the packages, and pushing again ends with the new one."""
     order, made, times, killed = random.Random(5), packages(tmp_path), [], 0

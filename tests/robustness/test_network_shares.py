@@ -53,6 +53,7 @@ def library(tmp_path_factory):
     return file
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("locks", ["mandatory", "none"])
 def test_prepare_train_fit_and_predict_finish(library, tmp_path, locks):
     share = {"LD_PRELOAD": str(library), "SHARE_ROOT": str(tmp_path), "SHARE_LOCKS": locks}

@@ -49,7 +49,7 @@ def python(*words, cwd, **env):
     return done.stdout.decode()
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_describe_metrics_and_help_do_not_depend_on_the_interpreter_keeping_docstrings(tmp_path):
     done = processes.run([sys.executable, "-c", DEFINITIONS, "0"], cwd=tmp_path)
     assert done.returncode == 0, done.stderr
@@ -84,6 +84,7 @@ def unnamed(file):
             yield f"{file.relative_to(ROOT)}:{node.lineno}: {text}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("package", ["registry", "components", "zoo", "tools"])
 def test_every_text_file_names_its_encoding(package):
     files = sorted((ROOT / package).rglob("*.py"))
@@ -91,7 +92,7 @@ def test_every_text_file_names_its_encoding(package):
     assert [line for file in files for line in unnamed(file)] == []
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_a_run_in_a_locale_that_is_not_utf_8(tmp_path):
     """Names and notes of users have letters that the locale does not know."""
     text = (ROOT / "tests/support/runs.py").read_text(encoding="utf-8")

@@ -1,10 +1,30 @@
-"""One test that checks many cheap cases, such as every config or every registered name."""
+"""Tests over many cases, such as every config or every registered name."""
 
 import inspect
 import traceback
 from functools import wraps
 
 import pytest
+
+
+def sweep(cases, *, quick=(), slow=(), name=lambda case: case):
+    """Return cases for ``pytest.mark.parametrize``; those not listed are in the third tier.
+
+    Args:
+        cases: values of one parameter, or tuples of values.
+        quick, slow: the cases of these tiers.
+        name: gives what stands for a case in those lists.
+    """
+    cases = list(cases)
+    assert not (unknown := {*quick, *slow} - set(map(name, cases))), f"no such case: {unknown}"
+    marks = dict.fromkeys(slow, pytest.mark.slow) | dict.fromkeys(quick, ())
+    return [
+        pytest.param(
+            *(case if isinstance(case, tuple) else [case]),
+            marks=marks.get(name(case), pytest.mark.exhaustive),
+        )
+        for case in cases
+    ]
 
 
 def for_each(names, cases):

@@ -10,11 +10,14 @@ import torch
 import zoo
 from components.datasets.puppets import Puppets
 from registry import load_config
+from tests.support.cases import sweep
 from tests.support.tiny.bundled_scores import EXPECTED, FROM_FIT, PEOPLE_HOME, WITHOUT_LABELS
 from zoo.catalog.index import all_entries
 
 NAMES = [entry.name for entry in all_entries().values() if entry.folder is not None]
 TRAINED = [name for name in NAMES if name != "flow-portraits"]  # it needs a face; see its own tests
+MAIN = ("keypointgan-puppets", "fomm-puppets", "named-mouse")
+each_trained = pytest.mark.parametrize("name", sweep(TRAINED, slow=MAIN))
 SIZE = 256  # of the photographs below; the models see less
 
 
@@ -39,15 +42,14 @@ def test_they_are_there_and_small():
     assert zoo.names(cached=True) == sorted(NAMES)
 
 
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize("name", sweep(NAMES, quick=MAIN, slow=NAMES))
 def test_each_computes_what_it_did_when_it_was_trained(name):
     report = zoo.verify(name, deep=True)
     assert report.ok, report.problems
     assert set(report.differences) >= {"landmarks.xy"}
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", TRAINED)
+@each_trained
 def test_each_says_how_it_was_made_and_how_good_it_is(name):
     reported = zoo.info(name)
     training = reported.config["training"]
@@ -91,8 +93,7 @@ def test_a_model_of_a_recording_beats_its_baselines_and_credits_its_data(name):
     assert zoo.info(name).config["usual"]["images"] > 100  # else predict warns about any clip
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", TRAINED)
+@each_trained
 def test_landmarks_of_an_enlarged_photo_are_the_enlarged_landmarks(name, photos):
     model = zoo.load(name)
     side = (model.preprocess.image_size,) * 2
@@ -105,8 +106,7 @@ def test_landmarks_of_an_enlarged_photo_are_the_enlarged_landmarks(name, photos)
     assert actual.std(axis=0).mean() > 1  # pixels: they follow the figure
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", TRAINED)
+@each_trained
 def test_what_a_model_sees_turns_over_with_the_photo(name, photos):
     model = zoo.load(name)
     preprocessed = model.preprocess(photos)
@@ -143,8 +143,7 @@ def test_landmarks_keep_their_place_when_the_photo_is_turned_over(name, photos):
     assert apart(back) < apart(mirrored)
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", TRAINED)
+@each_trained
 def test_names_folders_and_the_default_precision(name, photos):
     model = zoo.load(name)
     again = zoo.load(Path(all_entries()[name].folder))
@@ -158,6 +157,7 @@ def test_names_folders_and_the_default_precision(name, photos):
     assert xy.abs().max() <= 1.2
 
 
+@pytest.mark.slow
 def test_keypointgan_finds_named_joints(photos):
     """The error of the card, on other puppets than the card's: well below the mean pose's 10 %."""
     puppets = Puppets(split="test", seed=3, clips=16, frames_per_clip=8, image_size=SIZE)

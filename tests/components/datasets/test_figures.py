@@ -119,6 +119,7 @@ def test_a_person_has_the_keypoints_of_lsp():
     assert set(map(frozenset, figures.edges)) == set(map(frozenset, LSP.edges))
 
 
+@pytest.mark.slow
 def test_the_keypoints_of_another_species_lie_on_its_markings(tmp_path):
     (tmp_path / "snake.yaml").write_text(SNAKE)
     snakes = Figures(skeleton=str(tmp_path / "snake.yaml"), image_size=64, figures=(1, 1))
@@ -160,6 +161,7 @@ def test_left_is_the_figures_own(tmp_path):
     assert all(agrees)
 
 
+@pytest.mark.slow
 def test_visible_keypoints_are_on_their_own_figure_and_others_are_labelled_on_request():
     arguments = {"image_size": 96, "figures": (3, 3), "clips": 6}
     frames = [Figures(**arguments).render(index) for index in range(6)]
@@ -173,6 +175,7 @@ def test_visible_keypoints_are_on_their_own_figure_and_others_are_labelled_on_re
     np.testing.assert_array_equal(sample["target"], frames[0].image)
 
 
+@pytest.mark.slow
 def test_a_thing_in_front_hides_a_keypoint(monkeypatch):
     monkeypatch.setattr("components.data.figure_rendering.scenes.THING_SHARE", 1)
     monkeypatch.setattr(
@@ -217,6 +220,7 @@ def test_a_mistake_in_a_skeleton_is_located(tmp_path, old, new, message):
         Figures(skeleton=str(tmp_path / "snake.yaml"))
 
 
+@pytest.mark.slow
 def test_poses_that_do_not_fit_are_refused(tmp_path):
     with pytest.raises(FileNotFoundError, match="holds no 3D poses"):
         Figures(poses=str(tmp_path))

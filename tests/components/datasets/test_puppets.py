@@ -56,6 +56,7 @@ def test_names_edges_and_flips(skeleton):
         assert names[left] == names[right].replace("right_", "left_") != names[right]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("background", ["static", "moving"])
 def test_same_in_any_instance_and_order(background):
     options = {"clips": 4, "frames_per_clip": 4, "background": background, "seed": 7}
@@ -69,6 +70,7 @@ def test_same_in_any_instance_and_order(background):
         assert all(np.array_equal(a[k], b[k]) for k in a)
 
 
+@pytest.mark.slow
 def test_forgetting_clips_changes_nothing():
     ds = Puppets(clips=CACHED_CLIPS + 2, frames_per_clip=2)
     first = ds.keypoints(0)
@@ -79,6 +81,7 @@ def test_forgetting_clips_changes_nothing():
     np.testing.assert_array_equal(ds.keypoints(0), first)
 
 
+@pytest.mark.slow
 def test_no_identity_is_shared():
     sets = [Puppets(split=split, clips=100) for split in ("train", "test", "prior")]
     sets.append(Puppets(split="train", clips=100, seed=1))
@@ -91,6 +94,7 @@ def test_no_identity_is_shared():
     assert distance[~np.eye(400, dtype=bool)].min() > 0.01
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("skeleton", SKELETONS)
 def test_poses_are_inside_smooth_and_rigid(skeleton):
     ds = Puppets(clips=100, skeleton=skeleton)
@@ -103,6 +107,7 @@ def test_poses_are_inside_smooth_and_rigid(skeleton):
     np.testing.assert_allclose(ratio, np.broadcast_to(ratio[:, :1], ratio.shape), rtol=1e-3)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("skeleton", SKELETONS)
 def test_the_mean_pose_is_a_bad_guess(skeleton):
     train = Puppets(skeleton=skeleton)
@@ -116,6 +121,7 @@ def test_the_mean_pose_is_a_bad_guess(skeleton):
     assert (np.linalg.norm(moved, axis=2) / 2).mean() > 0.6 * error.mean()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("skeleton", SKELETONS)
 def test_visible_joints_lie_on_the_figure(skeleton):
     ds = Puppets(split="test", clips=20, image_size=128, skeleton=skeleton)
@@ -126,6 +132,7 @@ def test_visible_joints_lie_on_the_figure(skeleton):
         assert 0.04 < mask.mean() < 0.35
 
 
+@pytest.mark.slow
 def test_hidden_joints_are_behind_another_limb():
     ds = Puppets(split="test", clips=60, skeleton="animal")
     hidden = 0
@@ -176,6 +183,7 @@ def test_static_background_is_static(size):
     assert np.abs(one - two).mean() > 20
 
 
+@pytest.mark.slow
 def test_moving_background_moves_smoothly():
     moving = Puppets(clips=3, background="moving")
     for clip in range(3):
@@ -193,6 +201,7 @@ def test_moving_background_moves_smoothly():
     np.testing.assert_array_equal(same.keypoints(40), moving.keypoints(40))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("skeleton", SKELETONS)
 def test_geometry_does_not_know_the_image_size(skeleton):
     small, large = (
@@ -208,6 +217,7 @@ def test_geometry_does_not_know_the_image_size(skeleton):
         assert ((overlap > 0.5) != mask).mean() < 0.02
 
 
+@pytest.mark.slow
 def test_right_limbs_are_darker_than_left():
     """The cue of the docstring, read from the image alone at the middle of limbs in full view."""
     ds = Puppets(split="test", clips=40, image_size=128)

@@ -50,6 +50,7 @@ def test_a_trunk_is_hidden_only_outside_the_image_or_under_another_animal(crops)
     assert num_covered
 
 
+@pytest.mark.slow
 def test_the_left_ear_is_left_of_the_heading():
     rodents = Rodents(
         clips=150, body_length=(0.3, 0.3), points=("trunk", "neck", "left_ear", "right_ear")

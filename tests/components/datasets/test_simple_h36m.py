@@ -156,6 +156,7 @@ def test_stand_in():
     assert ds.edges == SimpleH36M.edges
 
 
+@pytest.mark.slow
 def test_short_sequences_occur_as_often_as_long_ones(root, tmp_path):
     """The official code draws a sequence, then a frame: three frames come as often as six."""
     shutil.copytree(root, tmp_path / "human_images")

@@ -34,6 +34,7 @@ def test_a_width_that_cannot_be_halved_is_refused():
         ConvHead(backbone=patches(), out_channels=1, width=2, upsamplings=2)
 
 
+@pytest.mark.slow
 def test_a_frame_in_many_pairs_goes_through_the_backbone_once(tmp_path, monkeypatch, capsys):
     monkeypatch.setenv("KEYPOINT_ZOO_FEATURE_CACHE", str(tmp_path / "cache"))
     (clip := tmp_path / "clips/one").mkdir(parents=True)

@@ -7,7 +7,6 @@ import pytest
 import timm
 import torch
 import torchvision
-import transformers
 from safetensors.torch import load_file
 
 import registry
@@ -39,6 +38,7 @@ def test_exactly_the_parameters_that_get_a_gradient_are_trained():
     assert not all(p.requires_grad for p in backbone.parameters())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("model_type", "arguments", "call"),
     [
@@ -48,6 +48,8 @@ def test_exactly_the_parameters_that_get_a_gradient_are_trained():
     ],
 )
 def test_transformers_classifiers_without_their_head(model_type, arguments, call, tmp_path):
+    import transformers
+
     config = transformers.AutoConfig.for_model(model_type, **arguments)
     model = transformers.AutoModelForImageClassification.from_config(config).eval()
     model.save_pretrained(tmp_path)
@@ -71,6 +73,8 @@ def test_a_model_with_code_of_its_own_is_refused(tmp_path):
 
 def save_alone(folder, model_type, **arguments):
     """Save a model without its image processor, and load it as a backbone."""
+    import transformers
+
     model = transformers.AutoModel.from_config(
         transformers.AutoConfig.for_model(model_type, **arguments)
     )
@@ -88,6 +92,8 @@ def stored(state):
     [("vit", BLOCKS), ("dinov2", BLOCKS), ("dinov2", {**BLOCKS, "use_swiglu_ffn": True})],
 )
 def test_transformers_is_stored_under_the_names_of_save_pretrained(model_type, arguments, tmp_path):
+    import transformers
+
     backbone = save_alone(tmp_path, model_type, **arguments)
     published = load_file(tmp_path / "model.safetensors")
     state = backbone.state_dict()
@@ -104,6 +110,8 @@ def test_transformers_is_stored_under_the_names_of_save_pretrained(model_type, a
 
 
 def test_a_vit_without_its_processor_gets_that_default_unless_it_learned_with_imagenets(tmp_path):
+    import transformers
+
     backbone, default = save_alone(tmp_path, "vit", **BLOCKS), transformers.ViTImageProcessor()
     node = {"type": "encoders/pretrained", "name": f"transformers:{tmp_path}", "weights": "random"}
     encoder, images = registry.build({**node, "input_size": 64, "layers": [2]}), IMAGES[..., :64]
@@ -122,6 +130,7 @@ def test_hiera_is_probed_at_its_own_size(tmp_path):
     assert save_alone(tmp_path, "hiera", **sizes).channels() == [8, 16, 32, 64]
 
 
+@pytest.mark.slow
 def test_densenet_takes_the_names_of_its_published_files(tmp_path):
     model = torchvision.models.densenet121().eval()
     dotted = {

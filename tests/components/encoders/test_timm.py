@@ -43,6 +43,7 @@ def saved(model, path):
     return str(path)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "size", "suffix"),
     [("resnet10t", None, ".pth"), (SMALL, None, ".safetensors"), (VIT, 32, ".safetensors")],
@@ -71,6 +72,7 @@ def test_a_file_gives_the_features_of_timm(name, size, suffix, tmp_path):
         assert torch.allclose(found(image).features, first.relu(), atol=1e-5)
 
 
+@pytest.mark.slow
 def test_a_position_grid_is_resampled(tmp_path):
     whole = timm.create_model(VIT)
     found = encoder(VIT, saved(whole, tmp_path / "w.safetensors"), image_size=64)
@@ -80,6 +82,7 @@ def test_a_position_grid_is_resampled(tmp_path):
     assert torch.equal(inner.patch_embed.proj.weight, whole.patch_embed.proj.weight)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "size"),
     [(SMALL, None), ("resnet10t", None), ("convnext_atto", None), (VIT, 64)],

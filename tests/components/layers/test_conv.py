@@ -80,12 +80,14 @@ def test_float32_loses_few_digits():
         assert (ours - theirs).abs().max() < 1e-5 * theirs.abs().max()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("frozen", [False, True])
 def test_gradients_have_gradients(frozen):
     x, weight, _ = inputs((1, 2, 4, 4), 2)
     assert torch.autograd.gradgradcheck(winograd, (x, weight.requires_grad_(not frozen)))
 
 
+@pytest.mark.slow
 def test_a_wide_layer_takes_a_third_of_the_operations_and_is_exported_as_a_convolution():
     layer, x = Conv2d(256, 256, 3, padding=1), torch.rand(1, 256, 32, 32)
     with shortcuts(True):

@@ -27,6 +27,7 @@ def images(size=32):
     return torch.rand(2, 2, 3, size, size, generator=torch.Generator().manual_seed(0))
 
 
+@pytest.mark.slow
 def test_value_and_gradient_with_the_real_resnet_are_those_of_torchvision():
     theirs = torchvision.models.resnet18().eval()
     theirs.load_state_dict(load_file(hub_file_or_skip(RESNET18)))
@@ -104,7 +105,7 @@ def test_mistakes_are_named(arguments, message):
         perceptual(**arguments)
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_the_vgg_of_the_hub_has_the_activations_of_timms_own():
     weights = "hf:timm/vgg16.tv_in1k"
     with safe_open(hub_file_or_skip(weights), "pt") as file:

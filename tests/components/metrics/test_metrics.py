@@ -686,6 +686,7 @@ CONFIG = dict(
 )
 
 
+@pytest.mark.slow
 def test_one_evaluation_of_every_protocol():
     torch.manual_seed(0)
     rows = {row["protocol"]: row for row in evaluate(build_model(CONFIG), CONFIG, "last")}
@@ -742,6 +743,7 @@ class Judged:
                 "extra": {"judge": float(judges[0])}}  # fmt: skip
 
 
+@pytest.mark.slow
 def test_a_plain_class_is_a_metric_and_is_built_once(monkeypatch):
     monkeypatch.setitem(ROLES["metrics"].module_dict, "metrics/test/judged", Judged)  # undone
     METRICS.register_module("metrics/test/judged", force=True)(Judged)

@@ -289,6 +289,7 @@ def test_jitter_of_keypoints_and_of_what_stands_still():
 # all of them
 
 
+@pytest.mark.slow
 def test_evaluation_names_every_baseline(tmp_path):
     landmarks = 3
     frames = dict(type="datasets/standin", image_size=32, num_keypoints=2, length=5, seed=5)
@@ -349,6 +350,7 @@ def test_evaluation_names_every_baseline(tmp_path):
         evaluate(pipeline, cfg, "last")
 
 
+@pytest.mark.slow
 def test_torchvision_s_detector_as_a_judge(tmp_path):
     """Weights from a file of its format; points of the first person in normalized coordinates."""
     torch.manual_seed(0)

@@ -153,6 +153,7 @@ MODEL = dict(
 )  # fmt: skip
 
 
+@pytest.mark.slow
 def test_regions_and_background_in_the_pipeline():
     torch.manual_seed(0)
     pipeline = build(MODEL, "model")

@@ -113,6 +113,7 @@ def test_pooling_and_spreading_by_loops():
                     assert spread[b, d, i, j].item() == pytest.approx(expected.item())
 
 
+@pytest.mark.slow
 def test_gradients():
     def fit(logits: torch.Tensor) -> tuple[torch.Tensor, ...]:
         xy, cov = moments(spatial_softmax(logits))
@@ -152,6 +153,7 @@ HARD = {
 }
 
 
+@pytest.mark.slow
 @for_each("dtype", [torch.float16, torch.bfloat16, torch.float32, torch.float64])
 @for_each("name", HARD)
 @for_each("covariance", ["fitted", "circular", "fixed"])

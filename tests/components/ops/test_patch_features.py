@@ -2,12 +2,13 @@
 
 import numpy as np
 import torch
-from sklearn.decomposition import PCA
 
 from components.ops.stats.patch_features import foreground_classifier, principal_components
 
 
 def test_principal_components_are_those_of_scikit_learn_half_whitened():
+    from sklearn.decomposition import PCA
+
     rng = np.random.default_rng(0)
     x = rng.normal(size=(200, 6)) @ rng.normal(size=(6, 6)) + 3
     pca = PCA(3).fit(x)

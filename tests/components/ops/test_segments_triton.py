@@ -43,6 +43,7 @@ print(watched.call_count)
     assert done.stdout.split() == ["2"], done.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("capability", [80, 90], ids=["A100", "H100"])
 def test_the_kernel_compiles(capability, tmp_path, monkeypatch):
     from triton.backends.compiler import GPUTarget

@@ -3,7 +3,6 @@
 import numpy as np
 import pytest
 import torch
-from sklearn.linear_model import Ridge
 from torch import nn
 
 from components.bottlenecks.affine import Affine
@@ -55,6 +54,8 @@ def test_only_the_part_that_moves_against_the_body_is_found():
 
 
 def test_a_penalised_regression_is_the_ridge_of_scikit_learn():
+    from sklearn.linear_model import Ridge
+
     x, y = torch.rand(2, 20, 3, 2, generator=torch.Generator().manual_seed(0))
     metric = Regression(intercept=True, penalty=0.5, keypoints=(1,))
     for add in (metric.fit, metric.update):

@@ -53,6 +53,7 @@ def predict(ref):
     return outputs, (outputs.landmarks.xy.numpy() + 1) * discovery.SIZE / 2 - 0.5, centres
 
 
+@pytest.mark.slow
 def test_each_landmark_finds_its_own_part_in_unseen_images(teacher):
     _, found, centres = predict(teacher.work_dir)
     distances = np.linalg.norm(found[:, :, None] - centres[:, None], axis=-1).mean(axis=0)
@@ -62,6 +63,7 @@ def test_each_landmark_finds_its_own_part_in_unseen_images(teacher):
     assert row["value"] < row["baselines"]["predict_mean"] / 3
 
 
+@pytest.mark.slow
 def test_the_foreground_is_the_object(teacher):
     outputs, _, centres = predict(teacher.work_dir)
     foreground, cells = outputs.foreground[:, 0].numpy(), (centres // 8).astype(int)
@@ -69,6 +71,7 @@ def test_the_foreground_is_the_object(teacher):
     assert foreground[:, [0, -1]][..., [0, -1]].max() < 0.1
 
 
+@pytest.mark.slow
 def test_the_factorized_model_starts_with_a_landmark_on_each_part(folders, tmp_path):
     found_by = load_config("discovery_frames", discovery.options(*folders))["model"]["encoder"]
     options = {"model.encoder": found_by, "num_landmarks": 3, "image_size": discovery.SIZE}
@@ -94,6 +97,7 @@ def test_a_prior_names_the_landmarks_without_paired_labels(folders, tmp_path):
     assert zoo.load(tmp_path / "run").keypoints["names"] == ["red", "green", "blue"]
 
 
+@pytest.mark.slow
 def test_each_view_is_computed_once_and_a_warm_cache_changes_nothing(
     folders, tmp_path, monkeypatch, capsys
 ):
@@ -132,6 +136,7 @@ def test_images_without_an_object_are_refused(tmp_path):
         train(load_config("discovery_frames", discovery.options(folder, **more)), tmp_path / "run")
 
 
+@pytest.mark.slow
 def test_the_student_finds_the_teachers_landmarks_and_is_scored_beside_it(teacher, student):
     job, _ = student
     _, expected, _ = predict(teacher.work_dir)
@@ -141,6 +146,7 @@ def test_the_student_finds_the_teachers_landmarks_and_is_scored_beside_it(teache
     assert job.rows[0]["baselines"]["teacher"] == pytest.approx(teacher.rows[0]["value"])
 
 
+@pytest.mark.slow
 def test_the_students_package_has_no_teacher(student, tmp_path):
     job, _ = student
     package = zoo.save(zoo.load(job.work_dir), tmp_path / "p", name="p", license="mit", cfg=job.cfg)
@@ -151,6 +157,7 @@ def test_the_students_package_has_no_teacher(student, tmp_path):
     np.testing.assert_allclose(predict(package)[1], predict(job.work_dir)[1], atol=1e-4)
 
 
+@pytest.mark.slow
 def test_a_run_keeps_its_teacher(student, folders):
     job, options = student
     with pytest.raises(ConfigError, match="has learned from another teacher"):

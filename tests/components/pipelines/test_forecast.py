@@ -175,6 +175,7 @@ def circles(count: int, length: int, seed: int) -> torch.Tensor:
     return torch.from_numpy(states.astype(np.float32))
 
 
+@pytest.mark.slow
 def test_lstm_learns_a_circular_motion_that_constant_velocity_leaves():
     model = predictor("lstm", num_landmarks=1, width=16, depth=1)
     optimizer = torch.optim.Adam(model.parameters(), 1e-2)
@@ -251,6 +252,7 @@ def test_a_batch_of_clips_has_frames_in_the_unit_range(tmp_path):
 # the pipeline
 
 
+@pytest.mark.slow
 def test_training_leaves_the_image_pipeline_alone(tmp_path):
     cfg, pipeline = tiny(tmp_path)
     pipeline.train()
@@ -308,6 +310,7 @@ def test_landmarks_without_covariance_are_refused(tmp_path):
         pipeline.read(torch.rand(1, 2, 3, 32, 32))
 
 
+@pytest.mark.slow
 def test_forecast_draws_the_last_seen_frame_in_the_predicted_states(tmp_path):
     _, pipeline = tiny(tmp_path)
     pipeline.eval()
@@ -327,6 +330,7 @@ def test_forecast_draws_the_last_seen_frame_in_the_predicted_states(tmp_path):
     assert torch.equal(points, landmarks[0].xy)
 
 
+@pytest.mark.slow
 def test_given_frames_may_be_fewer_than_in_training(tmp_path):
     cfg = read(tmp_path)
     pipeline = build({**cfg["model"], "context": 1, "steps": 0}, "model", "pipelines").eval()
@@ -334,6 +338,7 @@ def test_given_frames_may_be_fewer_than_in_training(tmp_path):
     assert pipeline.infer(Batch(frames=torch.rand(2, 6, 3, 32, 32))).frames.shape[1] == 5
 
 
+@pytest.mark.slow
 def test_baselines_by_hand(tmp_path):
     cfg, pipeline = tiny(tmp_path)
     other = build(cfg["model"], "model", "pipelines").eval()
@@ -473,6 +478,7 @@ def run(tmp_path_factory):
     return folder, call(*train_command(config, folder / "runs/forecast"))
 
 
+@pytest.mark.slow
 def test_training_starts_with_the_image_model_and_its_states(run):
     folder, out = run
     assert out.index("train.init: training origin first") < out.index("landmarks of 21/21 frames")
@@ -489,6 +495,7 @@ def test_training_starts_with_the_image_model_and_its_states(run):
     assert not (folder / "runs/forecast/panels").exists()
 
 
+@pytest.mark.slow
 def test_every_row_has_all_baselines(run):
     folder, out = run
     rows = json.loads((folder / "runs/forecast/metrics.json").read_text())
@@ -505,6 +512,7 @@ def test_every_row_has_all_baselines(run):
     assert "predict mean" not in out
 
 
+@pytest.mark.slow
 def test_animation_shows_truth_and_forecast_side_by_side(run):
     from PIL import Image
 
@@ -541,6 +549,7 @@ def test_resumed_run_uses_the_same_states_and_ends_with_the_same_weights(run, tm
     assert all(torch.equal(state[key], whole[key]) for key in whole)
 
 
+@pytest.mark.slow
 def test_a_resumed_run_without_its_states_reads_them_with_its_own_weights(run, tmp_path):
     folder, _ = run
     cfg = json.loads((folder / "runs/forecast/config.json").read_text())
@@ -569,6 +578,7 @@ def test_evaluation_without_the_run_gives_the_same_rows(run):
     assert all(f"{row['protocol']}: {row['value']:.3f} " in out for row in rows)
 
 
+@pytest.mark.slow
 def test_landmarks_of_a_photo_come_from_the_image_model(run, tmp_path):
     import cv2
 

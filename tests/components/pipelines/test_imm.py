@@ -260,6 +260,7 @@ def vgg(tmp_path):
     return layers.requires_grad_(False), path
 
 
+@pytest.mark.slow
 def test_loss_is_the_formula_of_the_paper(vgg):
     layers, path = vgg
     loss = part("losses/perceptual", weights=str(path), **GREY)

@@ -59,6 +59,7 @@ def test_appearance_encoder_has_the_parameters_of_the_paper():
     assert size_of(found) == 16 * 256 + 7 * block(256, 256) + 256 * 256 + 512 + 256 * 64
 
 
+@pytest.mark.slow
 def test_decoder_has_the_parameters_of_the_paper():
     """Inputs per stage: what comes from below plus part maps and 64 appearance channels."""
     inputs = (2 + 64, 512 + 4 + 64, 256 + 16 + 64, 256 + 16, 128 + 16)

@@ -316,6 +316,7 @@ AFFINE = dict(
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("state", "model", "field", "numbers"),
     [("cholesky", {}, "cov", 5), ("covariance", {}, "cov", 6), ("affine", AFFINE, "affine", 6)],

@@ -105,7 +105,7 @@ def test_missing_image_is_named_with_who_produces_it():
         tiny()(Batch(driving=images()))
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_learns_two_images():
     """Sixty steps on two fixed images with fixed poses: reconstruction drops to a third."""
     pipeline = tiny().train()
@@ -155,7 +155,7 @@ FACTORIZED = dict(
 ADDED = dict(type="compositors/add", stem_width=2, background_widths=(4, 4, 4))
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("compositor", [FACTORIZED["compositor"], ADDED, None])
 def test_factorized_model_and_its_ablations_pass_the_component_tests(compositor):
     registry.check("pipelines/reconstruction", **{**FACTORIZED, "compositor": compositor})
@@ -198,6 +198,7 @@ def test_factorized_background_is_the_sources_and_the_mask_the_drivings():
     assert not torch.equal(first.layers.foreground, other.layers.foreground)
 
 
+@pytest.mark.slow
 def test_factorized_edit_reconstruct_and_transfer():
     pipeline = factorized()
     source, driving = images(2), images(4)[2:]
@@ -243,7 +244,7 @@ def test_factorized_model_can_be_copied_after_a_training_step():
     assert torch.equal(twin.reconstruct(image, image), pipeline.reconstruct(image, image))
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_factorized_learns_two_images():
     """Thirty steps on two images with one background and an object in two places."""
     pipeline = factorized().train()

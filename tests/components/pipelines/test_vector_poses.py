@@ -26,6 +26,7 @@ def count(module):
     return sum(p.numel() for p in module.parameters())
 
 
+@pytest.mark.slow
 def test_x2face_has_the_official_code_s_layers():
     """Its U-Net's channels by hand: 64, 128, 256, then 512; kernels of 4 x 4 down, 3 x 3 up."""
     maps = [64, 128, 256, 512, 512, 512, 512]

@@ -17,6 +17,7 @@ def test_the_first_thousand_are_for_training(release):
     assert clips[1000].name == "im1001"
 
 
+@pytest.mark.slow
 def test_points_lie_on_their_pixels_in_the_padded_photograph(prepared):
     frames = Frames(root=str(prepared("lsp")), image_size=256, split="test", pair="same")
     sample = frames.sample(0, np.random.default_rng(0))

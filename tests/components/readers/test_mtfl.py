@@ -40,6 +40,7 @@ def test_splits_follow_the_rows(release):
     assert [image.shape for image in clips[-1].images()] == [(250, 250, 3)]
 
 
+@pytest.mark.slow
 def test_stored_faces_are_the_files_with_points_on_their_pixels(faces, release):
     samples, skipped = faces
     assert len(skipped) == mtfl.NUM_ROWS - len(mtfl.ROWS_WITH_IMAGE)
@@ -51,6 +52,7 @@ def test_stored_faces_are_the_files_with_points_on_their_pixels(faces, release):
         np.testing.assert_allclose(sample["keypoints"], centres, atol=1e-6)
 
 
+@pytest.mark.slow
 def test_photographs_are_held_out_singly_and_are_no_sequence(faces):
     names = [sample["name"] for sample in faces[0]]
     assert cross_validation_groups(names).tolist() == list(range(8))

@@ -262,6 +262,7 @@ def test_voxceleb2_takes_a_frame_per_second(release):
     assert np.allclose(np.array(found, int), [0, 100, 200], atol=6)  # frames 0, 25 and 50
 
 
+@pytest.mark.slow
 def test_deeplabcut_project(release):
     reader = DeepLabCut(raw=str(release("deeplabcut")))
     clips = clips_of(reader)
@@ -273,6 +274,7 @@ def test_deeplabcut_project(release):
     np.testing.assert_array_equal(labels.visible, [[2, 2], [0, 0], [2, 0], [0, 0], [2, 2]])
 
 
+@pytest.mark.slow
 def test_sleap_tracks_follow_their_points(release):
     clips = clips_of(SLEAP(raw=str(release("sleap") / "flies.slp"), predictions=True))
     assert {name: clip.frames for name, clip in clips.items()} == {
@@ -286,6 +288,7 @@ def test_sleap_tracks_follow_their_points(release):
     assert clips["flies/male"].xy.shape == (2, 3, 2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("file", "names", "rows"),
     [

@@ -86,6 +86,7 @@ class LambdaCritic(torch.nn.Module):
         return Judgement(scores=(self.critic(image),))
 
 
+@pytest.mark.slow
 def test_joint_step_equals_the_alternating_loop_to_the_last_bit():
     for ours, theirs in zip(joint(), alternating()):
         for (name, a), b in zip(ours.state_dict().items(), theirs.state_dict().values()):

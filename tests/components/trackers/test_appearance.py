@@ -39,6 +39,7 @@ def simulate(orders, coats, seed=0, anchored=(), shade=0.0):
 ORDERS = [(0, 1), (1, 0), (1, 0), (0, 1), (1, 0)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [2, None])
 def test_looks_undo_the_swaps_that_motion_makes(count):
     instances, truth = simulate(ORDERS, (0.3, 0.45))
@@ -58,6 +59,7 @@ def test_a_change_of_light_swaps_nobody():
     np.testing.assert_array_equal(Appearance().track(instances, 2).individuals, truth)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_animals_that_look_alike_keep_the_tracks_of_their_motion_and_stay_doubtful(seed):
     instances, _ = simulate(ORDERS, (0.3, 0.3), seed)

@@ -1,6 +1,7 @@
 """Light, floor and perspective swap no animals, while coats and sizes still tell them apart."""
 
 import numpy as np
+import pytest
 
 from components.trackers.appearance import Appearance
 from components.trackers.pose_motion import PoseMotion
@@ -55,6 +56,7 @@ def film(places, surroundings="even", coats=(0.15,), sizes=(1,), hidden=()):
 SURROUNDINGS = ["shade", "faint shade", "sharp shadow", "shade at dusk", "moving shade", "tint"]
 
 
+@pytest.mark.slow
 @for_each("surroundings", [*SURROUNDINGS, "two floors", "perspective"])
 def test_like_animals_that_change_sides_keep_their_numbers(surroundings):
     for distance in (12, 28):
@@ -67,6 +69,7 @@ def test_two_like_pairs_change_sides():
     np.testing.assert_array_equal(Appearance().track(instances, 4).individuals, truth)
 
 
+@pytest.mark.slow
 @for_each(
     ("surroundings", "coats", "sizes"),
     [("even", (0.1, 0.3), (1,)), ("shade", (0.1, 0.4), (1,)), ("even", (0.15,), (1, 1.25))],

@@ -8,6 +8,7 @@ import json
 import random
 from collections import Counter
 
+import pytest
 from mmengine.config import Config, DictAction
 
 from registry import ConfigError, load_config
@@ -68,6 +69,7 @@ def random_value(rng, depth=0):
     return brackets[:1] + inner + brackets[1:]
 
 
+@pytest.mark.slow
 def test_values_are_read_as_dict_action_reads_them():
     rng = random.Random(0)
     for _ in range(2000):
@@ -100,6 +102,7 @@ def write_chain(rng, folder):
     return folder / names[0]
 
 
+@pytest.mark.slow
 def test_bases_and_options_give_mmengines_config_or_an_error_with_the_cause(tmp_path):
     outcomes = Counter()
     for seed in range(80):

@@ -38,6 +38,7 @@ def test_a_child_changes_only_what_it_names(base, tmp_path):
     assert load_config(child) == expected
 
 
+@pytest.mark.slow
 def test_a_variant_is_one_level_deep_and_reads_alike_in_mmengine():
     assert VARIANTS
     for path in VARIANTS:

@@ -55,6 +55,7 @@ def leaves(node: object, place: str = "") -> dict:
     return {k: v for key, inner in node.items() for k, v in leaves(inner, f"{place}.{key}").items()}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "key", "value", "place"), PAIRS)
 def test_an_option_reaches_exactly_its_places(name, key, value, place):
     path = ROOT / f"configs/{name}.py"

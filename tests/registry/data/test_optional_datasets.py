@@ -139,6 +139,7 @@ def test_training_without_labels_draws_the_frames_of_training(here):
     assert not (here / "run/metrics.json").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "path", sorted((ROOT / "configs").glob("*_video.py")), ids=lambda p: p.stem
 )

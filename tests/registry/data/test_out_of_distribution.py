@@ -131,6 +131,7 @@ def run(tmp_path_factory):
     return cfg, folder / "run"
 
 
+@pytest.mark.slow
 def test_a_run_keeps_what_its_images_look_like(run):
     cfg, work = run
     stored = json.loads((work / "usual.json").read_text())
@@ -210,7 +211,7 @@ def natural(seed, height=96, width=128):
     return np.clip(128 + 55 * grey[..., None] * tint, 0, 255).astype(np.uint8)
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("name", NAMES)
 def test_bundled_models_tell_photographs_from_puppets(name):
     model = zoo.load(name)

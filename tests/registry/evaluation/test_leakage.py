@@ -89,6 +89,7 @@ def brighter(images):
     return [cv2.convertScaleAbs(image, alpha=0.9, beta=12) for image in images]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("planted", "said"),
     [
@@ -126,6 +127,7 @@ def test_a_regressor_fitted_on_the_test(here):
     )
 
 
+@pytest.mark.slow
 def test_a_checkpoint_chosen_on_the_test(here):
     write("val", video(4))
     assert notes(here) == []  # the last checkpoint was not chosen
@@ -139,6 +141,7 @@ def test_a_prior_with_poses_of_the_test(here):
     assert notes(here) == ["data.prior has 3 of 12 test poses"]
 
 
+@pytest.mark.slow
 def test_a_person_in_both(here):
     for name in ("train", "test"):
         (here / name / "ann#1").mkdir()
@@ -148,12 +151,14 @@ def test_a_person_in_both(here):
     assert notes(here) == ["data.train and data.test both show ann"]
 
 
+@pytest.mark.slow
 def test_crops_by_the_annotation(here):
     assert notes(here, evaluate__crop="gt") == [
         "the test images are cropped by their annotation: part of it shows"
     ]
 
 
+@pytest.mark.slow
 def test_the_annotation_as_input(here, monkeypatch):
     """A model that is handed the answer."""
     from components.metrics.regression import Regression

@@ -32,7 +32,7 @@ def seen(monkeypatch):
     return calls
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_what_was_found_before_is_not_sought_again(seen, tmp_path):
     plain = scores()
     whole = sum(seen)

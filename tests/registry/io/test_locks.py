@@ -192,6 +192,7 @@ REFUSED = {  # name -> options of the config, and the checkpoint
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", REFUSED)
 def test_a_refused_training_changes_nothing(tmp_path, finished, name):
     options, resume = REFUSED[name]
@@ -203,6 +204,7 @@ def test_a_refused_training_changes_nothing(tmp_path, finished, name):
     assert content(work) == before
 
 
+@pytest.mark.slow
 def test_processes_that_cannot_share_a_batch_change_nothing(tmp_path, finished, monkeypatch):
     work = shutil.copytree(finished, tmp_path / "work")
     before = content(work)
@@ -240,6 +242,7 @@ def test_continuing_another_run_never_replaces_a_run(tmp_path, finished):
     assert ends == [2, 3, 3]
 
 
+@pytest.mark.slow
 def test_what_a_killed_run_left_is_gone_after_the_next_start(tmp_path, finished):
     work = shutil.copytree(finished, tmp_path / "work")
     for name in (".last.0123abcd.part.pth", ".held_out.89abcdef.part.gif", ".claim"):

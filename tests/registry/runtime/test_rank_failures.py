@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from registry.io import checkpoint
+from tests.support.cases import sweep
 from tests.support.platforms import posix_only
 from tests.support.runs import ROOT, environment, start_two_ranks, train_command
 from tests.support.tiny.interruptible_run import CONFIG
@@ -80,7 +81,7 @@ def last_line(process) -> str:
 
 
 @posix_only
-@pytest.mark.parametrize("what", ["kill", "stop", "loop", "error"])
+@pytest.mark.parametrize("what", sweep(["kill", "stop", "loop", "error"], slow=["kill"]))
 def test_the_other_process_names_the_one_that_is_lost(what, folder):
     """Not the first one, whose validation takes longer than the timeout of 4 s."""
     seconds = 6.0 if what == "kill" else 0.0
@@ -117,7 +118,7 @@ def processes_of(folder: Path) -> list[str]:
     return found
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.skipif(not Path("/proc/self/cmdline").exists(), reason="needs /proc")
 def test_torchrun_leaves_no_process_after_ctrl_c(folder):
     words = command(

@@ -102,6 +102,7 @@ def test_a_rank_tries_only_its_own_gpu_and_never_takes_the_cpu_alone(gpu, monkey
     assert gpu.probed == ["cuda:1"]
 
 
+@pytest.mark.slow
 def test_predict_works_on_the_cpu_of_such_a_machine(gpu, tmp_path, capsys):
     from PIL import Image
 
@@ -120,6 +121,7 @@ def test_predict_works_on_the_cpu_of_such_a_machine(gpu, tmp_path, capsys):
     assert capsys.readouterr().err.count("computing on the CPU") == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "kind", "message"),
     [

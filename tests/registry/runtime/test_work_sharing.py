@@ -48,6 +48,7 @@ def videos(tmp_path):
     return list(map(str, files))
 
 
+@pytest.mark.exhaustive
 def test_evaluate(tmp_path):
     words = ["evaluate", "factorized-puppets", "--cfg-options", "evaluate.max_items=10"]
     words += ["evaluate.fit_items=50", "evaluate.batch_size=4", "--json"]
@@ -61,6 +62,7 @@ def test_evaluate(tmp_path):
             assert shared[key] == pytest.approx(alone[key], rel=1e-3)
 
 
+@pytest.mark.exhaustive
 def test_prepare(videos, tmp_path):
     def content(name):
         with closing(sqlite3.connect(tmp_path / name / STORE_FILE)) as database:
@@ -85,6 +87,7 @@ def as_task(monkeypatch):
     return run
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("options", [[], ["--crop"]])
 def test_predict(videos, tmp_path, as_task, options):
     def tables(name):
@@ -98,6 +101,7 @@ def test_predict(videos, tmp_path, as_task, options):
     assert tables("two") == tables("one")
 
 
+@pytest.mark.exhaustive
 def test_compare(tmp_path):
     out = tmp_path / "out"
     as_under_torchrun(

@@ -35,6 +35,7 @@ def line_of(cfg):
     return str(caught.value)
 
 
+@pytest.mark.slow
 @for_each("name", FAMILIES)
 @for_each("value", [0, -1, 1.5, "x"])
 def test_a_number_of_landmarks_that_is_none(name, value):
@@ -43,12 +44,14 @@ def test_a_number_of_landmarks_that_is_none(name, value):
     assert re.search(WHOLE, line), line
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", sorted({*FAMILIES} - {"keypointgan", "thewlis"}))
 def test_a_width_of_nothing(name):
     line = line_of(config(name, width=0))
     assert re.match(r"model\.[\w.]+\.width of [a-z]+/\w+ must be an integer", line), line
 
 
+@pytest.mark.slow
 @for_each("name", FAMILIES)
 @for_each("size", [0, 2**20])
 def test_a_size_that_no_image_has(name, size, tmp_path):
@@ -60,6 +63,7 @@ def test_a_size_that_no_image_has(name, size, tmp_path):
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", FAMILIES)
 def test_puppets_too_small_to_draw(name):
     line = line_of(config(name, image_size=7))
@@ -69,7 +73,7 @@ def test_puppets_too_small_to_draw(name):
 
 # the multiples that each family's maps need are those of its strides and poolings: 16 for four
 # halvings at full size, 32 behind a reduction by two, 8 for three strides
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("name", "size", "part", "fitting"),
     [
@@ -94,6 +98,7 @@ def test_a_size_that_does_not_fit_is_refused_with_those_that_do(name, size, part
         tried(config(name, image_size=side))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [33, 48, 100])
 def test_a_family_that_takes_any_size(size):
     tried(config("lorenz", image_size=size))
@@ -108,6 +113,7 @@ def test_parts_that_do_not_fit_together_are_named():
     assert part in line
 
 
+@pytest.mark.slow
 def test_a_run_is_refused_before_its_folder_exists(tmp_path):
     with pytest.raises(ConfigError, match="Use 96 or 112"):
         Job(config("factorized", image_size=100), tmp_path / "run")

@@ -58,6 +58,7 @@ def seen():
     del registry.HOOKS.module_dict["Spy"]
 
 
+@pytest.mark.slow
 def test_sgd_follows_the_cosine_with_a_multiplier_for_one_part(seen, tmp_path):
     options = {
         "custom_hooks": [{"type": "Spy"}, {"type": "EmptyCacheHook"}],
@@ -70,7 +71,7 @@ def test_sgd_follows_the_cosine_with_a_multiplier_for_one_part(seen, tmp_path):
     assert [min(rates) for _, rates in seen] == pytest.approx([lr / 10 for lr in cosine])
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @posix_only
 def test_sgd_with_a_cosine_schedule_resumes_exactly_after_a_kill(tmp_path):
     config, killed = child(tmp_path, SGD_COSINE), tmp_path / "killed"
@@ -95,6 +96,7 @@ custom_hooks = [dict(type="EarlyStoppingHook", monitor="direct", min_delta=1e3, 
 """
 
 
+@pytest.mark.slow
 def test_a_stopped_run_goes_on_only_with_more_patience(tmp_path, capsys):
     for patience, iteration, is_told in ((1, 2, False), (1, 2, True), (3, 4, False), (2, 4, True)):
         cfg = load_config(child(tmp_path, STOPPING), {"custom_hooks.0.patience": patience})
@@ -114,6 +116,7 @@ def test_the_rule_of_early_stopping_is_that_of_its_metric(metric, right, wrong, 
         build_hooks(load_config(cfg, {"custom_hooks.0.rule": wrong}))
 
 
+@pytest.mark.slow
 def test_a_hook_sees_the_whole_run_after_resuming(tmp_path):
     ends = []
 
@@ -157,6 +160,7 @@ def test_a_schedule_that_does_not_fit_its_run_is_described(schedule, note):
     assert bool(note) == bool(text)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "message"),
     [
@@ -198,7 +202,7 @@ print(json.dumps(found))
 """
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_two_processes_log_each_value_once_to_three_dashboards(tmp_path):
     text = """
 train = dict(iterations=4, batch_size=2, panels_every=2)
@@ -284,7 +288,7 @@ def read_wandb_records(folder):
     return records
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_a_crashed_run_continues_in_its_dashboards_which_get_no_code(tmp_path):
     text = """
 train = dict(batch_size=2, panels_every=3, measure_images=False)

@@ -150,6 +150,7 @@ def video_run(tmp_path_factory):
     return folder, found[0]
 
 
+@pytest.mark.slow
 def test_a_run_without_labels_says_what_it_works_on_and_what_is_left_out(video_run):
     folder, job = video_run
     work = folder / "work_dirs/mice"
@@ -174,6 +175,7 @@ def test_a_run_without_labels_says_what_it_works_on_and_what_is_left_out(video_r
     assert next(summarize_setup(job, 2)) == "training work_dirs/mice from iteration 2 to 4 on cpu"
 
 
+@pytest.mark.slow
 def test_a_run_without_labels_ends_with_images_and_the_next_commands(video_run):
     folder, job = video_run
     work = folder / "work_dirs/mice"
@@ -197,7 +199,7 @@ def test_a_run_without_labels_ends_with_images_and_the_next_commands(video_run):
     ]
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_twice_in_one_process_with_scores_printed(tmp_path, capsys):
     cfg = load_config(write_config(tmp_path), {"train.iterations": 2})
     for name in ("a", "b"):
@@ -213,6 +215,7 @@ def test_twice_in_one_process_with_scores_printed(tmp_path, capsys):
     assert all(torch.equal(a[key], b[key]) for key in a)
 
 
+@pytest.mark.slow
 def test_a_model_with_a_pose_prior_is_not_offered_for_animation(tmp_path):
     job = registry.train(
         load_config(write_config(tmp_path), {"train.iterations": 1}), tmp_path / "a"
@@ -229,6 +232,7 @@ def test_a_resolved_config_needs_a_folder(tmp_path):
 # resuming
 
 
+@pytest.mark.slow
 def test_an_interrupted_run_has_its_curve_and_says_how_to_resume(tmp_path, monkeypatch):
     cfg = load_config(write_config(tmp_path))
     monkeypatch.setattr(TrainLoop, "_agree_on_stop", lambda loop: loop.iter == 5)
@@ -316,6 +320,7 @@ def test_the_learning_rate_goes_along_with_the_number_of_iterations(tmp_path, op
     assert load_config(write_config(tmp_path), options)["train"]["lr_factors"] == expected
 
 
+@pytest.mark.slow
 def test_a_rate_that_is_not_lowered_in_time_is_said(tmp_path, capsys):
     text = CONFIG.replace("((4, 1.0), (16, 0.1))", "((4, 1.0), (32, 0.5))")
     train(load_config(write_config(tmp_path, text=text.replace("=16,", "=2,"))), tmp_path / "work")

@@ -55,6 +55,7 @@ def test_bfloat16_trains_on_the_cpu_with_float32_weights(tmp_path, monkeypatch):
     assert max((a - b).abs().max().item() for a, b in pairs) < 0.01
 
 
+@pytest.mark.slow
 def test_group_options_reach_their_group(tmp_path):
     """A critic with rate zero keeps its weights while the generator moves."""
     start = run(tmp_path, iterations=1, lr=0.0).module.pipeline.state_dict()
@@ -79,6 +80,7 @@ def test_parts_of_a_batch_are_equal(tmp_path):
         run(tmp_path, micro_batches=3)
 
 
+@pytest.mark.slow
 def test_averaged_weights_by_hand(tmp_path):
     """ema = decay * ema + (1 - decay) * weights, from the weights after the first step on."""
     (tmp_path / "one").mkdir()
@@ -104,6 +106,7 @@ def test_the_job_finds_what_the_saved_model_finds(tmp_path, ema):
     torch.testing.assert_close(xy, expected)
 
 
+@pytest.mark.slow
 def test_the_work_directory_holds_only_our_files(tmp_path):
     run(tmp_path, iterations=2)
     names = {path.name for path in (tmp_path / "work").iterdir()} - {"tensorboard"}

@@ -110,6 +110,7 @@ def test_neither_an_import_nor_a_backup_fills_a_marked_frame(data, tmp_path, cap
     assert "clip/000003 is marked as empty" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_marks_outlast_new_clips_and_go_to_another_set(prepared, data, tmp_path, capsys):
     video = prepared.with_name("clip.mp4")
     whole = prepare(video, tmp_path / "whole")
@@ -126,6 +127,7 @@ def test_marks_outlast_new_clips_and_go_to_another_set(prepared, data, tmp_path,
     assert AnnotationSession(whole, (), 1, labels=str(cropped.file)).empty == {(0, 3), (1, 5)}
 
 
+@pytest.mark.slow
 def test_the_commands_count_the_marks_and_check_data_finds_a_wrong_one(data, capsys, monkeypatch):
     (data / "empty.json").write_text('["clip/000003", "clip/000004"]')
     monkeypatch.setattr(web_server, "run_server", lambda server, browser: server.server_close())

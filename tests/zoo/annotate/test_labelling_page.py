@@ -54,7 +54,7 @@ def test_points_are_written_in_pixels_of_the_recording_and_found_again(data):
     assert len(read_labels(session.file).files) == 7
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("rate", ["N/25", "if(lt(N,150),N/30,N/20-2.5)"])  # a phone varies it
 def test_frames_are_shown_with_the_detail_of_their_recording(rate, tmp_path):
     clip, even, scene = tmp_path / "clip.mp4", tmp_path / "even.mp4", floor()
@@ -94,6 +94,7 @@ def test_labels_are_imported_by_name_and_points_that_were_placed_stay(data, tmp_
     assert read_labels(session.file).files == read.files
 
 
+@pytest.mark.slow
 def test_points_that_are_added_to_a_labelled_set_are_learned(prepared, tmp_path):
     file, data = tmp_path / "labels.csv", tmp_path / "set"
     rows = [f"clip/{t:06d},{','.join(map(str, np.ravel(truth(t))))}" for t in range(0, 50, 10)]

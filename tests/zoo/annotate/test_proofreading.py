@@ -83,6 +83,7 @@ def swap(session):
     return session.handle_request("/swap", [0, 2, SWITCH])
 
 
+@pytest.mark.slow
 def test_a_swap_gives_the_files_of_the_true_tracks_and_undo_the_former(truth):
     formats = ["tidy", "coco", "dlc", "npz"]
     write_switched(truth, formats)
@@ -160,6 +161,7 @@ def test_an_interrupted_save_is_completed_at_the_next_start(truth, monkeypatch):
     assert contents() == write_true(truth, ["tidy"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["clip_landmarks.csv", "clip_landmarks.json"])
 def test_a_file_that_the_user_has_edited_is_not_overwritten(name, truth):
     write_switched(truth, ["coco"])

@@ -136,7 +136,7 @@ def test_regions_are_drawn_changed_and_removed(tmp_path):
         }
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_the_guide_gives_the_true_time_in_the_centre_of_four_arenas(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Path("clips").mkdir()

@@ -44,6 +44,7 @@ def outcomes(device="cpu"):
     return {check.name: (check.status, check.text) for check in check_machine(device)}
 
 
+@pytest.mark.slow
 def test_the_report_of_a_healthy_machine(hub, tmp_path, monkeypatch, capsys):
     monkeypatch.setenv("HF_TOKEN", ALICE)
     hub_file(REPO, None, FILE)
@@ -61,6 +62,7 @@ def test_the_report_of_a_healthy_machine(hub, tmp_path, monkeypatch, capsys):
     assert not [secret for secret in (ALICE, "carol", str(tmp_path)) if secret in text]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("without_models")
 def test_a_machine_without_a_network_is_not_broken(hub, tmp_path, monkeypatch, capsys):
     with unreachable() as url:
@@ -79,6 +81,7 @@ def test_a_token_that_the_server_repeats_is_not_shown(hub, monkeypatch):
     assert (status, "bad token ***" in text) == ("note", True)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("without_models")
 def test_failed_checks_do_not_stop_the_others(hub, monkeypatch, capsys):
     file = hub_file(REPO, None, FILE)
@@ -90,6 +93,7 @@ def test_failed_checks_do_not_stop_the_others(hub, monkeypatch, capsys):
     assert failed == ["device", "video", REPO]
 
 
+@pytest.mark.slow
 def test_with_a_folder_or_fix_only_files_are_looked_at(hub, tmp_path, capsys):
     assert main(["doctor", str(tmp_path)]) == 0
     assert capsys.readouterr().out == "nothing is broken or left over\n"

@@ -15,6 +15,7 @@ from zoo.benchmark.step_server import StepServer, handle_requests
 from zoo.benchmark.timing import time_variants
 
 
+@pytest.mark.slow
 def test_what_is_asked_is_answered(tmp_path):
     file = write_config(tmp_path, text=CONFIG)
     steps = StepServer(load_config(file))
@@ -30,6 +31,7 @@ def test_what_is_asked_is_answered(tmp_path):
     assert peak["bytes"] >= 0
 
 
+@pytest.mark.slow
 def test_operations_grow_with_the_batch(tmp_path):
     file = write_config(tmp_path, text=CONFIG)
     small, large = (

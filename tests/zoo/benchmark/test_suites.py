@@ -1,5 +1,6 @@
 """The sections of `benchmark`, and that its variants compute the same. No time is compared."""
 
+import pytest
 import torch
 
 from components.layers.conv import conv3x3
@@ -27,6 +28,7 @@ def test_the_fast_convolution_gives_the_results_and_gradients_of_torch():
         assert (actual - expected).norm() / expected.norm() < 1e-4
 
 
+@pytest.mark.slow
 def test_the_variants_of_a_network_find_the_same_landmarks(monkeypatch):
     def narrow(name, options):
         return load_config(name, {**options, "width": 4, "losses.perceptual.width": 4})

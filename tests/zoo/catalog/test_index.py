@@ -291,6 +291,7 @@ def test_an_installed_package_has_its_configs_inside(tmp_path, monkeypatch):
     assert index_file_module._find_config("imm-bbc", index_file_module.ZOO_DIR) == (None, "")
 
 
+@pytest.mark.slow
 @for_each("path", CONFIGS)
 def test_a_row_says_what_its_config_says(path):
     tasks = {
@@ -570,6 +571,7 @@ def edits(name, rng):
     yield rng.choice(kinds)(rng.choice(kinds)(name))
 
 
+@pytest.mark.slow
 def test_a_name_with_one_or_two_wrong_letters_is_suggested():
     rng = random.Random(0)
     tried, missed, not_first = 0, [], 0

@@ -25,6 +25,7 @@ def eighty_columns(monkeypatch):
     monkeypatch.setenv("COLUMNS", "80")
 
 
+@pytest.mark.slow
 @for_each("name", NAMES)
 def test_what_is_read_is_what_the_class_takes(name):
     cls = ROLES[name.split("/")[0]].get(name)
@@ -53,6 +54,7 @@ def test_what_is_read_is_what_the_class_takes(name):
             assert argument.kind == " | ".join(map(repr, get_args(hints[argument.name])))
 
 
+@pytest.mark.slow
 @for_each("what", [None, *ROLES, *NAMES])
 def test_it_fits_a_terminal_of_80_columns(what):
     lines = components.run(what).lines
@@ -126,6 +128,7 @@ def test_a_wrong_name_is_answered_with_the_right_one(what, said):
     assert str(caught.value).startswith(said)
 
 
+@pytest.mark.slow
 def test_no_component_and_no_torch_is_imported():
     code = (
         "import sys; from zoo.commands.components import run; run(); run('encoders/stem'); "

@@ -33,6 +33,7 @@ def states_of(name: str) -> dict[str, dict[str, torch.Tensor]]:
     return states
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("config", "converter", "numbers"),
     [

@@ -232,6 +232,7 @@ def test_an_index_with_a_bit_of_any_byte_flipped(tmp_path):
     assert all(at >= footer or about <= at < about + len(block([])) for at in unnoticed)
 
 
+@pytest.mark.slow
 def test_data_with_any_bit_flipped_or_cut_off(tmp_path):
     data = b"".join(array.tobytes() for array in ARRAYS.values())
     below = sum(array.nbytes for name, array in ARRAYS.items() if below_model(name))
@@ -330,6 +331,7 @@ def test_variables_of_other_models(tmp_path):
             imm.convert({name: torch.zeros(1)})
 
 
+@pytest.mark.slow
 def test_a_real_checkpoint_damaged(tmp_path):
     """Every 250th byte of its data; the bytes of other variables are not looked at."""
     for file in GOLDEN.glob(f"{REAL.name}.*"):

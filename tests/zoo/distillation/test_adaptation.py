@@ -42,6 +42,7 @@ def few_frames(monkeypatch):
     monkeypatch.setitem(adaptation.DETECTOR_OPTIONS, "train.iterations", 4)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("body_length", "options"),
     [
@@ -57,6 +58,7 @@ def test_the_bundled_model_finds_rodents_of_any_coat_and_size(body_length, optio
     assert share_found(tracks.xy, truth, body_length) > 0.85
 
 
+@pytest.mark.slow
 def test_sure_points_are_right_and_an_empty_floor_has_none(tmp_path):
     truth = clip(tmp_path / "clip.mp4", 1)[0, 0]
     [frame] = map(Frame, VideoReader(tmp_path / "clip.mp4"))
@@ -67,7 +69,7 @@ def test_sure_points_are_right_and_an_empty_floor_has_none(tmp_path):
     assert not len(labeller(Frame(np.full_like(frame.image, 128))))
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.usefixtures("few_frames")
 def test_distill_adapts_a_model_with_a_detector_to_whole_frames(tmp_path):
     video, out = tmp_path / "clip.mp4", tmp_path / "adapted"
@@ -99,6 +101,7 @@ def test_distill_adapts_a_model_with_a_detector_to_whole_frames(tmp_path):
     torch.testing.assert_close(zoo.load(out).state_dict(), adapted.state_dict())
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("few_frames")
 def test_a_recording_without_animals_is_refused(tmp_path):
     (folder := tmp_path / "frames").mkdir()
@@ -115,6 +118,7 @@ def test_options_of_a_network_ask_for_a_new_student(tmp_path):
     assert type(zoo.load(tmp_path / "new")).__name__ == "Distillation"
 
 
+@pytest.mark.slow
 def test_crops_are_not_taken_for_whole_frames(tmp_path):
     crops = Rodents(body_length=(0.45, 0.5), animals=(1, 1), coat="black", floor="plain")
     for number in range(6):
@@ -129,7 +133,7 @@ def test_a_model_with_another_detector_is_not_adapted():
     assert not adaptation.can_be_adapted(model)
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("options", "reason"),
     [({}, "too few to adapt it"), ({"losses.distillation.weight": 2}, "losses.distillation")],

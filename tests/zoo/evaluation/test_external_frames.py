@@ -13,6 +13,7 @@ from zoo.evaluation.external_frames import score_frames
 FEW = {"evaluate.max_items": 2}
 
 
+@pytest.mark.slow
 def test_a_forecast_that_repeats_the_last_frame(tmp_path):
     folder = tmp_path / "theirs"
     assert score_frames("forecast_puppets", folder, FEW) == []
@@ -36,7 +37,7 @@ def test_a_forecast_that_repeats_the_last_frame(tmp_path):
         assert row["left_out"] == ["no state: this model has no states"]
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_the_best_of_several_forecasts(tmp_path):
     """One repeats the last frame, one the first: of these, the best one for each clip and score."""
     folder, scored = tmp_path / "theirs", {}

@@ -196,6 +196,7 @@ def test_unmatched_frames_and_keypoints_are_counted():
         assert text in remarks(rows)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("role", ["predictions", "labels"])
 @pytest.mark.parametrize(
     "kind", ["csv", "tidy", "coco", "dlc", "dlc-h5", "slp", "sleap-h5", "npz", "nwb"]

@@ -48,6 +48,7 @@ def test_ten_labels_get_the_lengths_of_the_configs():
     assert maker(10).default_stages() == [Stage(800, 400, 240), Stage(320, 300, 240, 200)]
 
 
+@pytest.mark.slow
 def test_more_labels_get_more_steps_and_views_unless_a_length_is_given():
     stages = [maker(count).default_stages()[1] for count in (10, 50, 200, 805, 2012)]
     assert (np.diff([images_seen(stage) for stage in stages]) > 0).all()
@@ -55,6 +56,7 @@ def test_more_labels_get_more_steps_and_views_unless_a_length_is_given():
     assert maker(805, **{"train.iterations": 80}).default_stages()[1].iterations == 32
 
 
+@pytest.mark.slow
 def test_a_gpu_gets_more_steps_and_tunes_the_backbone_if_no_fold_shares_it(monkeypatch):
     on_cpu = maker(805).default_stages()
     monkeypatch.setattr("zoo.fewshot.schedule.select_device", lambda: torch.device("cuda"))
@@ -86,6 +88,7 @@ class Machine:
         return self.now / 60
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [10, 805])
 @pytest.mark.parametrize(("minutes", "slowdown"), [(2, 1.1), (10, 0.7), (30, 1.5), (600, 1.2)])
 def test_a_budget_is_kept_and_more_minutes_continue(
@@ -116,14 +119,7 @@ def test_a_last_stage_that_was_much_faster_than_predicted_gets_another(monkeypat
     assert machine.run(budget, 1) == pytest.approx(10, rel=0.1)
 
 
-def test_a_stage_costs_the_views_that_its_frames_get(monkeypatch):
-    Machine(monkeypatch, 1)
-    timing = Timing(maker(150), 0.5)  # 129 frames train
-    one, few_more, two = (timing.stage_seconds(Stage(1, 1, n), None) for n in (150, 176, 300))
-    assert few_more == two
-    assert two - one == pytest.approx(129 * (0.08 + 0.04 / 4))
-
-
+@pytest.mark.slow
 def test_the_resolution_needs_close_keypoints_detail_and_spare_time(monkeypatch):
     def size(side, spacing, scale, **options):
         monkeypatch.setattr(sizes, "_measure_subject", lambda _: (side, spacing))
@@ -186,6 +182,7 @@ def test_a_wrong_plan_is_named(change, message, tmp_path):
         Schedule.load(file)
 
 
+@pytest.mark.slow
 def test_the_length_is_given_in_one_way():
     with pytest.raises(ConfigError, match=r"--minutes and train\.iterations both"):
         check_request(load_recipe(None, {"train.iterations": 5}), 10, None)
@@ -205,7 +202,7 @@ def weights(run):
     return zoo.load(run).state_dict()
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_a_plan_is_repeated_exactly_and_every_interruption_leaves_a_model(
     data, tmp_path, monkeypatch, capsys
 ):
@@ -254,7 +251,7 @@ def test_a_plan_is_repeated_exactly_and_every_interruption_leaves_a_model(
         zoo.fit(data, whole, options=TINY, plan=tmp_path / "plan.json")
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_more_minutes_and_more_labels_continue_from_the_model(data, tmp_path, monkeypatch, capsys):
     data, out = shutil.copytree(data, tmp_path / "set"), tmp_path / "named"
     # A step is said to take an hour, beside which the real seconds do not count.

@@ -148,6 +148,7 @@ def test_the_detector_travels_with_the_model(pair, tmp_path, capsys):
         learn_detector(open_labelled(pair.root, other)[1], recipe(), out / "trials", None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("autocrop", [True, False])
 def test_crops_that_follow_one_animal_are_kept(autocrop, tmp_path, capsys):
     store = prepare(tmp_path, 1, f"autocrop={autocrop}")
@@ -160,6 +161,7 @@ def test_crops_that_follow_one_animal_are_kept(autocrop, tmp_path, capsys):
     assert "the model gets no detector" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_several_animals_need_their_recording(tmp_path):
     store = prepare(tmp_path, 2, "autocrop=false")
     write_video(tmp_path / "clip.mp4", [255 - frame(t, 2) // 4 for t in range(30)], 25)
@@ -168,6 +170,7 @@ def test_several_animals_need_their_recording(tmp_path):
     assert not (tmp_path / "trials").exists()
 
 
+@pytest.mark.slow
 def test_a_subject_that_fills_its_frames_needs_no_detector(pair, tmp_path):
     data, file = shutil.copytree(pair.root.parent, tmp_path / "copy"), tmp_path / "labels.csv"
     args = ["prepare", "video", str(data / "clip.mp4"), "--out", str(tmp_path / "set")]
@@ -180,6 +183,7 @@ def test_a_subject_that_fills_its_frames_needs_no_detector(pair, tmp_path):
     assert learn_detector(store, recipe(input_side=24), tmp_path, None).config["input_side"] == 24
 
 
+@pytest.mark.slow
 def test_several_animals_cannot_do_without_a_detector(pair, tmp_path):
     with pytest.raises(ConfigError, match=r"several animals, so model\.instance_detector cannot"):
         learn_detector(pair, recipe(**{"model.instance_detector": None}), tmp_path, None)
@@ -204,6 +208,7 @@ def test_a_neighbour_is_pasted_beside_the_subject():
     assert PasteNeighbour(probability=0)(batch, torch.arange(8)).driving.equal(images)
 
 
+@pytest.mark.slow
 def test_a_full_disk_is_not_taken_for_a_missing_recording(tmp_path, monkeypatch):
     store = prepare(tmp_path, 1, "autocrop=false")
 
@@ -227,6 +232,7 @@ def test_crops_of_bent_bodies_are_centred_on_the_trunk_unless_the_points_crowd_a
     np.testing.assert_array_equal(crops_on_trunks([headed]), crops_around([headed]))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_marked", [False, True])
 def test_the_detector_sees_the_empty_arena(is_marked, tmp_path):
     store = prepare(tmp_path, 1, "autocrop=false")

@@ -125,7 +125,7 @@ def test_a_named_model_comes_with_its_error(data, tmp_path, capsys, monkeypatch)
     assert zoo.load(out / "package").keypoints["names"] == list(NAMES)
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_ridge_is_chosen_for_points_that_lie_between_discovered_landmarks(data, tmp_path, capsys):
     model, session, out = (
         zoo.load("factorized-puppets"),
@@ -160,6 +160,7 @@ def test_ridge_is_chosen_for_points_that_lie_between_discovered_landmarks(data, 
         torch.testing.assert_close(named.predict(images).landmarks.xy, true, atol=0.01, rtol=0)
 
 
+@pytest.mark.slow
 def test_ridge_does_not_see_the_labels_that_it_is_tested_on(data):
     labels = annotated(data, 9).file
     ridge = LinearProbe("factorized-puppets", {"root": str(data), "annotations": str(labels)})
@@ -169,6 +170,7 @@ def test_ridge_does_not_see_the_labels_that_it_is_tested_on(data):
     assert (ridge.cross_predict(part) != before).any(axis=(1, 2)).tolist() == (part > 0).tolist()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("parts", [2, 4])
 def test_parts_of_the_labelled_frames_are_stretches_of_time(data, parts):
     annotated(data)
@@ -188,6 +190,7 @@ def test_parts_of_the_labelled_frames_are_stretches_of_time(data, parts):
         assert names(exclude_fold=(k, parts)) == [name for name in every if name not in part]
 
 
+@pytest.mark.slow
 def test_jitter_is_measured_on_neighbouring_frames_with_or_without_labels(data):
     session = AnnotationSession(data, NAMES)
     for t in range(0, 60, 10):
@@ -202,6 +205,7 @@ def test_jitter_is_measured_on_neighbouring_frames_with_or_without_labels(data):
     assert jitter["n"] == 58  # all but the first and the last
 
 
+@pytest.mark.slow
 def test_what_is_missing_is_reported(data, tmp_path, capsys):
     def error_text(*args):
         assert main(list(args)) == 2
@@ -333,6 +337,7 @@ def assert_same_weights(run, other):
     )
 
 
+@pytest.mark.slow
 def test_the_result_of_fit_has_arrays_and_leads_to_the_model(fitted):
     assert sorted(path.name for path in fitted.folder.parent.iterdir()) == ["named", "set"]
     assert fitted.keypoint_names.tolist() == fitted.load().keypoints["names"] == list(NAMES)
@@ -343,7 +348,7 @@ def test_the_result_of_fit_has_arrays_and_leads_to_the_model(fitted):
     assert json.loads(json.dumps(fitted.error)) == fitted.keypoint_errors_px.tolist()
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_a_moved_project_is_used_and_resumed(fitted, tmp_path, monkeypatch, capsys):
     old, new = tmp_path / "old", tmp_path / "new"
     shutil.copytree(fitted.folder.with_name("set"), old / "set")
@@ -377,7 +382,7 @@ def test_a_moved_project_is_used_and_resumed(fitted, tmp_path, monkeypatch, caps
     assert_same_weights(run / "package", fitted.folder)
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_a_project_with_the_first_stage_beside_the_run_continues(fitted, tmp_path, monkeypatch):
     """Release 0.2.0 wrote first_NAME/ beside NAME/; here, on another machine."""
     project = tmp_path / "project"
@@ -412,6 +417,7 @@ def test_other_images_with_the_same_labels_do_not_pass_for_a_move(fitted, prepar
         zoo.fit(tmp_path / "set", run, options=TINY)
 
 
+@pytest.mark.slow
 def test_a_finished_first_stage_is_not_passed_off_as_a_longer_one(fitted, tmp_path, monkeypatch):
     run = shutil.copytree(fitted.folder, tmp_path / "named")
     cfg = load_config(run / "trials/first_all/config.json")
@@ -421,6 +427,7 @@ def test_a_finished_first_stage_is_not_passed_off_as_a_longer_one(fitted, tmp_pa
         released_self_training.self_train(load_config(cfg, {"train.iterations": trained + 50}), run)
 
 
+@pytest.mark.slow
 def test_the_model_with_a_backbone_has_a_small_one_beside_it(fitted, tmp_path):
     large, small = zoo.load(fitted.folder), zoo.load(fitted.folder / "small")
     assert (large.preprocess.image_size, small.preprocess.image_size) == (64, 32)
@@ -432,7 +439,7 @@ def test_the_model_with_a_backbone_has_a_small_one_beside_it(fitted, tmp_path):
     assert scores.max() < 0.5  # after two steps, it does not claim to be right
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_the_model_can_be_exported(fitted, tmp_path, monkeypatch):
     onnxruntime = pytest.importorskip("onnxruntime")
     model = zoo.load(fitted.folder)
@@ -445,7 +452,7 @@ def test_the_model_can_be_exported(fitted, tmp_path, monkeypatch):
     np.testing.assert_allclose(xy, model.predict(images).landmarks.xy, atol=1e-3)
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_a_changed_project_continues_from_its_model(fitted, data, tmp_path, capsys):
     """The body is removed, a point is added, and the tail thus comes first."""
     session = AnnotationSession(data, ("tail", "back"))
@@ -477,7 +484,7 @@ def test_a_changed_project_continues_from_its_model(fitted, data, tmp_path, caps
     assert "the content of the model of --init has changed" in capsys.readouterr().err
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_whole_recordings_are_held_out_and_no_network_is_needed(
     prepared, tmp_path, monkeypatch, capsys
 ):
@@ -514,6 +521,7 @@ def test_whole_recordings_are_held_out_and_no_network_is_needed(
         assert {name.split("/")[0] for name in learned.files} == recordings
 
 
+@pytest.mark.slow
 def test_predict_runs_the_model_on_the_recording(fitted, prepared, tmp_path, capsys):
     clip = prepared.with_name("clip.mp4")
     assert main(["predict", str(fitted.folder), str(clip), "--out", str(tmp_path), "--json"]) == 0
@@ -522,6 +530,7 @@ def test_predict_runs_the_model_on_the_recording(fitted, prepared, tmp_path, cap
     assert len(VideoReader(tmp_path / "clip_landmarks.mp4")) == 60
 
 
+@pytest.mark.slow
 def test_every_part_is_trained_by_its_config_and_no_backbone_is_kept_twice(fitted):
     trials = fitted.folder / "trials"
     for run, pipeline in (
@@ -535,6 +544,7 @@ def test_every_part_is_trained_by_its_config_and_no_backbone_is_kept_twice(fitte
     assert not list(trials.glob("*/head*/last.pth"))
 
 
+@pytest.mark.slow
 def test_the_head_gets_the_labels_in_the_pixels_of_its_images(fitted):
     cfg = load_config(fitted.folder / "trials/first_all/head/config.json")
     dataset = build(cfg["data"]["train"], "data", "datasets")
@@ -548,6 +558,7 @@ def test_the_head_gets_the_labels_in_the_pixels_of_its_images(fitted):
         np.testing.assert_allclose(item["keypoints"], expected, atol=1e-3)
 
 
+@pytest.mark.slow
 @for_each(
     ("option", "named"),
     [
@@ -564,7 +575,7 @@ def test_an_option_for_a_part_that_is_already_trained_is_refused(option, named, 
         zoo.fit(fitted.folder.with_name("set"), fitted.folder, options=options)
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_parts_that_need_no_training_can_be_replaced_in_a_finished_fit(fitted, tmp_path):
     project = shutil.copytree(fitted.folder.parent, tmp_path / "project")
     text = (
@@ -580,6 +591,7 @@ def test_parts_that_need_no_training_can_be_replaced_in_a_finished_fit(fitted, t
         assert len(model.prior.exemplars) == 3
 
 
+@pytest.mark.slow
 def test_a_folder_is_not_taken_over_by_another_command(fitted, tmp_path, capsys):
     data, begun = str(fitted.folder.with_name("set")), tmp_path / "begun"
     run = shutil.copytree(fitted.folder / "trials/all", tmp_path / "run")
@@ -598,6 +610,7 @@ def test_a_folder_is_not_taken_over_by_another_command(fitted, tmp_path, capsys)
     assert "holds the work of keypoint-zoo fit" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_a_folder_has_one_writer(fitted):
     with lock_work_dir(fitted.folder), pytest.raises(ConfigError, match="give another --out"):
         zoo.fit(fitted.folder.with_name("set"), fitted.folder, options=TINY)

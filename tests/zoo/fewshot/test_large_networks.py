@@ -47,6 +47,7 @@ def photographs(folder, degrees):
     return folder / "set"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("degrees", "expected"),
     [
@@ -60,6 +61,7 @@ def test_a_few_who_tumble_do_not_turn_all_photographs(degrees, expected, tmp_pat
     assert is_mostly_upright(FrameStore(photographs(tmp_path, list(degrees)))) == expected
 
 
+@pytest.mark.slow
 def test_larger_networks_need_many_photographs_and_time(monkeypatch):
     def chosen(count=1000, scale=40, is_filmed=False, has_backbone=True, download=lambda *_: None):
         monkeypatch.setattr(sizes, "_measure_subject", lambda _: (100, 0.1))
@@ -99,7 +101,7 @@ def test_only_a_wholly_frozen_backbone_keeps_its_statistics(share, is_trained):
     assert bool(encoder.backbone.model.bn1.running_mean.any()) == is_trained
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_fit_continues_from_a_model_with_larger_networks(tmp_path):
     data = photographs(tmp_path, [*range(-9, 9), 100, 170])
     options = {"model.instance_detector": None, "feature_weights": [0.5]}

@@ -2,6 +2,7 @@
 
 import cv2
 import numpy as np
+import pytest
 
 from zoo.cli import main
 from zoo.fewshot.config_options import default_options
@@ -12,6 +13,7 @@ from zoo.fewshot.recipe import load_recipe
 from zoo.fewshot.schedule import Schedule
 
 
+@pytest.mark.slow
 def test_held_out_frames_are_limited_and_never_learned(tmp_path):
     (tmp_path / "clip").mkdir()
     rng, rows = np.random.default_rng(0), ["file,nose_x,nose_y,tail_x,tail_y"]

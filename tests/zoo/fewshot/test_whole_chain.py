@@ -36,7 +36,7 @@ def test_no_frame_is_detected_by_a_detector_that_has_learned_it():
     assert halves("a") == []
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("offset", [0, 30])
 def test_whole_frames_win_if_the_detector_cuts_a_point_off(offset, tmp_path, capsys):
     (tmp_path / "rig").mkdir()

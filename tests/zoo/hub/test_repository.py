@@ -69,6 +69,7 @@ def no_fault_stays(hub):
     assert (unused, leaks) == ([], [])  # the token went to the Hub and nowhere else
 
 
+@pytest.mark.slow
 @both_transfers
 def test_round_trip(hub, client, transfer, tmp_path):
     """Dry run, create, push, tag, list, info, pull by every kind of name; no secret in a text."""
@@ -644,7 +645,7 @@ def test_what_killed_downloads_leave_is_found(hub, client, tmp_path):
     assert found == [[str(old), "left over from an interrupted download"]]
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_the_lowest_client_that_is_allowed(hub, tmp_path):
     """The same round trip with the oldest client that pyproject.toml allows."""
     project = (ROOT / "pyproject.toml").read_text()

@@ -76,7 +76,7 @@ def statuses(rows):
     return [row["status"] for row in rows.values()]
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_the_zoo_is_published_and_loads_by_name_from_an_empty_cache(hub, client, tmp_path):
     with Worker(hub.url, tmp_path / "owner", HF_TOKEN=ALICE) as owner:
         code, rows = push_all(owner, "--dry-run")
@@ -98,6 +98,7 @@ def test_the_zoo_is_published_and_loads_by_name_from_an_empty_cache(hub, client,
         assert hub.requests(f"alice/{name}/xet-read-token")
 
 
+@pytest.mark.slow
 def test_an_interrupted_call_is_continued_and_nothing_is_sent_twice(hub, client, folders):
     hub.fault(f"POST .*/{SECOND}/commit/", status=500)  # its repository exists by then
     code, text = run(client, "--all", "alice", "--tag", "v1")
@@ -154,6 +155,7 @@ def test_unlicensed_weights_are_skipped_and_damaged_ones_refused(hub, client, fo
     assert list(hub.repos) == [f"alice/{THIRD}"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "code", "message"),
     [

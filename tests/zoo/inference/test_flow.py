@@ -48,6 +48,7 @@ def seen(monkeypatch):
     return counts
 
 
+@pytest.mark.slow
 def test_the_flow_follows_two_animals_that_the_model_sees_in_every_eighth_frame(seen):
     tracks = wiggle(22), wiggle(70)[::-1]
     xy = zoo.predict(make_model(), film(*tracks), fps=25, flow_interval=8).xy
@@ -83,6 +84,7 @@ def test_the_interval_of_a_model_applies_to_videos_unless_another_is_given(seen,
     assert sum(seen) == count
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_detector", [True, False])
 def test_resuming_gives_the_same_points_and_needs_the_same_interval(tmp_path, seen, has_detector):
     model, track = (make_model(single=True), wiggle()) if has_detector else whole_frames()
@@ -104,6 +106,7 @@ def test_resuming_gives_the_same_points_and_needs_the_same_interval(tmp_path, se
     assert run(1)[1] >= LENGTH
 
 
+@pytest.mark.slow
 def test_a_wrong_interval_is_refused_by_the_command(tmp_path, capsys):
     write_video(clip := tmp_path / "clip.mp4", film(wiggle())[:2], 25)
     words = ["predict", "named-mouse", str(clip), "--out", str(tmp_path), "--flow-interval", "0"]

@@ -85,6 +85,7 @@ def test_clear_keypoints_make_up_for_a_low_score_of_the_detector():
     assert find_present(found, thresholds, is_video=False).tolist() == [True, False]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("noise", [0, 25])
 def test_an_object_is_no_animal_while_that_is_away_but_a_sleeping_animal_stays(noise):
     model, rng = make_model(), np.random.default_rng(0)

@@ -104,6 +104,7 @@ def test_a_pipeline_that_declares_no_options_gets_those_of_its_signature():
     assert (video_options(model), video_options(template)) == ({}, {"tta_skip_confidence": 0.8})
 
 
+@pytest.mark.slow
 def test_thresholds_change_the_result_and_are_stored_with_a_model(tmp_path):
     frame = Rodents(body_length=(0.3, 0.3), animals=(1, 1), coat="black", floor="plain").image(0)
     assert np.isfinite(zoo.predict("named-rodent", frame).xy).any()

@@ -42,6 +42,7 @@ STACKS = {
 }
 
 
+@pytest.mark.slow
 @for_each("kind", STACKS)
 def test_images_in_memory_give_points_in_their_pixels(kind):
     model = make_model(single=True)
@@ -52,6 +53,7 @@ def test_images_in_memory_give_points_in_their_pixels(kind):
     np.testing.assert_allclose(first.xy[:, 0], POSES[:1], atol=1)
 
 
+@pytest.mark.slow
 def test_gray_frames_equal_their_files(tmp_path):
     model, frames = zoo.load("keypointgan-puppets"), FRAMES.max(axis=-1)
     for t, frame in enumerate(frames):
@@ -77,6 +79,7 @@ def test_a_list_of_files_keeps_its_order_and_tells_equal_names_apart(tmp_path):
     np.testing.assert_allclose(np.concatenate([t.xy[:, 0] for t in each]), POSES[:3], atol=1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fps", [None, 25])
 def test_several_animals_are_tracked_through_a_stack(fps, tmp_path):
     frames = np.stack([draw(poses[np.isfinite(poses[:, 0, 0])]) for poses in truth()])
@@ -119,6 +122,7 @@ def test_what_is_no_image_is_refused_with_advice(source, error, advice):
         zoo.predict(make_model(), source)
 
 
+@pytest.mark.slow
 def test_the_method_of_a_model_with_a_detector_warns_of_whole_frames():
     model = zoo.load("named-rodent")
     options = {"animals": (1, 1), "coat": "black", "floor": "plain"}
@@ -133,7 +137,7 @@ def test_the_method_of_a_model_with_a_detector_warns_of_whole_frames():
         model.predict(crop)
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_an_exported_file_says_that_it_takes_crops(tmp_path, capsys):
     assert zoo.export(make_model(), tmp_path / "model.pt2", "torch_export").takes_crops
     assert "not whole frames" in capsys.readouterr().err

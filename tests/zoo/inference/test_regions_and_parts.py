@@ -79,6 +79,7 @@ def assert_tracks(xy, expected, tolerance=1.5):
     np.testing.assert_allclose(xy, expected[:, :4], atol=tolerance)
 
 
+@pytest.mark.slow
 def test_every_format_has_the_regions_the_frames_and_the_filled_points(predict):
     words = "clip.mp4 --regions rig.yaml --frames 5:36:2 --fill-gaps 1 --format"
     assert predict(f"{words} {' '.join(FORMATS)}") == 0
@@ -117,6 +118,7 @@ def test_every_format_has_the_regions_the_frames_and_the_filled_points(predict):
     assert overlay.read(10)[35 + 4, 140, 1] > 150  # the green body at frame 25
 
 
+@pytest.mark.slow
 def test_folders_and_arrays_keep_the_numbers_of_their_frames(predict):
     images = [draw(p[np.isfinite(p[:, 0, 0])], SIZE) for p in truth()[:18]]
     Path("frames").mkdir()
@@ -137,6 +139,7 @@ def test_folders_and_arrays_keep_the_numbers_of_their_frames(predict):
     assert drawn == {f"{t}_landmarks.png" for t in (8, 11, 14)}
 
 
+@pytest.mark.slow
 def test_an_interrupted_call_resumes_only_with_the_same_regions_and_frames(predict, monkeypatch):
     step, seen = Chain.step, []
 
@@ -167,6 +170,7 @@ def test_an_interrupted_call_resumes_only_with_the_same_regions_and_frames(predi
         assert other != words or Path("out/clip_landmarks.csv").read_bytes() == whole
 
 
+@pytest.mark.slow
 def test_tracks_bear_the_names_of_the_identities(predict, capsys):
     rows = "file,individual,head_x,head_y\nclip/000012,Zoe,102,35\nclip/000012,Ann,176,95\n"
     Path("who.csv").write_text(rows + "clip/000012,=m7,110,190\nclip/000013,Zoe,106,35\n")
@@ -191,6 +195,7 @@ def test_tracks_bear_the_names_of_the_identities(predict, capsys):
     assert not zoo.Tracks.load("out/unlabelled_landmarks.csv").individuals
 
 
+@pytest.mark.slow
 def test_swaps_stay_in_a_region_and_survive_a_new_prediction(predict):
     words = "clip.mp4 --regions rig.yaml --frames 6:30:2"
     assert predict(words) == 0
@@ -209,6 +214,7 @@ def test_swaps_stay_in_a_region_and_survive_a_new_prediction(predict):
         assert after.regions == before.regions
 
 
+@pytest.mark.slow
 def test_a_model_without_a_detector_takes_each_region_or_its_crops(predict, capsys):
     film("clip.mp4", poses := truth()[10:])
     assert predict("clip.mp4 --regions rig.yaml", "plain") == 2
@@ -227,6 +233,7 @@ def test_a_model_without_a_detector_takes_each_region_or_its_crops(predict, caps
     np.testing.assert_allclose(whole.xy[13:, 0], poses[13:20, 0], atol=4)
 
 
+@pytest.mark.slow
 def test_prepare_crops_the_animals_of_each_region(predict, capsys):
     film("clip.mp4", poses := truth()[10:])
     Path("labels.csv").write_text("file,head_x,head_y,tail_x,tail_y\nclip/000020,164,190,136,190\n")
@@ -251,6 +258,7 @@ def test_prepare_crops_the_animals_of_each_region(predict, capsys):
     assert "was not prepared with these regions" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("words", "message"),
     [
@@ -272,6 +280,7 @@ def test_a_mistake_gets_one_error_and_no_result(predict, capsys, words, message)
     assert not list(Path("out").glob("*"))
 
 
+@pytest.mark.slow
 def test_regions_called_by_numbers_and_a_part_of_a_damaged_video(predict):
     Path("rig.yaml").write_text(
         RIG.replace("pair, animals: 2", "1").replace("dish", "2").replace("wedge", "3")
@@ -304,6 +313,7 @@ def read_summary():
         return [tuple(row.values())[:5] for row in csv.DictReader(file, delimiter="\t")]
 
 
+@pytest.mark.slow
 def test_a_folder_of_videos_stands_for_each_and_the_summary_names_the_worst_region(predict):
     Path("week").mkdir()
     for name, absent in ("day 10", 1), ("day 2", None):
@@ -326,6 +336,7 @@ def test_a_folder_of_videos_stands_for_each_and_the_summary_names_the_worst_regi
         zoo.predict(make_model(), "week/day")
 
 
+@pytest.mark.slow
 def test_the_summary_lists_the_worst_first_also_after_further_calls(predict):
     for name, num_absent in (("good", 0), ("=half", 5), ("empty", 10)):
         poses = truth()[:10, 1:2]

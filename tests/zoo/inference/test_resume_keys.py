@@ -44,6 +44,7 @@ def another(value):
     return value + 1 if isinstance(value, int) else 0.9 * value or 0.5
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("own", [{}, {"max_shift": 0.2, "scenery_tolerance": 8.0}])
 def test_each_threshold_is_part_of_the_key(recording, tmp_path, own):
     model, usual = make_model(), PredictThresholds(**own)
@@ -54,6 +55,7 @@ def test_each_threshold_is_part_of_the_key(recording, tmp_path, own):
         assert counts == [0, 1, 0, 1, 0], name
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "changes", "resumes"),
     [

@@ -104,6 +104,7 @@ def test_numbered_frames_are_tracked_without_a_frame_rate(tmp_path, capsys):
     assert "not tracked" in capsys.readouterr().err
 
 
+@pytest.mark.slow
 def test_each_photograph_of_a_folder_has_its_own_size(tmp_path):
     pose = np.array([(74, 40), (46, 40)])
     folder = save(tmp_path / "photos", [draw([pose], (120, 80), zoom) for zoom in (1, 1, 1, 4)])
@@ -149,6 +150,7 @@ def crossing(tmp_path_factory):
     return film(tmp_path_factory.mktemp("crossing") / "clip.mp4", images), poses
 
 
+@pytest.mark.slow
 def test_labels_with_names_anchor_the_identities(crossing, tmp_path, capsys):
     (clip, poses), file = crossing, tmp_path / "names.csv"
     [moment] = zoo.predict(make_model(), clip, num_individuals=2).doubtful
@@ -173,6 +175,7 @@ def test_labels_with_names_anchor_the_identities(crossing, tmp_path, capsys):
         zoo.predict(make_model(), clip, identities=file)
 
 
+@pytest.mark.slow
 def test_a_swap_by_proofreading_anchors_the_tracks_of_another_model(
     crossing, tmp_path, monkeypatch
 ):

@@ -116,6 +116,7 @@ def test_the_overlay_has_the_rate_of_the_timestamps(predict_to_files, monkeypatc
     assert len(list(overlay.parent.iterdir())) == 4  # with the table, its digest and source
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("target", "error"),
     [

@@ -142,6 +142,7 @@ def test_a_reader_of_format_1_says_to_upgrade(package):
         schema.check_version(read_config(package), "config.json", latest=1)
 
 
+@pytest.mark.slow
 def test_loading_announces_one_download_and_then_needs_no_hub(hub, model, package, cache, caplog):
     assert_same_weights(zoo.load(package), model)
     commit, size = hub.repos[REPO].refs["main"], len(hub.content(REPO)["model.safetensors"])
@@ -191,6 +192,7 @@ def test_an_understated_size_is_refused_before_the_download(hub, package, cache,
     assert hub.requests("GET") == []
 
 
+@pytest.mark.slow
 def test_a_damaged_cache_is_found_at_every_load_and_repaired(model, package, cache):
     zoo.pull(package)
     (file,) = cache.glob("*/snapshots/*/model.safetensors")
@@ -234,6 +236,7 @@ def test_references_and_format_2_go_together(changes, package, tmp_path):
         zoo.info(folder)
 
 
+@pytest.mark.slow
 def test_an_embedded_backbone_needs_no_hub(hub, model, package, cache, tmp_path):
     loaded = zoo.load(package, cache_dir=tmp_path / "elsewhere")
     again = save(loaded, tmp_path / "again")
@@ -246,6 +249,7 @@ def test_an_embedded_backbone_needs_no_hub(hub, model, package, cache, tmp_path)
     assert_same_weights(zoo.load(embedded, offline=True), model)
 
 
+@pytest.mark.slow
 def test_saving_downloads_nothing_and_says_why_it_embeds(hub, model, cache, tmp_path, caplog):
     assert stored(save(model, tmp_path, cfg=config())).keys() == model.state_dict().keys()
     (message,) = caplog.messages
@@ -253,6 +257,7 @@ def test_saving_downloads_nothing_and_says_why_it_embeds(hub, model, cache, tmp_
     assert hub.requests() == []
 
 
+@pytest.mark.slow
 def test_a_fine_tuned_backbone_is_embedded(hub, tmp_path, caplog):
     cfg = config(frozen=False)
     model = build_model(cfg).eval()
@@ -292,6 +297,7 @@ def test_publishing_a_run_with_the_weights_of_timm(hub, tmp_path, capsys):
     assert stored(folder)[f"{PREFIX}conv_stem.weight"].dtype == torch.float16
 
 
+@pytest.mark.slow
 def test_pull_makes_a_published_package_work_offline(hub, model, package, cache):
     hub.commit("alice/tiny", folder_content(package))
     planned = zoo.pull("hf:alice/tiny", dry_run=True)
@@ -305,6 +311,7 @@ def test_pull_makes_a_published_package_work_offline(hub, model, package, cache)
     assert hub.requests() == []
 
 
+@pytest.mark.slow
 def test_a_regression_refers_to_the_backbone_of_its_model(package, cache, tmp_path):
     inner, architecture = zoo.load(package), get_architecture(config())
     cfg = {
@@ -326,6 +333,7 @@ def test_a_regression_refers_to_the_backbone_of_its_model(package, cache, tmp_pa
     assert_same_weights(zoo.load(folder, offline=True), outer)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", ["pipeline", "encoder.backbone"])
 def test_a_backbone_that_comes_from_another_run_is_referred_to(part, model, package, tmp_path):
     cfg = config("random")
@@ -337,6 +345,7 @@ def test_a_backbone_that_comes_from_another_run_is_referred_to(part, model, pack
     )
 
 
+@pytest.mark.slow
 def test_a_part_that_the_package_lacks_is_not_referred_to(model, tmp_path):
     cfg = config("random") | {"pretrained_backbones": [{"part": "teacher", "hub_id": REPO}]}
     trained = build_model(cfg).eval()

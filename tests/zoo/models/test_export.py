@@ -23,6 +23,7 @@ from components.datasets.puppets import Puppets
 from registry import load_config
 from registry.build import build_model
 from registry.contract import Batch, Encoding, Landmarks, Outputs
+from tests.support.cases import sweep
 from tests.support.paths import ROOT
 from tests.support.platforms import posix_only
 from zoo.errors import INCOMPATIBLE, IntegrityError
@@ -121,21 +122,24 @@ def note(path):
 
 
 # every encoder and every bottleneck; each format at least twice
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "format", "outputs"),
-    [
-        ("keypointgan_puppets", "torch_export", ("xy", "score")),
-        ("factorized_puppets", "onnx", ("xy", "cov", "score")),
-        ("fomm_puppets_flow", "torch_export", ("xy", "affine", "score")),
-        ("monkeynet_puppets", "onnx", ("xy", "cov", "score")),
-        ("imm_puppets", "onnx", ("xy", "score")),
-        ("hourglass_puppets", "onnx", ("xy", "score")),
-        ("dve_puppets", "torch_export", ("xy",)),
-        ("lorenz_puppets", "torch_export", ("xy", "cov", "score")),
-        ("factorized_puppets_timm", "torch_export", ("xy", "cov", "score")),
-        ("i2v_puppets", "torch_export", ("xy", "cov", "score")),
-    ],
+    sweep(
+        [
+            ("keypointgan_puppets", "torch_export", ("xy", "score")),
+            ("factorized_puppets", "onnx", ("xy", "cov", "score")),
+            ("fomm_puppets_flow", "torch_export", ("xy", "affine", "score")),
+            ("monkeynet_puppets", "onnx", ("xy", "cov", "score")),
+            ("imm_puppets", "onnx", ("xy", "score")),
+            ("hourglass_puppets", "onnx", ("xy", "score")),
+            ("dve_puppets", "torch_export", ("xy",)),
+            ("lorenz_puppets", "torch_export", ("xy", "cov", "score")),
+            ("factorized_puppets_timm", "torch_export", ("xy", "cov", "score")),
+            ("i2v_puppets", "torch_export", ("xy", "cov", "score")),
+        ],
+        slow=["keypointgan_puppets", "imm_puppets"],
+        name=lambda case: case[0],
+    ),
 )
 def test_a_detector_gives_the_same_landmarks_elsewhere(name, format, outputs, exported):
     path, actual = exported(name, format)
@@ -165,7 +169,7 @@ def test_a_detector_gives_the_same_landmarks_elsewhere(name, format, outputs, ex
     }
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     ("name", "format"), [("imm_puppets", "onnx"), ("fomm_puppets_flow", "torch_export")]
 )
@@ -302,6 +306,7 @@ def test_a_missing_runtime_is_named_before_anything_is_done(tmp_path, monkeypatc
     assert str(raised.value) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "some"),
     [

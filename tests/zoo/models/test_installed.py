@@ -104,7 +104,7 @@ def in_new_process(script: str, *words: object, **environment: str):
     return json.loads(process.stdout.splitlines()[-1])
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_an_installed_run_predicts_in_a_new_process_offline(run, command):
     hint = installed.install_hint(load_config(run / "config.json"), "factorized_bbc", run)
     arguments = shlex.split(hint[-1], posix=os.name == "posix")
@@ -128,7 +128,7 @@ print(json.dumps([heavy, entry.weights, entry.license, entry.origin, xy.tolist()
     assert all(torch.equal(v, trained[k]) for k, v in zoo.load(NAME).state_dict().items())
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_a_run_is_not_installed_by_a_dry_run_or_under_a_wrong_name(run, command):
     assert command("publish", run, "--install", "--dry-run")[0] == 0
     code, _, err = command("publish", run, "--install", "factorized-bbc-10")
@@ -152,6 +152,7 @@ def test_weights_that_are_passed_on_need_a_licence(command, words):
     assert "--license" in err
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("config", "options", "name"),
     [
@@ -166,6 +167,7 @@ def test_the_hint_names_the_entry_that_fits(config, options, name):
     assert hint[1:] == ([f"keypoint-zoo publish out --install {name}"] if name else [])
 
 
+@pytest.mark.slow
 def test_the_entry_of_a_run_is_found_whatever_its_folder_is_called(monkeypatch):
     family = {e.name: e for e in zoo.list("factorized-bbc-baseline*")}
     monkeypatch.setattr(index, "all_entries", lambda: family)
@@ -176,6 +178,7 @@ def test_the_entry_of_a_run_is_found_whatever_its_folder_is_called(monkeypatch):
         installed.find_entry_for_run(load_config("fomm_vox"), Path("out"))
 
 
+@pytest.mark.slow
 def test_install_replace_and_remove_a_package(packages, command):
     for key in ("first", "second"):
         assert command("pull", packages / key, "--install")[0] == 0
@@ -194,6 +197,7 @@ def test_install_replace_and_remove_a_package(packages, command):
     assert command("pull", "..", "--uninstall")[0] == 3
 
 
+@pytest.mark.slow
 def test_wrong_or_damaged_weights_leave_the_earlier_ones(packages, command, tmp_path):
     zoo.pull(packages / "first", install=NAME)
     before = contents(installed.home())
@@ -212,6 +216,7 @@ def test_wrong_or_damaged_weights_leave_the_earlier_ones(packages, command, tmp_
         assert contents(installed.home()) == before
 
 
+@pytest.mark.slow
 def test_a_failed_copy_keeps_the_earlier_weights_and_their_origin(packages, monkeypatch):
     zoo.pull(packages / "first", install=True)
 
@@ -225,6 +230,7 @@ def test_a_failed_copy_keeps_the_earlier_weights_and_their_origin(packages, monk
     assert zoo.load(NAME).entry.origin == f"package {packages / 'first'}"
 
 
+@pytest.mark.slow
 def test_weights_damaged_after_installing_are_reported(packages, command, tmp_path):
     root = zoo.pull(packages / "first", install=True).path
     assert zoo.doctor(cache_dir=tmp_path) == []
@@ -241,6 +247,7 @@ def test_weights_damaged_after_installing_are_reported(packages, command, tmp_pa
     assert zoo.doctor(cache_dir=tmp_path) == []
 
 
+@pytest.mark.slow
 def test_packages_copied_by_hand_are_checked_too(packages, tmp_path):
     for name in (NAME, "factorized-puppets"):
         shutil.copytree(packages / "wrong", installed.package_folder(name))
@@ -252,6 +259,7 @@ def test_packages_copied_by_hand_are_checked_too(packages, tmp_path):
     assert "are not used" in unused
 
 
+@pytest.mark.slow
 def test_convert_installs_the_authors_checkpoint(command, monkeypatch, tmp_path):
     golden = Golden("fomm_forward")
     file = write_fomm(golden, tmp_path)
@@ -307,7 +315,7 @@ print(json.dumps(found))
 """
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_a_namespace_on_the_hub(packages, tmp_path):
     def publish(hub, owner, key):
         files = {path.as_posix(): data for path, data in contents(packages / key).items()}

@@ -58,6 +58,7 @@ def landmarks(model):
     return model.predict(images).landmarks.xy
 
 
+@pytest.mark.slow
 def test_every_form_gives_the_weights_that_count(run, pipelines, monkeypatch):
     _, average, best = map(landmarks, pipelines)
     monkeypatch.chdir(run.parent)
@@ -66,6 +67,7 @@ def test_every_form_gives_the_weights_that_count(run, pipelines, monkeypatch):
     assert torch.equal(landmarks(zoo.load(run / "best.pth")), best)
 
 
+@pytest.mark.slow
 def test_without_its_last_checkpoint_it_is_the_best(run, pipelines, tmp_path):
     for name in ("config.json", "best.pth"):
         (tmp_path / name).write_bytes((run / name).read_bytes())
@@ -76,6 +78,7 @@ def test_without_its_last_checkpoint_it_is_the_best(run, pipelines, tmp_path):
     assert not torch.equal(landmarks(zoo.load(tmp_path, pretrained=False)), landmarks(pipelines[2]))
 
 
+@pytest.mark.slow
 def test_a_run_and_its_package_are_alike(run, cfg, pipelines, tmp_path):
     save_module.save(pipelines[1], tmp_path / "p", name="tiny-run", license="mit", cfg=cfg)
     mine, reference = zoo.load(run), zoo.load(tmp_path / "p")
@@ -146,6 +149,7 @@ def test_the_saved_copy_of_a_loaded_model_is_its_own(run):
     assert not torch.equal(landmarks(other), landmarks(model))
 
 
+@pytest.mark.slow
 def test_a_run_is_scored_by_its_own_config(run, cfg, pipelines, tmp_path):
     expected = evaluate(pipelines[1], cfg, selection="last")
     rows = score(run)
@@ -164,6 +168,7 @@ def test_a_run_is_scored_by_its_own_config(run, cfg, pipelines, tmp_path):
     assert again == rows
 
 
+@pytest.mark.slow
 def test_a_run_is_scored_on_other_data(run, tmp_path):
     (tmp_path / "mine.py").write_text(
         "image_size = 32\n"
@@ -176,6 +181,7 @@ def test_a_run_is_scored_on_other_data(run, tmp_path):
     assert row["of"]["data"] == {"type": "datasets/puppets", "split": None}
 
 
+@pytest.mark.slow
 def test_the_config_of_another_model_is_refused_by_its_first_difference(run, cfg, tmp_path):
     other = json.loads(json.dumps(cfg))
     other["model"]["decoder"]["width"] = 3

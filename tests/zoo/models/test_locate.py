@@ -61,6 +61,7 @@ def same(model, other):
     return list(mine) == list(reference) and all(torch.equal(mine[k], reference[k]) for k in mine)
 
 
+@pytest.mark.slow
 def test_names_folders_and_paths_give_the_same_weights(registered, folder):
     by_name = zoo.load("acme-tiny")
     assert by_name.entry.name == "acme-tiny"
@@ -76,6 +77,7 @@ def test_names_folders_and_paths_give_the_same_weights(registered, folder):
         zoo.load("acme-tiny@v1")
 
 
+@pytest.mark.slow
 def test_another_package_in_place_of_a_pinned_one_is_refused(registered):
     other = loadable_package(registered / "other", seed=9)
     zoo.pull(f"dir:{other}", dest=registered / "bundled" / "tiny")
@@ -98,6 +100,7 @@ def test_pulling_copies_completely_or_not_at_all(registered, folder, tmp_path):
         zoo.pull("acme-tiny", dest=tmp_path / "mine")
 
 
+@pytest.mark.slow
 def test_info_reads_no_weights(registered):
     weights = registered / "bundled" / "tiny" / "model.safetensors"
     size = weights.stat().st_size
@@ -124,6 +127,7 @@ def test_what_is_known_of_an_entry_prints_in_a_few_lines(folder):
     assert model.package.digest in repr(model.package)
 
 
+@pytest.mark.slow
 def test_doctor_finds_and_removes_what_killed_writers_left(registered):
     left = registered / "bundled" / ".tiny.999999999-0123abcd.staging"
     left.mkdir()
@@ -136,6 +140,7 @@ def test_doctor_finds_and_removes_what_killed_writers_left(registered):
     ]
 
 
+@pytest.mark.slow
 def test_doctor_removes_below_a_folder_what_nobody_writes_any_more(tmp_path, registered):
     """One of each kind, of writers that are dead and of one that lives."""
     top = tmp_path / "top"
@@ -197,6 +202,7 @@ def test_who_asks_for_unpublished_weights_is_told_what_to_do():
         assert arguments in text
 
 
+@pytest.mark.slow
 def test_the_untrained_model_is_that_of_its_config():
     torch.manual_seed(3)
     state = torch.get_rng_state()
@@ -226,6 +232,7 @@ def operations(model, image_size):
     return sum(actual)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["fomm-puppets", "factorized-puppets", "imm-puppets"])
 def test_stated_operations_are_those_of_the_layers(name):
     model = zoo.build(name)

@@ -45,6 +45,7 @@ def test_it_is_an_instance_of_its_pipeline_with_the_same_state_dict(model):
     assert "predict" not in vars(model)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("clone", [copy.deepcopy, lambda model: pickle.loads(pickle.dumps(model))])
 def test_a_copy_keeps_its_type_and_metadata_and_has_its_own_weights(model, clone):
     expected = model.predict(IMAGE).landmarks.xy
@@ -77,6 +78,7 @@ def test_build_uses_the_namespace():
     assert zoo.build("factorized-puppets-timm@v1", namespace="lab").package is None
 
 
+@pytest.mark.slow
 def test_a_regression_inherits_the_backbone_of_its_model(tmp_path):
     options = {"model.encoder.encoder.name": "resnet10t", "model.encoder.encoder.weights": "timm"}
     inner_cfg = load_config("factorized_puppets_timm", options)

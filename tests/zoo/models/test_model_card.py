@@ -131,6 +131,7 @@ def test_a_number_is_still_that_number(value):
     assert type(read) is type(value)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("nasty", NASTY)
 def test_no_string_gets_out_of_its_place(nasty):
     """The keys, the tables and the marked lines stay those of a tame card."""
@@ -316,6 +317,7 @@ def test_each_task_has_its_tag_and_its_call(task, tag, call):
     assert model_card.get_repo_id(here) is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "task"),
     [
@@ -400,6 +402,7 @@ def test_an_entry_is_named_in_its_own_folder_only(tmp_path):
     assert 'zoo.load("dir:.")' in render(cfg, folder=tmp_path)
 
 
+@pytest.mark.slow
 def test_the_call_on_a_local_card_loads_it(tmp_path, monkeypatch):
     folder = loadable_package(tmp_path / "mine", name="mine")
     code = re.search(r"```python\n(.*?)```", (folder / "README.md").read_text(), re.DOTALL)[1]

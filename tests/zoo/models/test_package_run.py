@@ -217,6 +217,7 @@ def test_places_of_someones_files_are_left_out():
     }
 
 
+@pytest.mark.slow
 def test_the_preview_is_three_frames_and_small(finished, tmp_path):
     work = shutil.copytree(finished, tmp_path / finished.name)
     noise = np.random.default_rng(0).integers(0, 256, (4, 160, 480, 3), np.uint8)
@@ -297,6 +298,7 @@ def test_evaluate_refuses_a_model_of_another_config(flag, package, monkeypatch, 
     )
 
 
+@pytest.mark.slow
 def test_scores_of_another_config_are_published_with_their_own_protocol(finished, tmp_path):
     """A run without labels, evaluated with those of another config: ``evaluate`` is not in it."""
     work = tmp_path / "no_labels"
@@ -346,6 +348,7 @@ def test_a_run_that_is_not_finished(finished, tmp_path):
     assert not (tmp_path / "out").exists()
 
 
+@pytest.mark.slow
 def test_scores_are_tied_to_their_weights_by_content_and_not_by_time(finished, tmp_path):
     work = tmp_path / "factorized_puppets"
     shutil.copytree(finished, work)
@@ -359,6 +362,7 @@ def test_scores_are_tied_to_their_weights_by_content_and_not_by_time(finished, t
         package_run.package_run(work, tmp_path / "p", license="apache-2.0")
 
 
+@pytest.mark.slow
 def test_what_is_refused(finished, package, tmp_path):
     with pytest.raises(FileExistsError):
         package_run.package_run(finished, package, license="mit")
@@ -381,6 +385,7 @@ def test_the_command_asks_only_for_paths_that_are_not_published():
     )
 
 
+@pytest.mark.slow
 def test_a_run_of_no_entry(finished, tmp_path):
     """Its config and its options are not known then; the type of its data is."""
     work = tmp_path / "my_own"

@@ -90,6 +90,7 @@ def outputs(pipeline, size):
         return [pipeline(Batch(poses=torch.rand(2, 15, 2, generator=make))).prior_landmarks.xy]
 
 
+@pytest.mark.slow
 def test_every_kind_of_pipeline_is_saved_here():
     saved = {type_ for name in SAVED for type_ in find_types(config(name)["model"])}
     assert saved >= set(PIPELINES.names())
@@ -126,7 +127,7 @@ class NoInitialValues(torch.overrides.TorchFunctionMode):
         return function(*args, **kwargs)
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_every_config_can_be_built_from_json_without_memory():
     """Of configs whose models differ in nothing but numbers, the first."""
     seen = set()
@@ -168,6 +169,7 @@ def test_load_leaves_the_callers_random_numbers_alone(saved):
     assert torch.equal(torch.rand(3), expected)
 
 
+@pytest.mark.slow
 def test_half_precision_files_give_exactly_their_rounded_numbers(tmp_path):
     cfg = config("keypointgan_puppets")
     trained = shaken(cfg)
@@ -188,6 +190,7 @@ def test_half_precision_files_give_exactly_their_rounded_numbers(tmp_path):
     assert 0 < size - numbers < 130 * len(state)
 
 
+@pytest.mark.slow
 def test_parts_modes_and_overrides(saved):
     parts = load_module.load(saved, components=("encoder", "bottleneck"))
     assert list(parts) == ["encoder", "bottleneck"]
@@ -203,6 +206,7 @@ def test_parts_modes_and_overrides(saved):
         load_module.load(saved, overrides={"encoder.widht": 3})
 
 
+@pytest.mark.slow
 def test_weights_that_do_not_fit_are_listed_and_nothing_is_loaded(saved):
     with pytest.raises(WeightsMismatchError) as caught:
         load_module.load(saved, overrides={"encoder.num_landmarks": 12})
@@ -238,6 +242,7 @@ def test_drift_that_no_checksum_sees_fails_the_fingerprint(saved, monkeypatch):
     assert any("landmarks.xy differs by" in problem for problem in report.problems)
 
 
+@pytest.mark.slow
 def test_a_model_is_saved_again_as_it_was(saved, tmp_path):
     again = save_module.save(
         load_module.load(saved), tmp_path / "b", name="fomm", license="apache-2.0"
@@ -246,6 +251,7 @@ def test_a_model_is_saved_again_as_it_was(saved, tmp_path):
         assert (again / name).read_bytes() == (saved / name).read_bytes()
 
 
+@pytest.mark.slow
 def test_overrides_are_saved_with_the_model(saved, tmp_path):
     loaded = load_module.load(saved, overrides={"bottleneck.temperature": 2.0})
     folder = save_module.save(loaded, tmp_path / "b", name="fomm", license="mit")
@@ -255,6 +261,7 @@ def test_overrides_are_saved_with_the_model(saved, tmp_path):
         assert torch.equal(mine, reference)
 
 
+@pytest.mark.slow
 def test_a_config_of_another_model_is_refused(saved, tmp_path):
     other = config("fomm_puppets_flow")
     other["model"]["bottleneck"]["temperature"] = 3.0
@@ -270,6 +277,7 @@ def test_a_config_of_another_model_is_refused(saved, tmp_path):
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.slow
 def test_threads_do_not_count_each_others_parameters(saved):
     expected = load_module.load(saved).state_dict()
     with ThreadPoolExecutor(4) as pool:
@@ -288,6 +296,7 @@ def test_preprocessing_that_changed_is_seen(saved, monkeypatch):
         zoo.verify(saved, against="Hub")
 
 
+@pytest.mark.slow
 def test_the_card_keeps_what_people_wrote(saved, tmp_path):
     loaded, folder = load_module.load(saved), tmp_path / "card"
     save_module.save(loaded, folder, name="fomm", license="mit", notes="Mind the legs.")
@@ -295,6 +304,7 @@ def test_the_card_keeps_what_people_wrote(saved, tmp_path):
     assert "Mind the legs." in (folder / "README.md").read_text()
 
 
+@pytest.mark.slow
 def test_what_must_not_be_saved_is_refused_before_anything_is_written(saved, tmp_path):
     cfg, folder = config("fomm_puppets_flow"), tmp_path / "x"
     broken = shaken(cfg)

@@ -227,6 +227,7 @@ def test_what_is_deleted_is_never_taken_for_the_old_one(tmp_path, monkeypatch):
     assert version_of(dest) == 2
 
 
+@pytest.mark.slow
 @posix_only
 def test_a_full_disk_leaves_the_old_one(tmp_path):
     dest = tmp_path / "demo"
@@ -305,6 +306,7 @@ def test_leftovers_of_a_running_writer_are_spared_whatever_its_number(tmp_path):
     assert [path.name for path in tmp_path.iterdir()] == [".demo.backup.old"]
 
 
+@pytest.mark.slow
 def test_a_living_writer_of_another_container_keeps_its_staging_folder(tmp_path):
     """Its process number, 999999999, belongs to nobody here."""
     dest, marks = tmp_path / "demo", (tmp_path / "writing", tmp_path / "waiting")

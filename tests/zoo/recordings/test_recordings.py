@@ -61,6 +61,7 @@ def write_folder(folder, frames):
     return folder
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_earlier_release", [False, True])
 def test_a_set_finds_the_frames_of_a_mirrored_video(tmp_path, monkeypatch, is_earlier_release):
     plain, video = encode(tmp_path / "plain.mp4", 20, "-vf", "crop=160:64:0:0"), tmp_path / "a.mp4"
@@ -99,6 +100,7 @@ def test_points_are_those_of_the_model_and_nothing_is_written(model, tmp_path, m
     assert set(tmp_path.rglob("*")) == files
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fps", [30, 1000, 4000])
 def test_times_of_a_constant_rate(package, fps, tmp_path):
     tracks = predict(package, encode(tmp_path / "clip.mp4", fps))
@@ -161,7 +163,7 @@ def test_times_after_resuming(package, tmp_path, monkeypatch):
 
 @pytest.mark.filterwarnings("default")
 @pytest.mark.parametrize("name", ["clip.h264", "clip"])
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_a_source_without_times_asks_for_fps(package, name, tmp_path, capsys):
     import pandas
     import sleap_io
@@ -255,6 +257,7 @@ def test_a_skipped_file_is_named_again_when_the_crops_are_reused(tmp_path, capsy
         assert capsys.readouterr().err.count("b.seq") == 1
 
 
+@pytest.mark.slow
 def test_overlays_keep_the_pixel_shape_and_slow_down_high_rates(package, tmp_path):
     video = encode(tmp_path / "clip.mp4", 2000, "-vf", "setsar=4/3")
     (result,) = predict_to_files(package, [video], tmp_path / "out")

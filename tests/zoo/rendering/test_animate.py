@@ -186,6 +186,7 @@ def test_frames_come_and_go_in_batches():
     assert max(alive) <= 9
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [1, 3, 7])
 def test_the_batch_size_changes_nothing(size):
     pipeline, source, frames = tiny(), make_images(1, seed=1)[0], make_images(7)
@@ -247,6 +248,7 @@ def colours(path):
     return np.stack([frame.astype(int) for frame in video.iter_frames(path)])
 
 
+@pytest.mark.slow
 def test_the_command_writes_videos_and_gifs(folder, command):
     code, text = command("run", "face.png", "talk.mp4", "--out", "new/out.mp4")
     assert code == 0, text
@@ -276,6 +278,7 @@ def test_a_video_in_place_of_the_image_is_explained(folder, command):
     assert "'talk.mp4' is a video. Name the image to animate first" in text
 
 
+@pytest.mark.slow
 def test_the_driving_frames_may_be_a_folder_or_a_gif(folder, command):
     Path("frames").mkdir()
     frames = make_images(4, width=48, height=40)
@@ -291,6 +294,7 @@ def test_the_driving_frames_may_be_a_folder_or_a_gif(folder, command):
             assert np.abs(own - fitted).mean() < 12
 
 
+@pytest.mark.slow
 def test_the_best_frame_is_where_motion_starts(folder, command):
     """The image is frame 4 of the folder: there the result is the image in its own pose."""
     Path("frames").mkdir()
@@ -313,6 +317,7 @@ def test_the_best_frame_is_where_motion_starts(folder, command):
     assert "not allowed with argument" in text
 
 
+@pytest.mark.slow
 def test_an_interrupted_run_leaves_nothing(folder, command, monkeypatch):
     import components.pipelines.motion_transfer as module
 
@@ -340,6 +345,7 @@ def test_an_interrupted_run_leaves_nothing(folder, command, monkeypatch):
     assert sorted(folder.rglob("*")) == sorted([*before, folder / "old.mp4"])
 
 
+@pytest.mark.slow
 def test_the_sound_is_taken_over(folder, command):
     """A tone of 440 Hz is heard in the result, for as long as before."""
     ffmpeg = [get_ffmpeg_exe(), "-y", "-loglevel", "error"]
@@ -356,6 +362,7 @@ def test_the_sound_is_taken_over(folder, command):
     assert loudest == pytest.approx(440, abs=2)
 
 
+@pytest.mark.slow
 @needs_symlinks
 @pytest.mark.parametrize(
     ("words", "text"),
@@ -383,6 +390,7 @@ def test_the_command_refuses(folder, command, words, text):
     assert {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()} == before
 
 
+@pytest.mark.slow
 def test_a_model_of_the_other_family_moves_too(folder, command):
     cfg = load_config(write_config(folder, "other.py", RECONSTRUCTION))
     torch.manual_seed(0)

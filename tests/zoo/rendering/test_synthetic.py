@@ -39,6 +39,7 @@ def read_comment(file):
         return image.info.get("Comment") or image.info.get("comment", b"").decode()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("out", "words"), COMMANDS.items())
 def test_the_result_of_a_command_says_that_it_is_synthetic(out, words, clip):
     assert main([*words, "--out", out]) == 0

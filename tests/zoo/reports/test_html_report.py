@@ -52,6 +52,7 @@ def test_useless_landmarks_are_reported():
     assert [*diagnose([], [healthy])] == ["Every landmark moves with the foreground."]
 
 
+@pytest.mark.slow
 def test_the_page_of_a_run_and_of_an_entry(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("zoo.evaluation.label_free_scores.MAX_FRAMES", 24)
@@ -71,6 +72,7 @@ def test_the_page_of_a_run_and_of_an_entry(tmp_path, monkeypatch, capsys):
     assert "Do not rely on it." in capsys.readouterr().out  # after two iterations
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("fit", "aspect_ratio"), [("stretch", 2), ("pad", 1)])
 def test_frames_keep_their_aspect_ratio(tmp_path, monkeypatch, fit, aspect_ratio):
     monkeypatch.chdir(tmp_path)

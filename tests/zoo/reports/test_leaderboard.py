@@ -34,6 +34,7 @@ def data(tmp_path_factory):
     return str(file)
 
 
+@pytest.mark.slow
 def test_models_are_ranked_and_stay(data, tmp_path):
     first, failed = leaderboard(data, [MODELS[0], "nothing"], tmp_path)
     assert list(first) == [MODELS[0]]
@@ -84,6 +85,7 @@ def test_figures_per_frame_and_per_landmark_are_drawn(monkeypatch):
     }  # fmt: skip
 
 
+@pytest.mark.slow
 def test_one_model_by_several_protocols(data):
     """What differs is what the definitions say: the origin, or error against share within 6 px."""
     rows = {row["protocol"]: row for row in score(MODELS[0], data=data, protocols=["all"])}

@@ -28,6 +28,7 @@ def test_the_mean_of_the_activities_is_the_first_column():
     assert checked == 5
 
 
+@pytest.mark.slow
 def test_rows_have_a_config_with_the_scores_of_the_columns():
     for name, (_, config, *values) in ROWS:
         columns = TABLES[name]["columns"]

@@ -61,6 +61,7 @@ def test_a_run_beside_the_work_dir_keeps_its_name(tmp_path):
     assert "pretrained_backbones" not in cfg
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("source", "text"),
     [

@@ -33,13 +33,14 @@ def test_options_of_the_training_reach_every_part():
     assert list(cfg["train"]) == ["init"]
 
 
+@pytest.mark.slow
 def test_without_its_data_it_names_the_script(capsys):
     assert main(["train", "named_rodent_v2"])
     assert "are written by: python tools/zoo/rodent_data.py" in capsys.readouterr().err
     assert (ROOT / "tools/zoo/rodent_data.py").is_file()
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_named_rodent_v2_cut_short_trains_to_a_model_that_predicts(tmp_path, monkeypatch, capsys):
     monkeypatch.syspath_prepend(str(ROOT / "tools/zoo"))
     importlib.import_module("rodent_data").write_rodent_v2_data(limit=2)

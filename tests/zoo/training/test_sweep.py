@@ -102,7 +102,7 @@ def test_scores_are_drawn_against_whole_numbers(monkeypatch):
     assert plot_settings(results[:3]) == {}  # two sizes
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_a_comparison_is_resumed_and_finished_runs_are_kept(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("zoo.evaluation.label_free_scores.MAX_FRAMES", 6)
@@ -158,7 +158,7 @@ def test_a_comparison_is_resumed_and_finished_runs_are_kept(tmp_path, monkeypatc
     assert "was trained with a different --minutes" in capsys.readouterr().err
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_what_a_run_starts_from_is_trained_within_its_time(tmp_path, monkeypatch):
     """The configs say 16 iterations and then 8, so the first has two of every three."""
     monkeypatch.chdir(tmp_path)

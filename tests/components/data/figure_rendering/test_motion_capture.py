@@ -66,6 +66,7 @@ def plain(tmp_path_factory):
     return read_joints(write_bvh(tmp_path_factory.mktemp("plain") / "a.bvh"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("convention", CONVENTIONS)
 def test_every_convention_axis_unit_and_set_of_channels_gives_the_same_joints(
     tmp_path, plain, convention
@@ -83,6 +84,7 @@ def test_every_convention_axis_unit_and_set_of_channels_gives_the_same_joints(
         np.testing.assert_allclose(joints, plain, atol=0.005 if lacks_top else 1e-5)
 
 
+@pytest.mark.slow
 def test_positions_are_those_that_pybvh_computes(tmp_path):
     pybvh = pytest.importorskip("pybvh")
     file = write_bvh(tmp_path / "a.bvh", "bandai namco")
@@ -125,11 +127,13 @@ def test_a_damaged_file_is_refused_at_its_line(tmp_path):
         assert_is_the_motion(read_joints(file))
 
 
+@pytest.mark.slow
 @for_each("prefix", ["mixamorig", "mixamorig1_", "Bip01 ", "Armature|rig:", "Character1_"])
 def test_any_prefix_is_ignored(tmp_path, prefix):
     assert_is_the_motion(read_joints(write_bvh(tmp_path / "a.bvh", rename=lambda n: prefix + n)))
 
 
+@pytest.mark.slow
 @for_each("world", [None, Z_UP])
 def test_lying_for_a_while_does_not_turn_a_clip(tmp_path, world):
     for tilt, count in itertools.product((-90, 90), (1, 8)):
@@ -213,6 +217,7 @@ def test_the_user_numbers_the_columns_of_an_array(tmp_path):
     assert_is_the_motion(read_joints(file, joint_names=columns))
 
 
+@pytest.mark.slow
 @for_each("form", ["B{part}_{S}", "{S}.B{part}", "B{part}{S}", "{s}B{part}", "b{part}_{side}"])
 def test_the_alias_of_a_left_joint_gives_that_of_the_right_one(tmp_path, form):
     def rename(name):

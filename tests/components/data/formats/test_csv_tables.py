@@ -104,6 +104,7 @@ def test_csv_layouts(tmp_path, name):
     check(read_table(tmp_path / "a.csv"), FILES[files], NAMES.get(name, ("nose", "tail")))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CSV)
 @pytest.mark.parametrize("separator", [";", "\t"])
 def test_csv_as_spreadsheets_save_it(tmp_path, name, separator):
@@ -176,6 +177,7 @@ def random_table(rng, layout):
     return table.sample(frac=1, axis=1, random_state=rng), files, names, xy
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("layout", ["wide", "long", "deeplabcut"])
 def test_random_tables_saved_by_pandas_and_spreadsheets(tmp_path, layout):
     for seed in range(60):

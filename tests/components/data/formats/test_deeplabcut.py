@@ -46,6 +46,7 @@ def write_folder(root, points, video="v1", scorer="me", suffix=".h5"):
     return file
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", ["fixed", "table", "csv", "excel"])
 @pytest.mark.parametrize("seed", range(4))
 def test_random_tables_read_back(seed, form, tmp_path):
@@ -162,6 +163,7 @@ def test_half_a_point_is_an_error(suffix, tmp_path):
         read_labels(file)
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore::pandas.errors.PerformanceWarning")
 @pytest.mark.parametrize("where", ["root", "dataset", "vlen", "binary", "objects"])
 def test_no_pickle_runs_code(where, tmp_path):

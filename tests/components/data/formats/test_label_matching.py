@@ -67,6 +67,7 @@ def places(file, *frames):
     return [f"{recordings[k].name}/{recordings[k].frames[t]}" for k, t in found]
 
 
+@pytest.mark.slow
 def test_a_namesake_is_not_the_labelled_video(tmp_path):
     original, other = film(tmp_path / "a/cam.mp4"), film(tmp_path / "b/cam.mp4", 140)
     file = save(tmp_path / "a.slp", original)

@@ -58,6 +58,7 @@ def labelled(reader):
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(10))
 def test_random_projects_read_back(seed, tmp_path):
     rng = np.random.default_rng(seed)

@@ -88,6 +88,7 @@ def check(path, is_complete=True):
         assert reader.fps == pytest.approx(FPS, rel=0.03)
 
 
+@pytest.mark.slow
 @for_each(
     ("suffix", "degrees", "flip"),
     [
@@ -234,7 +235,7 @@ def beep_after_first_frame(path):
     return np.flatnonzero(np.abs(np.frombuffer(sound, "<f4")) > 0.2)[-1] / SAMPLE_RATE - first
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @for_each(
     ("suffix", "words"),
     [

@@ -43,6 +43,7 @@ def test_pixels_are_those_that_opencv_reads(tmp_path, pixel_format):
         assert frame.flags.writeable
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "options"),
     [
@@ -98,6 +99,7 @@ def test_a_raw_stream_is_read_in_any_order(tmp_path):
         np.testing.assert_array_equal(reader.read(index), frames[index])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["a.mkv", "a.flv", "a.mp4"])
 def test_audio_that_outlasts_the_video_is_not_damage(tmp_path, name):
     path = pattern(tmp_path / name, f"-f lavfi -i sine=d=3 {H264} -c:a aac", seconds=1)

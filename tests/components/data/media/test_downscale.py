@@ -42,6 +42,7 @@ def check_frames(file):
     return ours
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "before", "after"),
     [

@@ -23,6 +23,7 @@ def encode(path, frames, *options):
     return path
 
 
+@pytest.mark.slow
 def test_the_luma_plane_gives_the_same_frames_and_times(tmp_path, capfd):
     path = encode(tmp_path / "gray.mp4", gray_frames(130), "-pix_fmt", "yuv444p")
     plain, fast = VideoReader(path), VideoReader(path)
@@ -35,6 +36,7 @@ def test_the_luma_plane_gives_the_same_frames_and_times(tmp_path, capfd):
     assert not capfd.readouterr().err
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["color later", "full range", "4:2:0"])
 def test_other_videos_are_converted_as_usual(kind, tmp_path):
     frames = gray_frames(30)

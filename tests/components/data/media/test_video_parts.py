@@ -29,6 +29,7 @@ def frames():
     return np.broadcast_to((8 * x % 251)[:, None, :, None], (LENGTH, 32, 32, 3)).astype(np.uint8)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ENCODINGS)
 def test_a_part_is_exact_and_spares_the_other_frames(name, tmp_path, monkeypatch):
     (options, can_seek), path = ENCODINGS[name], tmp_path / name

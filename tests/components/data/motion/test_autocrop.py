@@ -64,6 +64,7 @@ def test_the_crop_has_room_for_what_is_too_thin_to_be_seen_in_a_large_image():
     assert inside.max() < 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("resting", [0, 25])
 def test_the_crop_follows_through_frames_picked_from_a_long_recording(resting):
     """In some it has hardly moved since the last one."""
@@ -179,6 +180,7 @@ def test_a_long_recording_is_read_once_and_costs_under_a_kilobyte_per_frame():
     assert peaks[1] - peaks[0] < 1000 * 1350
 
 
+@pytest.mark.slow
 def test_notes_say_what_is_wrong():
     scene = floor()
     still = run_autocrop([scene] * 40)
@@ -308,6 +310,7 @@ def test_a_phone_clip_becomes_an_overlay_in_its_own_pixels_with_two_commands(tmp
         assert abs(top + side / 2 - rotated[1]) < side / 4
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["grey", "odd", "cut"])
 def test_other_kinds_of_video(kind, tmp_path, capsys):
     frames = [animal(floor(), *walk(t)) for t in range(60)]
@@ -346,6 +349,7 @@ def test_a_file_that_is_no_video_is_left_out_and_said(tmp_path, capsys):
     assert "bad: '" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_a_broken_image_does_not_move_the_crops_of_the_others(tmp_path, capsys):
     (tmp_path / "frames").mkdir()
     for t in range(40):

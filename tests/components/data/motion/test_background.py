@@ -30,6 +30,7 @@ def overlap(found, truth):
 # scenes
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("background", "least"), [("static", 0.78), ("moving", 0.65)])
 def test_what_moved_is_the_puppet(background, least):
     """The puppets hardly leave their place, so a plain median shows most of them."""

@@ -53,6 +53,7 @@ def assert_follows(crop, where=path):
     assert 4 * SIZE < crop.boxes[0, 2] < 9 * SIZE  # with its tail, the animal is 6 sizes long
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("gain", "percent"),
     [
@@ -76,6 +77,7 @@ def test_the_gain_of_each_channel_ignores_the_subject():
     np.testing.assert_allclose(estimate_gain(frame, SCENE), [0.5, 0.7, 1.1], atol=0.01)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "disturb",
     [
@@ -174,6 +176,7 @@ def test_blobs_are_the_connected_regions_of_a_mask():
     assert blobs[35, 35, 10, 10, 100][4:6] == pytest.approx((39.5, 39.5))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["too long", "no temporary folder"])
 def test_a_recording_that_cannot_be_cached_is_read_again(fault, monkeypatch, tmp_path):
     if fault == "too long":

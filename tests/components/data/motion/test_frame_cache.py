@@ -44,6 +44,7 @@ def stored(video, out):
     return store.windows(0).tolist(), [store.image(0, t).tolist() for t in range(LENGTH)]
 
 
+@pytest.mark.slow
 def test_a_video_is_decoded_once_and_gives_the_crops_of_two_passes(video, tmp_path, monkeypatch):
     with monkeypatch.context() as patch:
         patch.delattr(VideoReader, "pick")
@@ -52,6 +53,7 @@ def test_a_video_is_decoded_once_and_gives_the_crops_of_two_passes(video, tmp_pa
     assert once == stored(video, tmp_path / "twice")
 
 
+@pytest.mark.slow
 def test_a_clip_can_be_read_now_later_and_in_another_process(video):
     capture = cv2.VideoCapture(str(video))
     expected = [capture.read()[1][..., ::-1] for _ in range(LENGTH)]

@@ -81,6 +81,7 @@ def test_flow_at_the_middle_of_limbs_is_that_of_their_joints(skeleton):
     assert seen > 30
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("background", ["static", "moving"])
 def test_flow_finds_each_visible_pixel_in_the_other_frame(background):
     puppets = Puppets(clips=3, image_size=128, background=background)
@@ -332,6 +333,7 @@ def net():
     return raft_small(weights=None).eval()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("build", "suffix"), [(raft_small, ".pth"), (raft_large, ".safetensors")])
 def test_raft_is_torchvisions_with_the_weights_of_a_file(build, suffix, tmp_path):
     torch.manual_seed(2)
@@ -422,6 +424,7 @@ def test_agreement_by_raft_compares_what_it_sees_in_the_render(net, tmp_path):
 # pairs
 
 
+@pytest.mark.slow
 def test_pairs_have_the_flow_from_target_to_source():
     puppets = Puppets(clips=2, frames_per_clip=10)
     pairs = FlowPairs(frame_dataset=puppets, gaps=(1, 4))
@@ -528,6 +531,7 @@ def pairs_of(folder="flow"):
     return registry.build(cfg["data"]["train"], "data.train", "datasets"), cfg
 
 
+@pytest.mark.slow
 def test_prepared_flow_is_that_of_the_estimator_and_trains(prepare, tmp_path):
     with pytest.raises(ConfigError, match=r"no optical flow in 'flow'. Run keypoint-zoo"):
         pairs_of()
@@ -598,6 +602,7 @@ def test_prepare_resumes_where_it_was_stopped(prepare, monkeypatch):
         np.testing.assert_array_equal(one, two)
 
 
+@pytest.mark.slow
 @posix_only
 @pytest.mark.filterwarnings("ignore:.*multi-threaded.*fork:DeprecationWarning")
 def test_prepare_on_a_full_disk_ends_with_one_line_and_resumes_later(prepare, tmp_path):

@@ -51,6 +51,7 @@ def write_labels(root, layout):
     return str(file), root / ("images/cage" if layout == "yolo" else CAGE)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("layout", FORMATS)
 def test_a_recording_keeps_every_instance(root, layout):
     file, folder = write_labels(root, layout)
@@ -70,6 +71,7 @@ def test_a_recording_keeps_every_instance(root, layout):
         relabelled.points(0, 2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reader", ["coco", "imglab", "yolo", "sleap"])
 def test_a_reader_of_crops_keeps_every_instance(root, reader):
     assert_has_all_instances(prepared(root / "set", reader, write_labels(root, reader)[0]))

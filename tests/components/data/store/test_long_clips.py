@@ -46,6 +46,7 @@ def test_memory_does_not_grow_with_the_length_of_a_clip(tmp_path):
     assert peaks[1] < 1.2 * peaks[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("workers", [0, 1])
 def test_spooled_frames_arrive_in_order_and_leave_no_files(tmp_path, workers):
     prepare(Reader(partial(iter_noise, 600)), tmp_path, origin={}, workers=workers)

@@ -217,7 +217,7 @@ writer.prepare(reader, sys.argv[2], origin={}, workers=int(sys.argv[3]))
 """
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @posix_only
 def test_killed_at_any_time_it_ends_in_the_same_bytes(tmp_path):
     (tmp_path / "raw").mkdir()
