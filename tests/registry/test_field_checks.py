@@ -211,7 +211,6 @@ WRONG_METRICS = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("case", WRONG_METRICS)
 def test_a_run_whose_metric_lacks_its_part_never_starts(case, tmp_path):
     name, text = WRONG_METRICS[case]

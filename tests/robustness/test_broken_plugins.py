@@ -152,7 +152,6 @@ def test_a_plugin_that_breaks_when_imported_or_built_is_one_line(case, install, 
     assert case.startswith(("constructor", "strange", "not a")) or "plugin bad-plugin 1.2" in line
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("value", VALUES)
 def test_a_wrong_entry_point_is_one_line(value, install, capsys):
     install("class Net: pass", value)

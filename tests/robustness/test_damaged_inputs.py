@@ -348,7 +348,6 @@ for write in (
 """
 
 
-@pytest.mark.slow
 @posix_only
 def test_a_file_that_cannot_be_written_in_full_is_not_kept(tmp_path):
     names = ["a.avi", "a.gif", "a.mp4", "a.png"]

@@ -122,7 +122,6 @@ def refuses(folder: Path, error: type | tuple) -> str:
     return str(caught.value)
 
 
-@pytest.mark.slow
 def test_the_packages_hold_every_kind_of_file_and_load(made):
     for name in ("a", "b"):
         found = {p.relative_to(made / name).as_posix() for p in (made / name).rglob("*.*")}
@@ -159,7 +158,6 @@ def test_a_flipped_bit_is_refused(file, folder):
     assert zoo.verify(f"dir:{folder}").ok
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kept", FILES)
 def test_a_mixture_of_two_packages_is_refused(kept, folder, made):
     """All files but one are those of the other package."""
@@ -169,13 +167,11 @@ def test_a_mixture_of_two_packages_is_refused(kept, folder, made):
     refuses(mixed, IntegrityError)
 
 
-@pytest.mark.slow
 def test_a_further_file_is_refused(folder):
     (folder / "notes.txt").write_text("mine")
     assert "'notes.txt' is in" in refuses(folder, IntegrityError)
 
 
-@pytest.mark.slow
 def test_weights_of_another_config_are_refused_though_every_sum_fits(folder, made):
     shutil.copyfile(made / "b" / "model.safetensors", folder / "model.safetensors")
     seal(folder)
@@ -188,7 +184,6 @@ def test_weights_of_another_config_are_refused_though_every_sum_fits(folder, mad
     assert f"made for config {theirs}, found {found}" in text
 
 
-@pytest.mark.slow
 def test_a_changed_config_is_refused_though_every_sum_fits(folder):
     config = read_config(folder)
     config["preprocess"]["fit"] = "pad"
@@ -197,7 +192,6 @@ def test_a_changed_config_is_refused_though_every_sum_fits(folder):
     assert "config.json does not belong to these weights" in refuses(folder, IntegrityError)
 
 
-@pytest.mark.slow
 def test_deep_verification_finds_the_fingerprint_of_another_model(folder, tmp_path):
     other = loadable_package(tmp_path / "other", "tiny-a", seed=9)
     shutil.copyfile(other / "golden.safetensors", folder / "golden.safetensors")
@@ -265,7 +259,6 @@ def test_weights_that_do_not_fit_are_listed_and_nothing_is_loaded(
     assert report.problems == [text]
 
 
-@pytest.mark.slow
 def test_more_than_three_are_counted(folder):
     rewrite(folder, lambda state: [state.pop(key) for key in sorted(state)[:10]])
     text = refuses_to_load(folder)
@@ -279,7 +272,6 @@ def refuses_to_load(folder: Path) -> str:
     return str(caught.value)
 
 
-@pytest.mark.slow
 def test_not_strict_loads_what_fits_and_says_what_does_not(folder, made):
     rewrite(folder, lambda state: state.pop(BIAS))
     with pytest.warns(UserWarning, match="1 missing") as caught:
@@ -329,7 +321,6 @@ def test_a_package_of_format_1_loads_for_ever():
     assert (model.preprocess.image_size, model.preprocess.fit) == (32, "stretch")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("where", ["config.json", "manifest.json", "evaluation.json", "both"])
 def test_a_later_format_is_refused_with_what_to_do(where, folder):
     if where in ("config.json", "both"):
@@ -345,7 +336,6 @@ def test_a_later_format_is_refused_with_what_to_do(where, folder):
         assert "it needs >= 0.6" in text
 
 
-@pytest.mark.slow
 def test_a_later_format_may_have_other_keys(folder):
     """Nothing of a later format is looked at before its version."""
     (folder / "config.json").write_text(json.dumps({"format_version": 7, "unheard": []}))

@@ -204,7 +204,6 @@ def test_a_refused_training_changes_nothing(tmp_path, finished, name):
     assert content(work) == before
 
 
-@pytest.mark.slow
 def test_processes_that_cannot_share_a_batch_change_nothing(tmp_path, finished, monkeypatch):
     work = shutil.copytree(finished, tmp_path / "work")
     before = content(work)

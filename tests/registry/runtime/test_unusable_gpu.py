@@ -121,7 +121,6 @@ def test_predict_works_on_the_cpu_of_such_a_machine(gpu, tmp_path, capsys):
     assert capsys.readouterr().err.count("computing on the CPU") == 1
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "kind", "message"),
     [

@@ -63,7 +63,6 @@ def test_a_size_that_no_image_has(name, size, tmp_path):
     assert not list(tmp_path.iterdir())
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", FAMILIES)
 def test_puppets_too_small_to_draw(name):
     line = line_of(config(name, image_size=7))
@@ -113,7 +112,6 @@ def test_parts_that_do_not_fit_together_are_named():
     assert part in line
 
 
-@pytest.mark.slow
 def test_a_run_is_refused_before_its_folder_exists(tmp_path):
     with pytest.raises(ConfigError, match="Use 96 or 112"):
         Job(config("factorized", image_size=100), tmp_path / "run")

@@ -55,7 +55,6 @@ def run_passes(net, x, device, run=None):
     return (first, [p.grad for p in net.parameters()], net.state_dict()), kept
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("after", AFTER)
 @pytest.mark.parametrize("norm", NORMS)
 def test_what_follows_a_norm_is_not_kept_and_gradients_stay_the_same(norm, after):
@@ -182,7 +181,6 @@ def test_a_pipeline_may_use_torch_func_by_default():
         module(target=white)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("checkpointing", [False, True])
 def test_only_checkpointing_turns_recomputation_on(checkpointing, tmp_path):
     cfg = load_config(

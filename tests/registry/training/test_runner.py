@@ -150,7 +150,6 @@ def video_run(tmp_path_factory):
     return folder, found[0]
 
 
-@pytest.mark.slow
 def test_a_run_without_labels_says_what_it_works_on_and_what_is_left_out(video_run):
     folder, job = video_run
     work = folder / "work_dirs/mice"
@@ -175,7 +174,6 @@ def test_a_run_without_labels_says_what_it_works_on_and_what_is_left_out(video_r
     assert next(summarize_setup(job, 2)) == "training work_dirs/mice from iteration 2 to 4 on cpu"
 
 
-@pytest.mark.slow
 def test_a_run_without_labels_ends_with_images_and_the_next_commands(video_run):
     folder, job = video_run
     work = folder / "work_dirs/mice"

@@ -208,7 +208,6 @@ def dim_is_hard(min_mean_score):
     return model
 
 
-@pytest.mark.slow
 def test_recordings_with_low_scores_come_first_and_few_frames_are_predicted(data, tmp_path, capsys):
     prepare(tmp_path / "dim.mp4", [picture(pose(t)) // 2 for t in range(12)], data)
     prepare(tmp_path / "new.mp4", [picture(pose(t)) for t in range(80)], data)

@@ -109,7 +109,6 @@ def test_imported_instances_and_those_of_the_set_are_shown_in_one_frame(root, da
     assert {f: len(xy) for f, xy in AnnotationSession(labelled).instances.items()} == {(0, 2): 2}
 
 
-@pytest.mark.slow
 def test_a_crop_takes_only_one_animal(root, tmp_path):
     session = AnnotationSession(
         prepare(root / "labeled-data/cage", tmp_path / "set", "autocrop=true"), NAMES

@@ -94,7 +94,6 @@ def test_labels_are_imported_by_name_and_points_that_were_placed_stay(data, tmp_
     assert read_labels(session.file).files == read.files
 
 
-@pytest.mark.slow
 def test_points_that_are_added_to_a_labelled_set_are_learned(prepared, tmp_path):
     file, data = tmp_path / "labels.csv", tmp_path / "set"
     rows = [f"clip/{t:06d},{','.join(map(str, np.ravel(truth(t))))}" for t in range(0, 50, 10)]

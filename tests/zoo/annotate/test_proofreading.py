@@ -83,7 +83,6 @@ def swap(session):
     return session.handle_request("/swap", [0, 2, SWITCH])
 
 
-@pytest.mark.slow
 def test_a_swap_gives_the_files_of_the_true_tracks_and_undo_the_former(truth):
     formats = ["tidy", "coco", "dlc", "npz"]
     write_switched(truth, formats)

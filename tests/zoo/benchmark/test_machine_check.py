@@ -62,7 +62,6 @@ def test_the_report_of_a_healthy_machine(hub, tmp_path, monkeypatch, capsys):
     assert not [secret for secret in (ALICE, "carol", str(tmp_path)) if secret in text]
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("without_models")
 def test_a_machine_without_a_network_is_not_broken(hub, tmp_path, monkeypatch, capsys):
     with unreachable() as url:
@@ -93,7 +92,6 @@ def test_failed_checks_do_not_stop_the_others(hub, monkeypatch, capsys):
     assert failed == ["device", "video", REPO]
 
 
-@pytest.mark.slow
 def test_with_a_folder_or_fix_only_files_are_looked_at(hub, tmp_path, capsys):
     assert main(["doctor", str(tmp_path)]) == 0
     assert capsys.readouterr().out == "nothing is broken or left over\n"

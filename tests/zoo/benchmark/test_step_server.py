@@ -15,7 +15,6 @@ from zoo.benchmark.step_server import StepServer, handle_requests
 from zoo.benchmark.timing import time_variants
 
 
-@pytest.mark.slow
 def test_what_is_asked_is_answered(tmp_path):
     file = write_config(tmp_path, text=CONFIG)
     steps = StepServer(load_config(file))

@@ -66,7 +66,6 @@ def test_models_are_shown_and_recipes_summed_up(capsys):
     assert set(listed(capsys, pattern)[0]) == set(zoo.names())
 
 
-@pytest.mark.slow
 def test_models_that_carry_come_first_and_examples_last(add_entry, capsys):
     add_entry()
     order = ["for your recordings", "named-rodent ", "do not state", "new-flies ", "Examples"]
@@ -85,7 +84,6 @@ def test_models_that_carry_come_first_and_examples_last(add_entry, capsys):
     ]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("higher_is_better", "best"),
     [(False, ["6.5 (ridge pixels)"]), (True, ["40 (untrained)"]), (None, [])],

@@ -88,7 +88,6 @@ def test_the_list_has_every_dataset(capsys):
     assert max(map(len, out.splitlines())) <= 80
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("config", "name"),
     [("keypointgan_h36m_full", "h36m"), ("fomm_vox", "vox"), ("keypointgan_300w", "ibug_300w")],
@@ -140,7 +139,6 @@ def test_clips_of_one_name_are_not_confused(tmp_path, monkeypatch, capsys):
     assert FrameStore("set", 16).lengths.tolist() == [20]
 
 
-@pytest.mark.slow
 def test_options_may_be_given_one_by_one(tmp_path, monkeypatch, capsys):
     """A second --set adds to the first one."""
     monkeypatch.chdir(tmp_path)
@@ -156,7 +154,6 @@ def test_options_may_be_given_one_by_one(tmp_path, monkeypatch, capsys):
         Frames(root="set", image_size=16, labelled_only=True, pair="same", half="first")
 
 
-@pytest.mark.slow
 def test_labelled_frames_beside_a_recording_without_labels(tmp_path, monkeypatch):
     """The recording is what `name` also learns from."""
     monkeypatch.chdir(tmp_path)
@@ -172,7 +169,6 @@ def test_labelled_frames_beside_a_recording_without_labels(tmp_path, monkeypatch
     assert data.labelled.tolist() == [4]
 
 
-@pytest.mark.slow
 def test_images_of_several_sizes_are_no_recording(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     Path("album").mkdir()

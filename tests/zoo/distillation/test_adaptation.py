@@ -101,7 +101,6 @@ def test_distill_adapts_a_model_with_a_detector_to_whole_frames(tmp_path):
     torch.testing.assert_close(zoo.load(out).state_dict(), adapted.state_dict())
 
 
-@pytest.mark.slow
 @pytest.mark.usefixtures("few_frames")
 def test_a_recording_without_animals_is_refused(tmp_path):
     (folder := tmp_path / "frames").mkdir()

@@ -183,7 +183,6 @@ def test_a_subject_that_fills_its_frames_needs_no_detector(pair, tmp_path):
     assert learn_detector(store, recipe(input_side=24), tmp_path, None).config["input_side"] == 24
 
 
-@pytest.mark.slow
 def test_several_animals_cannot_do_without_a_detector(pair, tmp_path):
     with pytest.raises(ConfigError, match=r"several animals, so model\.instance_detector cannot"):
         learn_detector(pair, recipe(**{"model.instance_detector": None}), tmp_path, None)

@@ -160,7 +160,6 @@ def test_ridge_is_chosen_for_points_that_lie_between_discovered_landmarks(data, 
         torch.testing.assert_close(named.predict(images).landmarks.xy, true, atol=0.01, rtol=0)
 
 
-@pytest.mark.slow
 def test_ridge_does_not_see_the_labels_that_it_is_tested_on(data):
     labels = annotated(data, 9).file
     ridge = LinearProbe("factorized-puppets", {"root": str(data), "annotations": str(labels)})
@@ -170,7 +169,6 @@ def test_ridge_does_not_see_the_labels_that_it_is_tested_on(data):
     assert (ridge.cross_predict(part) != before).any(axis=(1, 2)).tolist() == (part > 0).tolist()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("parts", [2, 4])
 def test_parts_of_the_labelled_frames_are_stretches_of_time(data, parts):
     annotated(data)
@@ -190,7 +188,6 @@ def test_parts_of_the_labelled_frames_are_stretches_of_time(data, parts):
         assert names(exclude_fold=(k, parts)) == [name for name in every if name not in part]
 
 
-@pytest.mark.slow
 def test_jitter_is_measured_on_neighbouring_frames_with_or_without_labels(data):
     session = AnnotationSession(data, NAMES)
     for t in range(0, 60, 10):

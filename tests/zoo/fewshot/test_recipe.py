@@ -65,7 +65,6 @@ def test_shipped_configs_train_the_parts_of_an_edited_recipe(tmp_path):
     assert recipe.chosen == recipe.required == {"feature_encoder"}
 
 
-@pytest.mark.slow
 def test_a_config_beside_the_recipe_is_used_and_must_agree_with_it(tmp_path):
     file = copy_of("named_ensemble", tmp_path, as_name="mine")
     copy_of("named_features", tmp_path, "lr=0.004", "lr=0.001")

@@ -48,7 +48,6 @@ def seen(monkeypatch):
     return counts
 
 
-@pytest.mark.slow
 def test_the_flow_follows_two_animals_that_the_model_sees_in_every_eighth_frame(seen):
     tracks = wiggle(22), wiggle(70)[::-1]
     xy = zoo.predict(make_model(), film(*tracks), fps=25, flow_interval=8).xy
@@ -106,7 +105,6 @@ def test_resuming_gives_the_same_points_and_needs_the_same_interval(tmp_path, se
     assert run(1)[1] >= LENGTH
 
 
-@pytest.mark.slow
 def test_a_wrong_interval_is_refused_by_the_command(tmp_path, capsys):
     write_video(clip := tmp_path / "clip.mp4", film(wiggle())[:2], 25)
     words = ["predict", "named-mouse", str(clip), "--out", str(tmp_path), "--flow-interval", "0"]

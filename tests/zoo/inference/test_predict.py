@@ -52,7 +52,6 @@ def read_rows(table):
         return list(csv.DictReader(file))
 
 
-@pytest.mark.slow
 def test_what_cannot_be_written_is_said_before_anything_is_read(model, clip, tmp_path, monkeypatch):
     with pytest.raises(ConfigError, match=r"there is no format 'exel'\. There are csv, tidy"):
         next(predict_to_files(model, [clip], tmp_path / "out", formats=["exel"]))
@@ -86,7 +85,6 @@ def test_an_empty_region_bears_its_name():
     assert 100 < y.min() < y.max() < 125
 
 
-@pytest.mark.slow
 def test_a_file_that_is_no_video_is_said_first_and_raised_last(model, clip, tmp_path, capsys):
     (tmp_path / "bad.mp4").write_bytes(b"no video at all" * 99)
     results = predict_to_files(model, [clip, tmp_path / "bad.mp4"], tmp_path / "out")
@@ -135,7 +133,6 @@ def test_an_interruption_costs_one_batch(model, clip, tmp_path, monkeypatch, pre
     } == {"clip_landmarks.csv", "clip_landmarks.mp4"}
 
 
-@pytest.mark.slow
 def test_threads_change_neither_order_nor_points(model, clip, tmp_path):
     [alone] = predict_to_files(model, [clip], tmp_path / "alone", batch_size=3, video=False)
     before = torch.get_num_threads()
@@ -148,7 +145,6 @@ def test_threads_change_neither_order_nor_points(model, clip, tmp_path):
     assert several.table.read_text() == alone.table.read_text()
 
 
-@pytest.mark.slow
 def test_points_are_drawn_on_their_own_frame(model, tmp_path, monkeypatch):
     """A white square moves by 4 pixels a frame, and so do the points that are said to be found."""
     frames = np.zeros((30, 96, 160, 3), np.uint8)
@@ -191,7 +187,6 @@ def test_each_recording_has_its_own_table(model, tmp_path):
     assert main(["prepare", "video", paths[0], paths[0], "--out", str(tmp_path / "three")]) == 2
 
 
-@pytest.mark.slow
 def test_points_of_another_model_are_not_taken(model, clip, tmp_path):
     (whole,) = predict_to_files(model, [clip], tmp_path / "out", video=False)
     table = whole.table.read_bytes()
@@ -235,7 +230,6 @@ class Pieces:
             )
 
 
-@pytest.mark.slow
 def test_a_recording_of_several_clips_is_one_table_with_gaps(model, clip, tmp_path):
     prepare(Pieces(clip), tmp_path / "set", origin={"reader": "test", "options": {}})
     (result,) = predict_to_files(model, [tmp_path / "set"], tmp_path / "out", formats=["npz"])
@@ -253,7 +247,6 @@ def test_a_recording_of_several_clips_is_one_table_with_gaps(model, clip, tmp_pa
     assert len(VideoReader(result.drawn[0])) == LENGTH
 
 
-@pytest.mark.slow
 def test_no_gap_is_filled_between_two_clips(model, clip, tmp_path, monkeypatch):
     monkeypatch.setattr("zoo.results.continuity._find_jumps", lambda *_: [])
     prepare(Pieces(clip), tmp_path / "set", origin={"reader": "test", "options": {}})
@@ -275,7 +268,6 @@ def test_smoothing_takes_away_jumps_and_says_by_how_much():
     assert nothing == 0
 
 
-@pytest.mark.slow
 def test_json_of_the_command(model, clip, tmp_path, capsys):
     words = ["predict", str(model), str(clip), "--out", str(tmp_path), "--smooth", "5", "--json"]
     assert main([*words, "--format", "tidy", "coco"]) == 0

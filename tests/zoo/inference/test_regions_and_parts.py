@@ -118,7 +118,6 @@ def test_every_format_has_the_regions_the_frames_and_the_filled_points(predict):
     assert overlay.read(10)[35 + 4, 140, 1] > 150  # the green body at frame 25
 
 
-@pytest.mark.slow
 def test_folders_and_arrays_keep_the_numbers_of_their_frames(predict):
     images = [draw(p[np.isfinite(p[:, 0, 0])], SIZE) for p in truth()[:18]]
     Path("frames").mkdir()
@@ -313,7 +312,6 @@ def read_summary():
         return [tuple(row.values())[:5] for row in csv.DictReader(file, delimiter="\t")]
 
 
-@pytest.mark.slow
 def test_a_folder_of_videos_stands_for_each_and_the_summary_names_the_worst_region(predict):
     Path("week").mkdir()
     for name, absent in ("day 10", 1), ("day 2", None):

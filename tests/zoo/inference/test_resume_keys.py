@@ -55,7 +55,6 @@ def test_each_threshold_is_part_of_the_key(recording, tmp_path, own):
         assert counts == [0, 1, 0, 1, 0], name
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "changes", "resumes"),
     [

@@ -166,13 +166,11 @@ def test_only_recordings_are_decoded(model, folder, source, fps, decodes, swappe
     np.testing.assert_allclose(xy, (expected + 1) * (40, 20) - 0.5, atol=0.1)
 
 
-@pytest.mark.slow
 def test_min_score_applies_to_the_chosen_peak(model, folder):
     tracks = predict(model, folder / "clip.avi", min_score=0.5)
     assert np.flatnonzero(np.isnan(tracks.xy[:, 0, 0, 0])).tolist() == SWAPPED
 
 
-@pytest.mark.slow
 def test_decoding_resumes_inside_a_swap(model, folder, tmp_path, monkeypatch):
     monkeypatch.setattr("zoo.inference.predict.load", lambda *_, **__: model)
     monkeypatch.setattr("zoo.inference.chain.loop.thread_map", map)
@@ -192,7 +190,6 @@ def test_decoding_resumes_inside_a_swap(model, folder, tmp_path, monkeypatch):
     assert (run("cut"), model.seen) == (whole, LENGTH - 8)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_changed", [False, True])
 def test_resuming_follows_the_content_of_a_video(model, folder, tmp_path, monkeypatch, is_changed):
     monkeypatch.setattr("zoo.inference.predict.load", lambda *_, **__: model)
@@ -213,7 +210,6 @@ def test_resuming_follows_the_content_of_a_video(model, folder, tmp_path, monkey
     assert model.seen == (LENGTH if is_changed else LENGTH - 8)
 
 
-@pytest.mark.slow
 def test_an_unfinished_file_of_an_earlier_release_resumes(folder, tmp_path):
     weights, video = hashlib.sha256(), folder / "clip.avi"
     for name, value in sorted(zoo.load(folder / "tiny").state_dict().items()):
@@ -228,7 +224,6 @@ def test_an_unfinished_file_of_an_earlier_release_resumes(folder, tmp_path):
     assert [float(cell) for cell in rows[4].split(",")[3:5]] == [36, 37]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("least", "flagged"), [(0.0, False), (0.59, False), (0.7, True)])
 def test_a_low_mean_score_is_said_once(
     model, folder, tmp_path, monkeypatch, capsys, least, flagged
@@ -244,7 +239,6 @@ def test_a_low_mean_score_is_said_once(
     assert said.count("--init MODEL") == flagged
 
 
-@pytest.mark.slow
 def test_the_generic_warning_stays_only_where_it_adds_something(model, folder, capsys):
     quantiles = {"score": [0.9, 0.9, 0.95, 0.99, 0.99]}
     model.ood_detector, model.min_mean_score = OodDetector(9, quantiles), 0.0

@@ -192,7 +192,6 @@ def test_an_understated_size_is_refused_before_the_download(hub, package, cache,
     assert hub.requests("GET") == []
 
 
-@pytest.mark.slow
 def test_a_damaged_cache_is_found_at_every_load_and_repaired(model, package, cache):
     zoo.pull(package)
     (file,) = cache.glob("*/snapshots/*/model.safetensors")
@@ -297,7 +296,6 @@ def test_publishing_a_run_with_the_weights_of_timm(hub, tmp_path, capsys):
     assert stored(folder)[f"{PREFIX}conv_stem.weight"].dtype == torch.float16
 
 
-@pytest.mark.slow
 def test_pull_makes_a_published_package_work_offline(hub, model, package, cache):
     hub.commit("alice/tiny", folder_content(package))
     planned = zoo.pull("hf:alice/tiny", dry_run=True)

@@ -152,7 +152,6 @@ def test_weights_that_are_passed_on_need_a_licence(command, words):
     assert "--license" in err
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("config", "options", "name"),
     [
@@ -167,7 +166,6 @@ def test_the_hint_names_the_entry_that_fits(config, options, name):
     assert hint[1:] == ([f"keypoint-zoo publish out --install {name}"] if name else [])
 
 
-@pytest.mark.slow
 def test_the_entry_of_a_run_is_found_whatever_its_folder_is_called(monkeypatch):
     family = {e.name: e for e in zoo.list("factorized-bbc-baseline*")}
     monkeypatch.setattr(index, "all_entries", lambda: family)

@@ -61,7 +61,6 @@ def same(model, other):
     return list(mine) == list(reference) and all(torch.equal(mine[k], reference[k]) for k in mine)
 
 
-@pytest.mark.slow
 def test_names_folders_and_paths_give_the_same_weights(registered, folder):
     by_name = zoo.load("acme-tiny")
     assert by_name.entry.name == "acme-tiny"
@@ -77,7 +76,6 @@ def test_names_folders_and_paths_give_the_same_weights(registered, folder):
         zoo.load("acme-tiny@v1")
 
 
-@pytest.mark.slow
 def test_another_package_in_place_of_a_pinned_one_is_refused(registered):
     other = loadable_package(registered / "other", seed=9)
     zoo.pull(f"dir:{other}", dest=registered / "bundled" / "tiny")
@@ -100,7 +98,6 @@ def test_pulling_copies_completely_or_not_at_all(registered, folder, tmp_path):
         zoo.pull("acme-tiny", dest=tmp_path / "mine")
 
 
-@pytest.mark.slow
 def test_info_reads_no_weights(registered):
     weights = registered / "bundled" / "tiny" / "model.safetensors"
     size = weights.stat().st_size
@@ -232,7 +229,6 @@ def operations(model, image_size):
     return sum(actual)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("name", ["fomm-puppets", "factorized-puppets", "imm-puppets"])
 def test_stated_operations_are_those_of_the_layers(name):
     model = zoo.build(name)

@@ -45,7 +45,6 @@ def test_it_is_an_instance_of_its_pipeline_with_the_same_state_dict(model):
     assert "predict" not in vars(model)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("clone", [copy.deepcopy, lambda model: pickle.loads(pickle.dumps(model))])
 def test_a_copy_keeps_its_type_and_metadata_and_has_its_own_weights(model, clone):
     expected = model.predict(IMAGE).landmarks.xy

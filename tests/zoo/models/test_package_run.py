@@ -362,7 +362,6 @@ def test_scores_are_tied_to_their_weights_by_content_and_not_by_time(finished, t
         package_run.package_run(work, tmp_path / "p", license="apache-2.0")
 
 
-@pytest.mark.slow
 def test_what_is_refused(finished, package, tmp_path):
     with pytest.raises(FileExistsError):
         package_run.package_run(finished, package, license="mit")

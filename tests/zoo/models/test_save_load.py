@@ -90,7 +90,6 @@ def outputs(pipeline, size):
         return [pipeline(Batch(poses=torch.rand(2, 15, 2, generator=make))).prior_landmarks.xy]
 
 
-@pytest.mark.slow
 def test_every_kind_of_pipeline_is_saved_here():
     saved = {type_ for name in SAVED for type_ in find_types(config(name)["model"])}
     assert saved >= set(PIPELINES.names())
@@ -190,7 +189,6 @@ def test_half_precision_files_give_exactly_their_rounded_numbers(tmp_path):
     assert 0 < size - numbers < 130 * len(state)
 
 
-@pytest.mark.slow
 def test_parts_modes_and_overrides(saved):
     parts = load_module.load(saved, components=("encoder", "bottleneck"))
     assert list(parts) == ["encoder", "bottleneck"]
@@ -206,7 +204,6 @@ def test_parts_modes_and_overrides(saved):
         load_module.load(saved, overrides={"encoder.widht": 3})
 
 
-@pytest.mark.slow
 def test_weights_that_do_not_fit_are_listed_and_nothing_is_loaded(saved):
     with pytest.raises(WeightsMismatchError) as caught:
         load_module.load(saved, overrides={"encoder.num_landmarks": 12})

@@ -61,7 +61,6 @@ def write_folder(folder, frames):
     return folder
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("is_earlier_release", [False, True])
 def test_a_set_finds_the_frames_of_a_mirrored_video(tmp_path, monkeypatch, is_earlier_release):
     plain, video = encode(tmp_path / "plain.mp4", 20, "-vf", "crop=160:64:0:0"), tmp_path / "a.mp4"
@@ -257,7 +256,6 @@ def test_a_skipped_file_is_named_again_when_the_crops_are_reused(tmp_path, capsy
         assert capsys.readouterr().err.count("b.seq") == 1
 
 
-@pytest.mark.slow
 def test_overlays_keep_the_pixel_shape_and_slow_down_high_rates(package, tmp_path):
     video = encode(tmp_path / "clip.mp4", 2000, "-vf", "setsar=4/3")
     (result,) = predict_to_files(package, [video], tmp_path / "out")

@@ -63,7 +63,6 @@ def zoo(line):
     return main(line.split())
 
 
-@pytest.mark.slow
 def test_an_animation_has_the_size_of_the_picture():
     rigid_run(Path("run"))
     write_png(Path("source.png"), scene(100, 40, (320, 192)))
@@ -76,7 +75,6 @@ def test_an_animation_has_the_size_of_the_picture():
     assert next(iter_frames("wide.mp4")).shape == (192, 960, 3)
 
 
-@pytest.mark.slow
 @for_each(("options", "flag"), [({"fit": "crop"}, ""), ({}, "--box 28 0 75 75")])
 def test_an_edit_is_pasted_into_the_whole_picture(options, flag, noise):
     run = rigid_run(Path(f"run{len(flag)}"), **options)
@@ -96,7 +94,6 @@ def test_a_padded_window_is_cut_back(noise):
     np.testing.assert_array_equal(outside.paste(torch.zeros(3, 20, 20)), noise)
 
 
-@pytest.mark.slow
 def test_a_swap_and_the_page_show_pictures_at_their_size():
     rigid_run(Path("run"))
     write_frames("two", [scene(30, 20), scene(90, 50)])
@@ -130,7 +127,6 @@ def test_a_followed_subject_travels_through_the_picture(capsys):
     assert "Say where it is with --box" in capsys.readouterr().err
 
 
-@pytest.mark.slow
 def test_a_forecast_moves_the_last_frame():
     lstm = dict(type="predictors/lstm", num_landmarks=2, width=2, depth=1, state="points")
     node = dict(

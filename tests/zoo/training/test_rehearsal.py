@@ -29,7 +29,6 @@ def test_the_model_its_losses_and_its_batch_are_the_published_ones(name):
         assert "data/" not in json.dumps(each["data"])
 
 
-@pytest.mark.slow
 def test_the_prior_has_the_joints_of_the_dataset():
     cfg = rehearsal_config(load_config("keypointgan_h36m", NO_DOWNLOAD), None)
     prior = build(cfg["data"]["prior"], "data.prior")
