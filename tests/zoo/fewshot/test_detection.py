@@ -3,6 +3,7 @@
 import errno
 import json
 import shutil
+from types import SimpleNamespace
 
 import cv2
 import numpy as np
@@ -22,6 +23,7 @@ from registry.errors import ConfigError
 from tests.support.tiny.recordings import animal, floor, walk
 from zoo.cli import main
 from zoo.fewshot.detection import decision
+from zoo.fewshot.detection.decision import _gains_from_crops
 from zoo.fewshot.detection.frames import crops_around, crops_on_trunks
 from zoo.fewshot.detection.held_out import detect_held_out
 from zoo.fewshot.empty_frames import write_empty
@@ -245,3 +247,14 @@ def test_the_detector_sees_the_empty_arena(is_marked, tmp_path):
     assert 0.15 <= detection.thresholds["min_presence"] <= 0.5
     # Only if the animal may be absent is a frame without a detection left as it is.
     assert ("fallback_score_ratio" in detection.thresholds) != is_marked
+
+
+@pytest.mark.parametrize(
+    ("is_cropped", "shift", "expected"),
+    [(True, 30, True), (True, 18, False), (False, 18, True), (False, 6, False)],
+)
+def test_an_animal_that_moves_in_its_stored_frames_gets_new_crops(is_cropped, shift, expected):
+    # It is 60 pixels long, and lies `shift` pixels left or right of the middle of 100.
+    frames = dict.fromkeys(range(2), SimpleNamespace(windows=[(0, 0, 100, 100)], file=None))
+    crops = {t: np.array([[49.5 + side * shift, 49.5, 60]]) for t, side in enumerate((-1, 1))}
+    assert _gains_from_crops(frames, crops, is_cropped) is expected
