@@ -1,6 +1,7 @@
 """One thread: the tests are many and small, and must not depend on the number of cores.
 
-Datasets in their official layout, and prepared from it, are made once for all tests.
+Datasets in their official layout, the sets prepared from them and a tiny run are made once for all
+tests.
 """
 
 import atexit
@@ -77,6 +78,17 @@ def short_summaries():
         ):
             patch.setattr(module, name, partial(getattr(module, name), **size))
         yield
+
+
+@pytest.fixture(scope="session")
+def tiny_run(tmp_path_factory):
+    """The folder of a finished run of `tiny_config`. Copy it before changing it."""
+    from registry.training.runner import train
+    from tests.support.runs import tiny_config
+
+    folder = tmp_path_factory.mktemp("tiny_run")
+    train(tiny_config(folder), folder / "work")
+    return folder / "work"
 
 
 @pytest.fixture(scope="session")

@@ -33,11 +33,8 @@ from zoo.evaluation.evaluate import score
 def run(tmp_path_factory):
     """A finished run with averaged weights and the states of an optimizer."""
     folder = tmp_path_factory.mktemp("run")
-    threads = torch.get_num_threads()
-    torch.set_num_threads(1)
     train(load_config(CONFIG), folder / "work")
-    yield folder / "work"
-    torch.set_num_threads(threads)
+    return folder / "work"
 
 
 @pytest.fixture(scope="module")

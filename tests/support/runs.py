@@ -9,6 +9,7 @@ import struct
 import sys
 from pathlib import Path
 
+from registry import load_config
 from tests.support import processes
 from tests.support.paths import ROOT
 
@@ -81,6 +82,12 @@ def write_config(folder: Path, name: str = "tiny.py", text: str = CONFIG) -> Pat
     path = folder / name
     path.write_text(text)
     return path
+
+
+def tiny_config(folder: Path, **options):
+    """Return the config with two iterations and these keys of its train section."""
+    options = {"iterations": 2, "panels_every": 0, **options}
+    return load_config(write_config(folder), {f"train.{k}": v for k, v in options.items()})
 
 
 def train_command(config: Path, work_dir: Path, *options: str) -> list[str]:

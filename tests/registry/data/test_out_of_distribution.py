@@ -15,7 +15,6 @@ from components.data.formats.coco import read_coco
 from components.data.formats.csv_tables import read_table
 from components.data.media.video_writer import write_video
 from components.datasets.puppets import Puppets
-from registry import load_config
 from registry.contract import Landmarks, Outputs
 from registry.data.out_of_distribution import (
     MAX_DEVIATION,
@@ -25,8 +24,7 @@ from registry.data.out_of_distribution import (
     load_ood_detector,
     warn_out_of_distribution,
 )
-from registry.training.runner import train
-from tests.support.runs import write_config
+from tests.support.runs import tiny_config
 from tests.support.zoo_packages import loadable_package, read_config
 from tests.support.zoo_packages import write_config as replace_config
 from zoo.errors import IntegrityError
@@ -121,19 +119,9 @@ def test_one_warning_names_the_place():
         warn_out_of_distribution(["x", *[""] * 15])  # 1 % of the images that a model knows
 
 
-@pytest.fixture(scope="module")
-def run(tmp_path_factory):
-    """A finished run of three iterations."""
-    folder = tmp_path_factory.mktemp("usual")
-    options = {"train.iterations": 3, "train.lr_factors": (), "train.panels_every": 0}
-    cfg = load_config(write_config(folder), options)
-    train(cfg, folder / "run")
-    return cfg, folder / "run"
-
-
 @pytest.mark.slow
-def test_a_run_keeps_what_its_images_look_like(run):
-    cfg, work = run
+def test_a_run_keeps_what_its_images_look_like(tiny_run, tmp_path):
+    cfg, work = tiny_config(tmp_path), tiny_run
     stored = json.loads((work / "usual.json").read_text())
     assert stored["images"] == 24
     data = Puppets(image_size=32, clips=3, frames_per_clip=8)
@@ -153,8 +141,8 @@ def test_a_run_keeps_what_its_images_look_like(run):
 
 
 @pytest.mark.slow
-def test_a_package_keeps_it_and_older_ones_load(run, tmp_path):
-    cfg, work = run
+def test_a_package_keeps_it_and_older_ones_load(tiny_run, tmp_path):
+    cfg, work = tiny_config(tmp_path), tiny_run
     model = zoo.load(work)
     names = {"name": "tiny", "license": "apache-2.0"}
     saved = zoo.save(model, tmp_path / "tiny", cfg=cfg, **names)

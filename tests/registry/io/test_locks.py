@@ -11,16 +11,15 @@ import time
 from pathlib import Path
 
 import pytest
-import torch
 from torch import distributed as dist
 
-from registry import ConfigError, load_config
+from registry import ConfigError
 from registry.io import checkpoint, locks
 from registry.training import runner
 from registry.training.runner import train
 from registry.training.work_dir import lock_work_dir
 from tests.support.platforms import posix_only
-from tests.support.runs import write_config
+from tests.support.runs import tiny_config
 
 pytestmark = [
     pytest.mark.filterwarnings("ignore:.*multi-threaded.*fork:DeprecationWarning"),
@@ -55,20 +54,6 @@ def content(folder):
         else None
         for path in folder.rglob("*")
     }
-
-
-def tiny(folder, **options):
-    options = {"iterations": 2, "panels_every": 0, **options}
-    return load_config(write_config(folder), {f"train.{k}": v for k, v in options.items()})
-
-
-@pytest.fixture(scope="module")
-def finished(tmp_path_factory):
-    """The folder of a finished run."""
-    torch.set_num_threads(1)
-    folder = tmp_path_factory.mktemp("finished")
-    train(tiny(folder), folder / "work")
-    return folder / "work"
 
 
 @pytest.fixture(params=[True, False], ids=["locks", "no locks"])
@@ -169,7 +154,7 @@ def test_without_locks_a_holder_on_another_machine_does_not_block(tmp_path, monk
 @pytest.mark.slow
 @posix_only
 def test_of_two_trainings_started_at_once_exactly_one_resumes(tmp_path, capfd):
-    cfg, work = tiny(tmp_path), tmp_path / "runs" / "work"
+    cfg, work = tiny_config(tmp_path), tmp_path / "runs" / "work"
     children = [forked(lambda: train(cfg, work) and 0) for _ in range(2)]
     assert sorted(code_of(child) for child in children) == [0, 2]
     assert re.search(
@@ -194,39 +179,39 @@ REFUSED = {  # name -> options of the config, and the checkpoint
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", REFUSED)
-def test_a_refused_training_changes_nothing(tmp_path, finished, name):
+def test_a_refused_training_changes_nothing(tmp_path, tiny_run, name):
     options, resume = REFUSED[name]
-    work = shutil.copytree(finished, tmp_path / "work")
+    work = shutil.copytree(tiny_run, tmp_path / "work")
     (work / ".last.0123abcd.part.pth").write_text("of a killed writer")
     before = content(work)
     with pytest.raises(ConfigError):
-        train(tiny(tmp_path, **options), work, resume=resume)
+        train(tiny_config(tmp_path, **options), work, resume=resume)
     assert content(work) == before
 
 
-def test_processes_that_cannot_share_a_batch_change_nothing(tmp_path, finished, monkeypatch):
-    work = shutil.copytree(finished, tmp_path / "work")
+def test_processes_that_cannot_share_a_batch_change_nothing(tmp_path, tiny_run, monkeypatch):
+    work = shutil.copytree(tiny_run, tmp_path / "work")
     before = content(work)
     monkeypatch.setattr("registry.training.job.get_dist_info", lambda: (0, 3))
     with pytest.raises(
         ConfigError,
         match="which 3 processes cannot share evenly",
     ):
-        train(tiny(tmp_path), work, resume="auto")
+        train(tiny_config(tmp_path), work, resume="auto")
     assert content(work) == before
 
 
 def test_a_refused_new_run_leaves_no_folder(tmp_path):
     for options, resume in (({"groups": {"nobody": {}}}, None), ({}, tmp_path / "nosuch.pth")):
         with pytest.raises(ConfigError):
-            train(tiny(tmp_path, **options), tmp_path / "runs" / "new", resume=resume)
+            train(tiny_config(tmp_path, **options), tmp_path / "runs" / "new", resume=resume)
     assert [path.name for path in tmp_path.iterdir()] == ["tiny.py"]
 
 
 @pytest.mark.slow
-def test_continuing_another_run_never_replaces_a_run(tmp_path, finished):
-    a, b = (shutil.copytree(finished, tmp_path / name) for name in "ab")
-    before, cfg = content(a), tiny(tmp_path, iterations=3)
+def test_continuing_another_run_never_replaces_a_run(tmp_path, tiny_run):
+    a, b = (shutil.copytree(tiny_run, tmp_path / name) for name in "ab")
+    before, cfg = content(a), tiny_config(tmp_path, iterations=3)
     with pytest.raises(
         ConfigError,
         match=rf"{re.escape(str(a))} already holds a run, which --resume without a file "
@@ -242,18 +227,18 @@ def test_continuing_another_run_never_replaces_a_run(tmp_path, finished):
 
 
 @pytest.mark.slow
-def test_what_a_killed_run_left_is_gone_after_the_next_start(tmp_path, finished):
-    work = shutil.copytree(finished, tmp_path / "work")
+def test_what_a_killed_run_left_is_gone_after_the_next_start(tmp_path, tiny_run):
+    work = shutil.copytree(tiny_run, tmp_path / "work")
     for name in (".last.0123abcd.part.pth", ".held_out.89abcdef.part.gif", ".claim"):
         (work / name).write_text("half")
-    train(tiny(tmp_path), work, resume="auto")
+    train(tiny_config(tmp_path), work, resume="auto")
     assert not list(work.rglob(".*"))
 
 
 @pytest.mark.slow
 @posix_only
-def test_a_disk_that_fills_up_keeps_the_last_checkpoint(tmp_path, finished):
-    work, cfg = shutil.copytree(finished, tmp_path / "work"), tiny(tmp_path, iterations=4)
+def test_a_disk_that_fills_up_keeps_the_last_checkpoint(tmp_path, tiny_run):
+    work, cfg = shutil.copytree(tiny_run, tmp_path / "work"), tiny_config(tmp_path, iterations=4)
     limit = (work / "last.pth").stat().st_size // 2
     before = (work / "last.pth").read_bytes()
 
@@ -287,7 +272,7 @@ def test_mmengine_writes_nothing_in_the_run(tmp_path, monkeypatch):
             assert Path(self.work_dir).is_dir()
 
     monkeypatch.setattr(runner, "_QuietRunner", Watched)
-    train(tiny(tmp_path), tmp_path / "work")
+    train(tiny_config(tmp_path), tmp_path / "work")
     assert observed == [".claim"]
 
 
