@@ -60,7 +60,7 @@ losses = dict(
     critic=dict(type="losses/critic"),
     redraw=dict(type="losses/redraw", weight=0.1),
     points=dict(type="losses/prior_points", weight=0.9),
-    frame_difference=dict(type="losses/frame_difference", weight=200.0),
+    frame_difference=dict(type="losses/frame_difference", weight=200.0, moving_weight=0.25),
 )
 data = dict(
     train=dict(type="datasets/puppets", split="train", image_size=image_size),
@@ -70,15 +70,15 @@ data = dict(
     test=dict(type="datasets/puppets", split="test", clips=64, image_size=image_size),
 )
 train = dict(
-    iterations=800,
+    iterations=480,
     batch_size=4,
     lr=2e-3,
-    muon=5.0,
+    muon=10.0,
     betas=(0.7, 0.99),
     clip=1.0,
     amp=True,
     ema=0.95,
-    lr_factors=((200, 1.0), (800, 0.02)),
+    lr_factors=((120, 1.0), (480, 0.02)),
     init=dict(bottleneck="keypointgan_puppets_regressor"),
     panels_every=300,
     checkpoint_every=250,

@@ -1,6 +1,6 @@
 """Pre-training of the skeleton regressor for keypointgan_puppets (KeypointGAN, supplement F.2).
 
-Needs no data. About one minute on 2 CPU cores; keypointgan_puppets.py runs it by itself.
+Needs no data. Less than a minute on 2 CPU cores; keypointgan_puppets.py runs it by itself.
 """
 
 _base_ = "keypointgan_video_regressor.py"
@@ -16,4 +16,12 @@ model = dict(
 )
 data = dict(
     prior=dict(_delete_=True, type="datasets/puppets", split="prior", image_size=_base_.image_size)
+)
+train = dict(
+    iterations=400,
+    batch_size=16,
+    lr=2e-2,
+    muon=1.5,
+    betas=(0.9, 0.99),
+    lr_factors=((100, 1.0), (400, 0.02)),
 )

@@ -1,7 +1,7 @@
 """Resume runs that began with an earlier version of a shipped config, or start one offline.
 
 Some had a random VGG in their loss, and so needed no download. ``keypointgan_puppets`` lacked
-``losses/frame_difference``, and had another critic, optimizer and schedule.
+``losses/frame_difference`` and had another critic. It and its regressor had other schedules.
 ``discovery_frames`` had no second view, and used more frames.
 """
 
@@ -10,6 +10,9 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from copy import deepcopy
+from functools import reduce
+from operator import getitem
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +20,7 @@ from mmengine.dist import all_gather_object
 
 from registry._compat.configs import former_losses, translate_config, with_stored_losses
 from registry.config.files import SHIPPED_CONFIG_DIR
+from registry.config.init_from import flatten
 from registry.config.loader import load_config
 from registry.config.runner_keys import runner_settings
 from registry.io import checkpoint
@@ -25,6 +29,30 @@ from registry.io.downloads import MissingWeightsError, hub_file
 ADDED_LOSS = "frame_difference"
 # These took effect in 0.5.0, whose checkpoints are the first with an item "hooks".
 FORMERLY_IGNORED = ("param_scheduler", "custom_hooks")
+MOVING_WEIGHT = f"losses.{ADDED_LOSS}.moving_weight"
+# pipeline -> its shipped config, and its settings up to 0.5.0; None stands for a missing key
+FORMER_SETTINGS: dict[str, tuple[str, dict[str, Any]]] = {
+    "pipelines/reconstruction": (
+        "keypointgan_puppets",
+        {
+            "train.iterations": 800,
+            "train.muon": 5.0,
+            "train.lr_factors": [[200, 1.0], [800, 0.02]],
+            MOVING_WEIGHT: None,
+        },
+    ),
+    "pipelines/pose_autoencoder": (
+        "keypointgan_puppets_regressor",
+        {
+            "train.iterations": 800,
+            "train.batch_size": 32,
+            "train.lr": 2e-3,
+            "train.muon": None,
+            "train.betas": None,
+            "train.lr_factors": [[400, 1.0], [800, 0.05]],
+        },
+    ),
+}
 RESNET_REPO = "timm/resnet18.a1_in1k"
 OFFLINE_MESSAGE = (
     "losses: ResNet-18 is not cached and cannot be downloaded, so the loss uses random filters; "
@@ -65,7 +93,7 @@ def config_to_resume(
             with_stored_losses,
             "losses: this run began with a random VGG, and keeps it",
         )
-    elif ADDED_LOSS in (cfg.get("losses") or {}) or _has_second_view(cfg):
+    elif _may_be_on_puppets(cfg) or _has_second_view(cfg):
         restore = without_second_view if _has_second_view(cfg) else with_stored_recipe
         message = "this run began with an earlier version of its config, and keeps those settings"
     else:  # other checkpoints, which may be large, are not read twice
@@ -95,7 +123,45 @@ def _without_formerly_ignored(
 
 def as_stored(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return a config as it was when a stored run began, if it is comparable; else ``cfg``."""
-    return without_second_view(with_stored_losses(cfg, stored), stored)
+    cfg = without_second_view(with_stored_losses(cfg, stored), stored)
+    return _with_former_settings(cfg, stored)
+
+
+def _may_be_on_puppets(cfg: Mapping[str, Any]) -> bool:
+    """Return whether a config may be ``keypointgan_puppets`` or its regressor."""
+    pipeline = (cfg.get("model") or {}).get("type")
+    if pipeline == "pipelines/reconstruction":
+        return ADDED_LOSS in (cfg.get("losses") or {})
+    return bool(pipeline == "pipelines/pose_autoencoder")
+
+
+def _with_former_settings(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return ``cfg`` with each of `FORMER_SETTINGS` that the run has and no option has changed."""
+    if not _may_be_on_puppets(cfg):
+        return cfg
+    name, former = FORMER_SETTINGS[cfg["model"]["type"]]
+    given, saved = _settings(cfg), _settings(stored)
+    keys = [key for key in former if saved.get(key) == former[key] != given.get(key)]
+    if keys:
+        shipped = _settings(load_config(SHIPPED_CONFIG_DIR / f"{name}.py"))
+        keys = [key for key in keys if given.get(key) == shipped[key]]
+    if not {"train.muon", "train.lr_factors", MOVING_WEIGHT} & set(keys):  # others match by chance
+        return cfg
+    restored = {**cfg, "train": dict(cfg["train"]), "losses": deepcopy(cfg["losses"])}
+    for key in keys:
+        *path, last = key.split(".")
+        section = reduce(getitem, path, restored)
+        if key in saved:
+            section[last] = saved[key]
+        else:
+            del section[last]
+    return restored
+
+
+def _settings(cfg: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the train section and the losses by dotted keys, with values as JSON stores them."""
+    sections = {name: cfg.get(name) or {} for name in ("train", "losses")}
+    return dict(flatten(json.loads(json.dumps(sections))))
 
 
 def _has_second_view(cfg: Mapping[str, Any]) -> bool:
@@ -132,7 +198,7 @@ def with_stored_recipe(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> Map
     same_parts = stored["model"].keys() == cfg["model"].keys() == shipped["model"].keys()
     same_losses = stored["losses"].keys() == cfg["losses"].keys() - {ADDED_LOSS}
     if not (same_parts and same_losses):
-        return cfg
+        return _with_former_settings(cfg, stored)
     keys = ("critic_width", "model", "losses", "train")
     return {**cfg, **{key: _merge(cfg[key], shipped[key], stored[key]) for key in keys}}
 

@@ -106,8 +106,9 @@ def untrained_init_configs(
                 f"train.init: {folder} was trained with a different {changed}. Move that folder "
                 "away, or use a --work-dir in another folder."
             )
+        init_cfg = dict(as_stored(init_cfg, saved_cfg))
         if not last.is_file() or not _is_finished(checkpoint.load(last), init_cfg):
-            yield name, folder, dict(as_stored(init_cfg, saved_cfg))
+            yield name, folder, init_cfg
 
 
 def _is_finished(state: Mapping[str, Any], cfg: Mapping[str, Any]) -> bool:

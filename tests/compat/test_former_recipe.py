@@ -8,7 +8,7 @@ import pytest
 from registry import load_config
 from registry._compat.former_recipe import with_stored_recipe
 from registry.io import checkpoint
-from registry.training.resume_checks import config_difference
+from registry.training.resume_checks import config_difference, untrained_init_configs
 from registry.training.runner import train
 from tests.support.paths import ROOT
 from zoo.models.publishing.package_run import _find_overrides
@@ -16,8 +16,10 @@ from zoo.models.publishing.package_run import _find_overrides
 pytestmark = pytest.mark.usefixtures("short_summaries")
 
 NAME = "keypointgan_puppets"
-RELEASED = json.loads(
-    gzip.decompress((ROOT / "tests/compat/releases/0.2.0/configs.json.gz").read_bytes())
+REGRESSOR = f"{NAME}_regressor"
+RELEASED, LAST_RELEASED = (
+    json.loads(gzip.decompress((ROOT / f"tests/compat/releases/{v}/configs.json.gz").read_bytes()))
+    for v in ("0.2.0", "0.5.0")
 )
 
 
@@ -28,6 +30,7 @@ def test_the_same_options_give_the_released_config(options):
     assert config_difference(stored, resumed, whole_run=True) is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("run", "options", "key"),
     [
@@ -47,10 +50,43 @@ def test_a_current_run_keeps_its_config():
     assert with_stored_recipe(cfg, load_config(NAME, {"train.lr": 1e-4})) is cfg
 
 
-def test_the_package_of_a_released_run_names_options_that_give_its_config():
-    stored = load_config(RELEASED[NAME])
+@pytest.mark.parametrize(
+    ("name", "options"),
+    [
+        (NAME, {}),
+        (NAME, {"train.iterations": 1800}),
+        (NAME, {"train.iterations": 1800, "train.muon": None}),
+        (NAME, {"losses.frame_difference.moving_weight": 0.25}),
+        (REGRESSOR, {}),
+    ],
+)
+def test_a_run_of_0_5_keeps_its_settings(name, options):
+    stored = json.loads(json.dumps(load_config(LAST_RELEASED[name], options)))
+    resumed = with_stored_recipe(load_config(name, options), stored)
+    for section in ("train", "losses"):
+        assert json.loads(json.dumps(resumed[section])) == stored[section]
+
+
+def test_a_finished_regressor_of_0_5_is_not_trained_again(tmp_path):
+    stored = json.dumps(LAST_RELEASED[REGRESSOR])
+    (tmp_path / REGRESSOR).mkdir()
+    (tmp_path / REGRESSOR / "config.json").write_text(stored)
+    untrained = lambda: list(untrained_init_configs(load_config(NAME), tmp_path / NAME))  # noqa: E731
+    ((_, folder, cfg),) = untrained()
+    assert (cfg["train"]["iterations"], cfg["train"]["batch_size"]) == (800, 32)
+    train(load_config(cfg, {"train.iterations": 1, "data.prior.clips": 2}), tmp_path / "one")
+    state = checkpoint.load(tmp_path / "one/last.pth") | {"iteration": 800, "config": stored}
+    checkpoint.save(state, folder / "last.pth")
+    assert untrained() == []
+
+
+@pytest.mark.parametrize("released", [RELEASED, LAST_RELEASED])
+def test_the_package_of_a_released_run_names_options_that_give_its_config(released):
+    stored = load_config(released[NAME])
     options = _find_overrides(stored, ROOT / f"configs/{NAME}.py")
-    assert config_difference(stored, load_config(NAME, options), whole_run=True) is None
+    rebuilt = load_config(NAME, options)
+    assert config_difference(stored, rebuilt, whole_run=True) is None
+    assert rebuilt["train"]["iterations"] == stored["train"]["iterations"]
 
 
 @pytest.mark.slow

@@ -62,7 +62,7 @@ def test_an_option_reaches_exactly_its_places(name, key, value, place):
     plain, changed = (leaves(load_config(path, options)) for options in ({}, {key: value}))
     (origin,) = load_config(path)["origins"]
     expected = {key: value} if place is None else {key: value, f"origins.{origin}.{place}": value}
-    if key == "train.iterations":  # the schedule is stretched with it: 200 of 800 is 1 of 5
+    if key == "train.iterations":  # the schedule is stretched with it: a quarter is 1 of 5
         expected["train.lr_factors"] = [[1, 1.0], [5, 0.02]]
     assert changed == {**plain, **expected}
     assert changed != plain

@@ -295,8 +295,16 @@ def _find_overrides(cfg: Mapping[str, Any], config: Path) -> dict[str, Any]:
     ]
     options = {key: actual.get(key) for key in keys}
     added = [key for key in keys if _is_new_part(key, expected)]
-    removed = [key for key in keys if key.startswith("losses.") and _is_new_part(key, actual)]
-    # an option can replace a section, but not add a part or remove a loss
+    removed = [
+        key
+        for key in keys
+        if key not in actual
+        and (
+            key.startswith("losses.")
+            or (key.startswith("model.") and not _is_new_part(key, actual))
+        )
+    ]
+    # an option can replace a section, but not add a part, or remove a loss or an argument
     for section in ("model", "losses", "train"):
         if any(key.startswith(f"{section}.") for key in (*added, *removed)):
             options = {k: v for k, v in options.items() if not k.startswith(f"{section}.")}
