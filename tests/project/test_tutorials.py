@@ -80,6 +80,7 @@ def test_track_your_animal(run):
 def test_discover_and_animate(run):
     variables = run("discover-and-animate")
     assert Path("moved.mp4").is_file()
+    assert Path("next.mp4").is_file()
     found = variables["layers"].mask[0, 0].numpy() > 0.5
     true = variables["puppets"].render(95, 0)[1][2::4, 2::4] > 0
     assert (found & true).sum() / (found | true).sum() > 0.6
