@@ -1,7 +1,8 @@
 """Resume runs that began with an earlier version of a shipped config, or start one offline.
 
 Some had a random VGG in their loss, and so needed no download. ``keypointgan_puppets`` lacked
-``losses/frame_difference`` and had another critic. It and its regressor had other schedules.
+``losses/frame_difference`` and had another critic. Later it had another weight in that loss,
+and both it and its regressor had longer schedules.
 ``discovery_frames`` had no second view, and used more frames.
 """
 
@@ -67,7 +68,7 @@ def replaces_random_vgg(node: Any) -> bool:
 
 
 def config_to_start(cfg: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return ``cfg`` or, if its ResNet-18 cannot be had, a copy with the former random VGG.
+    """Return ``cfg`` or, if its ResNet-18 is unavailable, a copy with the former random VGG.
 
     The caller must then show `OFFLINE_MESSAGE`. All processes of a job get the same answer.
     """
