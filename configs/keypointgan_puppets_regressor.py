@@ -1,6 +1,7 @@
 """Pre-training of the skeleton regressor for keypointgan_puppets (KeypointGAN, supplement F.2).
 
 Needs no data. Less than a minute on 2 CPU cores; keypointgan_puppets.py runs it by itself.
+Muon cannot be sharded, so with train.fsdp it takes Adam and the schedule of its base.
 """
 
 _base_ = "keypointgan_video_regressor.py"

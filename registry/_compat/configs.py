@@ -178,6 +178,29 @@ def with_stored_losses(cfg: Mapping[str, Any], stored: Mapping[str, Any]) -> Map
     return {**cfg, "losses": former} if former and ours == theirs else cfg
 
 
+def with_shardable_optimizer(cfg: dict[str, Any], options: Mapping[str, Any]) -> dict[str, Any]:
+    """Return ``keypointgan_puppets_regressor`` as 0.5.0 had it if ``train.fsdp`` is on.
+
+    Muon cannot be sharded, and Adam needs the longer schedule. What a child has changed stays.
+    Any other config is returned as it is.
+    """
+    model, train = cfg.get("model"), cfg.get("train")
+    if not (isinstance(model, Mapping) and isinstance(train, Mapping)):
+        return cfg
+    if model.get("type") != "pipelines/pose_autoencoder":
+        return cfg
+    unchanged = {
+        key: former
+        for key, (former, shipped) in tables.REGRESSOR_TRAIN.items()
+        if json.dumps(train.get(key), default=str) == json.dumps(shipped)
+    }
+    if "muon" not in unchanged or not options.get("train.fsdp", train.get("fsdp")):
+        return cfg
+    kept = {key: value for key, value in train.items() if key not in unchanged}
+    restored = {key: value for key, value in unchanged.items() if value is not None}
+    return {**cfg, "train": kept | restored}
+
+
 def matches_groups(stored: Groups, current: Groups) -> bool:
     """Return whether a checkpoint's parameter groups are the model's, perhaps before a split.
 

@@ -20,6 +20,7 @@ from typing import Any
 from mmengine.dist import all_gather_object
 
 from registry._compat.configs import former_losses, translate_config, with_stored_losses
+from registry._compat.tables import REGRESSOR_TRAIN
 from registry.config.files import SHIPPED_CONFIG_DIR
 from registry.config.init_from import flatten
 from registry.config.loader import load_config
@@ -44,14 +45,7 @@ FORMER_SETTINGS: dict[str, tuple[str, dict[str, Any]]] = {
     ),
     "pipelines/pose_autoencoder": (
         "keypointgan_puppets_regressor",
-        {
-            "train.iterations": 800,
-            "train.batch_size": 32,
-            "train.lr": 2e-3,
-            "train.muon": None,
-            "train.betas": None,
-            "train.lr_factors": [[400, 1.0], [800, 0.05]],
-        },
+        {f"train.{key}": former for key, (former, _) in REGRESSOR_TRAIN.items()},
     ),
 }
 RESNET_REPO = "timm/resnet18.a1_in1k"

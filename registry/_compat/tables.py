@@ -182,3 +182,13 @@ ADAPTERS: dict[str, tuple[set[str], Callable[[dict[str, Any]], dict[str, Any]]]]
 
 # Parameter groups that were once the first part of the group after them -> that group.
 SPLIT_GROUPS: dict[str, str] = {"motion": "generator"}
+
+# train of keypointgan_puppets_regressor: key -> its value up to 0.5.0 (None: missing), and now.
+REGRESSOR_TRAIN: dict[str, tuple[Any, Any]] = {
+    "iterations": (800, 400),
+    "batch_size": (32, 16),
+    "lr": (2e-3, 2e-2),
+    "muon": (None, 1.5),
+    "betas": (None, [0.9, 0.99]),
+    "lr_factors": ([[400, 1.0], [800, 0.05]], [[100, 1.0], [400, 0.02]]),
+}

@@ -145,7 +145,7 @@ def _resolve_config(
     inherited = read_bases(files[0]) if len(files) > 1 else {}
     embedded = cfg.pop("origins", {})
     _import_plugins(cfg, options, saved_dirs)
-    before = with_registered_names(cfg)
+    before = compat.with_shardable_optimizer(with_registered_names(cfg), options)
     of_parts = {}
     if is_recipe(cfg) and "data" in cfg:
         keys = (key for key in options if key.startswith("train."))

@@ -7,6 +7,8 @@ import pytest
 
 from registry import load_config
 from registry._compat.former_recipe import with_stored_recipe
+from registry.config.sections import parse_section
+from registry.errors import ConfigError
 from registry.io import checkpoint
 from registry.training.resume_checks import config_difference, untrained_init_configs
 from registry.training.runner import train
@@ -67,6 +69,26 @@ def test_a_run_of_0_5_keeps_its_settings(name, options):
         assert json.loads(json.dumps(resumed[section])) == stored[section]
 
 
+@pytest.mark.parametrize("options", [{}, {"train.iterations": 400, "train.lr": 2e-2}])
+def test_a_sharded_regressor_trains_as_in_0_5(options, tmp_path):
+    child = tmp_path / "sharded.py"
+    child.write_text(f"_base_ = {str(ROOT / f'configs/{REGRESSOR}.py')!r}\ntrain = dict(fsdp=True)")
+    sharded = options | {"train.fsdp": True}
+    expected = parse_section(load_config(LAST_RELEASED[REGRESSOR], sharded), "train")
+    through_origin = load_config(NAME, {f"origins.{REGRESSOR}.{k}": v for k, v in sharded.items()})
+    for cfg in (
+        load_config(REGRESSOR, sharded),
+        load_config(child, options),
+        through_origin["origins"][REGRESSOR],
+    ):
+        assert parse_section(cfg, "train") == expected
+
+
+def test_sharding_is_refused_if_an_option_asks_for_muon():
+    with pytest.raises(ConfigError, match="cannot be combined"):
+        parse_section(load_config(REGRESSOR, {"train.fsdp": True, "train.muon": 1.5}), "train")
+
+
 def test_a_finished_regressor_of_0_5_is_not_trained_again(tmp_path):
     stored = json.dumps(LAST_RELEASED[REGRESSOR])
     (tmp_path / REGRESSOR).mkdir()
@@ -87,6 +109,13 @@ def test_the_package_of_a_released_run_names_options_that_give_its_config(releas
     rebuilt = load_config(NAME, options)
     assert config_difference(stored, rebuilt, whole_run=True) is None
     assert rebuilt["train"]["iterations"] == stored["train"]["iterations"]
+
+
+def test_the_package_of_a_run_without_a_shipped_argument_names_the_whole_model():
+    stored = load_config(REGRESSOR)
+    del stored["model"]["bottleneck"]["encoder"]["norm"]
+    options = _find_overrides(stored, ROOT / f"configs/{REGRESSOR}.py")
+    assert load_config(REGRESSOR, options)["model"] == stored["model"]
 
 
 @pytest.mark.slow

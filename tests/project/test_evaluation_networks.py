@@ -5,12 +5,9 @@ from __future__ import annotations
 import sys
 from importlib import import_module
 
-import numba
 import numpy as np
-import onnx
 import pytest
 import torch
-from onnx import TensorProto, helper, numpy_helper
 
 from registry import BOTTLENECKS, ENCODERS, build
 from registry.contract import Batch, Outputs
@@ -30,7 +27,7 @@ def judges(monkeypatch):
 
 @pytest.mark.slow
 def test_points_of_faces(tmp_path, monkeypatch):
-    monkeypatch.setattr(numba.config, "DISABLE_JIT", True)  # compiling takes half a minute
+    monkeypatch.setattr("numba.config.DISABLE_JIT", True)  # compiling takes half a minute
     from face_alignment.detection.sfd.net_s3fd import s3fd
     from face_alignment.models import FAN
 
@@ -55,8 +52,12 @@ def test_points_of_faces(tmp_path, monkeypatch):
     assert landmarks.score.sum(dim=1).tolist() == [68, 0]
 
 
+@pytest.mark.slow
 def test_an_embedding_in_onnx(tmp_path):
     """One product with a matrix, which takes blue first."""
+    import onnx
+    from onnx import TensorProto, helper, numpy_helper
+
     matrix = np.random.default_rng(0).normal(0, 0.1, (3 * 16 * 8, 5)).astype(np.float32)
     graph = helper.make_graph(
         [

@@ -1,6 +1,7 @@
 """Who may import whom, and which calls belong to one file: read from the source, nothing is run."""
 
 import ast
+from functools import cache
 
 import pytest
 
@@ -8,12 +9,21 @@ from tests.support.cases import for_each
 from tests.support.paths import ROOT
 
 LAYERS = ("registry", "components", "zoo", "tools")
-FILES = {
-    path.relative_to(ROOT).as_posix(): ast.parse(path.read_text(encoding="utf-8"))
+FILES = [
+    path.relative_to(ROOT).as_posix()
     for layer in LAYERS
     for path in sorted((ROOT / layer).rglob("*.py"))
-}
-SHIPPED = {file: tree for file, tree in FILES.items() if not file.startswith("tools/")}
+]
+SHIPPED = [file for file in FILES if not file.startswith("tools/")]
+
+
+@cache
+def parsed(file):
+    return ast.parse((ROOT / file).read_text(encoding="utf-8"))
+
+
+def trees(files=FILES):
+    return ((file, parsed(file)) for file in files)
 
 
 def imports(tree):
@@ -46,7 +56,7 @@ def names(tree):
 
 
 def files_that(predicate, files=SHIPPED):
-    return {file for file, tree in files.items() if predicate(tree)}
+    return {file for file, tree in trees(files) if predicate(tree)}
 
 
 def test_all_layers_are_looked_at():
@@ -58,7 +68,7 @@ def test_all_layers_are_looked_at():
 @for_each("file", FILES)
 def test_nothing_imports_to_the_right(file):
     own = LAYERS.index(file.split("/")[0])
-    for module in imports(FILES[file]):
+    for module in imports(parsed(file)):
         top = module.split(".")[0]
         assert top not in LAYERS or LAYERS.index(top) <= own, f"{file} imports {module}"
         assert top not in ("tests", "configs"), f"{file} imports {module}"
@@ -100,7 +110,7 @@ def test_rows_import_only_from_earlier_rows(package):
     folders = {file.parent.name for file in (ROOT / package).glob("*/__init__.py")}
     assert folders - {"_compat", "bundled", "protocols"} == set(rows) - {""}
     entry_points = (f"{package}/__init__.py", f"{package}/__main__.py")
-    for file, tree in FILES.items():
+    for file, tree in trees():
         if not file.startswith(f"{package}/") or "/_compat/" in file or file in entry_points:
             continue
         for module in imports(tree):
@@ -110,7 +120,7 @@ def test_rows_import_only_from_earlier_rows(package):
 
 
 def test_loading_a_model_does_not_depend_on_publishing():
-    for file, tree in FILES.items():
+    for file, tree in trees():
         if file.startswith("zoo/models/") and "/publishing/" not in file:
             assert not [m for m in imports(tree) if m.startswith("zoo.models.publishing")], file
 
@@ -119,7 +129,7 @@ def test_loading_a_model_does_not_depend_on_publishing():
 def test_components_of_one_role_do_not_import_another_role():
     # parts are put together by configs; what several need lies in these
     shared = {"ops", "layers", "steps", "data", "visualization", "baselines", "_compat"}
-    for file, tree in FILES.items():
+    for file, tree in trees():
         parts = file.split("/")
         if parts[0] != "components" or len(parts) < 3:
             continue
@@ -132,7 +142,7 @@ def test_components_of_one_role_do_not_import_another_role():
 
 
 def test_ops_know_no_registry_and_no_layers():
-    for file, tree in FILES.items():
+    for file, tree in trees():
         if file.startswith("components/ops/"):
             modules = [m for m in imports(tree) if m.split(".")[0] in LAYERS]
             allowed = ("components.ops", "registry._compat")
@@ -149,7 +159,7 @@ def test_one_file_samples_images():
 def test_torch_loads_weights_only():
     found = [
         (file, node)
-        for file, tree in FILES.items()
+        for file, tree in trees()
         for name, node in calls(tree)
         if name in ("torch.load", "load") and "torch" in name
     ]
@@ -163,7 +173,7 @@ def test_torch_loads_weights_only():
 def test_no_code_is_read_from_data():
     banned = {"eval", "exec", "compile", "__import__"}
     modules = {"pickle", "cloudpickle", "dill", "marshal", "shelve"}
-    for file, tree in FILES.items():
+    for file, tree in trees():
         # their unpicklers refuse classes
         if file in ("components/data/formats/hdf5.py", "registry/io/external_weights.py"):
             continue
@@ -189,7 +199,7 @@ def test_one_file_knows_the_runner_of_mmengine():
 
 
 def test_datasets_do_not_import_torch():
-    for file, tree in FILES.items():
+    for file, tree in trees():
         if file.startswith("components/datasets/"):
             tops = {module.split(".")[0] for module in imports(tree)}
             assert not tops & {"torch", "torchvision"}, file

@@ -50,7 +50,7 @@ ANSWERS = {
     "deep": http(b"[" * 100_000),
     "no HTTP": b"220 mail.example ESMTP ready\r\n",
     "not gzip": http(b"not gzip", Content_Encoding="gzip"),
-    "gzip of 100 MB": http(gzip.compress(bytes(100 << 20)), Content_Encoding="gzip"),
+    "gzip of 100 MB": http(gzip.compress(bytes(100 << 20), 1), Content_Encoding="gzip"),
     "numeric sha": info(sha=7),
     "no sha": info(sha=None),
     "list as sha": info(sha=[NEVER]),
