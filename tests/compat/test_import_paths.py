@@ -63,6 +63,12 @@ def test_every_row_of_the_tables_resolves(module):
     assert not hasattr(old, "no_such_name")
 
 
+def test_an_old_module_is_an_attribute_of_its_old_package(monkeypatch):
+    package = import_module("components.io")
+    monkeypatch.delitem(vars(package), "video", raising=False)  # as if it had not been imported
+    assert package.video.__doc__ == import_module("components.data.media.video").__doc__
+
+
 def test_both_paths_give_the_same_class():
     from registry.job import Job as OldJob
     from registry.trainee import Trainee

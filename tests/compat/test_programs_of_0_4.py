@@ -48,6 +48,7 @@ def assert_same_weights(first, second):
     assert_same(*({key: state[key] for key in ("model", "ema")} for state in states), "weights")
 
 
+@pytest.mark.slow
 def test_what_is_left_over_from_mmpose_is_kept_and_has_no_effect(tmp_path):
     train(load_config(write_config(tmp_path, text=TINY)), tmp_path / "plain")
     text = TINY + "".join(f"{key} = {value!r}\n" for key, value in LEFT_OVER.items())

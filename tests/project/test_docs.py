@@ -24,6 +24,7 @@ import cv2
 import numpy as np
 import pytest
 import torch
+from mmengine.registry import Registry
 
 import registry
 import registry.config.loader
@@ -291,6 +292,15 @@ LONG_PAGES = {  # they train several models
 }
 
 
+def forget_parts_of_pages():
+    """Unregister what a page has registered, which other tests would find in the lists."""
+    for parts in (
+        each.module_dict for each in vars(registry).values() if isinstance(each, Registry)
+    ):
+        for name in [name for name in parts if "/acme/" in name]:
+            del parts[name]
+
+
 @pytest.mark.slow
 @posix_only
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")  # of the Hub's client, in its threads
@@ -300,7 +310,8 @@ LONG_PAGES = {  # they train several models
     sweep(WITH_BLOCKS, slow=set(map(page_id, WITH_BLOCKS)) - LONG_PAGES, name=page_id),
     ids=page_id,
 )
-def test_every_block_of_a_page_runs(page, workspace, hub):
+def test_every_block_of_a_page_runs(page, workspace, hub, request):
+    request.addfinalizer(forget_parts_of_pages)
     namespace: dict = {}
     for reason, language, block in BLOCK.findall(read_page(page)):
         if language == "bash":

@@ -27,6 +27,7 @@ def test_guessed_lines_follow_a_chain_and_leave_out_a_loose_point(gallery):
     assert gallery["guess_edges"](poses) == [(0, 2), (0, 3), (1, 3)]
 
 
+@pytest.mark.slow
 def test_a_model_of_an_unknown_dataset_is_shown_on_the_generator_with_its_keypoints(gallery):
     def choose(name):
         model = zoo.load(name)

@@ -119,6 +119,7 @@ def test_rows_import_only_from_earlier_rows(package):
                 assert row(parts) <= row(file.split("/")), f"{file} imports {module}"
 
 
+@pytest.mark.slow
 def test_loading_a_model_does_not_depend_on_publishing():
     for file, tree in trees():
         if file.startswith("zoo/models/") and "/publishing/" not in file:

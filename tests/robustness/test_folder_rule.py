@@ -143,7 +143,7 @@ WRITERS = {
     "export": Writer("export in/run --format torch_export --out out/a.pt2", varies="pt2"),
     "new-plugin": Writer("new-plugin acme --out out/a", changed="ignores"),
 }
-QUICK = ("predict", "leaderboard")
+QUICK = ("leaderboard",)
 ROWS = sweep(WRITERS, quick=QUICK, slow=WRITERS.keys() - {"fit", "export"})
 # `annotate` saves from a browser and is tested below. `push` writes to the Hub, `doctor --fix`
 # only removes leftovers, and `benchmark --json FILE` is written as that of `evaluate` is.

@@ -23,6 +23,7 @@ def at(image, xy):
     return image[y, x]
 
 
+@pytest.mark.slow
 def test_visible_points_lie_on_their_animal(crops):
     for frame in crops:
         for animal, (xy, visible) in enumerate(zip(frame.xy, frame.visible)):

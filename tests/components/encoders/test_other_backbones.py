@@ -18,6 +18,7 @@ IMAGES = torch.rand(2, 3, 64, 96, generator=torch.Generator().manual_seed(0))
 BLOCKS = {"hidden_size": 16, "num_hidden_layers": 3, "num_attention_heads": 2, "patch_size": 16}
 
 
+@pytest.mark.slow
 def test_torchvision_resnet_from_a_file(tmp_path):
     model = torchvision.models.resnet18().eval()
     torch.save(model.state_dict(), tmp_path / "resnet.pth")
@@ -64,6 +65,7 @@ def test_transformers_classifiers_without_their_head(model_type, arguments, call
     assert encoder(IMAGES).maps.shape == (2, 5, 32, 48)
 
 
+@pytest.mark.slow
 def test_a_model_with_code_of_its_own_is_refused(tmp_path):
     config = {"model_type": "mine", "auto_map": {"AutoModel": "code.Mine"}}
     (tmp_path / "config.json").write_text(json.dumps(config))
@@ -87,6 +89,7 @@ def stored(state):
     return {"model": {f"pipeline.{key}": value for key, value in state.items()}}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("model_type", "arguments"),
     [("vit", BLOCKS), ("dinov2", BLOCKS), ("dinov2", {**BLOCKS, "use_swiglu_ffn": True})],

@@ -154,6 +154,7 @@ def test_its_landmarks_are_those_of_the_drawing_and_can_be_moved(model):
     assert abs(rows[1] - rows[0] - 5) <= 1
 
 
+@pytest.mark.slow
 def test_a_config_without_training_becomes_a_run_unless_a_part_needs_it(tmp_path, capsys):
     encoder = {"type": "encoders/pretrained", **BACKBONE}
     config, run = tmp_path / "mine.py", tmp_path / "run"

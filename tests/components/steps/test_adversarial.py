@@ -189,6 +189,7 @@ def test_a_replayed_fake_keeps_its_condition():
     assert len(set(seen)) == len(seen)  # each once at most
 
 
+@pytest.mark.slow
 def test_the_image_critic_of_prior_poses_has_a_pool():
     stem = dict(type="encoders/stem", takes="pose_image", out_channels=4, width=2)
     node = dict(

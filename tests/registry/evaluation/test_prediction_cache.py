@@ -51,6 +51,7 @@ def test_what_was_found_before_is_not_sought_again(seen, tmp_path):
     assert sum(seen) == 2 * 8
 
 
+@pytest.mark.slow
 def test_changed_code_and_damaged_files_are_noticed(monkeypatch, tmp_path):
     scores(tmp_path)
     predict = Reconstruction.predict

@@ -189,6 +189,7 @@ def test_a_refused_training_changes_nothing(tmp_path, tiny_run, name):
     assert content(work) == before
 
 
+@pytest.mark.slow
 def test_processes_that_cannot_share_a_batch_change_nothing(tmp_path, tiny_run, monkeypatch):
     work = shutil.copytree(tiny_run, tmp_path / "work")
     before = content(work)

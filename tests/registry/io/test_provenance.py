@@ -201,6 +201,7 @@ os.kill(os.getpid(), 9)
 """
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="it forks")
 def test_a_worker_ends_with_its_killed_parent():
     # The output is complete only once the worker has ended too.

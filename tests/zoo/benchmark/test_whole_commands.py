@@ -128,6 +128,7 @@ def test_animation_is_timed_without_its_first_frame(monkeypatch, capsys):
     assert "animate 25 25 14.0 s" in " ".join(capsys.readouterr().out.split())
 
 
+@pytest.mark.slow
 def test_an_unknown_model_is_replaced_only_on_request(tmp_path):
     with pytest.raises(ZooError):
         probes.few_label_model("no-such-entry")

@@ -154,6 +154,7 @@ def test_options_may_be_given_one_by_one(tmp_path, monkeypatch, capsys):
         Frames(root="set", image_size=16, labelled_only=True, pair="same", half="first")
 
 
+@pytest.mark.slow
 def test_labelled_frames_beside_a_recording_without_labels(tmp_path, monkeypatch):
     """The recording is what `name` also learns from."""
     monkeypatch.chdir(tmp_path)
@@ -169,6 +170,7 @@ def test_labelled_frames_beside_a_recording_without_labels(tmp_path, monkeypatch
     assert data.labelled.tolist() == [4]
 
 
+@pytest.mark.slow
 def test_images_of_several_sizes_are_no_recording(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     Path("album").mkdir()

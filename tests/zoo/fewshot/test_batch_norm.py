@@ -29,6 +29,7 @@ def test_statistics_of_other_images_are_replaced(case):
     assert not any(module.training for module in model.modules())
 
 
+@pytest.mark.slow
 def test_statistics_stay_if_new_ones_gain_little(case):
     model, images, labels = case
     before = {key: value.clone() for key, value in model.state_dict().items()}

@@ -160,6 +160,7 @@ def test_ridge_is_chosen_for_points_that_lie_between_discovered_landmarks(data, 
         torch.testing.assert_close(named.predict(images).landmarks.xy, true, atol=0.01, rtol=0)
 
 
+@pytest.mark.slow
 def test_ridge_does_not_see_the_labels_that_it_is_tested_on(data):
     labels = annotated(data, 9).file
     ridge = LinearProbe("factorized-puppets", {"root": str(data), "annotations": str(labels)})

@@ -152,6 +152,7 @@ def test_pushing_again_changes_nothing_and_sets_the_missing_tag(hub, client, tmp
     assert len(hub.requests("POST .*/tag/")) == 2
 
 
+@pytest.mark.slow
 def test_push_is_refused_where_it_would_surprise(hub, client, tmp_path):
     old, new = (make_package(tmp_path / f"{v}", value=float(v)) for v in (1, 2))
     stray = {"notes.ipynb": b"{}", "assets/old.png": b"1"}

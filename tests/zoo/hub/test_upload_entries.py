@@ -144,6 +144,7 @@ def test_weights_that_appear_while_the_repository_is_created_stay(hub, client, t
     assert hub.requests("POST .*/commit/") == []
 
 
+@pytest.mark.slow
 def test_unlicensed_weights_are_skipped_and_damaged_ones_refused(hub, client, folders):
     install(folders, FIRST, license="unknown")
     code, rows = push_all(client, "--dry-run")

@@ -33,6 +33,7 @@ def save_photos(folder, count):
         cv2.imwrite(str(folder / f"{t}.png"), draw(np.add(POSE, 10 * t))[..., ::-1])
 
 
+@pytest.mark.slow
 def test_swaps_survive_a_new_prediction_or_are_kept_beside_it(predict, tmp_path, capsys):
     write_video("clip.mp4", [draw(poses) for poses in truth()[:5]], 25)
     table = "out/clip_landmarks.csv"

@@ -82,6 +82,7 @@ def test_two_crops_of_one_animal_count_once():
     np.testing.assert_allclose(found.xy, [[(114, 70), (86, 70)]], atol=1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "kept_bytes", [1500, *(pytest.param(n, marks=pytest.mark.slow) for n in (10, 32 + 100, -1))]
 )
@@ -129,6 +130,7 @@ class OnlyUpper:
         return Identities(np.where(instances.xy[:, 0, 1] < 70, 0, -1))
 
 
+@pytest.mark.slow
 def test_a_tracker_with_one_method_is_used_or_refused(clip):
     model = make_model()
     model.tracker = LowerFirst()

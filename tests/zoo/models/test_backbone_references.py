@@ -117,6 +117,7 @@ def altered(package: Path, folder: Path, **changes) -> Path:
     return write_config(folder / "altered", described)
 
 
+@pytest.mark.slow
 def test_a_frozen_backbone_is_referred_to(hub, model, package):
     data = hub.content(REPO)["model.safetensors"]
     backbone = dict(model.encoder.backbone.model.named_parameters())

@@ -306,6 +306,7 @@ def test_a_missing_runtime_is_named_before_anything_is_done(tmp_path, monkeypatc
     assert str(raised.value) == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "some"),
     [

@@ -50,6 +50,7 @@ def test_the_crop_follows_one_thing():
     assert steps.max() < 8  # it moves at most 5.3 pixels per frame in x
 
 
+@pytest.mark.slow
 def test_the_crop_has_room_for_what_is_too_thin_to_be_seen_in_a_large_image():
     scene, frames, tips = floor(4 * WIDTH, 4 * HEIGHT), [], []
     for t in range(60):
@@ -198,6 +199,7 @@ def test_notes_say_what_is_wrong():
     ]
 
 
+@pytest.mark.slow
 def test_a_moving_camera_is_noticed_and_the_thing_found_beside_its_motion():
     wide = floor(WIDTH + 200, HEIGHT)
     frames = []
@@ -284,6 +286,7 @@ def test_a_recording_is_cropped_as_the_training_images_were(tmp_path, monkeypatc
         predict("wide", "grey.mp4")
 
 
+@pytest.mark.slow
 def test_a_phone_clip_becomes_an_overlay_in_its_own_pixels_with_two_commands(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     scene = floor()

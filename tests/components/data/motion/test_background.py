@@ -63,6 +63,7 @@ def test_the_camera_path_is_known_beside_what_moves():
     np.testing.assert_allclose(camera_path(frames), -shifts, atol=0.15)
 
 
+@pytest.mark.slow
 def test_the_scene_of_a_recording_is_kept_and_cut_as_the_frames_are(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     scene = floor()

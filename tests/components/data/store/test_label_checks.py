@@ -168,6 +168,7 @@ def test_duplicates(sets, tmp_path):
     assert "as 'train/0/000006_6', 'train/0/000010_8'." in copied.message
 
 
+@pytest.mark.slow
 def test_the_three_commands_agree(sets, tmp_path, capsys):
     file, out = write_table(tmp_path / "a.csv", POINTS[..., ::-1]), str(tmp_path / "set")
     options = ["--set", f"annotations={file}", "autocrop=false", "--workers", "0", "--size", "64"]
