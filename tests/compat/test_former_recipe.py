@@ -52,6 +52,7 @@ def test_a_current_run_keeps_its_config():
     assert with_stored_recipe(cfg, load_config(NAME, {"train.lr": 1e-4})) is cfg
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "options"),
     [

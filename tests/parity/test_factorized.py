@@ -137,6 +137,7 @@ def test_gaussians_from_elsewhere(forward):
     golden.check("external_gaussians/composite", 2 * found[-1:] - 1)  # the file has the last
 
 
+@pytest.mark.slow
 def test_losses(forward):
     golden, pipeline, batch = forward
     with torch.no_grad():

@@ -40,6 +40,7 @@ def test_a_model_of_an_unknown_dataset_is_shown_on_the_generator_with_its_keypoi
         choose("named-worm")
 
 
+@pytest.mark.slow
 def test_no_frame_of_a_recording_is_drawn(gallery, tmp_path):
     puppets = Puppets(split="test")
     write_video(tmp_path / "clip.mp4", map(puppets.image, range(24)), 25)
@@ -50,6 +51,7 @@ def test_no_frame_of_a_recording_is_drawn(gallery, tmp_path):
     assert (is_ground[0] != is_ground[-1]).any()
 
 
+@pytest.mark.slow
 def test_a_card_has_the_skeleton_on_a_blank_ground(gallery):
     previews = runpy.run_path(str(ROOT / "tools/zoo/previews.py"))
     image = previews["draw_preview"](zoo.load("keypointgan-puppets"), Puppets(split="test"))

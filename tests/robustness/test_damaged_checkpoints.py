@@ -138,6 +138,7 @@ def test_a_run_of_an_earlier_version_is_accepted_after_the_sums_of_its_zip_file(
         refused(small)
 
 
+@pytest.mark.slow
 def test_a_record_that_inflates_is_refused_before_it_does(small, tmp_path):
     """64 MB of zeros in a file of less than 1 MB."""
     for name, sealed in (("plain", False), ("sealed", True)):

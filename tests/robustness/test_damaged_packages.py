@@ -192,6 +192,7 @@ def test_a_changed_config_is_refused_though_every_sum_fits(folder):
     assert "config.json does not belong to these weights" in refuses(folder, IntegrityError)
 
 
+@pytest.mark.slow
 def test_deep_verification_finds_the_fingerprint_of_another_model(folder, tmp_path):
     other = loadable_package(tmp_path / "other", "tiny-a", seed=9)
     shutil.copyfile(other / "golden.safetensors", folder / "golden.safetensors")

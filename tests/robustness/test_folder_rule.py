@@ -361,6 +361,7 @@ def test_an_input_is_never_replaced(words, run):
     assert "is an input" in said
 
 
+@pytest.mark.slow
 def test_annotate_and_predict_take_turns(run):
     assert run(WRITERS["predict, several animals"].words)[0] == OK
     results, before = ResultFiles("out/clip_landmarks.csv"), read_out()

@@ -150,6 +150,7 @@ with atomic.atomic_write(sys.argv[1]) as temporary:
 """
 
 
+@pytest.mark.slow
 def test_files_of_a_writer_become_leftovers_when_it_is_killed(tmp_path, windows):
     # the launcher of a virtual environment on Windows would be killed instead of the writer
     python = sys._base_executable if os.name == "nt" else sys.executable

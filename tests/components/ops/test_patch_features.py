@@ -1,11 +1,13 @@
 """Statistics of patch features against scikit-learn and planted structure."""
 
 import numpy as np
+import pytest
 import torch
 
 from components.ops.stats.patch_features import foreground_classifier, principal_components
 
 
+@pytest.mark.slow
 def test_principal_components_are_those_of_scikit_learn_half_whitened():
     from sklearn.decomposition import PCA
 

@@ -185,6 +185,7 @@ def test_factorized_forward_gives_landmarks_layers_and_their_blend():
     assert added.layers.mask is None
 
 
+@pytest.mark.slow
 def test_factorized_background_is_the_sources_and_the_mask_the_drivings():
     pipeline = factorized()
     source, driving = images(2), images(4)[2:]

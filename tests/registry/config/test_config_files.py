@@ -154,6 +154,7 @@ MISTAKES = [
 ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("options", "fragment"), MISTAKES)
 def test_a_mistake_is_one_line_before_training_and_leaves_no_folder(
     options, fragment, tmp_path, monkeypatch
@@ -246,6 +247,7 @@ def test_a_module_that_is_imported_already_works(run_folder):
     assert load_config(folder / "config.json")["plugins"] == ["came_along"]
 
 
+@pytest.mark.slow
 def test_the_config_without_mistakes_starts(tmp_path):
     """The mistakes above are the only reason for a refusal."""
     assert Job(load_config(write_config(tmp_path)), tmp_path / "run").scored

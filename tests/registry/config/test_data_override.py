@@ -85,6 +85,7 @@ def test_the_data_of_another_method():
     assert (cfg["model"], cfg["train"]) == (first["model"], first["train"])
 
 
+@pytest.mark.slow
 def test_a_prior_stays_unless_the_file_has_one(mine):
     plain = load_config("keypointgan_puppets")
     cfg = load_config("keypointgan_puppets", data=mine)

@@ -153,6 +153,7 @@ def test_a_second_base_gives_its_optimizer_and_schedule(bases, tmp_path):
     assert (train.lr, train.lr_factors, train.ema, train.log_every) == (0.5, (), 0.75, 7)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("key", "value", "replaced"),
     [

@@ -139,6 +139,7 @@ def test_a_saved_config_knows_its_origins(chain, tmp_path):
     assert load_config(saved, options) == load_config(chain, options)
 
 
+@pytest.mark.slow
 def test_training_from_python_trains_the_origins_with_the_same_skeleton(chain, tmp_path, capsys):
     options = {"model.rasterizer.squared": True, "train.lr": 0.0}
     train(load_config(chain, options), tmp_path / "runs/third")
@@ -176,6 +177,7 @@ def test_an_option_adds_a_part_to_start_from(tmp_path):
     assert cfg["train"]["init"] == {"bottleneck.encoder": "a.pth", "rasterizer": "b.pth"}
 
 
+@pytest.mark.slow
 def test_a_run_starts_from_a_checkpoint_at_any_path(tmp_path):
     file = write_config(tmp_path, "regressor.py", REGRESSOR)
     first = train(load_config(file), tmp_path / "else: where/first").evaluated()

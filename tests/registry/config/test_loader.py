@@ -206,6 +206,7 @@ def test_the_fixed_sections_are_checked(train, error):
     assert str(caught.value) == error
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("key", "value", "text"),
     [

@@ -80,6 +80,7 @@ def test_without_fit_the_metrics_that_need_it_are_left_out(here):
     assert format_results(rows).splitlines()[-1] == NO_FIT
 
 
+@pytest.mark.slow
 def test_with_labels_all_is_scored(here):
     for name in ("labelled", "test"):
         clip(here / f"data/video/{name}/b")
@@ -132,6 +133,7 @@ def test_only_labels_are_optional(here):
         load_config("mine.py", {"data.optional": ["train"]})
 
 
+@pytest.mark.slow
 def test_training_without_labels_draws_the_frames_of_training(here):
     run = train(load_config("mine.py", {"train.panels_every": 1}), here / "run")
     assert run.score() == []

@@ -78,6 +78,7 @@ def notes(here, selection="last", **options):
     return row.get("warnings", [])
 
 
+@pytest.mark.slow
 def test_recordings_that_share_nothing_are_not_suspected(here):
     assert notes(here, selection="best") == []
 
@@ -120,6 +121,7 @@ def test_one_video_cut_in_two(here):
     assert int(text.split()[2]) > 10  # where it moves fastest, neighbours differ
 
 
+@pytest.mark.slow
 def test_a_regressor_fitted_on_the_test(here):
     write("fit", video(4), points(4))
     assert notes(here)[0] == (

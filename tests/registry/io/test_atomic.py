@@ -180,6 +180,7 @@ with replacing(sys.argv[1]) as outer:
 """
 
 
+@pytest.mark.slow
 @posix_only
 @pytest.mark.parametrize("more", [[], ["nested"]])
 def test_a_dead_writers_file_is_a_leftover_and_a_living_ones_is_not(tmp_path, more):

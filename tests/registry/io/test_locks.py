@@ -79,6 +79,7 @@ def test_one_holds_it_and_the_error_says_who(tmp_path, has_locks):
     assert [path.name for path in file.parent.iterdir()] == ["kept"]
 
 
+@pytest.mark.slow
 @posix_only
 def test_those_who_wait_come_one_after_the_other(tmp_path, has_locks):
     """The file is removed at every release, under the eyes of those who wait for it."""
@@ -263,6 +264,7 @@ def test_a_disk_that_fills_up_keeps_the_last_checkpoint(tmp_path, tiny_run):
     assert [record["iteration"] for record in records] == [1, 2, 3, 4]
 
 
+@pytest.mark.slow
 def test_mmengine_writes_nothing_in_the_run(tmp_path, monkeypatch):
     observed = []
 
@@ -277,6 +279,7 @@ def test_mmengine_writes_nothing_in_the_run(tmp_path, monkeypatch):
     assert observed == [".claim"]
 
 
+@pytest.mark.slow
 @posix_only
 def test_a_refusal_reaches_every_process_of_a_distributed_run(tmp_path):
     def rank(number):

@@ -127,6 +127,7 @@ def test_a_mistake_does_not_wait_until_an_origin_is_trained(tmp_path):
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.slow
 def test_random_numbers_of_training_are_those_without_a_trial():
     cfg = config("monkeynet")
     torch.manual_seed(5)

@@ -92,6 +92,7 @@ def test_each_network_names_the_option_for_its_file(section, node, key, unreacha
     assert "'mine.pth'" in refusal(load_config(cfg, {option: "mine.pth"}), tmp_path)
 
 
+@pytest.mark.slow
 def test_only_a_new_run_needs_the_weights_of_its_backbone(unreachable, tmp_path):
     cfg = load_config("factorized_puppets_timm", {"model.encoder.encoder.weights": "timm"})
     assert refusal(cfg, tmp_path).endswith("--cfg-options model.encoder.encoder.weights=FILE")
@@ -113,6 +114,7 @@ def test_validation_data_are_checked_before_the_origin_is_trained(tmp_path):
     assert message.startswith("data.val: datasets/simple_h36m: ")
 
 
+@pytest.mark.slow
 def test_random_states_are_preserved_and_nothing_is_written(tmp_path):
     backbone = {"type": "encoders/timm_features", "name": "resnet10t", "num_landmarks": 3}
     file = tmp_path / "resnet.pth"

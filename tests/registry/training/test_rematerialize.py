@@ -181,6 +181,7 @@ def test_a_pipeline_may_use_torch_func_by_default():
         module(target=white)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("checkpointing", [False, True])
 def test_only_checkpointing_turns_recomputation_on(checkpointing, tmp_path):
     cfg = load_config(

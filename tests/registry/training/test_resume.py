@@ -98,6 +98,7 @@ def test_results_do_not_depend_on_workers(tmp_path, uninterrupted):
     compare(checkpoint.load(tmp_path / "work/last.pth"), uninterrupted)
 
 
+@pytest.mark.slow
 def test_augmentation_differs_between_passes(tmp_path):
     """mmengine repeats its random numbers in every epoch; here no sample sees one twice."""
     from registry.config.sections import parse_section

@@ -158,6 +158,7 @@ def test_without_the_backbone_one_line_says_why(data, tmp_path, monkeypatch, cap
     assert capsys.readouterr().err == answer["note"] + "\n"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("light", [1, 0.08])
 def test_a_fade_in_is_not_proposed_however_dark_the_recording(light, tmp_path):
     gains = [0, 0, 0.1, 0.2, 0.3, *[1] * 15]

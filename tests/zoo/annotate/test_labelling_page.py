@@ -94,6 +94,7 @@ def test_labels_are_imported_by_name_and_points_that_were_placed_stay(data, tmp_
     assert read_labels(session.file).files == read.files
 
 
+@pytest.mark.slow
 def test_points_that_are_added_to_a_labelled_set_are_learned(prepared, tmp_path):
     file, data = tmp_path / "labels.csv", tmp_path / "set"
     rows = [f"clip/{t:06d},{','.join(map(str, np.ravel(truth(t))))}" for t in range(0, 50, 10)]
@@ -281,6 +282,7 @@ def test_the_page_says_what_to_do_if_annotate_has_ended(data):
         page.wait_for_selector("#status:has-text('is not saved: annotate does not answer')")
 
 
+@pytest.mark.slow
 def test_names_do_not_become_spreadsheet_formulas(prepared, tmp_path):
     clip, data = shutil.copy(prepared.with_name("clip.mp4"), tmp_path / "=1+1.mp4"), tmp_path / "d"
     args = ["prepare", "video", str(clip), "--out", str(data), "--size", "32"]

@@ -62,6 +62,7 @@ def test_the_report_of_a_healthy_machine(hub, tmp_path, monkeypatch, capsys):
     assert not [secret for secret in (ALICE, "carol", str(tmp_path)) if secret in text]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("without_models")
 def test_a_machine_without_a_network_is_not_broken(hub, tmp_path, monkeypatch, capsys):
     with unreachable() as url:

@@ -196,6 +196,7 @@ def test_info_of_a_package(ask, answer, demo):
     assert found["path"] == str(demo)
 
 
+@pytest.mark.slow
 def test_info_counts_what_is_there(answer, model):
     """Parameters and operations, as they are measured on the loaded model."""
     found = answer("info", f"dir:{model}")
@@ -371,6 +372,7 @@ def test_export(ask, model, tmp_path):
     torch.testing.assert_close(found[0] if isinstance(found, tuple) else found, expected)
 
 
+@pytest.mark.slow
 def test_predict_takes_every_kind_of_model(ask, answer, model, tmp_path):
     """A package, by reference and by its bare folder."""
     image = picture(tmp_path / "a.png")
@@ -413,6 +415,7 @@ def test_predict_takes_every_kind_of_model(ask, answer, model, tmp_path):
     assert err == f"error: --out '{image}' is a file. Give a folder for the results.\n"
 
 
+@pytest.mark.slow
 def test_limbs_are_written_as_the_skeleton_of_coco_keypoints(answer, tmp_path):
     cv2.imwrite(str(tmp_path / "a.png"), np.full((40, 60, 3), 90, np.uint8))
     words = ("keypointgan-puppets", tmp_path / "a.png", "--out", tmp_path / "out")

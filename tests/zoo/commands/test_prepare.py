@@ -125,6 +125,7 @@ def test_wrong_words(args, message, tmp_path, monkeypatch, capsys):
     assert not (tmp_path / "data").exists()
 
 
+@pytest.mark.slow
 def test_clips_of_one_name_are_not_confused(tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     from tests.support.tiny.recordings import animal, floor, walk

@@ -31,6 +31,7 @@ def code_at(line):
     return (ROOT / file).read_text().splitlines()[int(number) - 1].strip()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("place", "file", "definition"),
     [

@@ -91,6 +91,7 @@ def test_a_package_says_where_it_comes_from(golden, tmp_path):
     assert not (out / "LICENSE").exists()
 
 
+@pytest.mark.slow
 def test_every_file_that_was_read_is_named(tmp_path):
     file = write_imm(Golden("imm_tensorflow"), tmp_path)
     config = write_config(tmp_path, of_imm.MODEL, 32)
@@ -113,6 +114,7 @@ def test_the_oldest_format_without_batch_counts(official, tmp_path):
     assert torch.equal(found["decoder.first.weight"], old["generator"]["first.conv.weight"])
 
 
+@pytest.mark.slow
 def test_critics_are_read_and_not_needed(official, tmp_path):
     torch.save(official, tmp_path / "cpk")
     assert load("fomm", tmp_path / "cpk")["image_critic.last.weight"].shape == (1, 32, 1, 1)
@@ -123,6 +125,7 @@ def test_critics_are_read_and_not_needed(official, tmp_path):
     assert (out / "manifest.json").is_file()
 
 
+@pytest.mark.slow
 def test_the_model_must_be_named(golden, tmp_path):
     """Of several it is not guessed; the entries of that source are offered."""
     file, out = write_fomm(golden, tmp_path), tmp_path / "out"
@@ -229,6 +232,7 @@ def test_the_factorized_state_dict_is_known_by_its_content(tmp_path):
         factorized.convert({"discriminator": {}})
 
 
+@pytest.mark.slow
 def test_weights_of_a_part_that_the_config_does_not_have(tmp_path):
     """A masked model is no baseline, and a baseline no masked model."""
     golden = Golden("factorized_forward")

@@ -56,6 +56,7 @@ def test_more_labels_get_more_steps_and_views_unless_a_length_is_given():
     assert maker(805, **{"train.iterations": 80}).default_stages()[1].iterations == 32
 
 
+@pytest.mark.slow
 def test_a_gpu_gets_more_steps_and_tunes_the_backbone_if_no_fold_shares_it(monkeypatch):
     on_cpu = maker(805).default_stages()
     monkeypatch.setattr("zoo.fewshot.schedule.select_device", lambda: torch.device("cuda"))

@@ -170,6 +170,7 @@ def test_ridge_does_not_see_the_labels_that_it_is_tested_on(data):
     assert (ridge.cross_predict(part) != before).any(axis=(1, 2)).tolist() == (part > 0).tolist()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("parts", [2, 4])
 def test_parts_of_the_labelled_frames_are_stretches_of_time(data, parts):
     annotated(data)

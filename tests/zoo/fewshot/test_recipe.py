@@ -25,6 +25,7 @@ def copy_of(name, folder, old="", new="", as_name=None):
     return file
 
 
+@pytest.mark.slow
 def test_the_shipped_recipe_leaves_all_choices_to_the_data():
     recipe = load_recipe(None, {}).derive({"rotation": 15, "crop_sides": [9, 10, 11]})
     assert recipe.chosen == recipe.required == frozenset()
@@ -65,6 +66,7 @@ def test_shipped_configs_train_the_parts_of_an_edited_recipe(tmp_path):
     assert recipe.chosen == recipe.required == {"feature_encoder"}
 
 
+@pytest.mark.slow
 def test_a_config_beside_the_recipe_is_used_and_must_agree_with_it(tmp_path):
     file = copy_of("named_ensemble", tmp_path, as_name="mine")
     copy_of("named_features", tmp_path, "lr=0.004", "lr=0.001")

@@ -327,6 +327,7 @@ def test_offline_takes_what_is_whole_and_says_what_is_missing(hub, client, trans
     assert weight(client(PULL, "hf:bob/offline", cache_dir=home / "hub")["path"]) == 0.0
 
 
+@pytest.mark.slow
 def test_only_the_description_is_fetched_where_that_is_enough(hub, client, tmp_path):
     published(hub, "bob/light")
     folder, commit = client("fetch", "bob/light", weights=False, cache_dir=tmp_path)

@@ -122,6 +122,7 @@ def test_threads_get_their_own_results_with_as_many_cores_as_torch(monkeypatch):
         torch.testing.assert_close(outputs, list(map(net, batches)), atol=1e-4, rtol=1e-4)
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:.*unlike those that the model was trained on")
 def test_the_whole_length_decides_and_a_resumed_run_has_the_same_points(
     model, clip, tmp_path, monkeypatch

@@ -79,6 +79,7 @@ def test_animals_keep_their_rows_and_absent_ones_are_empty(count):
     assert np.isnan(empty.confidence).all()
 
 
+@pytest.mark.slow
 def test_an_example_tells_the_size_of_the_animals():
     pose = np.array([(74, 40), (46, 40)])
     frame = draw([pose], (120, 80), zoom=4)

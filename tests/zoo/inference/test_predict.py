@@ -133,6 +133,7 @@ def test_an_interruption_costs_one_batch(model, clip, tmp_path, monkeypatch, pre
     } == {"clip_landmarks.csv", "clip_landmarks.mp4"}
 
 
+@pytest.mark.slow
 def test_threads_change_neither_order_nor_points(model, clip, tmp_path):
     [alone] = predict_to_files(model, [clip], tmp_path / "alone", batch_size=3, video=False)
     before = torch.get_num_threads()
@@ -145,6 +146,7 @@ def test_threads_change_neither_order_nor_points(model, clip, tmp_path):
     assert several.table.read_text() == alone.table.read_text()
 
 
+@pytest.mark.slow
 def test_points_are_drawn_on_their_own_frame(model, tmp_path, monkeypatch):
     """A white square moves by 4 pixels a frame, and so do the points that are said to be found."""
     frames = np.zeros((30, 96, 160, 3), np.uint8)
@@ -187,6 +189,7 @@ def test_each_recording_has_its_own_table(model, tmp_path):
     assert main(["prepare", "video", paths[0], paths[0], "--out", str(tmp_path / "three")]) == 2
 
 
+@pytest.mark.slow
 def test_points_of_another_model_are_not_taken(model, clip, tmp_path):
     (whole,) = predict_to_files(model, [clip], tmp_path / "out", video=False)
     table = whole.table.read_bytes()

@@ -79,6 +79,7 @@ def test_a_list_of_files_keeps_its_order_and_tells_equal_names_apart(tmp_path):
     np.testing.assert_allclose(np.concatenate([t.xy[:, 0] for t in each]), POSES[:3], atol=1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fps", [None, 25])
 def test_several_animals_are_tracked_through_a_stack(fps, tmp_path):
     frames = np.stack([draw(poses[np.isfinite(poses[:, 0, 0])]) for poses in truth()])

@@ -312,6 +312,7 @@ def read_summary():
         return [tuple(row.values())[:5] for row in csv.DictReader(file, delimiter="\t")]
 
 
+@pytest.mark.slow
 def test_a_folder_of_videos_stands_for_each_and_the_summary_names_the_worst_region(predict):
     Path("week").mkdir()
     for name, absent in ("day 10", 1), ("day 2", None):

@@ -37,6 +37,7 @@ def test_centres_are_in_pixels_of_a_frame_of_any_size(zoom):
     np.testing.assert_allclose(found[:, 2], zoom * SIDE)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [None, 2])
 def test_animals_keep_their_columns_and_absent_ones_are_empty(clip, count):
     tracks = zoo.predict(make_model(), clip, num_individuals=count)

@@ -109,6 +109,7 @@ def test_a_rotation_step_of_two_averages_an_unclear_frame_with_its_half_turn():
     assert not torch.allclose(model.predict(image).landmarks.xy, expected)
 
 
+@pytest.mark.slow
 def test_the_overlay_has_the_rate_of_the_timestamps(predict_to_files, monkeypatch):
     monkeypatch.setattr(VideoReader, "native_fps", 50.0)
     [overlay] = predict_to_files().drawn

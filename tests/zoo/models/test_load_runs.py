@@ -67,6 +67,7 @@ def test_every_form_gives_the_weights_that_count(run, pipelines, monkeypatch):
     assert torch.equal(landmarks(zoo.load(run / "best.pth")), best)
 
 
+@pytest.mark.slow
 def test_without_its_last_checkpoint_it_is_the_best(run, pipelines, tmp_path):
     for name in ("config.json", "best.pth"):
         (tmp_path / name).write_bytes((run / name).read_bytes())
@@ -167,6 +168,7 @@ def test_a_run_is_scored_by_its_own_config(run, cfg, pipelines, tmp_path):
     assert again == rows
 
 
+@pytest.mark.slow
 def test_a_run_is_scored_on_other_data(run, tmp_path):
     (tmp_path / "mine.py").write_text(
         "image_size = 32\n"

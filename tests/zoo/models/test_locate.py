@@ -229,6 +229,7 @@ def operations(model, image_size):
     return sum(actual)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["fomm-puppets", "factorized-puppets", "imm-puppets"])
 def test_stated_operations_are_those_of_the_layers(name):
     model = zoo.build(name)

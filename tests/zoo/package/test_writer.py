@@ -227,6 +227,7 @@ def test_what_is_deleted_is_never_taken_for_the_old_one(tmp_path, monkeypatch):
     assert version_of(dest) == 2
 
 
+@pytest.mark.slow
 @posix_only
 def test_a_full_disk_leaves_the_old_one(tmp_path):
     dest = tmp_path / "demo"

@@ -140,6 +140,7 @@ def test_a_cropped_folder_keeps_the_frames_without_an_animal(model, tmp_path):
     assert tracks.sizes.tolist() == [[160, 96]] * len(frames)
 
 
+@pytest.mark.slow
 def test_times_after_resuming(package, tmp_path, monkeypatch):
     video = encode(tmp_path / "clip.mp4", 20, *VARIABLE_RATE)
     predict_batch, calls = PoseEstimator.estimate, []
@@ -256,6 +257,7 @@ def test_a_skipped_file_is_named_again_when_the_crops_are_reused(tmp_path, capsy
         assert capsys.readouterr().err.count("b.seq") == 1
 
 
+@pytest.mark.slow
 def test_overlays_keep_the_pixel_shape_and_slow_down_high_rates(package, tmp_path):
     video = encode(tmp_path / "clip.mp4", 2000, "-vf", "setsar=4/3")
     (result,) = predict_to_files(package, [video], tmp_path / "out")

@@ -186,6 +186,7 @@ def test_frames_come_and_go_in_batches():
     assert max(alive) <= 9
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [1, 3, 7])
 def test_the_batch_size_changes_nothing(size):
     pipeline, source, frames = tiny(), make_images(1, seed=1)[0], make_images(7)
@@ -247,6 +248,7 @@ def colours(path):
     return np.stack([frame.astype(int) for frame in video.iter_frames(path)])
 
 
+@pytest.mark.slow
 def test_the_command_writes_videos_and_gifs(folder, command):
     code, text = command("run", "face.png", "talk.mp4", "--out", "new/out.mp4")
     assert code == 0, text
@@ -386,6 +388,7 @@ def test_the_command_refuses(folder, command, words, text):
     assert {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()} == before
 
 
+@pytest.mark.slow
 def test_a_model_of_the_other_family_moves_too(folder, command):
     cfg = load_config(write_config(folder, "other.py", RECONSTRUCTION))
     torch.manual_seed(0)

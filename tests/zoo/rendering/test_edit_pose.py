@@ -35,6 +35,7 @@ def read(path):
     return cv2.imread(str(path)).astype(int)
 
 
+@pytest.mark.slow
 def test_the_image_changes_where_a_landmark_moves(clip, tmp_path, capsys):
     image = str(clip / "00.png")
     for name, move in (("still", "0:0,0"), ("moved", "0:0,-12")):
@@ -47,6 +48,7 @@ def test_the_image_changes_where_a_landmark_moves(clip, tmp_path, capsys):
     assert changed[near].mean() > 4 * changed[~near].mean()
 
 
+@pytest.mark.slow
 def test_each_image_is_drawn_in_each_pose(clip, tmp_path):
     images = [str(clip / name) for name in ("03.png", "15.png")]
     assert main(["swap", MODEL, *images, "--out", str(tmp_path / "swap.png")]) == 0
@@ -58,6 +60,7 @@ def test_each_image_is_drawn_in_each_pose(clip, tmp_path):
     assert (errors[[0, 1], [0, 1]].argmin(axis=-1) == [0, 1]).all()  # in its own pose: itself
 
 
+@pytest.mark.slow
 def test_a_forecast_shows_what_was_seen_and_what_comes(clip, tmp_path, capsys):
     out = tmp_path / "next.gif"
     words = ["forecast", "forecast-puppets", str(clip), "--out", str(out), "--frames", "3"]

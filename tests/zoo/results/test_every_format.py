@@ -78,6 +78,7 @@ def test_random_poses_survive(kind, clip, tmp_path):
         assert loaded.calibrated == (kind in ("npz", "nwb"))
 
 
+@pytest.mark.slow
 @each_format
 def test_whatever_takes_labels_takes_the_format(kind, clip, tmp_path, capsys):
     tracks = random_tracks(np.random.default_rng(1), clip, 3)

@@ -82,6 +82,7 @@ def test_a_namesake_is_not_the_labelled_video(tmp_path):
         noses(film(tmp_path / "renamed.mp4"), file)
 
 
+@pytest.mark.slow
 def test_videos_that_differ_only_in_their_suffix(tmp_path):
     first = film(tmp_path / "m.mp4")
     second = shutil.copy(first, str(tmp_path / "m.mov"))

@@ -33,6 +33,7 @@ def pattern(path, options=H264, seconds=0.2):
     return path
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pixel_format", ["yuv420p", "yuvj420p", "yuv444p", "yuv422p", "gray"])
 def test_pixels_are_those_that_opencv_reads(tmp_path, pixel_format):
     path = pattern(tmp_path / "a.mp4", f"{H264} -pix_fmt {pixel_format} -s 66x50")

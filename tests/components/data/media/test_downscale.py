@@ -60,6 +60,7 @@ def test_a_mirrored_video_is_seen_as_in_its_overlay(clip):
     check_frames(converted(clip, "mirrored.mp4", "-display_hflip", "-c copy"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["cut.mp4", "cut.mkv", "cut.avi"])
 def test_missing_frames_are_noticed(clip, name):
     file = converted(clip, name, "", "-g 1 -movflags faststart")

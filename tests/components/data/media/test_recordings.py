@@ -51,6 +51,7 @@ def red_channel(frames):
     return np.array(list(frames))[..., 0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "options", "fps", "ticks"),
     [

@@ -38,6 +38,7 @@ def off_centre(crop, path, start=0):
     return np.abs(middles - known).max(axis=1) / crop.boxes[:, 2]
 
 
+@pytest.mark.slow
 def test_the_crop_follows_one_thing():
     scene = floor()
     result = run_autocrop([animal(scene, *walk(t)) for t in range(120)])

@@ -99,6 +99,7 @@ def test_a_shadow_alone_is_no_subject():
     assert result.notes == ["only light and shadows change in it, so the whole image is used."]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "tip", [lambda t: (200, 60), lambda t: np.add(path(t), (0, 5))], ids=["apart", "touching"]
 )

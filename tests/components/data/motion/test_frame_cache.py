@@ -67,6 +67,7 @@ def test_a_clip_can_be_read_now_later_and_in_another_process(video):
     np.testing.assert_array_equal([first, *frames], expected)
 
 
+@pytest.mark.slow
 def test_gray_frames_give_the_crops_of_their_three_channels(monkeypatch):
     frames = film(LENGTH)
     frames[30:] //= 2  # the light changes

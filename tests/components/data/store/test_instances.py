@@ -100,6 +100,7 @@ def test_an_image_is_not_mistaken_for_its_namesake(root, monkeypatch):
     assert store.source_frame(0, 0) is None
 
 
+@pytest.mark.slow
 def test_a_video_gives_back_its_frames_and_takes_labels_by_frame_number(tmp_path):
     video = tmp_path / "cage.mp4"
     write_video(video, map(groups.frame, range(groups.NUM_FRAMES)), 25)
