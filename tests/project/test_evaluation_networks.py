@@ -25,7 +25,7 @@ def judges(monkeypatch):
     del ENCODERS.module_dict["encoders/judges/onnx"]
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_points_of_faces(tmp_path, monkeypatch):
     monkeypatch.setattr("numba.config.DISABLE_JIT", True)  # compiling takes half a minute
     from face_alignment.detection.sfd.net_s3fd import s3fd

@@ -175,6 +175,7 @@ def test_a_whole_run_keeps_to_the_limits_of_mps(gpus, data, tmp_path, name):  # 
     assert checkpoint.load(tmp_path / "last.pth")["iteration"] == 1
 
 
+@pytest.mark.exhaustive
 def test_a_run_moves_between_devices_and_its_card_names_them(gpus, tmp_path, short_summaries):
     config = write_config(tmp_path)
     options = ["--resume", "--cfg-options", "train.lr_factors=()", "train.lr=1e-5"]
@@ -250,6 +251,7 @@ def test_a_gpu_computes_the_features_that_a_cpu_caches(gpus, tmp_path):
 # Commands
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "line",
     [
@@ -299,6 +301,7 @@ def without_the_hub(patch, *args):
     command(patch, *args)
 
 
+@pytest.mark.exhaustive
 def test_doctor_finds_that_the_gpu_agrees_with_the_cpu(gpus, tmp_path):
     on_second_gpu(gpus, tmp_path, "doctor", function=without_the_hub)
 
@@ -358,6 +361,7 @@ def export_from_gpu(patch, file):
     assert next(model.parameters()).is_cuda
 
 
+@pytest.mark.exhaustive
 def test_a_model_on_a_gpu_is_exported_for_the_cpu(gpus, tmp_path):
     gpus.run(export_from_gpu, tmp_path / "model.pt2", **STRICT)
     assert all(x.is_cpu for x in torch.export.load(tmp_path / "model.pt2").state_dict.values())

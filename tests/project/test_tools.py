@@ -240,7 +240,7 @@ def test_resuming_a_finished_run_does_nothing(run):
     assert all(torch.equal(after[key], weights[key]) for key in weights)
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @posix_only
 def test_a_terminal_shows_one_bar_and_the_part_starts_from_its_origin(run):
     config, work, _ = run
@@ -304,7 +304,7 @@ class Broken(torch.nn.Module):
 """
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_a_loss_that_is_not_finite(tmp_path):
     (tmp_path / "my_broken_loss.py").write_text(PLUGIN)
     points = 'points=dict(type="losses/prior_points"),'

@@ -183,6 +183,7 @@ class Proofreading:
             assert any(np.array_equal(xy, self.corrected, equal_nan=True) for xy in kept)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("seed", range(2))
 def test_proofreading(seed, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)

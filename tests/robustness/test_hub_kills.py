@@ -80,6 +80,7 @@ def killed_at(hub, client, call: dict, request: int, worked: bool) -> None:
     hub.faults.clear()
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("worked", [False, True])
 def test_a_push_killed_at_every_request(hub, client, tmp_path, worked):
     """The head changes with the commit and with nothing else; pushing again ends with the new."""
@@ -142,6 +143,7 @@ def test_a_push_killed_at_random(hub, client, tmp_path):
     assert len(hub.requests("POST .*/commit/.* 200")) == v + 2  # with that of the fixture
 
 
+@pytest.mark.exhaustive
 def test_a_pull_killed_at_random(hub, client, tmp_path):
     """In one cache; offline is old or new, and the next pull is whole."""
     order, made, times, killed = random.Random(6), packages(tmp_path), [], 0

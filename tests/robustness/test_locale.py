@@ -52,6 +52,7 @@ def place(tmp_path_factory):
     return home
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("encoding", ["ascii", "latin-1"])
 def test_commands_of_packages_work_in_any_locale(encoding, place, tmp_path):
     folder = str(place / "package")

@@ -32,7 +32,7 @@ for words in ("train keypointgan_puppets", "predict factorized-puppets a.png --o
 """
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_python_and_the_commands_name_the_cure(tmp_path):
     (tmp_path / "cv2.py").write_text(f"raise ImportError({MESSAGE!r}, name='cv2')")
     env = {**os.environ, "PYTHONPATH": os.pathsep.join(map(str, (tmp_path, ROOT)))}

@@ -204,6 +204,7 @@ TRAIN = {
 }
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "place",
     [pytest.param(name, marks=posix_only) if name == "preempted" else name for name in TRAIN],

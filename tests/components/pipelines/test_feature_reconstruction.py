@@ -184,7 +184,7 @@ def test_feature_reconstruction_by_hand():
     assert loss(outputs, Batch()).item() == pytest.approx(2 * (1 + 9 / 4) / 1.25)
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_a_shape_model_names_the_landmarks_of_a_teacher(folders, tmp_path):
     poses = discovery.write_photographs(tmp_path / "others", range(200, 230))
     first = discovery.options(*folders)

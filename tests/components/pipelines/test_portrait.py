@@ -121,7 +121,7 @@ def test_it_says_when_it_cannot_follow(result):
     assert "its motion is limited" in far
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_the_command_takes_a_clip_at_its_own_size_and_asks_for_a_face(model, tmp_path, capsys):
     (clip := tmp_path / "clip").mkdir()
     for t, mouth in enumerate((0, 0.8)):  # at the model's size, this face would be squeezed

@@ -159,7 +159,7 @@ def test_a_package_keeps_it_and_older_ones_load(tiny_run, tmp_path):
     assert zoo.build(saved).ood_detector is None  # untrained
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "usual",
     [

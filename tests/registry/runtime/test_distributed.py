@@ -125,6 +125,7 @@ def test_two_ranks_and_then_one_equal_one_process(tmp_path):
     assert len([line for line in said if line.startswith("train.sync_batch_norm needs GPUs")]) == 1
 
 
+@pytest.mark.exhaustive
 def test_one_process_then_two_with_shares_then_one_equal_one(tmp_path):
     run = trainer(tmp_path, config_text().replace("ema=0.9,", ""))
     run("shared", 2, 4)
@@ -142,6 +143,7 @@ def test_one_process_then_two_with_shares_then_one_equal_one(tmp_path):
     assert_same_weights(tmp_path / "shared", tmp_path / "one")
 
 
+@pytest.mark.exhaustive
 def test_a_frozen_backbone_is_sharded_whatever_the_feature_cache_holds(tmp_path):
     options = discovery.options(discovery.write_photographs(tmp_path / "photos", range(8)))
     options |= {"train.iterations": 3, "train.batch_size": 2, "train.log_every": 1}

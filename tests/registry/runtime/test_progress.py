@@ -23,7 +23,7 @@ with bar(2, "training", "it", slow=True) as shown:
 """
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @posix_only
 @pytest.mark.parametrize("columns", [80, 0])  # 0: a terminal that does not know its width
 def test_a_bar_moves_between_steps_on_a_terminal(columns):

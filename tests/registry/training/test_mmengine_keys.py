@@ -313,7 +313,7 @@ visualizer = dict(vis_backends=[dict(type="MLflowVisBackend"), dict(type="WandbV
     assert {file.suffix for file in files} == {".png"}
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_two_processes_train_a_module_with_an_unused_layer(tmp_path):
     module = """
 import registry, torch

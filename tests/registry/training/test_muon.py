@@ -45,7 +45,7 @@ def test_five_quintic_steps_act_on_each_singular_value(shape, dtype, tolerance):
     torch.testing.assert_close(actual, u * values @ v, atol=tolerance, rtol=0)
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_a_run_resumes_to_the_last_bit_also_with_recomputation(tmp_path):
     def weights(name, **settings):
         options = {f"train.{k}": v for k, v in {"muon": 2.0, "lr_factors": (), **settings}.items()}

@@ -52,7 +52,7 @@ def wait_for_iteration(process, scalars: Path, iteration: int) -> None:
     raise AssertionError("the run never got there")
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @posix_only
 @pytest.mark.parametrize("workers", [0, 2])
 def test_resume_after_sigkill_is_exact(tmp_path, uninterrupted, workers):
@@ -91,7 +91,7 @@ def test_interrupt_writes_a_checkpoint_that_resumes_exactly(tmp_path, uninterrup
     compare(checkpoint.load(work / "last.pth"), uninterrupted)
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_results_do_not_depend_on_workers(tmp_path, uninterrupted):
     config = write_config(tmp_path)
     train(load_config(config, {"data.workers": 2}), tmp_path / "work")
@@ -136,7 +136,7 @@ def test_resume_from_weights_alone_is_refused(tmp_path, uninterrupted):
         train(load_config(write_config(tmp_path)), tmp_path, resume=tmp_path / "best.pth")
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_best_checkpoint_survives_a_resume(tmp_path):
     """A resumed run does not take a worse score for the best one."""
     val = {"type": "datasets/puppets", "split": "test", "image_size": 32, "clips": 1}

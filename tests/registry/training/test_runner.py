@@ -287,7 +287,7 @@ def test_a_default_that_is_written_down_is_no_difference(tmp_path):
     )
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_more_iterations_are_kept_in_the_config_and_said(tmp_path):
     config, work = write_config(tmp_path), tmp_path / "work"
     train(load_config(config, {"train.iterations": 4}), work)

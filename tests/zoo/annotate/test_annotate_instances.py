@@ -193,7 +193,7 @@ def test_a_frame_whose_recording_is_gone_is_shown_as_stored(tmp_path):
     assert cv2.absdiff(image, FrameStore(data, len(image)).image(0, 3)).mean() < 2
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_animals_are_added_corrected_and_deleted_in_a_browser(data):
     session = AnnotationSession(data, NAMES)
     session.proposed, expected = [(0, 2)], poses(2)

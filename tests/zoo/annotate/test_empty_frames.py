@@ -154,7 +154,7 @@ def test_a_damaged_file_is_named_and_kept(data, text):
     assert (data / "empty.json").read_text() == text
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_marking_in_a_browser(data):
     session, other = AnnotationSession(data, NAMES, 2), AnnotationSession(data, NAMES, 1)
     first, second = session.proposed

@@ -80,7 +80,7 @@ def test_a_request_from_another_site_is_refused(data):
         server.shutdown()
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_two_tabs_label_one_frame_in_a_browser(data):
     session = AnnotationSession(data, NAMES)
 

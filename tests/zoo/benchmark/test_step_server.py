@@ -40,7 +40,7 @@ def test_operations_grow_with_the_batch(tmp_path):
     assert large == 3 * small > 0
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_the_command_talks_in_lines(tmp_path):
     file = write_config(tmp_path, text=CONFIG)
     words = [sys.executable, "-m", "zoo", "benchmark", "serve", str(file), "--threads", "1"]

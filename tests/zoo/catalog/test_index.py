@@ -571,7 +571,7 @@ def edits(name, rng):
     yield rng.choice(kinds)(rng.choice(kinds)(name))
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_a_name_with_one_or_two_wrong_letters_is_suggested():
     rng = random.Random(0)
     tried, missed, not_first = 0, [], 0

@@ -455,7 +455,7 @@ def online(endpoint, home, *calls, **more):
     return [tuple(json.loads(line)) for line in done.stdout.splitlines()]
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_the_hub(demo, tmp_path):
     repo, home = "alice/demo", tmp_path / "home"
     home.mkdir()
@@ -718,7 +718,7 @@ def test_progress_is_for_terminals(capsys, monkeypatch):
     assert capsys.readouterr().err == "\r\x1b[K1 frame\r\x1b[Kdone\n"
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_the_tool_is_the_command(tmp_path):
     words = [sys.executable, ROOT / "tools/predict.py", "nothing-like-it", ROOT, "--out", tmp_path]
     done = subprocess.run(words, capture_output=True, text=True)

@@ -54,7 +54,7 @@ def test_what_is_read_is_what_the_class_takes(name):
             assert argument.kind == " | ".join(map(repr, get_args(hints[argument.name])))
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @for_each("what", [None, *ROLES, *NAMES])
 def test_it_fits_a_terminal_of_80_columns(what):
     lines = components.run(what).lines

@@ -120,7 +120,7 @@ def test_the_detector_finds_animals_in_frames_without_labels(pair, tmp_path):
         np.testing.assert_allclose((left + side / 2, top + side / 2), centre, atol=12)
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_the_detector_travels_with_the_model(pair, tmp_path, capsys):
     out, clip = tmp_path / "run", pair.root.with_name("clip.mp4")
     result = zoo.fit(pair.root, out, options={**TINY, "model.feature_encoder": None})
@@ -150,7 +150,7 @@ def test_the_detector_travels_with_the_model(pair, tmp_path, capsys):
         learn_detector(open_labelled(pair.root, other)[1], recipe(), out / "trials", None)
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("autocrop", [True, False])
 def test_crops_that_follow_one_animal_are_kept(autocrop, tmp_path, capsys):
     store = prepare(tmp_path, 1, f"autocrop={autocrop}")
@@ -233,7 +233,7 @@ def test_crops_of_bent_bodies_are_centred_on_the_trunk_unless_the_points_crowd_a
     np.testing.assert_array_equal(crops_on_trunks([headed]), crops_around([headed]))
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("is_marked", [False, True])
 def test_the_detector_sees_the_empty_arena(is_marked, tmp_path):
     store = prepare(tmp_path, 1, "autocrop=false")

@@ -61,7 +61,7 @@ def data(prepared, tmp_path):
     return shutil.copytree(prepared, tmp_path / "set")
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_a_named_model_comes_with_its_error(data, tmp_path, capsys, monkeypatch):
     # two processes, as without a GPU on two cores
     environments = [{"OMP_NUM_THREADS": "1"}] * 2
@@ -557,7 +557,7 @@ def test_the_head_gets_the_labels_in_the_pixels_of_its_images(fitted):
         np.testing.assert_allclose(item["keypoints"], expected, atol=1e-3)
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @for_each(
     ("option", "named"),
     [
@@ -615,7 +615,7 @@ def test_a_folder_has_one_writer(fitted):
         zoo.fit(fitted.folder.with_name("set"), fitted.folder, options=TINY)
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("model", ["", "small"])
 def test_the_result_is_a_run_that_train_continues_and_fit_then_leaves_alone(
     model, fitted, tmp_path

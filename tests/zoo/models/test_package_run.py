@@ -417,7 +417,7 @@ for words in json.loads(sys.argv[1]):
 """
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_the_command_plans_and_publishes(finished, tmp_path):
     out = tmp_path / "out"
     arguments = [str(ROOT / "tools/publish.py"), str(finished), "--license", "apache-2.0"]
@@ -468,7 +468,7 @@ def test_the_command_plans_and_publishes(finished, tmp_path):
     }
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_a_plan_needs_no_network(finished, tmp_path):
     out = tmp_path / "out"
     arguments = [str(ROOT / "tools/publish.py"), str(finished), "--license", "apache-2.0"]

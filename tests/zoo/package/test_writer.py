@@ -129,7 +129,7 @@ sys.stdout.write(str(count))
 """
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @posix_only
 def test_a_kill_at_every_single_step_leaves_old_or_new(tmp_path):
     dest, seen = tmp_path / "demo", []

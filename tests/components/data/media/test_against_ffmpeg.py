@@ -88,7 +88,7 @@ def check(path, is_complete=True):
         assert reader.fps == pytest.approx(FPS, rel=0.03)
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 @for_each(
     ("suffix", "degrees", "flip"),
     [

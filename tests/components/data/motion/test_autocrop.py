@@ -265,7 +265,7 @@ def test_points_of_a_recording_are_found_in_what_moves(name, tmp_path, monkeypat
     assert "'one.png' is one image." in capsys.readouterr().err
 
 
-@pytest.mark.slow
+@pytest.mark.exhaustive
 def test_a_recording_is_cropped_as_the_training_images_were(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     write_video("clip.mp4", (animal(floor(), *walk(t), size=6) for t in range(40)), 25)
