@@ -11,7 +11,7 @@ from torch import Tensor, nn
 
 from components.layers.condition import find_condition
 from components.steps.connections import connect_detector
-from components.steps.fit_encoder import fit_to_images, is_head
+from components.steps.fit_encoder import fit_to_images, fit_to_prior, is_head
 from components.steps.gan_single_backward import critic_scores, frozen_call
 from components.steps.rendering import RenderingMixin, as_renders
 from components.steps.select_limbs import select_limbs
@@ -109,6 +109,12 @@ class BasePipeline(nn.Module):
         # Built-in pipelines override this one: their subclasses may use the public name otherwise.
         return self.find_landmarks(images)
 
+    def _with_source_landmarks(self, outputs: Outputs, batch: Batch) -> Outputs:
+        """Add the source's landmarks for a loss that reads them, if ``forward`` has not."""
+        if outputs.source_landmarks is not None or batch.source is None:
+            return outputs
+        return replace(outputs, source_landmarks=self._landmarks(batch.source))
+
     @torch.no_grad()
     def predict(self, images: Tensor) -> Outputs:
         """Detect the landmarks of images.
@@ -168,6 +174,8 @@ class BasePipeline(nn.Module):
         Raises:
             ConfigError: its images show no object.
         """
+        if any(hasattr(part, "learn_prior_poses") for part in self.modules()):
+            fit_to_prior(self, cache)
         encoder = getattr(self, "encoder", None)
         if getattr(self, "fit_encoder", False) is True or is_head(encoder):
             fit_to_images(encoder, dataset, cache)

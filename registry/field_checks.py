@@ -30,11 +30,20 @@ def check_losses(pipeline: Any, losses: Mapping[str, Any], batch: Set[str]) -> N
     if not losses:
         raise ConfigError("losses: the section is empty. Add at least one loss.")
     filled = pipeline.fills | _unknown_fields(pipeline.fills, losses.values())
+    if "source" in batch and adds_source_landmarks(pipeline, losses):
+        filled = filled | {"source_landmarks"}
     if "poses" not in batch and (is_shipped(type(pipeline)) or hasattr(pipeline, "prior")):
         filled = filled - PRIOR_FIELDS
     if "both_ways" not in batch and is_shipped(type(pipeline)):
         filled = filled - {"scene_critic"}  # it would take two clips for one
     _check_reads("losses", losses, filled | _undeclared_fields(pipeline, filled), batch)
+
+
+def adds_source_landmarks(pipeline: Any, losses: Mapping[str, Any]) -> bool:
+    """Return whether a training step finds the source's landmarks, which only a loss needs."""
+    can_add = hasattr(pipeline, "_with_source_landmarks") and "landmarks" in pipeline.fills
+    reads = (getattr(loss, "reads", ()) for loss in losses.values())
+    return can_add and any("source_landmarks" in names for names in reads)
 
 
 def check_outputs(pipeline: Any, losses: Mapping[str, Any], outputs: Outputs) -> None:
@@ -44,6 +53,8 @@ def check_outputs(pipeline: Any, losses: Mapping[str, Any], outputs: Outputs) ->
         ConfigError: as there.
     """
     unknown = _unknown_fields(pipeline.fills, losses.values())
+    if adds_source_landmarks(pipeline, losses):
+        unknown.discard("source_landmarks")
     # a critic's features are the one name in ``reads`` that is no attribute
     lacking = {
         name

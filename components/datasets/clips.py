@@ -8,9 +8,9 @@ from typing import Any
 import numpy as np
 
 from components.data.landmark_sequences import random_window
+from components.data.wrapped_frames import read_extra
 from registry.protocols import ClipDataset
 from registry.roles import DATASETS
-from registry.typecheck import is_shipped
 
 
 @DATASETS.register_module("datasets/clips")
@@ -57,13 +57,8 @@ class Clips:
     def window_extra(self, index: int, start: int) -> dict[str, Any]:
         """Return a clip's ``label``, and the further entries of the item of its frame ``start``."""
         extra: dict[str, Any] = {"label": np.int64(self._labels[index])} if self._labels else {}
-        # Ours have none, and would load two images; the items of others need not be their frames.
         frame = self.clips[index][1][start]
-        if is_shipped(type(self.frame_dataset)) or self.clips[-1][1][-1] >= len(self.frame_dataset):
-            return extra
-        from registry.data.loader import sample_fixed, select_extra  # imports torch
-
-        return select_extra(sample_fixed(self.frame_dataset, frame)) | extra
+        return read_extra(self.frame_dataset, frame, self.clips[-1][1][-1]) | extra
 
     def sample(self, index: int, rng: np.random.Generator) -> dict[str, Any]:
         """Return a window of clip `index`; `rng` picks its first frame.

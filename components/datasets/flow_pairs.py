@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import OrderedDict
 from itertools import pairwise
 from pathlib import Path
 from typing import Any
@@ -9,6 +10,7 @@ from typing import Any
 import numpy as np
 from numpy.typing import NDArray
 
+from components.data.motion.background import lru_get
 from components.data.motion.optical_flow import (
     FlowCache,
     cache_description,
@@ -19,6 +21,9 @@ from components.data.motion.optical_flow import (
 from components.data.wrapped_frames import read_extra, read_rgb
 from registry.protocols import ClipDataset, FlowEstimator
 from registry.roles import DATASETS
+
+MAX_KEPT_BYTES = 2**26  # of estimated flow, which a short run would otherwise compute many times
+FLOW_BYTES_PER_PIXEL = 8
 
 
 @DATASETS.register_module("datasets/flow_pairs")
@@ -43,6 +48,8 @@ class FlowPairs:
         ValueError: the folder's flow is of other frames, no clip is long enough, or the arguments
             do not fit the images.
     """
+
+    _estimates: OrderedDict[int, NDArray[np.float32]] | None = None
 
     def __init__(
         self,
@@ -95,6 +102,20 @@ class FlowPairs:
         clip = int(np.searchsorted(self._ends, index, side="right"))
         return clip, index - int(self._ends[clip]) + len(self.clips[clip][1])
 
+    def _estimate(self, target: NDArray[Any], source: NDArray[Any]) -> NDArray[np.float32]:
+        """Return the flow between two images, from memory if it was estimated lately."""
+        if self._estimates is None:
+            self._estimates = OrderedDict()
+        size = FLOW_BYTES_PER_PIXEL * target[:: self.stride, :: self.stride, 0].size
+        # by content, since a dataset may augment its images
+        key = hash((target.tobytes(), source.tobytes()))
+        return lru_get(
+            self._estimates,
+            key,
+            lambda _: downsample_flow(dis_flow(target, source), self.stride),
+            max(MAX_KEPT_BYTES // size, 1),
+        ).copy()
+
     def keypoints(self, index: int) -> NDArray[np.float32] | None:
         """Return the target's keypoints (J, 2), or None."""
         clip, t = self._locate(index)
@@ -124,7 +145,7 @@ class FlowPairs:
         if self._cache is not None:
             flow = self._cache.read(clip, t, gap)
         elif self._flow == "dis":
-            flow = downsample_flow(dis_flow(target, source), self.stride)
+            flow = self._estimate(target, source)
         elif callable(self._flow):
             from components.steps.array_flow import estimate_flow  # lazy: this imports torch
 

@@ -8,7 +8,10 @@ from pathlib import Path
 import numpy as np
 
 from components.data.formats.detect_format import read_labels
+from components.data.formats.infer_limbs import infer_limbs
 from components.data.formats.labels import MISSING, Labels, keypoint_indices
+from components.data.formats.mirror_symmetry import flip_pairs_from_names
+from components.data.formats.skeleton_file import SKELETON_FILE, named_edges, read_skeleton
 from components.data.store.reader import is_prepared, prepare_hint, read_prepared
 from components.ops.flips import flip_order
 from components.ops.pixel_coordinates import from_pixel
@@ -49,6 +52,14 @@ class Poses:
         seed: seed of sizes and positions.
         image_size: (height, width) of the model's images, in which fit="box" keeps the proportions
             of a pose. By default it is the config's variable, or else a square.
+        skeleton: where the limbs come from if `edges` is empty: a JSON list of pairs of names, as
+            `keypoint-zoo annotate` writes it; or "auto" for those of the source, which are guessed
+            from the poses if it has none. Empty `flip_pairs` then follow from the names.
+        mirror: also use the mirror image of each pose, if there are `flip_pairs` and the mean pose
+            is about symmetric. That of animals that all face one way is not.
+
+    Attributes:
+        is_mirrored: whether the mirror images have been added.
 
     Raises:
         FileNotFoundError: the source does not exist.
@@ -58,6 +69,8 @@ class Poses:
     Differs: the paper's prior comes from images of the same size and crop as the training images;
         fit="box" is a substitute for other priors.
     """
+
+    is_mirrored = False
 
     def __init__(
         self,
@@ -77,6 +90,8 @@ class Poses:
         torso: tuple[str | int, ...] = (),
         seed: int = 0,
         image_size: ImageSize | None = None,
+        skeleton: str | None = None,
+        mirror: bool = False,
     ) -> None:
         if fit not in ("image", "box"):
             raise ValueError(f"datasets/poses: fit={fit!r} must be 'image' or 'box'.")
@@ -103,6 +118,14 @@ class Poses:
         self.flip_pairs = tuple(keypoint_indices(self.keypoint_names, pair) for pair in flip_pairs)
 
         xy = xy[complete][:, selected]
+        if skeleton is not None:
+            self.flip_pairs = self.flip_pairs or flip_pairs_from_names(self.keypoint_names)
+        if skeleton is not None and not edges:
+            stated = _read_limbs(skeleton, source, labels, names)
+            kept = [limb for limb in stated if set(limb) <= set(self.keypoint_names)]
+            self.edges = tuple(keypoint_indices(self.keypoint_names, limb) for limb in kept)
+            if skeleton == "auto" and not self.edges:
+                self.edges = infer_limbs(xy, self.flip_pairs)
         if facing_camera:
             xy = _face_camera(xy, self.flip_pairs)
         if fit == "box":
@@ -119,14 +142,20 @@ class Poses:
                 rng,
                 aspect_of(image_size or 1),
             )
-            return
-        sizes = labels.sizes[labels.frame_ids[complete]] if size is None else np.array([size])
-        if not sizes.all():
-            raise ValueError(
-                f"datasets/poses: '{source}' does not contain the size of its images. "
-                "Set size=(width, height), or use fit='box'."
-            )
-        self._poses = from_pixel(xy, sizes[:, None]).astype(np.float32)
+        else:
+            sizes = labels.sizes[labels.frame_ids[complete]] if size is None else np.array([size])
+            if not sizes.all():
+                raise ValueError(
+                    f"datasets/poses: '{source}' does not contain the size of its images. "
+                    "Set size=(width, height), or use fit='box'."
+                )
+            self._poses = from_pixel(xy, sizes[:, None]).astype(np.float32)
+        if mirror and self.flip_pairs:
+            order = flip_order(len(selected), self.flip_pairs)
+            mirrored = self._poses[:, order] * np.array((-1, 1), np.float32)
+            self.is_mirrored = _have_similar_mean(self._poses, mirrored)
+            if self.is_mirrored:
+                self._poses = np.concatenate((self._poses, mirrored))
 
     def _read(self, source: str, split: str | tuple[str, ...] | None) -> Labels:
         if hint := "" if Path(source).exists() else prepare_hint(source):
@@ -146,6 +175,30 @@ class Poses:
     def keypoints(self, index: int) -> Array:
         """Return pose `index`, (K, 2) float32 in normalized coordinates."""
         return self._poses[index].copy()
+
+
+def _read_limbs(
+    skeleton: str, source: str, labels: Labels, names: tuple[str, ...]
+) -> list[tuple[str, str]]:
+    """Return the limbs that a skeleton file or the source states, as pairs of ``names``."""
+    if skeleton == "auto":
+        annotated = Path(source, SKELETON_FILE)
+        if annotated.is_file():
+            return read_skeleton(annotated)
+        return named_edges(labels.names, labels.edges)
+    limbs = read_skeleton(Path(skeleton))
+    if unknown := [name for limb in limbs for name in limb if name not in names]:
+        raise ValueError(
+            f"datasets/poses: '{skeleton}' names {unknown[0]!r}, which is no keypoint of "
+            f"'{source}'. Use these names: {', '.join(names)}."
+        )
+    return limbs
+
+
+def _have_similar_mean(poses: Array, others: Array) -> bool:
+    """Return whether the means of two sets (N, K, 2) are closer than the poses are to theirs."""
+    squared_distance = np.square(poses.mean(axis=0) - others.mean(axis=0)).sum()
+    return bool(squared_distance <= poses.var(axis=0).sum())
 
 
 def _face_camera(xy: Array, flip_pairs: tuple[tuple[int, ...], ...]) -> Array:

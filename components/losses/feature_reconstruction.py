@@ -27,6 +27,8 @@ class FeatureReconstruction(nn.Module):
         background: weight of a background patch; above 0, landmarks also outline the object.
         moving: further weight of a patch that has moved against the body since the source. It draws
             landmarks to small parts that move, such as hands, and needs a ``feature_decoder``.
+        unusual: further weight of a patch, in proportion to how much it differs from the same place
+            in the batch's other images. It does the same for subjects that are cropped alike.
 
     Shapes:
         outputs.decoded_features, outputs.features (B, D, h, w), outputs.foreground (B, 1, h, w)
@@ -38,12 +40,19 @@ class FeatureReconstruction(nn.Module):
 
     # for pickles of earlier releases
     moving = 0.0
+    _unusual = 0.0
 
     def __init__(
-        self, *, weight: float = 1.0, background: float = 0.1, moving: float = 0.0
+        self,
+        *,
+        weight: float = 1.0,
+        background: float = 0.1,
+        moving: float = 0.0,
+        unusual: float = 0.0,
     ) -> None:
         super().__init__()
         self.weight, self.background, self.moving = weight, background, moving
+        self._unusual = unusual
         if moving:
             self.reads += (f"extra.{SOURCE_FEATURES}",)
 
@@ -55,8 +64,25 @@ class FeatureReconstruction(nn.Module):
         weights = foreground + self.background * (1 - foreground)
         if source:
             weights = weights * (1 + self.moving * find_moving(target, source[0], foreground))
+        if self._unusual:
+            weights = weights * (1 + self._unusual * find_unusual(target, foreground))
         per_image = (weights * error).sum(dim=(2, 3)) / weights.sum(dim=(2, 3)).clamp_min(1e-6)
         return self.weight * per_image.mean()
+
+
+@torch.no_grad()
+def find_unusual(features: Tensor, foreground: Tensor) -> Tensor:
+    """Return each patch's squared distance from the batch's mean there, relative to its image.
+
+    The mean feature of each subject is taken away first, since it tells only who is shown.
+
+    Shapes:
+        (B, D, h, w), (B, 1, h, w) -> (B, 1, h, w) with a mean of 1 in each image; 0 if B is 1
+    """
+    shares = foreground / foreground.sum(dim=(2, 3), keepdim=True).clamp_min(1e-6)
+    centred = features - (shares * features).sum(dim=(2, 3), keepdim=True)
+    distance = (centred - centred.mean(dim=0)).square().mean(dim=1, keepdim=True)
+    return distance / distance.mean(dim=(2, 3), keepdim=True).clamp_min(1e-6)
 
 
 @torch.no_grad()

@@ -2,13 +2,21 @@
 
 from __future__ import annotations
 
+import torch
 from torch import Tensor, nn
 
 from components.layers.warmup import Warmup
+from components.motions.dis_flow import DisFlow
 from components.ops.flow import sample
 from components.ops.grid import at_least_float32
+from components.ops.image.isotropic import aspect_ratio, to_isotropic
+from components.ops.image.rescale import resize
 from registry.contract import Batch, Outputs, need
 from registry.roles import LOSSES
+
+EPSILON = 1e-5  # under the root of a distance, whose gradient would be infinite at 0
+MAX_FLOW_SIDE = 96  # larger images are reduced for the loss's own estimate of the flow
+MAX_ROUND_TRIP = 0.04  # 2 % of the image; flow that does not lead back so close is wrong
 
 
 @LOSSES.register_module("losses/flow_points")
@@ -19,6 +27,11 @@ class FlowPoints(nn.Module):
     from driving to source image in a Gaussian window around p. F(p) passes no gradient to p: it
     fixes the distance of the points, and p must not drift to a position where the flow suits p'.
 
+    Any method that finds landmarks in pairs of frames can add this loss. Unless
+    ``datasets/flow_pairs`` supplies the flow, it is estimated in each step, on the CPU and in both
+    directions, and a landmark counts only where these agree. That works best on frames that are
+    close, as with ``data.train.pair_range=(1,4)``.
+
     Args:
         weight: loss weight.
         variance: variance of the window, as for FOMM's drawn landmarks; a standard deviation of 0.1
@@ -26,23 +39,53 @@ class FlowPoints(nn.Module):
         warmup: training steps over which the loss weight rises to ``weight``: landmarks are
             meaningless at first, and collapsing to still points is the easy way to follow small
             flow.
+        squared: if false, the distance itself. It also corrects small errors, and is less
+            sensitive to wrong flow.
 
     Source: lee eq 6; lee sec 1.1
     Differs: the paper compares images inside windows; this form, from the official code of Zhang et
         al. 2018, constrains the motion of the landmarks themselves, the paper's stated aim
     """
 
-    reads = ("landmarks", "source_landmarks", "batch.flow")
+    reads: tuple[str, ...] = ("landmarks", "source_landmarks", "batch.driving", "batch.source")
+    needs_motion = True
 
-    def __init__(self, *, weight: float = 1.0, variance: float = 0.01, warmup: int = 0) -> None:
+    # for pickles of earlier releases
+    _squared = True
+
+    def __init__(
+        self, *, weight: float = 1.0, variance: float = 0.01, warmup: int = 0, squared: bool = True
+    ) -> None:
         super().__init__()
-        self.weight, self.variance = weight, variance
+        self.weight = weight
+        self.variance = variance
         self.warmup = Warmup(warmup)
+        self._squared = squared
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
         points = at_least_float32(need(outputs, "landmarks", "a pipeline with landmarks").xy)
-        source_landmarks = need(outputs, "source_landmarks", "pipelines/motion_transfer")
-        flow = need(batch, "flow", "datasets/flow_pairs (data.train)")
-        advected = points + sample(flow, points.detach(), self.variance)
-        error = (advected - at_least_float32(source_landmarks.xy)).square().sum(dim=-1)
-        return self.weight * self.warmup() * error.mean()
+        source_points = at_least_float32(need(outputs, "source_landmarks").xy)
+        is_reliable: Tensor | bool = True
+        if batch.flow is None and batch.source is not None:
+            movement, is_reliable = _estimate_movement(batch, points.detach(), self.variance)
+        else:
+            movement = sample(need(batch, "flow"), points.detach(), self.variance)
+        error = (points + movement - source_points).square().sum(dim=-1)
+        if not self._squared:
+            error = (error + EPSILON).sqrt()
+        return self.weight * self.warmup() * (is_reliable * error).mean()
+
+
+@torch.no_grad()
+def _estimate_movement(batch: Batch, points: Tensor, variance: float) -> tuple[Tensor, Tensor]:
+    """Return how points (B, K, 2) move from driving to source, and whether that is sure (B, K)."""
+    driving = need(batch, "driving")
+    scale = min(MAX_FLOW_SIDE / min(driving.shape[-2:]), 1)
+    size = [round(scale * side) for side in driving.shape[-2:]]
+    driving = resize(driving, size)
+    source = resize(need(batch, "source"), size)
+    estimator = DisFlow()
+    forward = sample(estimator(driving, source), points, variance)
+    backward = sample(estimator(source, driving), points + forward, variance)
+    round_trip = to_isotropic(forward + backward, aspect_ratio(driving)).norm(dim=-1)
+    return forward, round_trip < MAX_ROUND_TRIP

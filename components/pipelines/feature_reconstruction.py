@@ -12,14 +12,12 @@ from components.base_pipeline import BasePipeline, read_landmarks
 from components.ops.image.rescale import resize
 from components.steps.connections import connect_feature_reconstruction
 from components.steps.decode_features import decode_features
-from components.steps.fit_encoder import fit_to_images
+from components.steps.fit_encoder import fit_to_images, fit_to_prior
 from components.steps.select_limbs import select_limbs
 from registry.contract import Batch, Landmarks, Outputs, as_encoding, need, nested
-from registry.data.loader import RunCache, evenly_spaced
+from registry.data.loader import RunCache
 from registry.protocols import Bottleneck, Decoder, Encoder, Prior, Rasterizer
 from registry.roles import PIPELINES
-
-NUM_FIT_POSES = 1000  # of the prior, whose mean is passed to `encoder.learn_images`
 
 
 @PIPELINES.register_module("pipelines/feature_reconstruction")
@@ -38,7 +36,7 @@ class FeatureReconstruction(BasePipeline):
         prior: scores the landmarks' skeletons against those of unpaired poses, which gives the
             landmarks the meaning of the prior's keypoints. They start from its mean pose, so the
             prior must place its poses as the images do.
-        prior_rasterizer: draws these skeletons.
+        prior_rasterizer: draws these skeletons, or passes on their coordinates.
         backbone: pretrained features, such as ``encoders/pretrained``. A small head on them then
             replaces ``encoder``, and gives outputs of the same shapes.
 
@@ -102,19 +100,21 @@ class FeatureReconstruction(BasePipeline):
         return Outputs(landmarks=landmarks, foreground=encoding.foreground)
 
     def prepare(self, dataset: Any, cache: RunCache) -> Any:
-        """Pass images of ``data.train`` to the encoder, if it has ``learn_images``.
+        """Fit the parts that can be fitted to images of ``data.train``, or to the prior's poses.
 
         Raises:
             ConfigError: they show no object.
         """
+        poses = fit_to_prior(self, cache)
         if hasattr(self.encoder, "learn_images"):
-            mean_pose = None if self.prior is None else _mean_pose(cache.prior)
+            mean_pose = None if self.prior is None or poses is None else poses.mean(dim=0)
             fit_to_images(self.encoder, dataset, cache, mean_pose)
         return dataset
 
     def limbs(self) -> list[tuple[int, int]]:
-        """Return the limbs of the prior's skeleton, if any."""
-        return select_limbs((self.prior_rasterizer or self.rasterizer).edges())
+        """Return the limbs of the prior's skeleton, or else those that the decoder sees."""
+        of_prior = select_limbs(self.prior_rasterizer.edges()) if self.prior_rasterizer else []
+        return of_prior or select_limbs(self.rasterizer.edges())
 
     @torch.no_grad()
     def predict(self, images: Tensor) -> Outputs:
@@ -124,10 +124,3 @@ class FeatureReconstruction(BasePipeline):
             (B, 3, H, W) in [0, 1] -> Outputs with landmarks and foreground
         """
         return self._detect(images)
-
-
-def _mean_pose(prior: Any) -> Tensor | None:
-    """Return the mean (K, 2) of a dataset's complete poses; None if it has none."""
-    poses = (prior.keypoints(i) for i in evenly_spaced(len(prior or ()), NUM_FIT_POSES))
-    complete = [torch.from_numpy(pose) for pose in poses if pose is not None]
-    return torch.stack(complete).mean(dim=0) if complete else None

@@ -45,6 +45,7 @@ from registry.config.options import (
     order_options,
     rescale_lr_schedule,
 )
+from registry.config.prior_skeleton import take_skeleton_from_prior
 from registry.config.runner_keys import (
     RUNNER_KEYS,
     check_runner_keys,
@@ -177,6 +178,7 @@ def _resolve_config(
     overrides_schedule = any(key.startswith("train.lr_factors") for key in options)
     if "train.iterations" in options and not overrides_schedule:
         rescale_lr_schedule(cfg["train"], before.get("train"))
+    edits += take_skeleton_from_prior(cfg, options)
     swaps.work_out_sizes(cfg, edits)
     share_size_with_prior(cfg)
     if not files:

@@ -16,9 +16,9 @@ from mmengine.dist import get_rank
 from registry.build import build, build_model, without_pretrained
 from registry.config.runner_keys import runner_settings
 from registry.config.sections import Train, parse_section
-from registry.contract import Landmarks, MissingFieldError
+from registry.contract import Landmarks, MissingFieldError, need
 from registry.data.feature_cache import use_feature_cache
-from registry.data.loader import LazyDatasets, collate, training_items
+from registry.data.loader import LazyDatasets, collate, to_batch, training_items
 from registry.data.value_ranges import check_images, describe_pixel_keypoints
 from registry.errors import ConfigError, format_error
 from registry.evaluation.evaluator import applicable_metrics, build_metrics
@@ -44,6 +44,7 @@ if TYPE_CHECKING:
     from registry.evaluation.evaluator import Metrics
 
 NUM_ITEMS = 2
+NUM_CHECKED_PAIRS = 8  # a clip may stand still for a moment
 LATE_STEP = 10**9
 MAX_BATCHES = 6  # further ones are tried only while some parameters have had no gradient
 
@@ -135,12 +136,27 @@ class _Trial:
         self.components |= {name: part for name, part in module.named_modules() if name}
         fields = training_fields(self.datasets("train"), module.transforms, self.datasets("prior"))
         check_losses(module.pipeline, dict(module.losses.items()), fields)
+        self._check_pairs(module)
         check_metrics(module.pipeline, metrics)
         for name in self.settings.init:
             get_submodule(module.pipeline, name)
         if self.settings.checkpointing:
             enable_checkpointing(module.pipeline)
         return module
+
+    def _check_pairs(self, module: TrainModule) -> None:
+        """Refuse a loss on the motion between two frames if it would get the same frame twice."""
+        for name, loss in module.losses.items():
+            if not any(getattr(part, "needs_motion", False) is True for part in loss.modules()):
+                continue
+            arrays = collate([self.items[index] for index in range(NUM_CHECKED_PAIRS)])
+            batch = to_batch(arrays, select_device(), module.transforms)
+            if batch.flow is None and need(batch, "source").equal(need(batch, "driving")):
+                raise ConfigError(
+                    f"losses.{name} needs two frames of a clip, but data.train gives the same "
+                    "image twice. Train on video, with data.train.pair=clip and "
+                    f"data.train.pair_range=(1,4), or remove losses.{name}."
+                )
 
     def _try_training(self, module: TrainModule) -> list[str]:
         settings = self.settings

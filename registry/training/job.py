@@ -164,6 +164,10 @@ class Job:
         per_item = 1  # without data.views, only unchanged images are cached
         if views and self.data.views is not None and not self._are_plain_frames(views, items[0]):
             per_item = self.data.views * len({view.numpy().tobytes() for view in views})
+        elif views and self.data.views and not views[0].equal(views[-1]):
+            # with data.train_size, the sources are mostly no items themselves
+            num_unused = len(self.datasets("train")) - len(items.item_indices)
+            count += min(num_unused, self.data.views * len(items.item_indices))
         if self.scored and self.data.fit == self.data.train and not self.module.transforms:
             per_item -= 1  # already counted
         return count + len(items.item_indices) * per_item

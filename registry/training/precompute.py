@@ -13,6 +13,7 @@ from torch import distributed as dist
 from registry._compat.configs import with_first_names
 from registry._compat.members import call_optional
 from registry.data.loader import RunCache, collate, to_batch, training_items
+from registry.field_checks import adds_source_landmarks
 from registry.io import checkpoint
 from registry.runtime.progress import progress_bar
 from registry.training.job import Job
@@ -64,14 +65,15 @@ def fill_feature_cache(job: Job, rank: int, world_size: int) -> None:
     items, batch_size = training_items(job.datasets, job.settings.seed), job.settings.batch_size
     num_used = job.settings.iterations * batch_size * world_size
     indices = range(rank, min(len(items.item_indices) * job.data.views, num_used), world_size)
+    losses = dict(job.module.losses.items())
+    reads_source = hasattr(pipeline, "reconstruct") or adds_source_landmarks(pipeline, losses)
     pipeline.eval()
     seen: set[bytes] = set()
     with progress_bar(len(indices), "features of data.train", "items") as progress, torch.no_grad():
         for start in range(0, len(indices), batch_size):
             chunk = indices[start : start + batch_size]
             batch = to_batch(collate([items[i] for i in chunk]), device, job.module.transforms)
-            # only a pipeline that renders reads the source
-            source = batch.source if hasattr(pipeline, "reconstruct") else None
+            source = batch.source if reads_source else None
             views = [x for x in (source, batch.driving, batch.warped) if x is not None]
             for images in views:
                 if len(new := _select_unseen(images, seen)):

@@ -17,6 +17,7 @@ from registry.config.sections import Train
 from registry.contract import Batch
 from registry.data.loader import to_batch
 from registry.errors import ConfigError, format_error
+from registry.field_checks import adds_source_landmarks
 from registry.runtime.device import fast_bfloat16 as fast_bfloat16  # also public here
 from registry.training.finite_check import FiniteCheck
 from registry.training.rematerialize import Rematerializer
@@ -87,7 +88,10 @@ class TrainModule(BaseModel):  # type: ignore[misc]
         with torch.autocast(device.type, enabled=False):  # bfloat16 splines are off by a pixel
             batch: Batch = to_batch(arrays, device, self.transforms)
         with self.rematerializer.forward(device.type) if self.rematerializer else nullcontext():
-            outputs = self.pipeline(batch)
+            pipeline: Any = self.pipeline
+            outputs = pipeline(batch)
+            if adds_source_landmarks(pipeline, dict(self.losses.items())):
+                outputs = pipeline._with_source_landmarks(outputs, batch)
         with torch.autocast(device.type, enabled=False):
             values = {f"loss_{name}": loss(outputs, batch) for name, loss in self.losses.items()}
             for name, value in zip(self.losses, values.values()):

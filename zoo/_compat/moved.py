@@ -6,6 +6,7 @@ A module that still exists and has a row in ``RENAMED`` calls ``keep_old_names(_
 # old module -> present module
 MOVED_MODULES = {
     "zoo.animation": "zoo.rendering.animate",
+    "zoo.annotate.skeleton": "components.data.formats.skeleton_file",
     "zoo.annotating": "zoo.annotate",
     "zoo.answer": "zoo.cli.output",
     "zoo.benchmarks": "zoo.benchmark.suites",

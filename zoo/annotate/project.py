@@ -10,19 +10,19 @@ from typing import Any
 
 import numpy as np
 
-from components.data.store.reader import FrameStore, is_prepared
-from registry.io.folders import claim_file
-from registry.runtime.progress import write_line
-from registry.type_aliases import Array
-from zoo.annotate.instances import first_copies, merged_instances, restore_point
-from zoo.annotate.merging import merge_edit
-from zoo.annotate.skeleton import (
+from components.data.formats.skeleton_file import (
     SKELETON_FILE,
     Skeleton,
     named_edges,
     read_skeleton,
     write_skeleton,
 )
+from components.data.store.reader import FrameStore, is_prepared
+from registry.io.folders import claim_file
+from registry.runtime.progress import write_line
+from registry.type_aliases import Array
+from zoo.annotate.instances import first_copies, merged_instances, restore_point
+from zoo.annotate.merging import merge_edit
 from zoo.fewshot.empty_frames import EMPTY_FILE, find_frames, read_empty, write_empty
 from zoo.fewshot.label_table import (
     LABELS_FILE,

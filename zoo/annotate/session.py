@@ -12,6 +12,7 @@ from typing import Any
 import cv2
 import numpy as np
 
+from components.data.formats.skeleton_file import named_edges
 from components.data.media.images import image_size
 from components.data.store.reader import FrameStore
 from components.data.store.suspect_labels import SuspectLabel, locate_suspects, read_suspects
@@ -21,7 +22,6 @@ from zoo.annotate.frame_selection import select_frames
 from zoo.annotate.instances import track_instances
 from zoo.annotate.project import PREVIEW_SIZE_PX, LabelProject
 from zoo.annotate.serving import encode_jpeg
-from zoo.annotate.skeleton import named_edges
 from zoo.annotate.suggestions import FeatureFunction, Suggester, Suggestion
 from zoo.annotate.whole_frames import detect_instances, read_window, uses_detector
 from zoo.fewshot.batch_predict import predict_keypoints

@@ -12,6 +12,7 @@ from torch import nn
 from registry.build import build, get_slot, get_slots, is_component, is_setting, resolve
 from registry.config.init_from import split_reference
 from registry.config.input_size import get_image_size
+from registry.config.prior_skeleton import FROM_PRIOR
 from registry.contract import Landmarks
 from registry.errors import ConfigError
 from registry.plugins import find_plugin
@@ -245,7 +246,9 @@ def describe_keypoints(model: Pipeline, cfg: Mapping[str, Any], count: int) -> d
     if annotated_cfg:
         with suppress(ConfigError, OSError):  # without the data: numbers instead of names
             annotated_dataset = build(annotated_cfg, f"data.{section}", "datasets")
-    names = tuple(cfg.get("keypoint_names") or getattr(annotated_dataset, "keypoint_names", ()))
+    stated = cfg.get("keypoint_names")
+    stated = None if stated == FROM_PRIOR else stated
+    names = tuple(stated or getattr(annotated_dataset, "keypoint_names", ()))
     compositor = getattr(getattr(model, "image_pipeline", model), "compositor", None)
     masked = compositor is not None and "mask" in compositor.fills
     groups = {"foreground": list(range(count))} if masked and not annotated_cfg else {}

@@ -52,6 +52,7 @@ EXAMPLES = {
     "bottlenecks/gaussian": {},
     "bottlenecks/keypoint_rcnn": dict(weights="random", input_size=64),
     "bottlenecks/monkeynet": {},
+    "bottlenecks/near_prior": dict(num_landmarks=3),
     "bottlenecks/peak": {},
     "bottlenecks/median": {},
     "bottlenecks/pictorial": {"num_landmarks": 5},
@@ -80,6 +81,7 @@ EXAMPLES = {
     "critics/conditional_image": dict(width=4, image_size=64),
     "critics/feature_patch": dict(widths=(4, 6), num_landmarks=3, spectral=True),
     "critics/multiscale_patch": dict(width=4, scales=2),
+    "critics/coordinates": dict(in_channels=6),
     "critics/pair": dict(in_channels=6),
     "critics/pix2pix": dict(width=4),
     "datasets/backgrounds": dict(
@@ -234,6 +236,7 @@ EXAMPLES = {
     "metrics/fvd": dict(weights="random"),
     "metrics/health": {},
     "metrics/jitter": {},
+    "metrics/motion_error": {},
     "metrics/keypoint_distance": dict(
         encoder=dict(type="encoders/unet", num_landmarks=3, stem_width=2, widths=(8, 8, 4)),
         bottleneck=dict(type="bottlenecks/gaussian"),
@@ -350,6 +353,7 @@ EXAMPLES = {
     "rasterizers/gaussian": dict(image_size=32),
     "rasterizers/shares": dict(image_size=32, deviations=(0.2, 0.4)),
     "rasterizers/gaussian_pyramid": dict(image_size=32),
+    "rasterizers/limbs": dict(edges=EDGES, image_size=32, tip=0.4),
     "rasterizers/skeleton": dict(edges=EDGES, image_size=32),
     "readers/images": dict(raw="frames"),
     "readers/video": dict(raw="frames", annotations="points.csv", autocrop=False),

@@ -1,4 +1,4 @@
-"""The lines that the annotation page draws between keypoints, and their file."""
+"""The limbs between keypoints as a file, which the annotation page writes and pose priors read."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import json
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
+from components.data.formats.text import read_text
 from registry.io.atomic import atomic_write
 
 SKELETON_FILE = "skeleton.json"  # in the folder of a dataset
@@ -25,7 +26,7 @@ def read_skeleton(file: Path) -> Skeleton:
         ValueError: the file holds something else.
     """
     try:
-        return [(str(a), str(b)) for a, b in json.loads(file.read_text("utf-8"))]
+        return [(str(a), str(b)) for a, b in json.loads(read_text(file))]
     except (TypeError, ValueError) as error:
         raise ValueError(
             f"'{file}' is not a list of pairs of names, such as "

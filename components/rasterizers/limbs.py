@@ -1,0 +1,88 @@
+"""A skeleton in which each joint and each limb has a map of its own."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+
+import torch
+from torch import Tensor, nn
+
+from components.ops.backend.transfer import indices
+from components.ops.segments import squared_distances
+from registry.contract import Landmarks
+from registry.image_size import ImageSize, as_pair, as_size
+from registry.ports import Port, Ports
+from registry.roles import RASTERIZERS
+
+MAX_EXPONENT = 30.0  # smaller values would lead to denormal numbers, which are slow on a CPU
+
+
+@RASTERIZERS.register_module("rasterizers/limbs")
+class Limbs(nn.Module):
+    """Draw the K keypoints, the E limbs and the T tips, each as exp(-d^2 / (2 sigma^2)).
+
+    A tip continues a limb beyond a keypoint at which the skeleton ends, as a hand continues its
+    forearm. Without it, a reconstruction pulls the wrist onto the hand, which it has to explain.
+
+    Args:
+        image_size: side of the image, or (height, width).
+        edges: limbs, pairs of landmark indices.
+        map_size: size of the maps, whatever the image's; None for ``image_size``.
+        sigma: the width of a limb, in an image that is 2 wide.
+        tip: how far a tip lies beyond its keypoint, as a share of the limb; 0 draws no tips.
+
+    Shapes:
+        Landmarks with xy (B, K, 2) -> (B, K + E + T, h, w)
+    Range:
+        (0, 1]
+    Source: keypointgan eq 2
+    Differs: the paper draws all limbs into one map, which hides which arm is which; it has no tips
+    """
+
+    fills: Ports = (Port("drawn", blank=0),)
+
+    def __init__(
+        self,
+        *,
+        image_size: ImageSize,
+        edges: Sequence[Sequence[int]] = (),
+        map_size: ImageSize | None = None,
+        sigma: float = 0.12,
+        tip: float = 0.0,
+    ) -> None:
+        super().__init__()
+        self.size = map_size or as_size(image_size)
+        self.limbs = [(first, second) for first, second in edges]
+        self.sigma = sigma
+        self.tip = tip
+        degrees = Counter(end for limb in self.limbs for end in limb)
+        directed = [*self.limbs, *((second, first) for first, second in self.limbs)]
+        self.outer_limbs = [(inner, end) for inner, end in directed if tip and degrees[end] == 1]
+        self.min_landmarks = 1 + max(degrees, default=0)
+
+    def forward(self, landmarks: Landmarks) -> Tensor:
+        xy = landmarks.xy
+        count = xy.shape[1]
+        if count < self.min_landmarks:
+            raise ValueError(
+                f"edges name landmark {self.min_landmarks - 1}, but there are only {count} "
+                "landmarks."
+            )
+        if self.outer_limbs:
+            inner, ends = (xy[:, indices(each, xy)] for each in zip(*self.outer_limbs))
+            xy = torch.cat((xy, ends + self.tip * (ends - inner)), dim=1)
+        points = [(k, k) for k in range(xy.shape[1])]
+        segments = [*points[:count], *self.limbs, *points[count:]]
+        height, width = as_pair(self.size)
+        distances = squared_distances(xy, segments, height, width, aspect=width / height)
+        return torch.exp(-(distances / (2 * self.sigma**2)).clamp_max(MAX_EXPONENT))
+
+    def edges(self) -> Tensor | None:
+        """Return 1 for each limb (N, N), with N one more than the highest landmark; or None."""
+        if not self.limbs:
+            return None
+        strengths = torch.zeros(self.min_landmarks, self.min_landmarks)
+        first, second = zip(*self.limbs)
+        strengths[first, second] = strengths[second, first] = 1
+        return strengths

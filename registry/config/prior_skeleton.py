@@ -1,0 +1,72 @@
+"""``keypoint_names = "prior"``: a config takes its keypoints and limbs from ``data.prior``."""
+
+from __future__ import annotations
+
+import warnings
+from collections.abc import Mapping, Sequence
+from copy import deepcopy
+from typing import Any
+
+from registry.build import build
+from registry.composition.misfit import find_parts, get_node
+from registry.config.edits import Edit
+from registry.config.swaps import add_notes
+from registry.errors import ConfigError
+
+FROM_PRIOR = "prior"
+
+
+def take_skeleton_from_prior(cfg: dict[str, Any], written: Mapping[str, Any]) -> list[Edit]:
+    """Write the prior's names and sides into a config, and size its model for them, in place.
+
+    Each ``num_landmarks`` that equals the config's variable, and all empty ``edges``, are replaced.
+    So are a transform's empty ``flip_pairs``, if the prior has mirrored its poses. The saved config
+    then builds its model without the poses.
+
+    Args:
+        cfg: with its options applied.
+        written: these options.
+
+    Returns:
+        The change, from which the other sizes follow. There is none if the config does not ask for
+        it, or if its poses cannot be read, which training reports.
+
+    Raises:
+        ConfigError: an option gives another number of landmarks.
+    """
+    if cfg.get("keypoint_names") != FROM_PRIOR or not get_node(cfg, "data.prior"):
+        return []
+    try:
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore")  # the run itself will give these
+            prior = build(cfg["data"]["prior"], "data.prior", "datasets")
+    except (ConfigError, OSError):
+        return []
+
+    names = list(prior.keypoint_names)
+    if written.get("num_landmarks", len(names)) != len(names):
+        raise ConfigError(
+            f"num_landmarks={written['num_landmarks']}, but the poses of data.prior have "
+            f"{len(names)} keypoints. Leave it out, and choose keypoints with data.prior.select."
+        )
+    notes = [f"keypoints of data.prior: {', '.join(names)}"]
+    for path, part in find_parts(cfg["model"]).items():
+        if "num_landmarks" in part and part["num_landmarks"] == cfg.get("num_landmarks"):
+            part["num_landmarks"] = len(names)
+        if "edges" in part and not part["edges"]:
+            part["edges"] = [list(edge) for edge in prior.edges]
+            notes.append(f"{path}.edges: {_spell_pairs(names, prior.edges)}")
+    cfg["num_landmarks"] = len(names)
+    cfg["keypoint_names"] = names
+    cfg["flip_pairs"] = [list(pair) for pair in prior.flip_pairs]
+    add_notes(cfg, [*notes, f"left and right: {_spell_pairs(names, prior.flip_pairs)}"])
+    for transform in cfg["data"].get("transforms", ()):
+        # mirrored images need mirrored poses
+        if transform.get("flip_pairs") in ((), []) and getattr(prior, "is_mirrored", False):
+            transform["flip_pairs"] = deepcopy(cfg["flip_pairs"])
+    # None of these values binds: a decoder's num_landmarks, for one, follows the drawn channels.
+    return [Edit(deepcopy(cfg), {"model.type": cfg["model"]["type"]})]
+
+
+def _spell_pairs(names: Sequence[str], pairs: Sequence[Sequence[int]]) -> str:
+    return ", ".join(f"{names[first]}-{names[second]}" for first, second in pairs) or "none"
