@@ -7,14 +7,14 @@ poses of other individuals, in the same view and crop; their images are not need
 --cfg-options data.train.root=CLIPS data.prior.source=poses.csv data.prior.size=640,480
 The size is that of the poses' images. Names, sides and limbs come from the poses, and
 data.prior.skeleton=FILE names other limbs. With data/labelled, it is also scored.
-It downloads DINOv2-small once (88 MB, Apache-2.0), and takes about ten minutes on one core.
+It downloads DINOv2-small once (88 MB, Apache-2.0), and takes about twelve minutes on one core.
 Differences from the paper:
 - The encoder is a small head on frozen features. It gives points, not a skeleton image, and seeks
   each of them near its usual place in the poses. So there is no regressor to train first.
 - Each joint and limb is drawn into a map of its own, and outer limbs go on as hands or feet.
-- The decoder rebuilds features instead of pixels. Of the appearance it gets only the frame's mean
-  feature, so it cannot copy, and needs no second frame.
-- The critic sees coordinates, not a drawing.
+- The decoder rebuilds features instead of pixels. Of the appearance it gets only the source's mean
+  feature, so it cannot copy. The source is two frames away, and what changes counts more.
+- The critic sees coordinates, not a drawing. A further loss fixes their mean position.
 """
 
 image_size = 224
@@ -23,6 +23,7 @@ num_landmarks = 7
 
 model = dict(
     type="pipelines/feature_reconstruction",
+    pairs=True,
     encoder=dict(
         type="encoders/feature_head",
         encoder=dict(
@@ -34,6 +35,7 @@ model = dict(
         ),
         num_landmarks=num_landmarks,
         features=128,
+        prototypes=False,
     ),
     bottleneck=dict(type="bottlenecks/near_prior", num_landmarks=num_landmarks),
     rasterizer=dict(
@@ -55,11 +57,12 @@ model = dict(
     ),
 )
 losses = dict(
-    features=dict(type="losses/feature_reconstruction", background=1.0, unusual=4.0),
-    adversarial=dict(type="losses/adversarial", weight=0.15),
+    features=dict(type="losses/feature_reconstruction", background=1.0, unusual=3.0, changed=3.0),
+    adversarial=dict(type="losses/adversarial", weight=0.06),
     critic=dict(type="losses/critic"),
+    centre=dict(type="losses/prior_centre", weight=2.0, warmup=300),
     concentration=dict(type="losses/concentration", weight=0.003),
-    flow=dict(type="losses/flow_points", squared=False, variance=0.001, warmup=250),
+    flow=dict(type="losses/flow_points", squared=False, variance=0.001, warmup=200),
 )
 data = dict(
     train=dict(
@@ -83,13 +86,12 @@ data = dict(
     transforms=[dict(type="transforms/flip_pair", time=False, flip_pairs=())],
 )
 train = dict(
-    iterations=800,
+    iterations=600,
     batch_size=16,
     lr=4e-3,
     betas=(0.5, 0.99),
-    ema=0.99,
-    lr_factors=((0, 0.04), (80, 1.0), (240, 1.0), (800, 0.01)),
-    panels_every=400,
-    checkpoint_every=400,
+    lr_factors=((0, 0.04), (60, 1.0), (180, 1.0), (600, 0.01)),
+    panels_every=300,
+    checkpoint_every=300,
 )
 evaluate = dict(metrics=dict(direct=dict(type="metrics/keypoint_error")))

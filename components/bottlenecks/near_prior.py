@@ -37,7 +37,7 @@ class NearPrior(Gaussian):
     centres: Tensor
     inverse_widths: Tensor
 
-    def __init__(self, *, num_landmarks: int, spread: float = 2.5) -> None:
+    def __init__(self, *, num_landmarks: int, spread: float = 2.0) -> None:
         super().__init__()
         if not spread > 0:
             raise ValueError(f"spread={spread} must be above 0.")

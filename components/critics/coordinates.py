@@ -37,7 +37,7 @@ class Coordinates(nn.Module):
     reads: Ports = (Port("sample", channels="in_channels", layout="vector"),)
     mean_pose: Tensor
 
-    def __init__(self, *, in_channels: int, width: int = 128, noise: float = 0.05) -> None:
+    def __init__(self, *, in_channels: int, width: int = 128, noise: float = 0.04) -> None:
         super().__init__()
         self.in_channels = in_channels
         self.noise = noise

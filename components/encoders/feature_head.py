@@ -47,6 +47,8 @@ class FeatureHead(nn.Module):
         sides: if positive, the landmarks start in pairs with the same features, and this is the
             initial slope, in logits per half width, that pulls one to each side of the image.
             Otherwise a landmark of an upright, symmetric subject may settle between its two hands.
+        prototypes: start each landmark at a typical feature. If false, all maps start flat, which
+            suits a part that is seldom at its mean position, such as a hand.
 
     Shapes:
         (B, 3, H, W) -> Encoding with maps (B, K, h, w), features (B, D, h, w), foreground
@@ -60,6 +62,7 @@ class FeatureHead(nn.Module):
     weight: Tensor
     bias: Tensor
     fitted: Tensor
+    _prototype_scale = PROTOTYPE_SCALE
 
     def __init__(
         self,
@@ -70,6 +73,7 @@ class FeatureHead(nn.Module):
         width: int = 64,
         dropout: float = 0.2,
         sides: float = 0.0,
+        prototypes: bool = True,
     ) -> None:
         super().__init__()
         if sides < 0 or (sides and num_landmarks % 2):
@@ -81,6 +85,7 @@ class FeatureHead(nn.Module):
                 f"{channels}. Lower features, or use encoders/pretrained with more layers."
             )
         self.encoder = encoder
+        self._prototype_scale = PROTOTYPE_SCALE if prototypes else 0.0
         # the last output is the foreground's logit
         weight = F.pad(torch.randn(features, channels) / channels**0.5, (0, 0, 0, 1))
         self.register_buffer("weight", weight)
@@ -152,6 +157,7 @@ class FeatureHead(nn.Module):
             prototypes = F.normalize(at_points[0, :, 0].T, dim=-1)
         self.linear.weight.zero_()
         self.linear.bias[len(prototypes) :] = 0  # type: ignore[index]
-        self.linear.weight[: len(prototypes), :, 0, 0] = PROTOTYPE_SCALE / count**0.5 * prototypes
+        gain = self._prototype_scale / count**0.5
+        self.linear.weight[: len(prototypes), :, 0, 0] = gain * prototypes
         self.last.weight.mul_(0.1)
         self.fitted.fill_(True)

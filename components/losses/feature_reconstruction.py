@@ -29,6 +29,8 @@ class FeatureReconstruction(nn.Module):
             landmarks to small parts that move, such as hands, and needs a ``feature_decoder``.
         unusual: further weight of a patch, in proportion to how much it differs from the same place
             in the batch's other images. It does the same for subjects that are cropped alike.
+        changed: the same for its difference from the source, which may be as close as the next
+            frame. It needs the pipeline's ``pairs``.
 
     Shapes:
         outputs.decoded_features, outputs.features (B, D, h, w), outputs.foreground (B, 1, h, w)
@@ -41,6 +43,7 @@ class FeatureReconstruction(nn.Module):
     # for pickles of earlier releases
     moving = 0.0
     _unusual = 0.0
+    _changed = 0.0
 
     def __init__(
         self,
@@ -49,11 +52,13 @@ class FeatureReconstruction(nn.Module):
         background: float = 0.1,
         moving: float = 0.0,
         unusual: float = 0.0,
+        changed: float = 0.0,
     ) -> None:
         super().__init__()
         self.weight, self.background, self.moving = weight, background, moving
         self._unusual = unusual
-        if moving:
+        self._changed = changed
+        if moving or changed:
             self.reads += (f"extra.{SOURCE_FEATURES}",)
 
     def forward(self, outputs: Outputs, batch: Batch) -> Tensor:
@@ -62,27 +67,35 @@ class FeatureReconstruction(nn.Module):
         )
         error = (decoded - target).square().mean(dim=1, keepdim=True)
         weights = foreground + self.background * (1 - foreground)
-        if source:
+        if self.moving:
             weights = weights * (1 + self.moving * find_moving(target, source[0], foreground))
+        emphasis: Tensor | float = 1.0
         if self._unusual:
-            weights = weights * (1 + self._unusual * find_unusual(target, foreground))
+            emphasis = emphasis + self._unusual * find_unusual(target, foreground)
+        if self._changed:
+            emphasis = emphasis + self._changed * _relative_distance(target, source[0])
+        weights = weights * emphasis
         per_image = (weights * error).sum(dim=(2, 3)) / weights.sum(dim=(2, 3)).clamp_min(1e-6)
         return self.weight * per_image.mean()
 
 
 @torch.no_grad()
 def find_unusual(features: Tensor, foreground: Tensor) -> Tensor:
-    """Return each patch's squared distance from the batch's mean there, relative to its image.
+    """Return each patch's squared distance from the batch's mean there.
 
     The mean feature of each subject is taken away first, since it tells only who is shown.
 
     Shapes:
-        (B, D, h, w), (B, 1, h, w) -> (B, 1, h, w) with a mean of 1 in each image; 0 if B is 1
+        (B, D, h, w), (B, 1, h, w) -> (B, 1, h, w) with a mean of 1; 0 if B is 1
     """
     shares = foreground / foreground.sum(dim=(2, 3), keepdim=True).clamp_min(1e-6)
     centred = features - (shares * features).sum(dim=(2, 3), keepdim=True)
-    distance = (centred - centred.mean(dim=0)).square().mean(dim=1, keepdim=True)
-    return distance / distance.mean(dim=(2, 3), keepdim=True).clamp_min(1e-6)
+    return _relative_distance(centred, centred.mean(dim=0))
+
+
+def _relative_distance(features: Tensor, others: Tensor) -> Tensor:
+    distance = (features - others).detach().square().mean(dim=1, keepdim=True)
+    return distance / distance.mean().clamp_min(1e-6)
 
 
 @torch.no_grad()

@@ -11,7 +11,7 @@ from components._compat.on_backbone import on_backbone
 from components.base_pipeline import BasePipeline, read_landmarks
 from components.ops.image.rescale import resize
 from components.steps.connections import connect_feature_reconstruction
-from components.steps.decode_features import decode_features
+from components.steps.decode_features import SOURCE_FEATURES, decode_features, without_background
 from components.steps.fit_encoder import fit_to_images, fit_to_prior
 from components.steps.select_limbs import select_limbs
 from registry.contract import Batch, Landmarks, Outputs, as_encoding, need, nested
@@ -39,12 +39,15 @@ class FeatureReconstruction(BasePipeline):
         prior_rasterizer: draws these skeletons, or passes on their coordinates.
         backbone: pretrained features, such as ``encoders/pretrained``. A small head on them then
             replaces ``encoder``, and gives outputs of the same shapes.
+        pairs: take the mean feature from the source, and give its landmarks and features to the
+            losses too.
 
     Source: imm sec 3; keypointgan eq 5
-    Differs: features instead of pixels, from one image instead of a pair; the critic sees the
-        skeleton drawn from the landmarks, not a pose image that precedes them
+    Differs: features instead of pixels, by default from one image instead of a pair; the critic
+        sees the skeleton drawn from the landmarks, not a pose image that precedes them
     """
 
+    _pairs = False
     critic_parts = ("prior",)
     connect_parts = staticmethod(connect_feature_reconstruction)
 
@@ -58,6 +61,7 @@ class FeatureReconstruction(BasePipeline):
         prior: Prior | None = None,
         prior_rasterizer: Rasterizer | None = None,
         backbone: Encoder | None = None,
+        pairs: bool = False,
     ) -> None:
         super().__init__()
         encoder = on_backbone(encoder, bottleneck, backbone)
@@ -72,6 +76,9 @@ class FeatureReconstruction(BasePipeline):
         self.fills = self.infers | {"drawn", "features", "decoded_features", "warped_landmarks"}
         if prior is not None:
             self.fills |= {"pose_critic"}
+        self._pairs = pairs
+        if pairs:
+            self.fills |= {"source_landmarks", f"extra.{SOURCE_FEATURES}"}
 
     def forward(self, batch: Batch) -> Outputs:
         """Reconstruct the features of the driving image from its landmarks."""
@@ -86,12 +93,19 @@ class FeatureReconstruction(BasePipeline):
                 raise ValueError(f"the prior's poses need num_landmarks={batch.poses.shape[1]}")
             draw = self.prior_rasterizer
             pose_critic = self.prior(draw(landmarks), draw(Landmarks(xy=batch.poses)))
+        source = encoding
+        of_source: dict[str, Any] = {}
+        if self._pairs:
+            source = as_encoding(self.encoder(need(batch, "source")))
+            of_source["source_landmarks"] = read_landmarks(self.bottleneck, source)
+            of_source["extra"] = {SOURCE_FEATURES: without_background(source)}
         return Outputs(
             landmarks=landmarks,
             warped_landmarks=None if batch.warped is None else self._detect(batch.warped).landmarks,
             drawn=drawn,
             pose_critic=pose_critic,
-            **decode_features(self.decoder, drawn, encoding, encoding),
+            **decode_features(self.decoder, drawn, encoding, source),
+            **of_source,
         )
 
     def _detect(self, images: Tensor) -> Outputs:

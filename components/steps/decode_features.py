@@ -24,13 +24,28 @@ def decode_features(
     Shapes:
         drawn (B, K, h, w), two Encodings with features (B, D, h, w) and foreground (B, 1, h, w)
     """
-    keys = ("features", "foreground")
-    features, foreground = (need(encoding, key).detach() for key in keys)
-    source_features, source_foreground = (need(source, key).detach() for key in keys)
-    area = source_foreground.sum(dim=(2, 3), keepdim=True).clamp_min(1e-6)
-    mean = (source_features * source_foreground).sum(dim=(2, 3), keepdim=True) / area
+    mean = _mean_feature(source)
     return {
-        "features": mean + foreground * (features - mean),
+        "features": _fill_background(encoding, mean),
         "decoded_features": decoder(drawn, Appearance(image=mean)),
-        "foreground": foreground,
+        "foreground": need(encoding, "foreground").detach(),
     }
+
+
+def without_background(encoding: Encoding) -> Tensor:
+    """Return an image's features (B, D, h, w), with their foreground's mean on the background."""
+    return _fill_background(encoding, _mean_feature(encoding))
+
+
+def _mean_feature(encoding: Encoding) -> Tensor:
+    features = need(encoding, "features").detach()
+    foreground = need(encoding, "foreground").detach()
+    area = foreground.sum(dim=(2, 3), keepdim=True).clamp_min(1e-6)
+    mean: Tensor = (features * foreground).sum(dim=(2, 3), keepdim=True) / area
+    return mean
+
+
+def _fill_background(encoding: Encoding, mean: Tensor) -> Tensor:
+    features = need(encoding, "features").detach()
+    filled: Tensor = mean + need(encoding, "foreground").detach() * (features - mean)
+    return filled

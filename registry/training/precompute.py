@@ -67,6 +67,7 @@ def fill_feature_cache(job: Job, rank: int, world_size: int) -> None:
     indices = range(rank, min(len(items.item_indices) * job.data.views, num_used), world_size)
     losses = dict(job.module.losses.items())
     reads_source = hasattr(pipeline, "reconstruct") or adds_source_landmarks(pipeline, losses)
+    reads_source = reads_source or "source_landmarks" in pipeline.fills
     pipeline.eval()
     seen: set[bytes] = set()
     with progress_bar(len(indices), "features of data.train", "items") as progress, torch.no_grad():

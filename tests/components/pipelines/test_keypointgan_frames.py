@@ -13,10 +13,11 @@ from components.bottlenecks.near_prior import NearPrior
 from components.critics.coordinates import Coordinates
 from components.datasets.poses import Poses
 from components.losses.feature_reconstruction import find_unusual
+from components.losses.prior_centre import PriorCentre
 from components.rasterizers.limbs import Limbs
 from components.steps.still_landmarks import describe_still_landmarks
 from registry import ConfigError, load_config
-from registry.contract import Landmarks, Outputs
+from registry.contract import Batch, Landmarks, Outputs
 from registry.training.runner import train, train_and_evaluate
 from tests.support.tiny.compare_checkpoints import assert_same
 from tests.support.tiny.discovery import BACKBONE, COLOURS, SIZE
@@ -70,7 +71,6 @@ def options(tmp_path):
         "data.prior.size": (SIZE, SIZE),
         "train.iterations": 60,
         "train.batch_size": 8,
-        "train.ema": 0.8,
         "train.log_every": 0,
     }
 
@@ -192,9 +192,19 @@ def test_the_critic_sees_the_shape_of_a_pose_but_not_its_place():
     assert not torch.allclose(plain, grown, atol=1e-3)
 
 
+def test_only_a_shift_of_all_landmarks_leaves_the_centre_of_the_prior():
+    poses = torch.tensor([[[0.1, 0.2]], [[-0.5, 0.4]]])
+
+    def cost(xy):
+        return float(PriorCentre()(Outputs(landmarks=Landmarks(xy=xy)), Batch(poses=poses)))
+
+    assert cost(poses.flip(0)) == 0
+    assert cost(poses + torch.tensor([0.3, 0.4])) == pytest.approx(0.25)
+
+
 def test_a_part_out_of_place_is_unusual_but_another_individual_is_not():
     features = torch.arange(4.0).view(4, 1, 1, 1).repeat(1, 1, 4, 4)
     features[0, 0, 1, 2] += 1
     weights = find_unusual(features, torch.ones_like(features))[0, 0]
-    assert float(weights[1, 2]) == pytest.approx(15)
-    assert float(weights.sum()) == pytest.approx(16)
+    assert float(weights[1, 2]) == pytest.approx(45)
+    assert float(weights.sum()) == pytest.approx(48)

@@ -220,6 +220,7 @@ EXAMPLES = {
     "losses/part_window": {},
     "losses/perceptual": dict(weights="random", width=4, taps=("input", "conv1_2", "conv2_2")),
     "losses/pixel": dict(output_key="deformed"),
+    "losses/prior_centre": {},
     "losses/prior_cycle": {},
     "losses/prior_points": {},
     "losses/redraw": {},
