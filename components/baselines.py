@@ -3,16 +3,24 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Callable, Sequence
 from itertools import chain
-from typing import Any
 
 import cv2
 import numpy as np
 from torch import Tensor
 
+from components.data.media.image_spool import ImageSpool
 from components.data.motion.point_tracking import track_or_hold
 from components.ops.stats.aggregate import clip_name, split_frame_number
-from components.ops.stats.ridge import cross_validation_groups, fit_by_visibility, ridge
+from components.ops.stats.least_squares import row_blocks
+from components.ops.stats.ridge import (
+    MAX_FIT_FRAMES,
+    cross_validation_groups,
+    fit_by_visibility,
+    fit_ridge,
+    ridge,
+)
 from registry.contract import Batch, need
 from registry.data.loader import evenly_spaced
 from registry.type_aliases import Array
@@ -28,6 +36,8 @@ STATIC_THRESHOLD = 8  # with a static camera, 80 % of the pixels differ less fro
 MIN_BACKGROUND_FRAMES = 5
 NO_STATIC_CAMERA = f"no still camera (or fewer than {MIN_BACKGROUND_FRAMES} frames)"
 MAX_BACKGROUND_FRAMES = 200  # the background of a clip is the median of these
+BLOCK_FRAMES = 500  # frames whose pixels are predicted from at a time
+NUM_BLOB_FEATURES = 9
 
 
 class KeypointBaselines:
@@ -46,7 +56,12 @@ class KeypointBaselines:
     The ridge penalty is the one that best predicts parts of clips left out of the fit. A keypoint
     not annotated in a frame is learned from the other frames. Frames that the last two cannot
     predict get the mean; if that is most frames, there is no prediction.
+
+    Of more than `MAX_FIT_FRAMES` annotated frames, every second, fourth or further one is kept.
     """
+
+    _num_offered = 0  # annotated frames
+    _stride = 1  # between those that are kept
 
     def __init__(self) -> None:
         self._fit_frames, self._test_frames = _GreyFrames(), _GreyFrames()
@@ -54,13 +69,21 @@ class KeypointBaselines:
 
     def fit(self, batch: Batch) -> None:
         """Add a batch of ``data.fit``: driving, keypoints, name."""
-        if batch.keypoints is not None:
-            self._fit_frames.add(batch)
-            self._fit_keypoints.append(batch.keypoints.cpu().double().numpy())
+        if batch.keypoints is None:
+            return
+        kept = slice(-self._num_offered % self._stride, None, self._stride)
+        self._fit_frames.add(batch, self._num_offered, kept)
+        self._fit_keypoints.append(batch.keypoints[kept].cpu().double().numpy())
+        self._num_offered += len(batch.keypoints)
+        while len(self._fit_frames.names) > MAX_FIT_FRAMES:
+            self._stride *= 2
+            self._fit_keypoints = [np.concatenate(self._fit_keypoints)[::2]]
+            del self._fit_frames.images[1::2]
+            del self._fit_frames.names[1::2]
 
     def update(self, batch: Batch) -> None:
         """Add a batch of frames to predict: driving, name; annotations are ignored."""
-        self._test_frames.add(batch)
+        self._test_frames.add(batch, len(self._test_frames.names))
 
     def predict(self) -> dict[str, Prediction]:
         """Return, per predictor, the keypoints (N, J, 2) of the frames in order, and a remark.
@@ -78,18 +101,23 @@ class KeypointBaselines:
                 BASELINE_NAMES, (None, "no annotated frames to learn from (data.fit)")
             )
         groups = cross_validation_groups(fit_frames.names)
-        fit_pixels, test_pixels = fit_frames.pixels(), test_frames.pixels()
-        distances = _squared_distances(test_pixels, fit_pixels)
+        fit_pixels = fit_frames.pixels()
+        count = len(test_frames.names)
+        blocks = row_blocks(count, BLOCK_FRAMES)
 
-        def fit_predict(predict: Any) -> Array:
-            return fit_by_visibility(keypoints, len(test_frames.names), predict)
+        def predict_mean(rows: Array, y: Array) -> Array:
+            return np.broadcast_to(y.mean(axis=0), (count, y.shape[1]))
 
-        mean = fit_predict(
-            lambda rows, y: np.broadcast_to(y.mean(axis=0), (len(test_pixels), y.shape[1]))
+        def predict_by_ridge(rows: Array, y: Array) -> Array:
+            predict, _ = fit_ridge(fit_pixels[rows], y, groups[rows])
+            return np.concatenate([predict(test_frames.pixels(block)) for block in blocks])
+
+        mean = fit_by_visibility(keypoints, count, predict_mean)
+        linear = fit_by_visibility(keypoints, count, predict_by_ridge)
+        nearest = np.concatenate(
+            [_copy_nearest(fit_pixels, keypoints, test_frames.pixels(block)) for block in blocks]
         )
-        nearest = fit_predict(lambda rows, y: y[distances[:, rows].argmin(axis=1)])
-        linear = fit_predict(lambda rows, y: ridge(fit_pixels[rows], y, test_pixels, groups[rows]))
-        return {
+        predictions = {
             "predict_mean": (mean, ""),
             "nearest_frame": (nearest, ""),
             "ridge_pixels": (linear, ""),
@@ -100,21 +128,36 @@ class KeypointBaselines:
                 "no annotated frame of the same clip",
             ),
         }
+        if self._stride == 1:
+            return predictions
+        subset = f"from {len(keypoints):,} of the {self._num_offered:,} frames of data.fit"
+        return {
+            name: (points, f"{note}; {subset}" if note else subset)
+            for name, (points, note) in predictions.items()
+        }
+
+    def _image(self, row: int) -> Array:
+        """Return a frame; the annotated ones are counted first."""
+        num_fit = len(self._fit_frames.names)
+        if row < num_fit:
+            return self._fit_frames.images[row]
+        return self._test_frames.images[row - num_fit]
 
     def _predict_from_blobs(self, keypoints: Array, groups: Array, mean: Array) -> Prediction:
         """Predict by ridge regression on the shape of the foreground."""
         names = [*self._fit_frames.names, *self._test_frames.names]
-        frames = [*self._fit_frames.images, *self._test_frames.images]
-        features, rows_by_clip = np.full((len(names), 9), np.nan), defaultdict(list)
+        features = np.full((len(names), NUM_BLOB_FEATURES), np.nan)
+        rows_by_clip = defaultdict(list)
         for row, name in enumerate(names):
             rows_by_clip[clip_name(name)].append(row)
         moving_camera_clips = set()
         for clip, rows in rows_by_clip.items():
-            blobs = foreground_blobs(np.stack([frames[row] for row in rows]))
-            if blobs is None:
+            background = _find_background(self._image, rows)
+            if background is None:
                 moving_camera_clips.add(clip)
-            else:
-                features[rows] = blobs
+                continue
+            for row in rows:
+                features[row] = _describe_blob(cv2.absdiff(self._image(row), background))
         fit_x, test_x = np.split(features, [len(keypoints)])
         fit_valid, test_valid = np.isfinite(fit_x).all(axis=1), np.isfinite(test_x).all(axis=1)
         points = np.full(mean.shape, np.nan)
@@ -141,23 +184,26 @@ class _GreyFrames:
     """Grey images and names of frames."""
 
     def __init__(self) -> None:
-        self.images: list[Array] = []
+        self.images = ImageSpool()
         self.names: list[str] = []
 
-    def add(self, batch: Batch) -> None:
+    def add(self, batch: Batch, start: int, kept: slice = slice(None)) -> None:
+        """Add some frames of a batch; those without names are numbered from ``start``."""
         images: Tensor = need(batch, "driving", "the dataset (data.test, data.fit)")
-        self.images += list(to_grayscale(images))
-        start = len(self.names)
-        self.names += batch.name or [str(start + i) for i in range(len(images))]
+        for image in to_grayscale(images[kept]):
+            self.images.append(image)
+        names = batch.name or [str(start + i) for i in range(len(images))]
+        self.names += names[kept]
 
-    def pixels(self) -> Array:
+    def pixels(self, block: slice = slice(None)) -> Array:
         """Return (N, THUMBNAIL_SIZE * THUMBNAIL_SIZE) in [0, 1]."""
         size = (THUMBNAIL_SIZE, THUMBNAIL_SIZE)
-        thumbnails = [
-            cv2.resize(image.astype(np.float64), size, interpolation=cv2.INTER_AREA)
-            for image in self.images
-        ]
-        return np.stack(thumbnails).reshape(len(thumbnails), -1) / 255
+        rows = range(len(self.images))[block]
+        thumbnails = np.empty((len(rows), *size))
+        for thumbnail, row in zip(thumbnails, rows):
+            image = self.images[row].astype(np.float64)
+            thumbnail[:] = cv2.resize(image, size, interpolation=cv2.INTER_AREA) / 255
+        return thumbnails.reshape(len(rows), -1)
 
 
 def to_grayscale(images: Tensor) -> Array:
@@ -167,9 +213,16 @@ def to_grayscale(images: Tensor) -> Array:
     return grey.byte().cpu().numpy()
 
 
-def _squared_distances(a: Array, b: Array) -> Array:
-    """Return squared distances (N, F) between rows, up to a constant per row."""
-    return (b**2).sum(axis=1) - 2 * a @ b.T
+def _copy_nearest(fit_pixels: Array, keypoints: Array, pixels: Array) -> Array:
+    """Return each keypoint as it is in the nearest frame that has it.
+
+    Shapes: fit_pixels (F, P), keypoints (F, J, 2), pixels (N, P) -> (N, J, 2)
+    """
+    # squared, and up to a constant for each row
+    distances = (fit_pixels**2).sum(axis=1) - 2 * pixels @ fit_pixels.T
+    return fit_by_visibility(
+        keypoints, len(pixels), lambda rows, y: y[distances.compress(rows, axis=1).argmin(axis=1)]
+    )
 
 
 def _fill_with_mean(points: Array, mean: Array, reason: str) -> Prediction:
@@ -189,16 +242,21 @@ def background_difference(frames: Array) -> Array | None:
 
     Shapes: (T, H, W) uint8 -> (T, H, W) uint8
     """
-    if len(frames) < MIN_BACKGROUND_FRAMES:
+    background = _find_background(frames.__getitem__, range(len(frames)))
+    if background is None:
         return None
-    indices = evenly_spaced(len(frames), MAX_BACKGROUND_FRAMES)
-    background = np.rint(np.median(frames[indices], axis=0)).astype(np.uint8)
-    difference = np.stack([cv2.absdiff(frame, background) for frame in frames])
-    return (
-        None
-        if (np.median(difference[indices], axis=0) > STATIC_THRESHOLD).mean() > 0.2
-        else difference
-    )
+    return np.stack([cv2.absdiff(frame, background) for frame in frames])
+
+
+def _find_background(read: Callable[[int], Array], rows: Sequence[int]) -> Array | None:
+    """Return the median (H, W) of a clip's frames; None as for `background_difference`."""
+    if len(rows) < MIN_BACKGROUND_FRAMES:
+        return None
+    frames = [read(rows[index]) for index in evenly_spaced(len(rows), MAX_BACKGROUND_FRAMES)]
+    background = np.rint(np.median(frames, axis=0)).astype(np.uint8)
+    differences = np.stack([cv2.absdiff(frame, background) for frame in frames])
+    is_moving = np.median(differences, axis=0) > STATIC_THRESHOLD
+    return None if is_moving.mean() > 0.2 else background
 
 
 def foreground_blobs(frames: Array) -> Array | None:
@@ -214,21 +272,25 @@ def foreground_blobs(frames: Array) -> Array | None:
     differences = background_difference(frames)
     if differences is None:
         return None
-    height, width = frames.shape[1:]
-    features = np.full((len(frames), 9), np.nan)
-    for row, difference in enumerate(differences):
-        count, regions, stats, _ = cv2.connectedComponentsWithStats(
-            (difference > FOREGROUND_THRESHOLD).astype(np.uint8)
-        )
-        if count == 1:
-            continue
-        areas = stats[1:, cv2.CC_STAT_AREA]
-        y, x = np.nonzero(np.isin(regions, 1 + np.flatnonzero(20 * areas >= areas.max())))
-        x, y = (2 * x + 1) / width - 1, (2 * y + 1) / height - 1
-        dx, dy = x - x.mean(), y - y.mean()
-        moments = (dx * dx).mean(), (dx * dy).mean(), (dy * dy).mean()
-        features[row] = x.mean(), y.mean(), *moments, x.min(), y.min(), x.max(), y.max()
-    return features
+    return np.stack([_describe_blob(difference) for difference in differences])
+
+
+def _describe_blob(difference: Array) -> Array:
+    """Return a row of `foreground_blobs` from a frame's difference (H, W) to the background."""
+    count, regions, stats, _ = cv2.connectedComponentsWithStats(
+        (difference > FOREGROUND_THRESHOLD).astype(np.uint8)
+    )
+    if count == 1:
+        return np.full(NUM_BLOB_FEATURES, np.nan)
+    areas = stats[1:, cv2.CC_STAT_AREA]
+    rows, columns = np.nonzero(np.isin(regions, 1 + np.flatnonzero(20 * areas >= areas.max())))
+    height, width = difference.shape
+    x = (2 * columns + 1) / width - 1
+    y = (2 * rows + 1) / height - 1
+    dx = x - x.mean()
+    dy = y - y.mean()
+    moments = (dx * dx).mean(), (dx * dy).mean(), (dy * dy).mean()
+    return np.array([x.mean(), y.mean(), *moments, x.min(), y.min(), x.max(), y.max()])
 
 
 def _track_keypoints(fit_frames: _GreyFrames, keypoints: Array, test_frames: _GreyFrames) -> Array:
@@ -245,7 +307,7 @@ def _track_keypoints(fit_frames: _GreyFrames, keypoints: Array, test_frames: _Gr
     points = np.full((len(test_frames.names), *keypoints.shape[1:]), np.nan)
     best_gap = np.full(points.shape[:2], np.inf)
     for frames in clips.values():
-        if all(row >= 0 for _, row in frames):  # nothing to predict
+        if len({row >= 0 for _, row in frames}) == 1:  # nothing to predict, or to start from
             continue
         for order in (sorted(frames, key=_forward_order), sorted(frames, key=_backward_order)):
             tracked = np.full(keypoints.shape[1:], np.nan)

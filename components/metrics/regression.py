@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from copy import copy
+from itertools import chain
 from typing import Any, Literal
 
 import numpy as np
+import torch
+from torch import Tensor
 
 from components.metrics._base import (
     UNITS,
@@ -19,13 +22,16 @@ from components.metrics._base import (
     to_numpy,
 )
 from components.ops.flips import flip_order
+from components.ops.stats.least_squares import least_squares, row_blocks
 from components.ops.stats.ridge import (
+    MAX_FIT_FRAMES,
     cross_validation_groups,
     fit_by_visibility,
     fix_swapped_labels,
     ridge_on_points,
 )
 from registry.contract import Batch, Outputs, need
+from registry.data.loader import evenly_spaced
 from registry.roles import METRICS
 from registry.type_aliases import Array
 
@@ -41,7 +47,7 @@ class Regression(KeypointScore):
     the error with an intercept and a penalty on the weights, chosen to best predict parts of
     clips left out of the fit, or with weights that are equivariant to rotation and translation, if
     these predict better. This is not the papers' protocol, but says more about the landmarks if few
-    frames are annotated.
+    frames are annotated. Like the baselines, it uses at most 20,000 evenly spaced frames.
 
     Args:
         normaliser: ``image``: percent of the image side; ``eyes``: percent of the distance between
@@ -110,8 +116,8 @@ class Regression(KeypointScore):
         """Add a batch of ``data.fit``."""
         targets = need(batch, "keypoints", "an annotated dataset (data.fit)")
         flip_order(targets.shape[1], self.flip_pairs)  # fail early on invalid pairs
-        self.fit_targets.append(to_numpy(targets))
-        self.fit_predictions.append(to_numpy(get_landmarks(outputs).xy))
+        self.fit_targets.append(_to_compact_array(targets))
+        self.fit_predictions.append(_to_compact_array(get_landmarks(outputs).xy))
         self.fit_names += item_names(batch, len(targets))
 
     def matched(self) -> tuple[Array, Array]:
@@ -127,15 +133,16 @@ class Regression(KeypointScore):
         if self.flip_pairs:
             row["extra"]["oracle left/right"], _ = self._fit_with_oracle_flips()
         row["extra"]["with ridge"] = self.row(self._predict(self._ridge()))["value"]
-        annotated = np.isfinite(np.concatenate(self.fit_targets)).all(axis=-1).any(axis=-1)
+        is_known = np.isfinite(np.concatenate(self.fit_targets)).all(axis=-1)  # (F, J)
+        annotated = is_known.any(axis=-1)
         row["extra"]["frames fitted on"] = float(annotated.sum())
-        num_parameters = self._features(self.fit_predictions, self.intercept).shape[1]
+        num_parameters = self._features(self.fit_predictions[0], self.intercept).shape[1]
         if annotated.sum() < num_parameters:
             row.setdefault("warnings", []).append(
                 f"least squares fits {num_parameters} parameters per coordinate on "
                 f"{annotated.sum()} frames, so its score says little: look at the one with ridge"
             )
-        complete = np.flatnonzero(np.isfinite(np.concatenate(self.fit_targets)).all(axis=(1, 2)))
+        complete = np.flatnonzero(is_known.all(axis=-1))
         for count in self.labels:
             if count < len(complete):
                 row["extra"][f"labels {count}"] = self._score_with_subset(complete, count)
@@ -173,49 +180,66 @@ class Regression(KeypointScore):
         return select_points(points, self.keypoints)
 
     def _least_squares(self, intercept: bool) -> Callable[[Array, Array], Array]:
-        x, x_test = (
-            self._features(batches, intercept)
-            for batches in (self.fit_predictions, self.predictions)
-        )
-
-        # a row for each penalised coefficient pulls it towards 0
-        num_penalised = x.shape[1] - intercept if self.penalty else 0
-        pulls = self.penalty**0.5 * np.eye(num_penalised, x.shape[1], dtype=x.dtype)
+        landmarks = np.concatenate(self.fit_predictions)
+        x_test = self._features(np.concatenate(self.predictions), intercept)
+        num_features = x_test.shape[1]
 
         def predict(rows: Array, y: Array) -> Array:
-            y = np.pad(y + self.shift, ((0, num_penalised), (0, 0)))
-            # not a solve: unused landmarks may all collapse to one point
-            weights = np.linalg.lstsq(np.concatenate((x[rows], pulls)), y, rcond=1e-6)[0]
+            blocks = self._iter_blocks(landmarks[rows], y, intercept)
+            if self.penalty:  # a row for each penalised coefficient pulls it towards 0
+                pulls = self.penalty**0.5 * np.eye(num_features - intercept, num_features)
+                blocks = chain(blocks, [(pulls, np.zeros((len(pulls), y.shape[1])))])
+            weights = least_squares(blocks)
             keypoints: Array = x_test @ weights - self.shift
             return keypoints
 
         return predict
 
+    def _iter_blocks(
+        self, landmarks: Array, y: Array, intercept: bool
+    ) -> Iterator[tuple[Array, Array]]:
+        """Yield features and targets in float64, from landmarks (F, K, 2) and targets (F, 2 J)."""
+        for rows in row_blocks(len(y)):
+            yield self._features(landmarks[rows], intercept), y[rows].astype(float) + self.shift
+
     def _fit_with_oracle_flips(self) -> tuple[float, float]:
         """Return the error with labels that an oracle exchanges, and for how many test frames."""
         targets = np.concatenate(self.fit_targets)
         order = flip_order(targets.shape[1], self.flip_pairs)
-        x, x_test = (
-            self._features(batches, self.intercept)
-            for batches in (self.fit_predictions, self.predictions)
-        )
         annotated = np.isfinite(targets).all(axis=(1, 2))
-        y, inliers = fix_swapped_labels(x[annotated], targets[annotated] + self.shift, order)
-        weights = np.linalg.lstsq(
-            x[annotated][inliers], y[inliers].reshape(inliers.sum(), -1), rcond=1e-6
-        )
-        points = (x_test @ weights[0] - self.shift).reshape(len(x_test), -1, 2)
+        x = self._features(np.concatenate(self.fit_predictions)[annotated], self.intercept)
+        targets = np.add(targets[annotated], self.shift, dtype=float)
+        targets, inliers = fix_swapped_labels(x, targets, order)
+        y = targets.reshape(len(targets), -1)
+        blocks = row_blocks(len(y))
+        weights = least_squares((x[rows][inliers[rows]], y[rows][inliers[rows]]) for rows in blocks)
+        x_test = self._features(np.concatenate(self.predictions), self.intercept)
+        points = (x_test @ weights - self.shift).reshape(len(x_test), -1, 2)
         return self.oracle_flip_score(points, points[:, order])
 
     def _ridge(self) -> Callable[[Array, Array], Array]:
         x, x_test = (
             np.concatenate(batches) for batches in (self.fit_predictions, self.predictions)
         )
-        groups = cross_validation_groups(self.fit_names)
-        return lambda rows, y: ridge_on_points(x[rows], y, x_test, groups[rows])
+        all_groups = cross_validation_groups(self.fit_names)
 
-    def _features(self, batches: list[Array], intercept: bool) -> Array:
+        def predict(rows: Array, y: Array) -> Array:
+            chosen = evenly_spaced(len(y), MAX_FIT_FRAMES)
+            frames = np.flatnonzero(rows)[chosen]
+            groups = all_groups[frames]
+            if len(chosen) < len(y):
+                groups = cross_validation_groups([self.fit_names[frame] for frame in frames])
+            return ridge_on_points(x[frames].astype(float), y[chosen].astype(float), x_test, groups)
+
+        return predict
+
+    def _features(self, landmarks: Array, intercept: bool) -> Array:
         """Return x then y of each landmark (N, 2 K), and a column of ones for the intercept."""
-        xy = np.concatenate(batches) + self.shift
+        xy = landmarks.astype(float) + self.shift
         ones = np.ones((len(xy), int(intercept)))
         return np.concatenate((xy[..., 0], xy[..., 1], ones), axis=1)
+
+
+def _to_compact_array(points: Tensor) -> Array:
+    """Return a lossless copy, in float32 if possible, since data.fit may have a million frames."""
+    return to_numpy(points).astype(np.float64 if points.dtype == torch.float64 else np.float32)

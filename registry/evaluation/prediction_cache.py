@@ -17,12 +17,14 @@ from registry._compat.configs import with_first_names
 from registry.contract import Batch, Landmarks, Outputs
 from registry.errors import ConfigError
 from registry.io.atomic import atomic_write, find_stale_files
+from registry.type_aliases import Array
 
 if TYPE_CHECKING:
     from registry.protocols import BatchPredictor
 
 CACHED_FIELDS = ("xy", "cov", "affine", "score")  # of Landmarks; their maps would fill the disk
 TOLERANCE = 1e-3  # between cached and recomputed landmarks; CPUs round differently
+MAX_ENTRIES = 10_000  # images whose landmarks stay in memory
 
 
 class PredictionCache:
@@ -39,6 +41,8 @@ class PredictionCache:
         folder: may be shared by other predictors and processes.
     """
 
+    _file_by_key: dict[bytes, Path] | None = None
+
     def __init__(
         self, predictor: BatchPredictor, pipeline: nn.Module, architecture: Any, folder: Path
     ) -> None:
@@ -50,8 +54,8 @@ class PredictionCache:
         self.predictor, self.folder = predictor, folder / digest.hexdigest()[:16]
         find_stale_files(self.folder, remove=True)  # its writers share it, so nobody claims it
         self.verified = False
-        self.files: set[Path] = set()
-        self.entries: dict[bytes, Mapping[str, Tensor]] = {}
+        self.files: set[Path] = set()  # whose keys are known
+        self.entries: dict[bytes, Mapping[str, Tensor]] = {}  # of the files that were read last
 
     def __call__(self, batch: Batch) -> Outputs:
         """Return the landmarks of ``batch.driving``, without their maps.
@@ -63,8 +67,11 @@ class PredictionCache:
         assert images is not None
         pixels = (255 * images).round().byte()
         keys = [hashlib.blake2b(_raw_bytes(image), digest_size=16).digest() for image in pixels]
-        if any(key not in self.entries for key in keys):
-            self._load_new_files()
+        if len(self.entries) > MAX_ENTRIES:
+            self.entries.clear()
+        for key in keys:
+            if key not in self.entries and (file := self._index().get(key)):
+                self._remember(*_read_file(file))
         is_cached = [key in self.entries for key in keys]
         missing = [i for i, cached in enumerate(is_cached) if not cached]
         if missing:
@@ -92,23 +99,32 @@ class PredictionCache:
         file = self.folder / f"{keys[0].hex()}.npz"
         with atomic_write(file) as temporary:
             np.savez(temporary, keys=np.array([list(key) for key in keys], np.uint8), **arrays)
-        self._load_file(file)
-
-    def _load_new_files(self) -> None:
-        """Load the files that other processes or earlier evaluations have written."""
-        for file in set(self.folder.glob("[!.]*.npz")) - self.files:
-            self._load_file(file)
-
-    def _load_file(self, file: Path) -> None:
-        try:
-            with file.open("rb") as stream, np.load(stream) as stored:
-                arrays = {name: stored[name] for name in stored.files}
-            keys = [bytes(key) for key in arrays.pop("keys")]
-        except (OSError, ValueError, KeyError, EOFError, BadZipFile) as error:
-            raise ConfigError(f"'{file}' is damaged ({error}). Delete it.") from error
-        tensors = {name: torch.from_numpy(array) for name, array in arrays.items()}
-        self.entries |= {k: {n: v[i] for n, v in tensors.items()} for i, k in enumerate(keys)}
+        self._index().update(dict.fromkeys(keys, file))
         self.files.add(file)
+        self._remember(keys, arrays)
+
+    def _index(self) -> dict[bytes, Path]:
+        """Return the file of each image. The folder is listed only once, as it may be large."""
+        if self._file_by_key is None:
+            self.files = set(self.folder.glob("[!.]*.npz"))
+            self._file_by_key = {key: file for file in self.files for key in _read_file(file)[0]}
+        return self._file_by_key
+
+    def _remember(self, keys: list[bytes], arrays: Mapping[str, Array]) -> None:
+        columns = [torch.tensor(array).unbind() for array in arrays.values()]
+        for key, *values in zip(keys, *columns):
+            self.entries[key] = dict(zip(arrays, values))
+
+
+def _read_file(file: Path) -> tuple[list[bytes], dict[str, Array]]:
+    """Return the keys of a file's images, and the fields of their landmarks."""
+    try:
+        with file.open("rb") as stream, np.load(stream) as stored:
+            arrays = {name: stored[name] for name in stored.files}
+        keys = [bytes(key) for key in arrays.pop("keys")]
+    except (OSError, ValueError, KeyError, EOFError, BadZipFile) as error:
+        raise ConfigError(f"'{file}' is damaged ({error}). Delete it.") from error
+    return keys, arrays
 
 
 def _raw_bytes(value: Tensor) -> Any:

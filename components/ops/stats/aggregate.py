@@ -11,6 +11,8 @@ from numpy.typing import NDArray
 
 Array = NDArray[np.float64]
 
+MAX_DRAWS = 2**20  # that the bootstrap holds in memory at a time
+
 
 def clip_name(name: str) -> str:
     """Return the clip in ``<clip>/<frame>``."""
@@ -129,6 +131,11 @@ def _bootstrap(
     means = []
     for group in np.unique(clip_groups):
         members = np.flatnonzero(clip_groups == group)
-        resampled = members[rng.integers(len(members), size=(num_resamples, len(members)))]
-        means.append(sums[resampled].sum(axis=1) / counts[resampled].sum(axis=1))
+        group_means = []
+        step = max(MAX_DRAWS // len(members), 1)
+        for start in range(0, num_resamples, step):
+            shape = (min(step, num_resamples - start), len(members))
+            resampled = members[rng.integers(len(members), size=shape)]
+            group_means.append(sums[resampled].sum(axis=1) / counts[resampled].sum(axis=1))
+        means.append(np.concatenate(group_means))
     return [float(v) for v in np.quantile(np.mean(means, axis=0), (0.025, 0.975))]

@@ -11,6 +11,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from components.ops.stats.aggregate import clip_name
+from components.ops.stats.least_squares import least_squares, row_blocks
 
 Array = NDArray[Any]
 
@@ -19,6 +20,8 @@ MAX_ERROR_RATIO = 1.5  # the equivariant fit is used below this multiple of the 
 MIN_FOLDS = 5  # cross-validation groups when choosing a penalty
 MAX_GROUP_FRAMES = 100  # frames of one cross-validation group
 MAX_SWAP_ROUNDS = 100  # iterations of `fix_swapped_labels`; a few are enough
+MAX_FIT_FRAMES = 20_000  # of the scores beside a paper's own; MAFL's 19,000 are used whole
+MAX_CACHED_BYTES = 2**23  # of the arguments of a fit that is kept for other protocols
 
 
 def fit_by_visibility(truth: Array, count: int, predict: Callable[[Array, Array], Array]) -> Array:
@@ -35,11 +38,13 @@ def fit_by_visibility(truth: Array, count: int, predict: Callable[[Array, Array]
     """
     annotated = np.isfinite(truth).all(axis=-1)
     predictions = np.full((count, *truth.shape[1:]), np.nan)
-    patterns, pattern_index = np.unique(annotated.T, axis=0, return_inverse=True)
-    for index, rows in enumerate(patterns):
-        keypoints = np.flatnonzero(pattern_index.reshape(-1) == index)
+    keypoints_by_pattern = defaultdict(list)
+    for keypoint, rows in enumerate(annotated.T):
+        keypoints_by_pattern[rows.tobytes()].append(keypoint)
+    for _, keypoints in sorted(keypoints_by_pattern.items()):
+        rows = annotated[:, keypoints[0]]
         if rows.any():
-            targets = truth[rows][:, keypoints].reshape(rows.sum(), -1)
+            targets = truth[np.ix_(rows, keypoints)].reshape(rows.sum(), -1)
             predictions[:, keypoints] = predict(rows, targets).reshape(count, len(keypoints), 2)
     return predictions
 
@@ -81,17 +86,22 @@ def fix_swapped_labels(x: Array, truth: Array, order: Sequence[int]) -> tuple[Ar
         The labels (F, J, 2), and the inlier mask (F,).
     """
     truth = truth.copy()
+    blocks = row_blocks(len(x))
+    error = np.empty(len(x))
     for _ in range(MAX_SWAP_ROUNDS):
-        weights = np.linalg.lstsq(x, truth.reshape(len(x), -1), rcond=1e-6)[0]
-        error, swapped_error = (
-            np.linalg.norm((x @ weights).reshape(truth.shape) - labels, axis=-1).mean(axis=1)
-            for labels in (truth, truth[:, order])
-        )
-        swap = swapped_error < error
-        truth[swap] = truth[swap][:, order]
-        if swap.sum() <= 10:
+        weights = least_squares((x[rows], truth[rows].reshape(len(x[rows]), -1)) for rows in blocks)
+        num_swapped = 0
+        for rows in blocks:
+            labels = truth[rows]  # a view
+            fitted = (x[rows] @ weights).reshape(labels.shape)
+            kept_error = np.linalg.norm(fitted - labels, axis=-1).mean(axis=1)
+            swapped_error = np.linalg.norm(fitted - labels[:, order], axis=-1).mean(axis=1)
+            swap = swapped_error < kept_error
+            labels[swap] = labels[swap][:, order]
+            error[rows] = np.minimum(kept_error, swapped_error)
+            num_swapped += swap.sum()
+        if num_swapped <= 10:
             break
-    error = np.minimum(error, swapped_error)
     return truth, error <= error.mean() + 3 * error.std()
 
 
@@ -105,6 +115,8 @@ def ridge_on_points(x: Array, y: Array, x_test: Array, groups: Array) -> Array:
     Shapes: x (F, K, 2), y (F, 2 J), x_test (N, K, 2), groups (F,) indices; returns (N, 2 J).
     """
     arrays = (x, y, x_test, groups)
+    if sum(array.nbytes for array in arrays) > MAX_CACHED_BYTES:
+        return _ridge_on_points(*arrays)
     return _cached_ridge_on_points(
         *((array.tobytes(), array.dtype.str, array.shape) for array in arrays)
     )
@@ -112,15 +124,18 @@ def ridge_on_points(x: Array, y: Array, x_test: Array, groups: Array) -> Array:
 
 @lru_cache(maxsize=32)  # all protocols of an evaluation request the same fit
 def _cached_ridge_on_points(*arrays: tuple[bytes, str, tuple[int, ...]]) -> Array:
-    x, y, x_test, groups = (
-        np.frombuffer(data, dtype).reshape(shape) for data, dtype, shape in arrays
+    return _ridge_on_points(
+        *(np.frombuffer(data, dtype).reshape(shape) for data, dtype, shape in arrays)
     )
-    linear, linear_error = _ridge(x.reshape(len(x), -1), y, x_test.reshape(len(x_test), -1), groups)
+
+
+def _ridge_on_points(x: Array, y: Array, x_test: Array, groups: Array) -> Array:
+    predict, linear_error = fit_ridge(x.reshape(len(x), -1), y, groups)
+    linear = predict(x_test.reshape(len(x_test), -1))
     x, x_test, targets = (array.reshape(len(array), -1, 2) @ (1, 1j) for array in (x, x_test, y))
     centroid, test_centroid = x.mean(axis=1, keepdims=True), x_test.mean(axis=1, keepdims=True)
-    equivariant, equivariant_error = _ridge(
-        x - centroid, targets - centroid, x_test - test_centroid, groups
-    )
+    predict, equivariant_error = fit_ridge(x - centroid, targets - centroid, groups)
+    equivariant = predict(x_test - test_centroid)
     equivariant = np.ascontiguousarray(equivariant + test_centroid).view(float)
     return equivariant if equivariant_error < MAX_ERROR_RATIO * linear_error else linear
 
@@ -134,24 +149,26 @@ def ridge(x: Array, y: Array, x_test: Array, groups: Array) -> Array:
 
     Shapes: x (F, P), y (F, Q), x_test (N, P), groups (F,) indices; returns (N, Q).
     """
-    return _ridge(x, y, x_test, groups)[0]
+    predict, _ = fit_ridge(x, y, groups)
+    return predict(x_test)
 
 
-def _ridge(x: Array, y: Array, x_test: Array, groups: Array) -> tuple[Array, float]:
-    """Return the predictions of `ridge` and their leave-one-group-out squared error.
+def fit_ridge(x: Array, y: Array, groups: Array) -> tuple[Callable[[Array], Array], float]:
+    """Return the map (N, P) -> (N, Q) that `ridge` fits, and its held-out squared error.
 
     Complex rows have no intercept, and half the penalty: this equals a real fit with each row
     repeated at four rotations of 90 degrees.
     """
     is_complex = np.iscomplexobj(x)
     centre, mean = (0.0, np.zeros(y.shape[1])) if is_complex else (x.mean(axis=0), y.mean(axis=0))
-    x, y, x_test = x - centre, y - mean, x_test - centre
+    x = x - centre
+    y = y - mean
     wide, adjoint = x.shape[0] <= x.shape[1], x.conj().T
     eigenvalues, vectors = np.linalg.eigh(x @ adjoint if wide else adjoint @ x)  # the smaller one
     keep = eigenvalues > 1e-10 * eigenvalues.max()
     group_ids, sizes = np.unique(groups, return_counts=True)
     if not keep.any() or len(group_ids) == 1:  # no predictors, or no way to choose the penalty
-        return np.broadcast_to(mean, (len(x_test), y.shape[1])), float("inf")
+        return lambda x_test: np.broadcast_to(mean, (len(x_test), len(mean))), float("inf")
     eigenvalues, vectors = eigenvalues[keep], vectors[:, keep]
     singular = np.sqrt(eigenvalues)
     left = vectors if wide else x @ vectors / singular  # x = left * singular @ right.conj().T
@@ -193,7 +210,5 @@ def _ridge(x: Array, y: Array, x_test: Array, groups: Array) -> tuple[Array, flo
     shrinkages = [np.append(eigenvalues / (eigenvalues + penalty), 1.0) for penalty in penalties]
     errors = [held_out_error(shrinkage) for shrinkage in shrinkages]
     shrinkage = shrinkages[int(np.argmin(errors))]
-    predictions: Array = mean + x_test @ right @ (
-        (shrinkage[:-1] / singular)[:, None] * projected[:-1]
-    )
-    return predictions, min(errors)
+    weights = right @ ((shrinkage[:-1] / singular)[:, None] * projected[:-1])
+    return lambda x_test: mean + (x_test - centre) @ weights, min(errors)
