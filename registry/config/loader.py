@@ -1,4 +1,4 @@
-"""Load a config: read its file, apply options and resolve the configs that it starts from.
+"""Load a config: read its file and apply options.
 
 A config is a Python or YAML file, which may inherit from others. It holds top-level variables
 (``image_size = 64``) and the sections ``model``, ``losses``, ``data``, ``train`` and ``evaluate``.
@@ -29,21 +29,21 @@ from registry.config.files import (
     inherited_files,
     is_resolved,
     move_custom_imports,
-    read_bases,
     read_config,
     unused_variables,
     used_variables,
 )
 from registry.config.inheritance import MERGED_KEYS, without_merge_marks
+from registry.config.init_configs import InitConfigResolver, find_init_config
 from registry.config.input_size import share_size_with_prior
-from registry.config.locations import SHIPPED_CONFIG_DIR, is_readable, locate_config
+from registry.config.locations import SHIPPED_CONFIG_DIR, locate_config
 from registry.config.options import (
-    OPEN_KEYS,
     apply_option,
     expand_key,
     options_between,
     order_options,
     rescale_lr_schedule,
+    select_variables,
 )
 from registry.config.runner_keys import (
     RUNNER_KEYS,
@@ -52,13 +52,10 @@ from registry.config.runner_keys import (
     runner_settings,
 )
 from registry.config.sections import is_recipe, validate, warn_of_ignored_keys
-from registry.config.syntax import YAML_SUFFIXES
-from registry.errors import ConfigError, did_you_mean
+from registry.errors import ConfigError
 from registry.image_size import is_pair
 
 IMPORT_KEYS = ("plugins", "custom_imports")
-CONFIG_SUFFIXES = (".py", *YAML_SUFFIXES)
-MAX_INIT_DEPTH = 10  # init configs that start from each other
 
 
 @accepts_old_names
@@ -99,7 +96,7 @@ def load_config(
     source: Any = ref
     if not isinstance(ref, Mapping):
         source = locate_config(ref)
-    elif data_file is None and (variables := _variables(options)):
+    elif data_file is None and (variables := select_variables(options)):
         raise ConfigError(RESOLVED_CONFIG_MESSAGE.format("this", next(iter(variables))))
     files = [file for file in (source, data_file) if isinstance(file, Path)]
     saved_dirs = [file.absolute().parent for file in files if file.suffix == ".json"]
@@ -118,15 +115,10 @@ def _split_config_object(config: Config) -> tuple[Path | dict[str, Any], dict[st
             return file, options_between(written, values)
     if "origins" not in values and isinstance(values.get("train"), Mapping):
         names = init_from.init_config_names(values)
-        files = {name: _find_init_config(name, [file.parent]) for name in names}
+        files = {name: find_init_config(name, [file.parent]) for name in names}
         if origins := {name: load_config(path) for name, path in files.items() if path}:
             values["origins"] = origins
     return values, {}
-
-
-def _variables(options: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the options that replace what a file assigns."""
-    return {k: v for k, v in options.items() if "." not in k and k not in OPEN_KEYS}
 
 
 def _resolve_config(
@@ -148,7 +140,6 @@ def _resolve_config(
     edits: list[Edit] = []
     cfg = _read_with_data(data, source, options, bool(chain), edits)
     files = [] if isinstance(source, Mapping) or is_resolved(source) else inherited_files(source)
-    inherited = read_bases(files[0]) if len(files) > 1 else {}
     embedded = cfg.pop("origins", {})
     _import_plugins(cfg, options, saved_dirs)
     before = with_registered_names(cfg)
@@ -182,56 +173,16 @@ def _resolve_config(
     if not files:
         swaps.complete_omitted_sizes(cfg)
 
-    folders = [file.parent for file in files]
-    embedded |= _name_init_files(cfg, files)
-    init_sources: dict[str, Any] = {
-        name: embedded.get(name, _find_init_config(name, folders) if files else None)
-        for name in init_from.init_config_names(cfg)
-    }
-    _check_init_options(options, init_sources)
-    init_configs = {}
-    for name, init_source in init_sources.items():
-        if name in chain or len(chain) >= MAX_INIT_DEPTH:
-            raise ConfigError(f"train.init: {' -> '.join((*chain, name))} never ends.")
-        if init_source is None:
-            continue  # already trained: its run folder is enough
-        if not isinstance(init_source, (Path, Mapping)):
-            raise ConfigError(f"origins.{name} must be a config, not {init_source!r}.")
-        original = _read_with_data(data, source, {}, bool(chain))
-        _name_init_files(original, files)
-        init_original = _read_with_data(data, init_source, {}, True)
-        changed = (
-            {}
-            if is_resolved(init_source)
-            else _changed_by_child(inherited, original, init_original)
-        )
-        shared = init_from.shared_options(changed | options, original, name, init_original)
-        shared = of_parts | shared
-        resolve = partial(_resolve_init_config, init_source, data, saved_dirs, (*chain, name))
-        if swaps.has_swap_after_init(edits) and not is_recipe(cfg):
-            from registry.config.init_swaps import follow_swap  # imports torch
-
-            if init_cfg := follow_swap(cfg, name, shared, resolve):
-                init_configs[name] = init_cfg
-            continue
-        init_configs[name] = resolve(shared)
-        if options:
-            init_cfg = init_configs[name]
-            init_from.check_consistent_options(original, cfg, name, init_original, init_cfg)
+    resolver = InitConfigResolver(
+        read=partial(_read_with_data, data),
+        resolve=partial(_resolve_config, data=data, saved_dirs=saved_dirs),
+        source=source,
+        files=files,
+        chain=chain,
+    )
+    follows_swap = swaps.has_swap_after_init(edits) and not is_recipe(cfg)
+    init_configs = resolver.resolve_all(cfg, embedded, options, of_parts, follows_swap)
     return {**cfg, "origins": init_configs} if init_configs else cfg
-
-
-def _resolve_init_config(
-    source: Path | Mapping[str, Any],
-    data: Path | None,
-    saved_dirs: Sequence[Path],
-    chain: tuple[str, ...],
-    options: Mapping[str, Any],
-) -> dict[str, Any]:
-    try:
-        return _resolve_config(source, options, data, saved_dirs, chain)
-    except ConfigError as error:
-        raise ConfigError(f"train.init: {chain[-1]}, which is trained first: {error}") from error
 
 
 def _replaces_regressors_muon(
@@ -249,51 +200,6 @@ def _replaces_regressors_muon(
     final, _ = _apply_options(deepcopy(cfg), options)
     optimizer = runner_settings(final).get("optim_wrapper", {}).get("optimizer")
     return bool(optimizer or final["train"].get("fsdp") or not final["train"].get("muon"))
-
-
-def _name_init_files(cfg: dict[str, Any], files: Sequence[Path]) -> dict[str, Path]:
-    """Replace each config file in ``train.init`` by its name, in place; return name -> file.
-
-    Args:
-        cfg: a config.
-        files: its file and its bases; empty for a saved config, which must not execute a file.
-
-    Raises:
-        ConfigError: two configs have the same name, and so would share a run's folder.
-    """
-    if not files:
-        return {}
-    folders = [file.parent for file in files]
-    taken = {name: _find_init_config(name, folders) for name in init_from.init_config_names(cfg)}
-    taken[files[0].stem] = files[0]
-    found = {}
-    for part, reference in init_from.get_init_mapping(cfg).items():
-        source, _ = init_from.split_reference(reference)
-        if not source.endswith(CONFIG_SUFFIXES):
-            continue
-        path = Path(source).expanduser()
-        candidates = (folder / path for folder in (*folders, Path(), SHIPPED_CONFIG_DIR))
-        file = next(filter(Path.is_file, candidates), None)
-        if file is None:  # it may be the name of a run
-            continue
-        other = taken.setdefault(file.stem, file)
-        is_unique = other is not None and other.resolve() == file.resolve()
-        if not is_unique or not init_from.PLAIN_NAME.fullmatch(file.stem):
-            raise ConfigError(
-                f"train.init: the run of {file} cannot be called '{file.stem}'. Give the file a "
-                "name of letters, digits and underscores that no other config of this run has."
-            )
-        found[file.stem] = file
-        cfg["train"]["init"][part] = file.stem + reference.removeprefix(source)
-    return found
-
-
-def _changed_by_child(
-    base: Mapping[str, Any], cfg: Mapping[str, Any], init_cfg: Mapping[str, Any]
-) -> dict[str, Any]:
-    """Return the variables that a child has changed, of those its base and init config share."""
-    shared = [key for key in base.keys() & init_cfg.keys() if base[key] == init_cfg[key]]
-    return {k: cfg[k] for k in shared if k not in MERGED_KEYS and cfg.get(k, base[k]) != base[k]}
 
 
 def _import_plugins(
@@ -341,29 +247,6 @@ def _apply_options(
     return cfg, applied
 
 
-def _check_init_options(options: Mapping[str, Any], init_sources: Mapping[str, Any]) -> None:
-    """Refuse options of the form ``origins.NAME.KEY`` that would have no effect."""
-    for option in options:
-        if not option.startswith(init_from.OPTION_PREFIX):
-            continue
-        target = option.removeprefix(init_from.OPTION_PREFIX)
-        name = next((name for name in init_sources if target.startswith(f"{name}.")), None)
-        if name is None:
-            hint = did_you_mean(target.partition(".")[0], init_sources)
-            raise ConfigError(
-                f"--cfg-options: '{option}' must have the form origins.NAME.KEY, where NAME is a "
-                f"config that train.init names.{hint or ' It names none.'}"
-            )
-        if init_sources[name] is None:
-            raise ConfigError(
-                f"--cfg-options: '{option}' has no effect: there is no config '{name}', so its "
-                "trained weights are used as they are. Remove the option."
-            )
-        key = target.removeprefix(f"{name}.")
-        if _variables({key: None}) and isinstance(init_sources[name], Mapping):
-            raise ConfigError(RESOLVED_CONFIG_MESSAGE.format(f"origins.{name}", key))
-
-
 def _translate_variables(
     options: Mapping[str, Any], source: Path | Mapping[str, Any], data: Path | None
 ) -> Mapping[str, Any]:
@@ -378,16 +261,6 @@ def _translate_variables(
                 f"--cfg-options: '{old}' is the former name of '{new}'. Give only '{new}'."
             )
     return {renames.get(key, key): value for key, value in options.items()}
-
-
-def _find_init_config(name: str, folders: Sequence[Path]) -> Path | None:
-    """Return the file of a ``train.init`` config: in one of ``folders``, else a shipped one."""
-    files = (
-        folder / f"{name}{suffix}"
-        for folder in (*folders, SHIPPED_CONFIG_DIR)
-        for suffix in CONFIG_SUFFIXES
-    )
-    return next((file for file in files if is_readable(file)), None)
 
 
 def _require_overridden_datasets(cfg: dict[str, Any], options: Mapping[str, Any]) -> None:
@@ -411,7 +284,7 @@ def _read_with_data(
     Raises:
         ConfigError: a file cannot be read or has the wrong structure.
     """
-    variables = _variables(options)
+    variables = select_variables(options)
     if data is None:
         return read_config(source, variables, edits)
     method_cfg, data_cfg = read_config(source, {}), read_config(data, {})

@@ -60,6 +60,11 @@ def format_option(key: str, text: str) -> str:
     return shell.quote(f"{key}={text if is_plain else repr(text)}")
 
 
+def select_variables(options: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the options that replace what a file assigns."""
+    return {k: v for k, v in options.items() if "." not in k and k not in OPEN_KEYS}
+
+
 def order_options(options: Iterable[tuple[str, Any]]) -> dict[str, Any]:
     """Return the options that count, in the order in which they apply.
 
