@@ -34,6 +34,11 @@ TEMPLATE_FILES = (
     "tests/test_recipe.py",
 )
 WEIGHT_KEYS = ("package", "license")  # keys that only an entry with weights has
+# not a file of the template, since a wheel has no hidden files
+GIT_ATTRIBUTES = """\
+# Models are verified by their checksums, so git must not change line endings.
+* -text
+"""
 
 
 def arguments(parser: argparse.ArgumentParser) -> None:
@@ -94,7 +99,8 @@ def normalize_name(name: str) -> str:
 def write_plugin(folder: Path, dashed: str) -> list[str]:
     """Write the template under another name; return the paths of its files."""
     root = find_template()
-    written = []
+    (folder / ".gitattributes").write_bytes(GIT_ATTRIBUTES.encode())
+    written = [".gitattributes"]
     for path in TEMPLATE_FILES:
         text = (root / path).read_text(encoding="utf-8")
         if path.endswith("index.json"):

@@ -23,6 +23,7 @@ def told(tmp_path_factory):
 
 def test_what_it_writes(told):
     assert told["files"] == [
+        ".gitattributes",
         "README.md",
         "keypoint_zoo_acme_lab/__init__.py",
         "keypoint_zoo_acme_lab/blobs.py",
