@@ -24,6 +24,7 @@ from torch import Tensor, nn
 from registry._compat.members import accepts
 from registry.errors import ConfigError
 from registry.io.atomic import atomic_write
+from registry.io.external_weights import is_legacy_file
 from registry.runtime import shell
 from registry.runtime.device import select_device
 
@@ -31,6 +32,10 @@ DIGEST_PREFIX = b"keypoint-zoo sha256 "  # followed by 64 hexadecimal digits
 COMMENT_BYTES = len(DIGEST_PREFIX) + 64
 ZIP_END_SIGNATURE = b"PK\x05\x06"  # begins the zip's end record: 22 bytes, then the comment
 RESUME_KEYS = ("iteration", "config", "ranks", "ema_count")  # required along with "optimizer"
+CONVERT_ADVICE = (
+    "If a paper's official code wrote it, run `keypoint-zoo convert SOURCE FILE --install NAME`, "
+    "and give that name instead."
+)
 DAMAGE_ADVICE = "Use a copy, or another checkpoint"
 ADAM_MOMENTS = ("exp_avg", "exp_avg_sq")  # of Adam, besides its "step"
 
@@ -61,6 +66,8 @@ def load(path: str | Path) -> dict[str, Any]:
             f"there is no checkpoint '{path}'. Train first: keypoint-zoo train CONFIG --work-dir "
             f"{shell.quote(str(path.parent))}"
         )
+    if is_legacy_file(path):
+        raise ConfigError(f"{path} is not a checkpoint of keypoint-zoo. {CONVERT_ADVICE}")
     with path.open("rb") as file:
         has_digest = _read_trailer(file)[22:].startswith(DIGEST_PREFIX)
         reason = _find_corruption(file, has_digest)
@@ -75,7 +82,9 @@ def load(path: str | Path) -> dict[str, Any]:
     if reason:
         raise ConfigError(f"{path} cannot be read safely, so it is not loaded: {reason}.")
     if not isinstance(state, dict) or "model" not in state:
-        raise ConfigError(f"{path} is not a checkpoint of keypoint-zoo: it has no 'model'.")
+        raise ConfigError(
+            f"{path} is not a checkpoint of keypoint-zoo: it has no 'model'. {CONVERT_ADVICE}"
+        )
     if state.pop("sealed", False) and not has_digest:
         raise ConfigError(
             f"{path} was changed by another program: its digest is missing. {DAMAGE_ADVICE}."

@@ -14,7 +14,7 @@ import torch
 from torch import Tensor
 
 from registry.errors import ConfigError, format_error
-from registry.io.external_weights import read_weights
+from registry.io.external_weights import is_legacy_file, read_weights
 from registry.runtime.progress import write_line
 
 T = TypeVar("T")
@@ -123,6 +123,9 @@ def torchvision_state_dict(weights: Any, name: str, argument: str = "weights") -
     except MemoryError:
         raise
     except Exception as error:  # of urllib, of the hash check, or of reading the file
+        if is_legacy_file(file):  # which torch may have refused for its format alone
+            with suppress(Exception):
+                return dict(read_weights(file))
         if file.is_file():
             raise MissingWeightsError(
                 f"cannot read the cached {name} weights '{file}': {format_error(error)}. "

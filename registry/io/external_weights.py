@@ -57,6 +57,14 @@ def read_weights(path: str | Path) -> Any:
     return torch.load(path, map_location="cpu", weights_only=True)
 
 
+def is_legacy_file(path: str | Path) -> bool:
+    """Return whether there is a file in the format that torch wrote before its version 1.6."""
+    if not Path(path).is_file():
+        return False
+    with Path(path).open("rb") as file:
+        return file.read(len(LEGACY_MAGIC)) == LEGACY_MAGIC
+
+
 def _read_legacy(file: BinaryIO, size: int) -> Any:
     """Read a file in torch's format before 1.6, positioned after the magic number.
 

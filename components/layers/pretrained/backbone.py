@@ -15,6 +15,7 @@ from components.layers.pretrained.transformers_backbone import TransformersBackb
 from registry.errors import ConfigError, did_you_mean
 from registry.image_size import ImageSize
 from registry.io.downloads import MissingWeightsError, call_with_timeout, hub_file
+from registry.io.external_weights import is_legacy_file, read_weights
 
 HUB_PREFIX = "hf:"
 HUB_FILENAME = "model.safetensors"
@@ -35,6 +36,7 @@ DINOV2_NAMES = {
     r"attention\.output\.dense": "attn.proj",
     r"layer_scale(\d)\.lambda1": r"ls\1.gamma",
 }
+STATE_DICT_KEYS = ("state_dict_ema", "model_ema", "state_dict", "model")  # in timm's order
 
 
 def load_backbone(
@@ -174,6 +176,10 @@ def _read_state_dict(path: Path) -> dict[str, Tensor]:
     import timm
 
     try:
+        if is_legacy_file(path):  # which torch refuses from 2.16 on
+            content = read_weights(path)
+            nested = next(filter(None, map(content.get, STATE_DICT_KEYS)), content)
+            return dict(timm.models.clean_state_dict(nested))
         state: dict[str, Tensor] = timm.models.load_state_dict(str(path), weights_only=True)
     except (MemoryError, OSError):
         raise
