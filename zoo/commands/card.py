@@ -13,7 +13,9 @@ def arguments(parser: argparse.ArgumentParser) -> None:
     """Add the command's arguments."""
     parser.add_argument("folder", metavar="DIR", help="the package")
     parser.add_argument(
-        "--write", action="store_true", help="write it into the package, keeping edited notes"
+        "--write",
+        action="store_true",
+        help="write it into the package, keeping notes and added keys",
     )
 
 
@@ -22,6 +24,7 @@ def run(folder: str, write: bool) -> CommandResult:
     from zoo.models.publishing import model_card
     from zoo.package import reader as package_reader
     from zoo.package import schema
+    from zoo.package.card_edits import keep_custom_keys
     from zoo.package.writer import find_stale_folders, recover, write_package
 
     root = Path(folder.removeprefix("dir:"))
@@ -38,6 +41,7 @@ def run(folder: str, write: bool) -> CommandResult:
         images=sorted(file for file in package.manifest["files"] if file.startswith("assets/")),
         folder=package.root,
     )
+    text = keep_custom_keys(text, old_card)
     if write:
         files: dict[str, Any] = {path: package.root / path for path in package.manifest["files"]}
         write_package(package.root, {**files, "README.md": text.encode()}, overwrite=True)

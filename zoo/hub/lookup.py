@@ -95,16 +95,10 @@ def remote_files(repo_id: str, commit: str, token: str | None = None) -> dict[st
     return {path: file.size for path, file in tree.items() if is_package_file(path)}
 
 
-def remote_backbones(repo_id: str, commit: str, token: str | None = None) -> dict[str, int]:
-    """Return file -> bytes for the backbones that the package at a commit refers to.
-
-    Its config.json is read without writing to the cache.
-
-    Raises:
-        IntegrityError, FormatTooNewError: this version cannot read its config.json.
-    """
+def read_remote_file(repo_id: str, commit: str, path: str, token: str | None = None) -> bytes:
+    """Return a small file of a commit, without writing to the cache."""
     utils: Any = hf_utils  # Any: it does not declare its exports
-    url = hf.hf_hub_url(repo_id, "config.json", revision=commit)
+    url = hf.hf_hub_url(repo_id, path, revision=commit)
     headers = utils.build_hf_headers(token=token)
 
     def read() -> bytes:
@@ -114,9 +108,20 @@ def remote_backbones(repo_id: str, commit: str, token: str | None = None) -> dic
         utils.hf_raise_for_status(response)
         return bytes(response.content)
 
-    where = f"'{repo_id}@{commit[:8]}': config.json"
     with translate_hub_errors(repo_id, commit, token):
-        config = parse_json(with_retries(read), where)
+        return with_retries(read)
+
+
+def remote_backbones(repo_id: str, commit: str, token: str | None = None) -> dict[str, int]:
+    """Return file -> bytes for the backbones that the package at a commit refers to.
+
+    Its config.json is read without writing to the cache.
+
+    Raises:
+        IntegrityError, FormatTooNewError: this version cannot read its config.json.
+    """
+    where = f"'{repo_id}@{commit[:8]}': config.json"
+    config = parse_json(read_remote_file(repo_id, commit, "config.json", token), where)
     schema.check_version(config, where, schema.BACKBONES_FORMAT_VERSION)
     schema.check_backbones(config, where)
     return backbone_sizes(config)

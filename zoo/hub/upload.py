@@ -28,7 +28,8 @@ from zoo.hub.client import (
     translate_hub_errors,
 )
 from zoo.hub.lookup import check_commit, get_repo_info
-from zoo.package.reader import Package, check_publishable, open_package
+from zoo.hub.remote_card import merge_remote_card
+from zoo.package.reader import Package, adopt_edited_card, check_publishable, open_package
 from zoo.package.strict_json import canonical_json
 
 RATE_LIMIT_STATUSES = (429,)  # the only status after which a commit or a tag was certainly not made
@@ -97,7 +98,9 @@ def push(
     """Publish a package as one commit; what others publish in the meantime is not overwritten.
 
     Publishing the same package again changes nothing, so after an interruption just repeat it.
-    Files of the repository that do not belong to a package are left alone.
+    Files of the repository that do not belong to a package are left alone. The card keeps the
+    keys that were added to it on the Hub, such as the terms of a gated model. It keeps its notes
+    too, unless the package has some.
 
     Args:
         source: folder of the package.
@@ -113,7 +116,7 @@ def push(
         dry_run: only return what would be sent; the whole package, if the Hub cannot be reached.
         token: instead of the stored one.
         announce: called with one line, visibility and URL, before anything is sent; and with
-            another line if the Hub cannot be reached.
+            further lines if the Hub cannot be reached, or if its card was edited.
 
     Raises:
         PublishRefusedError: the package cannot be published, or the Hub refuses it.
@@ -146,6 +149,7 @@ def push(
         raise PublishConflictError(f"{repo_id} does not exist, so it has no commit {parent[:8]}.")
     if parent is not None and not (len(parent) >= 7 and head.commit.startswith(parent)):
         raise _conflict_error(repo_id, parent, head.commit)
+    content, card_notes = merge_remote_card(content, repo_id, head.commit, head.tree, token)
     files, deleted = _diff_files(content, head)
     tagged_commit = _get_tagged_commit(repo_id, tag, token) if tag and head.commit else None
     if tagged_commit and (files or deleted or tagged_commit != head.commit):
@@ -163,6 +167,8 @@ def push(
             + (f"; deletes {', '.join(deleted)}" if deleted else "")
             + (f"; tag {tag}" if tag else "")
         )
+        for note in card_notes:
+            announce(note)
     if dry_run:
         changed = bool(files or deleted)
         known_commit = "" if changed else head.commit
@@ -207,7 +213,7 @@ def push(
 def _read_files(package: Package) -> dict[str, bytes]:
     """Read the files again, and make sure that what is sent is what was checked."""
     content = {"manifest.json": canonical_json(package.manifest)}
-    for path, record in package.manifest["files"].items():
+    for path, record in adopt_edited_card(package).manifest["files"].items():
         with contextlib.suppress(OSError):
             content[path] = (package.root / path).read_bytes()
         if hashlib.sha256(content.get(path, b"")).hexdigest() != record["sha256"]:

@@ -20,6 +20,7 @@ from zoo.models.locate import (
 )
 from zoo.package import writer as package_writer
 from zoo.package.backbones import backbone_sizes
+from zoo.package.reader import adopt_edited_card
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +78,8 @@ def pull(
         return PullResult(None, located.commit, None, sizes, backbones=backbones)
     locate_backbones(located.package, options)
     root, name = located.package.root, None
+    is_copied = install or dest is not None
+    digest = (adopt_edited_card(located.package) if is_copied else located.package).digest
     if install:
         name = index.find_entry(
             install if isinstance(install, str) else _infer_entry_name(located)
@@ -85,9 +88,9 @@ def pull(
         root = installer.install(located.package, name, _describe_origin(located), access=fetched)
     if dest is not None:
         files = {path: root / path for path in located.package.manifest["files"]}
-        package_writer.write_package(dest, files, overwrite=True, expected=located.package.digest)
+        package_writer.write_package(dest, files, overwrite=True, expected=digest)
         root = Path(dest)
-    return PullResult(root, located.commit, located.package.digest, sizes, name, backbones)
+    return PullResult(root, located.commit, digest, sizes, name, backbones)
 
 
 def _infer_entry_name(located: LocatedPackage) -> str:

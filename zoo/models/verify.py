@@ -6,13 +6,16 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
+from registry._compat.pickles import opens_old_pickles
 from zoo.catalog.model_refs import Access
 from zoo.errors import IntegrityError, ZooError
 from zoo.models.load import load_package
 from zoo.models.locate import locate, locate_backbones
 from zoo.package.golden_outputs import compare_golden, read_golden
+from zoo.package.reader import EditedPackage
 
 
+@opens_old_pickles
 @dataclass(frozen=True, slots=True)
 class VerifyResult:
     """What :func:`verify` found."""
@@ -22,6 +25,7 @@ class VerifyResult:
     problems: list[str]  # one line each
     checked: int  # number of files, those of referenced backbones included
     differences: dict[str, float]  # with ``deep``: stage -> maximum difference from stored values
+    notes: tuple[str, ...] = ()  # changes that do no harm, one line each
 
 
 def verify(
@@ -83,4 +87,8 @@ def verify(
                 for stage, value in differences.items()
                 if not value <= tolerance
             ]
-    return VerifyResult(not problems, located.package.digest, problems, checked, differences)
+    notes: tuple[str, ...] = ()
+    if isinstance(located.package, EditedPackage):
+        notes = ("README.md was edited after it was published, so it differs from the manifest.",)
+        checked -= 1
+    return VerifyResult(not problems, located.package.digest, problems, checked, differences, notes)

@@ -15,8 +15,9 @@ import os
 import re
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
+from functools import partial
 from mmap import mmap
 from pathlib import Path
 from typing import Any
@@ -65,6 +66,28 @@ class Package:
     golden: Buffer = field(default_factory=bytearray, repr=False)
 
 
+@dataclass(frozen=True, slots=True)
+class EditedPackage(Package):
+    """A package whose card was edited on the Hub, and so differs from its manifest."""
+
+    card: bytes = field(default=b"", repr=False)
+
+
+def adopt_edited_card(package: Package) -> Package:
+    """Return a package with the manifest and digest of its copies, which list any edited card."""
+    if not isinstance(package, EditedPackage):
+        return package
+    manifest = manifest_with_card(package.manifest, package.card)
+    digest = hashlib.sha256(canonical_json(manifest)).hexdigest()
+    return replace(package, manifest=manifest, digest=digest)
+
+
+def manifest_with_card(manifest: Mapping[str, Any], card: bytes) -> dict[str, Any]:
+    """Return a manifest that lists this content for README.md."""
+    record = {"size": len(card), "sha256": hashlib.sha256(card).hexdigest()}
+    return {**manifest, "files": {**manifest["files"], "README.md": record}}
+
+
 def open_package(
     root: str | Path,
     name: str | None = None,
@@ -74,6 +97,8 @@ def open_package(
     edited: str | None = None,
 ) -> Package:
     """Verify a package folder against its manifest and return its content.
+
+    A snapshot or a clone of a Hub repository may have another card, since owners edit it there.
 
     Args:
         root: its folder.
@@ -115,9 +140,12 @@ def _read_package(
         )
     _check_file_names(manifest["files"], where)
     _check_files_present(root, manifest["files"], where, links, weights)
+    is_from_hub = links is True or (root / ".gitattributes").is_file()  # each repository has one
+    card = _read_edited_card(root / "README.md", manifest) if is_from_hub else None
+    unchecked = {edited} if card is None else {edited, "README.md"}
     contents: dict[str, Buffer] = {}
     for path, record in sorted(manifest["files"].items()):
-        if path != edited and (weights or path != "model.safetensors"):
+        if path not in unchecked and (weights or path != "model.safetensors"):
             contents[path] = _read_verified(root / path, record, where)
     config = parse_json(bytes(contents["config.json"]), f"{where}: config.json")
     schema.check_version(config, where, schema.BACKBONES_FORMAT_VERSION)
@@ -131,8 +159,9 @@ def _read_package(
     evaluation = parse_json(bytes(contents["evaluation.json"]), f"{where}: evaluation.json")
     schema.check_evaluation(evaluation, where)
     digest = hashlib.sha256(canonical_json(manifest)).hexdigest()
+    make_package = partial(Package) if card is None else partial(EditedPackage, card=card)
     if not weights:
-        return Package(root, config, evaluation, manifest, digest)
+        return make_package(root, config, evaluation, manifest, digest)
     data, golden = contents["model.safetensors"], contents["golden.safetensors"]
     read_header(golden, f"{where}: golden.safetensors")
     tensors, metadata = read_header(data, f"{where}: model.safetensors")
@@ -150,7 +179,18 @@ def _read_package(
             f"{where}: model.safetensors has {len(tensors)} tensors with {num_values} numbers, "
             f"but config.json states {declared['tensors']} with {declared['parameters']}."
         )
-    return Package(root, config, evaluation, manifest, digest, tensors, data, golden)
+    return make_package(root, config, evaluation, manifest, digest, tensors, data, golden)
+
+
+def _read_edited_card(file: Path, manifest: Mapping[str, Any]) -> bytes | None:
+    """Return a card that differs from the manifest; None if it is the same, or is damaged."""
+    if file.stat().st_size > MAX_SMALL_FILE_BYTES:
+        return None
+    card = file.read_bytes()
+    blob_name = file.resolve().name  # the Hub's cache names a file by git's hash of its content
+    git_hash = hashlib.sha1(b"blob %d\0" % len(card) + card).hexdigest()
+    is_damaged = re.fullmatch("[0-9a-f]{40}", blob_name) and blob_name != git_hash
+    return None if is_damaged or manifest_with_card(manifest, card) == manifest else card
 
 
 def _resolve_folder(root: Path) -> Path:
@@ -259,6 +299,14 @@ def _read_verified(file: Path, record: Mapping[str, Any], where: str) -> Buffer:
         if sha256 == expected_sha256:
             return data
         problem = f"its sha256 is {sha256[:8]}... instead of {expected_sha256[:8]}..."
+    if file.suffix != ".safetensors":
+        restored = file.read_bytes().replace(b"\r\n", b"\n")
+        if size > len(restored) and hashlib.sha256(restored).hexdigest() == expected_sha256:
+            raise IntegrityError(
+                f"{where}: the line endings of {file} were changed, as git does on Windows. Clone "
+                "it again with `git clone -c core.autocrlf=false`. Its owner can prevent this with "
+                "the line `* -text` in .gitattributes."
+            )
     if file.name == "README.md":
         problem += "; if you edited its notes, run keypoint-zoo card DIR --write"
     raise IntegrityError(

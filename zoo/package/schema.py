@@ -272,6 +272,7 @@ def get_license(card: str) -> str | None:
         >>> get_license("---\nlicense: apache-2.0\n---\n# A model")
         'apache-2.0'
     """
+    card = card.lstrip("\ufeff").lstrip().replace("\r\n", "\n")
     front_matter = card.split("\n---", 1)[0] if card.startswith("---\n") else ""
     match = re.search(r"^license: *[\"']?([^\s\"']+)", front_matter, re.MULTILINE)
     return match[1] if match else None

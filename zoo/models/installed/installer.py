@@ -58,8 +58,10 @@ def install(
     entry = find_installable_entry(name)
     from registry.io.atomic import atomic_write
     from zoo.models.load import load_package
+    from zoo.package.reader import adopt_edited_card
     from zoo.package.writer import write_package
 
+    package = adopt_edited_card(package)
     check_package(package, entry, origin, NOTHING_INSTALLED)
     load_package(package, entry=entry, access=access)
     root = package_folder(entry.name)

@@ -34,6 +34,7 @@ from zoo.models.publishing.backbones import find_references
 from zoo.package import reader as package_reader
 from zoo.package import schema, strict_json
 from zoo.package import writer as package_writer
+from zoo.package.card_edits import keep_custom_keys
 from zoo.package.golden_outputs import TOLERANCE, compare_golden, compute_golden, read_golden
 from zoo.package.safetensors_io import to_bytes
 
@@ -185,9 +186,9 @@ def _document_files(
     }
     schema.check_evaluation(json.loads(json.dumps(evaluation_json)), f"'{config['name']}'")
     assets = {f"assets/{file}": data for file, data in images.items()}
-    old_card = dest / "README.md"
-    if old_card.is_file() and not notes:
-        notes = model_card.get_user_notes(old_card.read_text("utf-8", "replace"))
+    old_file = dest / "README.md"
+    old_card = old_file.read_text("utf-8", "replace") if old_file.is_file() else ""
+    notes = notes or model_card.get_user_notes(old_card)
     card = model_card.render_card(
         config,
         evaluation_json,
@@ -200,7 +201,7 @@ def _document_files(
     return {
         "config.json": strict_json.pretty_json(config),
         "evaluation.json": strict_json.pretty_json(evaluation_json),
-        "README.md": card.encode(),
+        "README.md": keep_custom_keys(card, old_card).encode(),
         **assets,
     }
 

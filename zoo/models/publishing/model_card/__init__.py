@@ -7,15 +7,13 @@ and texts may come from anywhere, so each is quoted (front matter) or escaped (t
 from zoo.models.publishing.model_card.backbones import get_backbone_license
 from zoo.models.publishing.model_card.card import (
     INTEGRITY_SECTION,
-    NOTES_BEGIN,
-    NOTES_END,
     get_repo_id,
-    get_user_notes,
     render_card,
 )
 from zoo.models.publishing.model_card.front_matter import PIPELINE_TAGS
 from zoo.models.publishing.model_card.results import RESULT_ORIGINS
 from zoo.models.publishing.model_card.usage import USAGE_EXAMPLES, USAGE_IMPORTS
+from zoo.package.card_edits import NOTES_BEGIN, NOTES_END, get_user_notes
 
 __all__ = [
     "INTEGRITY_SECTION",

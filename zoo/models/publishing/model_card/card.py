@@ -28,9 +28,10 @@ from zoo.models.publishing.model_card.markdown import (
 )
 from zoo.models.publishing.model_card.results import render_results
 from zoo.models.publishing.model_card.usage import render_usage
+from zoo.package.card_edits import NOTES_BEGIN, NOTES_END
+from zoo.package.card_edits import get_user_notes as get_user_notes
 from zoo.package.schema import check_evaluation, check_license
 
-NOTES_BEGIN, NOTES_END = "<!-- notes -->", "<!-- /notes -->"
 INTEGRITY_SECTION = """\
 `manifest.json` lists size and sha256 of every other file; its own sha256 identifies the package. \
 Loading checks all files, that the weights belong to this `config.json`, and that every tensor \
@@ -130,21 +131,3 @@ def get_repo_id(text: str) -> str | None:
     """Return the Hub repository from which a card loads its package, if any."""
     match = re.search(r'^model = zoo\.load\("hf:([^"@]+)"\)', text, re.MULTILINE)
     return match[1] if match else None
-
-
-def get_user_notes(text: str) -> str:
-    """Return the text between the two marker lines of a card; '' if it has no markers.
-
-    Raises:
-        PublishRefusedError: a marker is missing or repeated, so a new card would lose the notes.
-    """
-    lines = text.splitlines()
-    begins = [i for i, line in enumerate(lines) if line.strip() == NOTES_BEGIN]
-    ends = [i for i, line in enumerate(lines) if line.strip() == NOTES_END]
-    if not begins and not ends:
-        return ""
-    if len(begins) != 1 or len(ends) != 1 or ends[0] < begins[0]:
-        raise PublishRefusedError(
-            f"README.md: the notes must be between one line {NOTES_BEGIN} and one line {NOTES_END}."
-        )
-    return "\n".join(lines[begins[0] + 1 : ends[0]]).strip()
